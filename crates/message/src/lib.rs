@@ -13,6 +13,7 @@ pub mod field;
 pub mod header;
 pub mod id;
 pub mod line;
+pub mod mailbox;
 pub mod received;
 pub mod srs;
 pub mod structure;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+pub use message::mailbox::FlagChange;
 use message::{
     id::{AccountId, BlobId, MailboxId, MessageId, TenantId, ThreadId},
     time::Timestamp,
@@ -241,17 +242,6 @@ pub struct ChangeFlags {
 
 /// How many messages one command may change.
 pub const MAX_FLAGGED: usize = 1000;
-
-/// A change of the flags of each message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FlagChange {
-    /// Sets these flags.
-    Add(Flags),
-    /// Clears these flags.
-    Remove(Flags),
-    /// Sets these flags and clears all others.
-    Replace(Flags),
-}
 
 impl ChangeFlags {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {

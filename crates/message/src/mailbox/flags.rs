@@ -52,6 +52,17 @@ impl Flags {
     }
 }
 
+/// A change of the flags of each message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FlagChange {
+    /// Sets these flags.
+    Add(Flags),
+    /// Clears these flags.
+    Remove(Flags),
+    /// Sets these flags and clears all others.
+    Replace(Flags),
+}
+
 /// A set of system flags. RFC 9051 §2.3.2
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SystemFlags(u8);
@@ -230,7 +241,7 @@ impl Keywords {
 
     /// Gives numbers to the keywords that have none; says whether there were any. There may then be more than
     /// [`MAX_MAILBOX_KEYWORDS`], which must not be stored.
-    pub(crate) fn add(&mut self, flags: &Flags) -> bool {
+    pub fn add(&mut self, flags: &Flags) -> bool {
         let known = self.0.len();
         for keyword in &flags.keywords {
             if !self.0.contains(keyword) {
