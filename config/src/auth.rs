@@ -1,15 +1,16 @@
-//! The section `auth`.
+//! The sections `auth` and `oauth`.
 
 use std::time::Duration;
 
 use message::DomainName;
 
-use crate::{byte_size::ByteSize, section::section};
+use crate::{byte_size::ByteSize, outbound::HttpsUrl, section::section};
 
 section! {
     /// Passwords and log-ins.
     pub struct Auth: Shared {
-        /// Whether AUTH is available in SMTP. With false, listeners for submission are not opened. POP3 is not affected.
+        /// Whether AUTH is available in SMTP. With false, listeners for submission are not opened. IMAP and POP3 are not
+        /// affected.
         enabled: bool = true;
 
         /// Memory for one Argon2id hash. The defaults are those that OWASP recommends. Changes apply to new passwords.
@@ -66,5 +67,19 @@ section! {
         /// The longest delay for log-ins to an account with many failures. It does not apply to IP addresses with earlier
         /// successful log-ins to that account.
         account_delay: Duration = Duration::from_secs(5), Duration::ZERO..=Duration::from_secs(15);
+    }
+}
+
+section! {
+    /// Log-ins with access tokens of an OpenID provider (OAUTHBEARER and XOAUTH2). The tokens must be signed JWTs.
+    pub struct OAuth: Shared {
+        /// The provider, as in the claim "iss" of its tokens. If it is not set, these mechanisms are not offered.
+        issuer: Option<HttpsUrl> = None;
+
+        /// The name of this server in the claim "aud". Tokens for other services are refused. Required with issuer.
+        audience: Option<String> = None;
+
+        /// The claim with the address of the account. Users must not be able to choose its value at the provider.
+        account_claim: String = "email".to_owned();
     }
 }

@@ -82,6 +82,10 @@ impl Checks<'_> {
             let message = "required: the name of this host in DNS, such as \"mx.example.org\"";
             self.error(&["server.hostname"], message);
         }
+        if config.oauth.issuer.is_some() && config.oauth.audience.is_none() {
+            let message = "required: the name of this server in the claim \"aud\" of tokens";
+            self.error(&["oauth.audience", "oauth.issuer"], message);
+        }
         let offers_tls = |listener: &Listener| is_opened(listener) && listener.tls != TlsMode::None;
         let has_certificate = config.tls.certificate.is_some() || config.tls.key.is_some();
         if let Some((name, _)) = config.listeners.iter().find(|(_, listener)| offers_tls(listener))

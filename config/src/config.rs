@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 use message::DomainName;
 
 use crate::{
-    auth::Auth,
+    auth::{Auth, OAuth},
     check::check,
     difference::Explained,
     draft::{ConfigError, Draft},
@@ -14,7 +14,7 @@ use crate::{
     log::Log,
     outbound::{MailSource, Outbound, Route, RouteName},
     profile::Profile,
-    protocols::{Pop3, Smtp},
+    protocols::{Imap, Pop3, Smtp},
     section::Sections,
     server::{Http, Server, Shell, Statsd},
     source::Source,
@@ -60,12 +60,16 @@ sections! {
     smtp: Smtp,
     /// POP3 sessions.
     pop3: Pop3,
+    /// IMAP sessions.
+    imap: Imap,
     /// TLS on all listeners.
     tls: Tls,
     /// Further certificates, by any name.
     certificates: BTreeMap<String, Certificate>,
     /// Passwords and log-ins.
     auth: Auth,
+    /// Log-ins with access tokens.
+    oauth: OAuth,
     /// Rate limits and bans.
     limits: Limits,
     /// Access to the administration socket.

@@ -44,7 +44,7 @@ mod source;
 mod store;
 mod window;
 
-pub use auth::Auth;
+pub use auth::{Auth, OAuth};
 pub use byte_size::ByteSize;
 pub use config::{Config, Sourced, data_directory, parse, parse_sourced};
 pub use difference::{Difference, Explained, difference};
@@ -57,7 +57,7 @@ pub use log::{Log, LogFormat, LogLevel, LogTarget};
 pub use network::Network;
 pub use outbound::{HttpsUrl, IpVersion, MailSource, Outbound, Route, RouteKind, RouteName, TlsRequired};
 pub use profile::Profile;
-pub use protocols::{EarlyTalkers, Pop3, Smtp};
+pub use protocols::{EarlyTalkers, Imap, Pop3, Smtp};
 pub use sample::{SAMPLE, sample};
 pub use secret::Secret;
 pub use section::Scope;

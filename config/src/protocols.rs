@@ -1,4 +1,4 @@
-//! The sections `smtp` and `pop3`.
+//! The sections `smtp`, `pop3` and `imap`.
 
 use std::time::Duration;
 
@@ -101,5 +101,41 @@ section! {
 
         /// The longest command line (RFC 2449 §4: at least 255 bytes).
         max_line_size: ByteSize = ByteSize::bytes(255), ByteSize::bytes(255)..=ByteSize::kib(8);
+    }
+}
+
+section! {
+    /// IMAP sessions.
+    pub struct Imap: Shared {
+        /// The largest message that a client can store (APPENDLIMIT). Keep it above smtp.max_message_size, so that every
+        /// message that was sent or delivered can be stored.
+        max_message_size: ByteSize = ByteSize::mib(64), ByteSize::kib(64)..=ByteSize::gib(2);
+
+        /// The longest command, without the messages of APPEND (RFC 7162 §4: at least 8 KiB).
+        max_line_size: ByteSize = ByteSize::kib(64), ByteSize::kib(8)..=ByteSize::mib(1);
+
+        /// The time limit for the log-in.
+        login_timeout: Duration = 3 * MINUTE, Duration::from_secs(1)..=DAY;
+
+        /// The longest wait for a command after the log-in (RFC 9051 §5.4: at least 30 minutes).
+        idle_timeout: Duration = 60 * MINUTE, 30 * MINUTE..=DAY;
+
+        /// The interval of "* OK" during IDLE. It keeps connections through NAT open, and detects clients that are gone.
+        keepalive: Duration = 2 * MINUTE, Duration::from_secs(1)..=DAY;
+
+        /// Consecutive commands with errors after which a session is closed.
+        max_errors: u32 = 20, 1..=100_000;
+
+        /// Failed log-ins after which a session is closed.
+        max_failed_logins: u32 = 5, 1..=1_000;
+
+        /// Memory for the message lists of open mailboxes, about 40 bytes for each message.
+        view_cache: ByteSize = ByteSize::mib(128), ByteSize::mib(1)..=ByteSize::gib(64) => Node;
+
+        /// How long messages stay in Junk before they are deleted. With "0s" they are never deleted.
+        junk_retention: Duration = Duration::ZERO, Duration::ZERO..=3_650 * DAY;
+
+        /// The same for Trash.
+        trash_retention: Duration = Duration::ZERO, Duration::ZERO..=3_650 * DAY;
     }
 }

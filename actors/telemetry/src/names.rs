@@ -86,6 +86,17 @@ table! {
     /// Messages deleted by clients.
     POP3_MESSAGES_REMOVED: Counter = "pop3.messages.removed", Count;
 
+    /// IMAP connections accepted.
+    IMAP_CONNECTIONS_OPENED: Counter = "imap.connections.opened", Count;
+    /// Open IMAP connections.
+    IMAP_CONNECTIONS_OPEN: Gauge = "imap.connections.open", Count;
+    /// Messages stored by clients.
+    IMAP_MESSAGES_APPENDED: Counter = "imap.messages.appended", Count;
+    /// Time to execute a command.
+    IMAP_COMMANDS_TIME: Histogram = "imap.commands.time", Seconds;
+    /// Memory of the cached message lists of mailboxes.
+    IMAP_VIEWS_OCTETS: Gauge = "imap.views.octets", Bytes;
+
     /// Successful TLS handshakes.
     TLS_HANDSHAKES_MADE: Counter = "tls.handshakes.made", Count;
     /// Failed TLS handshakes, including timeouts and clients that disconnected.
