@@ -13,9 +13,10 @@ use tokio::{
 
 use crate::{
     ConnectionState, Handshake, Input, Next, Protocol, Request, Security, Turn,
+    compression::Compression,
     deadline::DeadlineTimer,
     listener::proxy,
-    stream::{OutputQueue, Stream},
+    stream::{OutputQueue, Stream, keep_alive},
     trace::TraceWriter,
 };
 
@@ -49,9 +50,15 @@ pub(crate) async fn run<P: Protocol>(
 ) {
     P::OPENED.count(1);
     let _open = P::OPEN.share(1);
+    if P::KEEPALIVE
+        && let Err(why) = keep_alive(&stream)
+    {
+        tracing::debug!(target: "angarium::connection", %why, "cannot enable TCP keep-alive");
+    }
     let mut task = IoTask::<P> {
         stream: Stream::Plain(stream),
         security,
+        compression: None,
         unread: Bytes::new(),
         has_received: false,
         output: OutputQueue::default(),
@@ -73,6 +80,7 @@ pub(crate) async fn run<P: Protocol>(
 struct IoTask<P: Protocol> {
     stream: Stream,
     security: Security,
+    compression: Option<Box<Compression>>,
     unread: Bytes,
     has_received: bool,
     output: OutputQueue,
@@ -106,6 +114,8 @@ impl<P: Protocol> IoTask<P> {
                 Step::End => return self.flush().await,
                 Step::Continue => {
                     self.flush().await?;
+                    // A fast client never makes the socket block: let the runtime poll the other sockets.
+                    tokio::task::yield_now().await;
                     self.turn(Input::Continue).await?
                 }
                 Step::Read if self.state.is_ready(&self.unread) => {
@@ -122,20 +132,28 @@ impl<P: Protocol> IoTask<P> {
         }
     }
 
-    /// Waits for input, the deadline, or a shutdown.
+    /// Waits for input, a shutdown, the deadline, or a wake-up.
     async fn wait(&mut self) -> io::Result<Step> {
-        tokio::select! {
+        let read = async {
+            match &mut self.compression {
+                Some(compression) => Box::pin(compression.read(&mut self.stream, &self.unread)).await,
+                None => self.stream.read(&self.unread).await,
+            }
+        };
+        let input = tokio::select! {
             biased;
-            read = self.stream.read(&self.unread) => match read? {
+            read = read => return match read? {
                 Some(unread) => {
                     self.unread = unread;
                     Ok(self.received())
                 }
                 None => Ok(Step::End),
             },
-            () = self.state.drain_requested() => self.turn(Input::Drain).await,
-            () = self.deadline.passed() => self.turn(Input::Timeout).await,
-        }
+            () = self.state.drain_requested() => Input::Drain,
+            () = self.deadline.passed() => Input::Timeout,
+            () = self.state.woken() => Input::Wake,
+        };
+        self.turn(input).await
     }
 
     /// Closes the connection if the client begins with a PROXY header: a trusted proxy's was removed before.
@@ -206,6 +224,10 @@ impl<P: Protocol> IoTask<P> {
 
     async fn finish(&mut self, turn: Turn<()>, had_input: bool) -> io::Result<Step> {
         self.unread.advance(turn.consumed.min(self.unread.len()));
+        if self.unread.is_empty() {
+            // An empty slice would keep its buffer while the connection is idle.
+            self.unread = Bytes::new();
+        }
         turn.output.into_iter().for_each(|slice| self.output.push(slice));
         self.deadline.set(turn.deadline);
         match turn.next {
@@ -214,6 +236,11 @@ impl<P: Protocol> IoTask<P> {
             Next::Read => Ok(Step::Read),
             Next::Continue => Ok(Step::Continue),
             Next::Close => Ok(Step::End),
+            Next::Compress => {
+                self.flush().await?;
+                self.compression = Some(Box::new(Compression::new(std::mem::take(&mut self.unread))));
+                Ok(Step::Read)
+            }
             Next::StartTls => {
                 self.flush().await?;
                 // RFC 3207 §4.2, CVE-2011-0411: input before the handshake must not count as encrypted.
@@ -256,6 +283,9 @@ impl<P: Protocol> IoTask<P> {
     async fn flush(&mut self) -> io::Result<()> {
         if self.output.len() == 0 {
             return Ok(());
+        }
+        if let Some(compression) = &mut self.compression {
+            compression.deflate(&mut self.output)?;
         }
         tokio::select! {
             biased;

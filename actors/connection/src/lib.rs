@@ -5,6 +5,7 @@
 //! much input it has consumed, what to send, and a checkpoint. If the session crashes, its supervisor restarts it from
 //! the last checkpoint with the same input, so the client gets one `451` instead of a lost connection.
 
+mod compression;
 mod deadline;
 mod io_task;
 pub mod listener;
@@ -54,6 +55,8 @@ pub trait Protocol: Sized + 'static {
     const OPENED: &'static Counter;
     /// The number of open connections.
     const OPEN: &'static Gauge;
+    /// Whether sessions are idle for long, so that TCP must detect clients that are gone.
+    const KEEPALIVE: bool = false;
 }
 
 /// A copy of the protocol state after a turn.
@@ -102,6 +105,8 @@ pub enum Input {
     Secured(Arc<Handshake>),
     /// The deadline of the last turn has passed.
     Timeout,
+    /// [`ConnectionState::wake`] was called. The client may be in the middle of a command.
+    Wake,
     /// The server is shutting down: end the session when no command is in progress.
     Drain,
     /// The client has disconnected in the middle of a message.
@@ -140,6 +145,8 @@ pub enum Next {
     Continue,
     /// Send the output, discard the remaining input, and start TLS.
     StartTls,
+    /// Send the output, then use DEFLATE in both directions, also for the remaining input (RFC 4978).
+    Compress,
     /// Send the output and close.
     Close,
 }

@@ -24,6 +24,7 @@ pub struct ConnectionState<C> {
     is_in_turn: AtomicBool,
     is_draining: AtomicBool,
     drain: Notify,
+    wake: Notify,
 }
 
 struct Turns<C> {
@@ -47,6 +48,7 @@ impl<C: Checkpoint> ConnectionState<C> {
             is_in_turn: AtomicBool::new(false),
             is_draining: AtomicBool::new(false),
             drain: Notify::new(),
+            wake: Notify::new(),
         }
     }
 
@@ -102,6 +104,16 @@ impl<C: Checkpoint> ConnectionState<C> {
     #[must_use]
     pub fn is_draining(&self) -> bool {
         self.is_draining.load(Ordering::Acquire)
+    }
+
+    /// Gives the session [`Input::Wake`](crate::Input::Wake) as soon as the I/O task waits for the client. Calls until then
+    /// count as one.
+    pub fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    pub(crate) async fn woken(&self) {
+        self.wake.notified().await;
     }
 
     pub(crate) async fn drain_requested(&self) {

@@ -7,9 +7,11 @@ use std::{
     io,
     pin::Pin,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use bytes::{Buf, Bytes, BytesMut};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt, Interest, ReadBuf},
     net::TcpStream,
@@ -22,7 +24,23 @@ use crate::{Handshake, tls::ListenerTls};
 const READ_SIZE: usize = 64 << 10;
 
 thread_local! {
-    static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_SIZE]);
+    pub(crate) static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_SIZE]);
+}
+
+/// A connection without traffic is probed after this time, and then at this interval.
+const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(150))
+    .with_interval(Duration::from_secs(15));
+/// How long a client may acknowledge nothing while data or probes are sent. The default of Linux is 15 minutes.
+#[cfg(target_os = "linux")]
+const UNACKNOWLEDGED_LIMIT: Duration = Duration::from_secs(240);
+
+/// Lets the kernel close the connection of a client that is gone, such as a phone that has changed its network.
+pub(crate) fn keep_alive(socket: &TcpStream) -> io::Result<()> {
+    let socket = SockRef::from(socket);
+    #[cfg(target_os = "linux")]
+    socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_LIMIT))?;
+    socket.set_tcp_keepalive(&KEEPALIVE)
 }
 
 pub(crate) enum Stream {
@@ -131,6 +149,11 @@ impl OutputQueue {
             self.length += slice.len();
             self.slices.push_back(slice);
         }
+    }
+
+    /// Removes everything.
+    pub(crate) fn take(&mut self) -> impl Iterator<Item = Bytes> + use<> {
+        std::mem::take(self).slices.into_iter()
     }
 
     /// The length in bytes.

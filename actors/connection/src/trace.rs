@@ -4,6 +4,7 @@
 //! because hiding passwords depends on what was sent before. Connections never wait for a trace: lines that are not
 //! read in time are dropped and counted.
 
+mod imap;
 mod mask;
 pub mod operations;
 
@@ -36,6 +37,8 @@ pub enum TracedProtocol {
     Smtp,
     /// POP3.
     Pop3,
+    /// IMAP.
+    Imap,
 }
 
 /// What the next input of a session is.
@@ -150,6 +153,7 @@ impl SessionTraces {
             clock,
             traces,
             data: 0,
+            framing: imap::ImapFraming::default(),
         })
     }
 
@@ -190,6 +194,7 @@ pub(crate) struct TraceWriter {
     traces: Vec<RunningTrace>,
     /// Bytes of message data since the last line.
     data: u64,
+    framing: imap::ImapFraming,
 }
 
 impl TraceWriter {
@@ -198,6 +203,11 @@ impl TraceWriter {
         if input.is_empty() {
             return;
         }
+        let is_imap_command = self.protocol == TracedProtocol::Imap && expected == ExpectedInput::Command;
+        let expected = match is_imap_command && self.framing.continues_command(input) {
+            true => ExpectedInput::Data,
+            false => expected,
+        };
         match expected {
             ExpectedInput::Data => self.data = self.data.saturating_add(input.len() as u64),
             ExpectedInput::Command => self.write(CLIENT, mask::command(self.protocol, input)),
@@ -216,6 +226,10 @@ impl TraceWriter {
             TracedProtocol::Pop3 if is_continued => 0,
             // After the first line there is a message, or a long list.
             TracedProtocol::Pop3 => 1,
+            TracedProtocol::Imap => {
+                let lines = self.framing.replies(&output);
+                return lines.into_iter().for_each(|line| self.write(SERVER, line));
+            }
         };
         let mut rest = output.as_slice();
         for _ in 0..shown {
@@ -354,6 +368,48 @@ mod tests {
             lines(&mut reader),
             ["C: RETR 1", "S: +OK 20 octets", "S: <14 bytes>", "S: <21 bytes>"]
         );
+    }
+
+    #[test]
+    fn hides_passwords_and_messages_of_imap() {
+        let traces = SessionTraces::default();
+        let mut reader = add(&traces, TracedProtocol::Imap, "192.0.2.7");
+        let mut writer = start(&traces, TracedProtocol::Imap).unwrap();
+        for (input, output, expected) in [
+            ("a login anna secret\r\n", "a NO\r\n", "C: a login ***|S: a NO"),
+            ("a LOGIN anna {14}\r\n", "+ go\r\n", "C: a LOGIN ***|S: + ***"),
+            ("my list secret\r\n", "a NO\r\n", "C: <16 bytes>|S: a NO"),
+            (
+                "a LOGIN b {6+}\r\nsecret\r\n",
+                "a NO\r\n",
+                "C: a LOGIN ***|S: a NO",
+            ),
+            (
+                "a AUTHENTICATE PLAIN secret\r\n",
+                "",
+                "C: a AUTHENTICATE PLAIN ***",
+            ),
+            ("a AUTHENTICATE secret\r\n", "", "C: a AUTHENTICATE ***"),
+            (
+                "secret\r\n",
+                "secret BAD x\r\n",
+                "C: <8 bytes that are not a command>|S: *** BAD x",
+            ),
+            (
+                "a FETCH 1 BODY[]\r\n",
+                "* 1 FETCH (UID 1 BODY[] {15}\r\nx\r\n",
+                "C: a FETCH 1 BODY[]|S: * 1 FETCH (UID 1 BODY ***|S: <3 bytes>",
+            ),
+            (
+                "",
+                "a OK\r\ntext\r\n PREVIEW \"x\")\r\na OK\r\n",
+                "S: <27 bytes>|S: a OK",
+            ),
+        ] {
+            writer.received(ExpectedInput::Command, input.as_bytes());
+            writer.sent(&[Bytes::from(output)], input.is_empty());
+            assert_eq!(lines(&mut reader).join("|"), expected);
+        }
     }
 
     #[test]

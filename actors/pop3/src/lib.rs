@@ -252,7 +252,7 @@ impl State {
         match input {
             // With implicit TLS the handshake comes after the start of this actor.
             Input::Start if self.args.shared.tls().is_some() => self.session = greet(&self.args, now),
-            Input::Start | Input::Drain | Input::Gone => {}
+            Input::Start | Input::Drain | Input::Wake | Input::Gone => {}
             Input::Bytes(_) if self.has_lost_login() => self.session.server.shut_down(LOGIN_ENDED),
             Input::Bytes(bytes) => consumed = self.session.server.receive(&bytes, now),
             Input::Continue => self.session.server.continue_reply(now),

@@ -1,6 +1,6 @@
 //! The table of all operations, and how a request becomes a call of one.
 
-use connection::trace::operations::TraceSessions;
+use connection::trace::operations::{TraceImap, TracePop3, TraceSmtp};
 use directory::{
     accounts::*, dkim_keys::*, dns::DomainDns, domains::*, passwords::*, rename::AccountRename,
     suppressions::*, tenants::*,
@@ -78,8 +78,9 @@ pub static OPERATIONS: &[Registered] = &[
     Registered::of::<SuppressionDelete>(),
     Registered::of::<SuppressionList>(),
     Registered::of::<Trace>(),
-    Registered::of::<TraceSessions<false>>(),
-    Registered::of::<TraceSessions<true>>(),
+    Registered::of::<TraceImap>(),
+    Registered::of::<TracePop3>(),
+    Registered::of::<TraceSmtp>(),
     Registered::of::<WhatIf>(),
     // Sessions and bans
     Registered::of::<Who>(),

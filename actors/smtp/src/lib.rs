@@ -286,7 +286,7 @@ impl State {
         match input {
             // With implicit TLS the handshake comes after the start of this actor.
             Input::Start if self.args.shared.tls().is_some() => self.session = greet(&self.args, now),
-            Input::Start | Input::Continue | Input::Drain => {}
+            Input::Start | Input::Continue | Input::Wake | Input::Drain => {}
             Input::Bytes(_) if self.must_end() => self.session.server.reply(table::LOGIN_ENDED),
             Input::Bytes(bytes) => consumed = self.session.server.receive(&bytes, now),
             Input::Secured(info) => {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::TracedProtocol;
+use super::{TracedProtocol, imap};
 
 /// Replaces a password.
 pub(super) const MASKED: &str = "***";
@@ -20,7 +20,7 @@ const POP3: [&str; 14] = [
     "LANG",
 ];
 /// SASL mechanisms. Anything else after AUTH may be a password.
-const MECHANISMS: [&str; 10] = [
+pub(super) const MECHANISMS: [&str; 11] = [
     "PLAIN",
     "LOGIN",
     "CRAM-MD5",
@@ -30,6 +30,7 @@ const MECHANISMS: [&str; 10] = [
     "SCRAM-SHA-256",
     "SCRAM-SHA-256-PLUS",
     "EXTERNAL",
+    "OAUTHBEARER",
     "XOAUTH2",
 ];
 
@@ -43,6 +44,7 @@ pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
     let open: &[&str] = match protocol {
         TracedProtocol::Smtp => &SMTP,
         TracedProtocol::Pop3 => &POP3,
+        TracedProtocol::Imap => return imap::command(line),
     };
     // Commands do not begin with a space.
     if is(open, verb) && text.starts_with(verb) {
@@ -61,7 +63,7 @@ pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
     match protocol {
         TracedProtocol::Smtp if is(&["XCLIENT"], verb) => format!("{verb} {MASKED}"),
         TracedProtocol::Pop3 if is(&["PASS", "APOP"], verb) => format!("{verb} {MASKED}"),
-        TracedProtocol::Smtp | TracedProtocol::Pop3 => {
+        _ => {
             format!("<{} bytes that are not a command>", line.len())
         }
     }
@@ -72,6 +74,7 @@ pub(super) fn reply(protocol: TracedProtocol, line: &[u8]) -> String {
     let challenge: &[u8] = match protocol {
         TracedProtocol::Smtp => b"334",
         TracedProtocol::Pop3 => b"+ ",
+        TracedProtocol::Imap => return imap::reply(line),
     };
     match line.starts_with(challenge) {
         true => format!("{} {MASKED}", String::from_utf8_lossy(challenge).trim_end()),
@@ -96,7 +99,7 @@ pub(super) fn split_line(text: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// Escapes control characters and limits the length, because the text is shown on a terminal.
-fn shown(text: &str) -> String {
+pub(super) fn shown(text: &str) -> String {
     let mut shown = String::with_capacity(text.len().min(MAX_SHOWN));
     for char in text.chars() {
         if shown.len() >= MAX_SHOWN {

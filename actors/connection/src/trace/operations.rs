@@ -1,4 +1,4 @@
-//! `trace smtp` and `trace pop3`.
+//! `trace smtp`, `trace imap` and `trace pop3`.
 
 use std::time::Duration;
 
@@ -41,9 +41,25 @@ impl From<TraceLine> for SessionTraceRow {
     }
 }
 
+/// The protocols with the names of their operations.
+const fn traced(index: u8) -> (TracedProtocol, &'static str) {
+    match index {
+        0 => (TracedProtocol::Smtp, "trace smtp"),
+        1 => (TracedProtocol::Pop3, "trace pop3"),
+        _ => (TracedProtocol::Imap, "trace imap"),
+    }
+}
+
+/// `trace smtp`
+pub type TraceSmtp = TraceSessions<0>;
+/// `trace pop3`
+pub type TracePop3 = TraceSessions<1>;
+/// `trace imap`
+pub type TraceImap = TraceSessions<2>;
+
 /// Show commands and replies of new sessions of this protocol, without passwords and message texts
 #[derive(Deserialize, JsonSchema)]
-pub struct TraceSessions<const IS_SMTP: bool> {
+pub struct TraceSessions<const PROTOCOL: u8> {
     /// Only of clients in this network
     peer: Option<Arg<Network>>,
     /// Stop after so many lines (1000, at most 100000)
@@ -52,12 +68,12 @@ pub struct TraceSessions<const IS_SMTP: bool> {
     r#for: Option<Arg<Duration>>,
 }
 
-impl<const IS_SMTP: bool> Operation for TraceSessions<IS_SMTP> {
+impl<const PROTOCOL: u8> Operation for TraceSessions<PROTOCOL> {
     const SPEC: Spec = Spec {
         follows: true,
         role: Role::Administrator,
         server: Server::Running,
-        ..Spec::read(if IS_SMTP { "trace smtp" } else { "trace pop3" })
+        ..Spec::read(traced(PROTOCOL).1)
     };
     type Answer = Vec<SessionTraceRow>;
 
@@ -70,10 +86,7 @@ impl<const IS_SMTP: bool> Operation for TraceSessions<IS_SMTP> {
                 .collect(),
         };
         let end = Instant::now() + self.r#for.map_or(DEFAULT_TIME, |time| time.0).min(MAX_TIME);
-        let protocol = match IS_SMTP {
-            true => TracedProtocol::Smtp,
-            false => TracedProtocol::Pop3,
-        };
+        let protocol = traced(PROTOCOL).0;
         let mut trace = context.service::<SessionTraces>()?.add(protocol, networks)?;
         for _ in 0..self.lines.unwrap_or(DEFAULT_LINES).clamp(1, MAX_LINES) {
             let line = tokio::select! {

@@ -1,0 +1,144 @@
+//! DEFLATE in both directions of a connection, above TLS (RFC 4978).
+
+use std::{io, time::Duration};
+
+use bytes::{Buf, Bytes};
+use miniz_oxide::{
+    DataFormat, MZError, MZFlush, MZStatus,
+    deflate::core::{
+        CompressorOxide, TDEFLFlush, TDEFLStatus, compress_to_output, create_comp_flags_from_zip_params,
+    },
+    inflate::stream::{InflateState, inflate},
+};
+use tokio::time::timeout;
+
+use crate::stream::{OutputQueue, READ_BUFFER, Stream};
+
+/// Higher levels take several times as long for a few per cent.
+const LEVEL: i32 = 2;
+/// A window of 32 KiB; negative for a stream without the header of zlib.
+const WINDOW_BITS: i32 = -15;
+/// The deflater has 300 KiB. It is freed when the connection has been idle for this time.
+const DEFLATER_IDLE: Duration = Duration::from_secs(3);
+
+pub(crate) struct Compression {
+    inflater: Box<InflateState>,
+    /// Input that was not inflated yet.
+    compressed: Bytes,
+    /// All output ends with a flush, so that a new deflater can continue the stream.
+    deflater: Option<Box<CompressorOxide>>,
+}
+
+impl Compression {
+    /// Begins with input that was read already.
+    pub(crate) fn new(compressed: Bytes) -> Self {
+        Self {
+            inflater: InflateState::new_boxed(DataFormat::Raw),
+            compressed,
+            deflater: None,
+        }
+    }
+
+    /// As [`Stream::read`], and never more at once, however well the input is compressed. Can be cancelled.
+    pub(crate) async fn read(&mut self, stream: &mut Stream, unread: &Bytes) -> io::Result<Option<Bytes>> {
+        loop {
+            let (status, joined) = READ_BUFFER.with_borrow_mut(|buffer| {
+                let result = inflate(&mut self.inflater, &self.compressed, buffer, MZFlush::None);
+                self.compressed.advance(result.bytes_consumed);
+                let inflated = buffer.get(..result.bytes_written).filter(|it| !it.is_empty());
+                (result.status, inflated.map(|it| [unread, it].concat()))
+            });
+            match (status, joined) {
+                (Ok(_) | Err(MZError::Buf), Some(joined)) => return Ok(Some(joined.into())),
+                (Ok(MZStatus::StreamEnd), None) => return Ok(None),
+                (Ok(_) | Err(MZError::Buf), None) if self.compressed.is_empty() => {}
+                _ => return Err(io::Error::other("the input is not a DEFLATE stream")),
+            }
+            // An empty slice would keep its buffer.
+            self.compressed = Bytes::new();
+            let read = match self.deflater {
+                Some(_) => timeout(DEFLATER_IDLE, stream.read(&self.compressed)).await,
+                None => Ok(stream.read(&self.compressed).await),
+            };
+            match read {
+                Ok(Ok(Some(compressed))) => self.compressed = compressed,
+                Ok(ended) => return ended,
+                Err(_) => self.deflater = None,
+            }
+        }
+    }
+
+    /// Replaces the output with its compressed form, which the client can inflate to its end.
+    pub(crate) fn deflate(&mut self, output: &mut OutputQueue) -> io::Result<()> {
+        let flags = create_comp_flags_from_zip_params(LEVEL, WINDOW_BITS, 0);
+        let deflater = self
+            .deflater
+            .get_or_insert_with(|| Box::new(CompressorOxide::new(flags)));
+        let slices = output.take().map(|slice| (slice, TDEFLFlush::None));
+        let mut compressed = Vec::new();
+        for (slice, flush) in slices.chain([(Bytes::new(), TDEFLFlush::Sync)]) {
+            let result = compress_to_output(deflater, &slice, flush, |part| {
+                compressed.extend_from_slice(part);
+                true
+            });
+            if result != (TDEFLStatus::Okay, slice.len()) {
+                return Err(io::Error::other("the output cannot be compressed"));
+            }
+        }
+        output.push(compressed.into());
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    fn deflated(sender: &mut Compression, text: &[u8]) -> Vec<u8> {
+        let mut output = OutputQueue::default();
+        output.push(Bytes::copy_from_slice(text));
+        sender.deflate(&mut output).unwrap();
+        output.take().flatten().collect()
+    }
+
+    async fn reads(compressed: Vec<u8>) -> io::Result<Vec<Bytes>> {
+        let (mut receiver, mut reads) = (Compression::new(compressed.into()), Vec::new());
+        while let Some(read) = receiver.read(&mut Stream::Closed, &Bytes::new()).await? {
+            reads.push(read);
+        }
+        Ok(reads)
+    }
+
+    #[tokio::test]
+    async fn inflates_a_bomb_in_small_steps_and_refuses_other_formats() {
+        let mut text: Vec<u8> = (0..200_000).map(|_| rand::random()).collect();
+        text.resize(2 << 20, b'x');
+        let steps = reads(deflated(&mut Compression::new(Bytes::new()), &text))
+            .await
+            .unwrap();
+        assert!(steps.iter().all(|step| step.len() <= 64 << 10));
+        assert!(steps.concat() == text);
+        assert!(reads(vec![0xff; 9]).await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn continues_the_stream_after_freeing_an_idle_deflater() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut silent = Stream::Plain(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+        let mut sender = Compression::new(Bytes::new());
+        let mut sent = deflated(&mut sender, b"* 1 EXISTS\r\n");
+        assert!(
+            timeout(2 * DEFLATER_IDLE, sender.read(&mut silent, &Bytes::new()))
+                .await
+                .is_err()
+        );
+        assert!(sender.deflater.is_none());
+        sent.extend(deflated(&mut sender, b"* 2 EXISTS\r\n"));
+        assert_eq!(
+            reads(sent).await.unwrap().concat(),
+            b"* 1 EXISTS\r\n* 2 EXISTS\r\n"
+        );
+    }
+}
