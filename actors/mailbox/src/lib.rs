@@ -4,6 +4,8 @@
 //! dies, the lock is lost: another session may open the mailbox, and both may delete the same messages at QUIT, which does no harm.
 //! Subscribers see that their channel is closed, and subscribe again.
 
+pub mod upload;
+
 use std::{
     fmt,
     sync::{

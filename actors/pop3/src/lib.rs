@@ -365,7 +365,11 @@ impl State {
     async fn expunge(&self, mailbox: MailboxKey, uids: &[u32]) -> Result<bool, ActorError> {
         let node = &self.args.parts.node;
         let uids = uids.iter().copied().map(Uid::new).collect();
-        let expunge = Command::Expunge(Expunge { mailbox, uids });
+        let expunge = Command::Expunge(Expunge {
+            mailbox,
+            uids,
+            only_deleted: false,
+        });
         let proposal = Proposal::new(node.ids.id(), node.clock.timestamp(), expunge);
         let read = node.read(move |store| {
             store.read_ahead(&proposal);

@@ -394,6 +394,7 @@ mod tests {
         let expunge = Expunge {
             mailbox: fixture.inbox,
             uids: vec![Uid::new(1)],
+            only_deleted: false,
         };
         for command in [Command::Append(append), Command::Expunge(expunge)] {
             fixture.store.propose(fixture.proposal(command)).await.unwrap();

@@ -190,6 +190,22 @@ pub enum Outcome {
         /// Whether nothing is left to remove.
         finished: bool,
     },
+    /// The messages are copied or moved.
+    Copied(Copied),
+    /// The mark for `\Recent` is raised.
+    MarkedRecent {
+        /// The mark before: messages above it are recent for the caller alone.
+        previous: Uid,
+    },
+}
+
+/// The messages that were copied: COPYUID of RFC 4315 §3.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Copied {
+    /// The UIDVALIDITY of the destination.
+    pub uid_validity: UidValidity,
+    /// The UIDs of each original and its copy, ascending.
+    pub uids: Vec<(Uid, Uid)>,
 }
 
 /// Where a message was appended.

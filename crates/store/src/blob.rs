@@ -11,7 +11,10 @@ mod writer;
 use bytes::Bytes;
 use message::id::{BlobId, MessageId};
 
-pub use self::{reader::BlobReader, writer::BlobWriter};
+pub use self::{
+    reader::BlobReader,
+    writer::{BlobWriter, PendingBlob},
+};
 use crate::engine::StoreError;
 
 /// A reference to a blob.

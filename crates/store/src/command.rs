@@ -5,9 +5,11 @@ pub mod account;
 pub mod cleanup;
 pub mod credential;
 pub mod domain;
+pub mod import;
 pub mod mailbox;
 pub mod messages;
 pub mod operator;
+pub mod properties;
 pub mod save;
 pub mod spool;
 pub mod tenant;
@@ -23,9 +25,11 @@ pub use credential::{
 pub use domain::{
     AddDkimKey, CreateAlias, CreateDomain, DeleteAlias, DeleteDomain, RetireDkimKey, SetCatchAll,
 };
+pub use import::{CopyMessages, ImportMessages, MAX_COPIED, MAX_IMPORTED, MAX_IMPORTED_OCTETS, NewMessage};
 pub use mailbox::{CreateMailbox, DeleteMailbox, MAX_MAILBOXES, NewMailbox, RenameMailbox, RenamedMailbox};
 pub use messages::{Append, ChangeFlags, Expunge, FlagChange, MAX_EXPUNGED, MAX_FLAGGED};
 pub use operator::{Ban, BanDuration, SetMaintenanceJob, Unban, WriteAuditEntry};
+pub use properties::{MarkRecent, SetAcl, SetMetadata, Subscribe};
 pub use save::{MAX_SAVED_OCTETS, Save};
 pub use spool::{Accept, Addressee, PauseDomain, Remove, Settle, Spooled};
 pub use tenant::{CreateTenant, DEFAULT_TENANT, DEFAULT_TENANT_NAME, DeleteTenant, LimitTenant};
@@ -110,6 +114,12 @@ commands! {
     Append(Append),
     ChangeFlags(ChangeFlags),
     Expunge(Expunge),
+    ImportMessages(ImportMessages),
+    CopyMessages(CopyMessages),
+    MarkRecent(MarkRecent),
+    Subscribe(Subscribe),
+    SetAcl(SetAcl),
+    SetMetadata(SetMetadata),
     CreateMailbox(CreateMailbox),
     RenameMailbox(RenameMailbox),
     DeleteMailbox(DeleteMailbox),
@@ -126,7 +136,7 @@ impl Command {
     /// Whether the outcome is kept under the command's id, so that a repetition returns it.
     ///
     /// `Accept`, `Append` and `Settle` recognise a repetition by the history of the message, which saves two
-    /// records for each message; repeating the other exceptions does no harm.
+    /// records for each message; the other exceptions are applied again.
     #[must_use]
     pub const fn keeps_result(&self) -> bool {
         !matches!(
@@ -134,6 +144,8 @@ impl Command {
             Self::Accept(_)
                 | Self::Append(_)
                 | Self::Settle(_)
+                | Self::ChangeFlags(_)
+                | Self::MarkRecent(_)
                 | Self::PauseDomain(_)
                 | Self::Reap(_)
                 | Self::Sweep(_)
@@ -160,6 +172,14 @@ impl Command {
             Self::Append(append) => {
                 append.summary.as_ref().map_or(0, bytes::Bytes::len) + append.prefix.len()
             }
+            Self::ImportMessages(import) => import.octets(),
+            Self::CopyMessages(copy) => copy.uids.len() * import::USUAL_COPY_OCTETS,
+            Self::SetMetadata(set) => set
+                .entries
+                .iter()
+                .flat_map(|(_, value)| value)
+                .map(bytes::Bytes::len)
+                .sum(),
             _ => 0,
         };
         appended + self.accepted().map_or(0, Accept::octets)

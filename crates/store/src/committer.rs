@@ -90,6 +90,7 @@ impl Committer {
                     Ok(found) => Ok(found.map(|_| Outcome::Done)),
                     Err(_) => Err(ProposeError::Unknown),
                 },
+                Task::Outcome(id) => self.outcome(&batch, id).map_err(|_| ProposeError::Unknown),
                 Task::Write(chunks) => {
                     let chunks = chunks.into_iter().map(|(key, value)| (key, Some(value)));
                     batch.writes.extend(chunks);

@@ -126,6 +126,22 @@ pub trait Snapshot: Send + 'static {
         limit: usize,
     ) -> Result<Rows, StoreError>;
 
+    /// Calls `each` with the keys from `first` through `last` and their values, in order.
+    ///
+    /// # Errors
+    /// [`StoreError::Unreadable`]
+    fn visit(
+        &self,
+        space: Keyspace,
+        first: &[u8],
+        last: &[u8],
+        each: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StoreError> {
+        let rows = self.scan(space, Bound::Included(first), Bound::Included(last), usize::MAX)?;
+        rows.iter().for_each(|(key, value)| each(key, value));
+        Ok(())
+    }
+
     /// Whether a key exists; a large value is not read for this.
     ///
     /// # Errors

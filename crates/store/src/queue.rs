@@ -6,6 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use message::id::CommandId;
 use tokio::sync::oneshot;
 
 use crate::{apply::Outcome, command::Proposal, key::Key, options::Options, propose::ProposeError};
@@ -20,6 +21,8 @@ pub(crate) enum Task {
     Propose(Box<Proposal>),
     /// Looks the step up with which the history of an accepted message begins.
     Recall(Key),
+    /// Looks the kept outcome of a command up.
+    Outcome(CommandId),
     /// Writes chunks of a blob that nothing refers to yet, without a sync.
     Write(Vec<(Key, Bytes)>),
     /// Deletes chunks if the mark of their upload still exists.

@@ -9,6 +9,7 @@ pub mod directory;
 pub mod mailbox;
 pub mod maintenance;
 pub mod outbound;
+pub mod properties;
 pub mod reason;
 pub mod spool;
 pub mod state;
@@ -70,6 +71,11 @@ records! {
     mailbox::Vanished: "expunged messages",
     mailbox::MailboxTombstone: "deleted mailbox",
     mailbox::BlobTombstone: "deleted blob",
+    properties::Subscriptions: "subscriptions",
+    properties::Acl: "access control list",
+    properties::SharedMailboxes: "index of shared mailboxes",
+    properties::Metadata: "metadata",
+    properties::RecentMark: "mark of recent messages",
     blob::BlobRow: "blob",
     trail::TrailStep: "message history" version 2,
     audit::AuditEntry: "audit entry",

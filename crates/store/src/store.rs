@@ -8,13 +8,13 @@ use std::{
 };
 
 use message::{
-    id::{BlobId, MessageId, TenantId},
+    id::{BlobId, CommandId, MessageId, TenantId},
     time::Timestamp,
 };
 use tokio::sync::broadcast;
 
 use crate::{
-    apply::{Writes, apply},
+    apply::{Outcome, Writes, apply},
     backup::{self, BackupError, Progress, Taken},
     blob::{BlobReader, BlobRef, BlobWriter},
     command::Proposal,
@@ -176,7 +176,7 @@ impl Store {
     /// Reads what a command will read, so that the committer finds it in memory and does not wait for the disk.
     /// Blocks, and costs as much CPU time as applying the command.
     ///
-    /// Call it before `Expunge` and `ChangeFlags`, which read a record for each message; before `Append` only if the
+    /// Call it before commands that read a record for each of many messages; before `Append` only if the
     /// account got no mail lately, because its counters are in memory otherwise.
     pub fn read_ahead(&self, proposal: &Proposal) {
         // The result does not matter: the committer applies the command to what is newest then.
@@ -196,6 +196,16 @@ impl Store {
             let known = reply.await.unwrap_or(Err(ProposeError::Unknown))?;
             Ok(known.is_some())
         }
+    }
+
+    /// The [kept](crate::command::Command::keeps_result) outcome of a command; `None` if it was rejected or
+    /// withdrawn. This is answered after everything that was proposed before.
+    pub fn outcome(
+        &self,
+        id: CommandId,
+    ) -> impl Future<Output = Result<Option<Outcome>, ProposeError>> + Send + use<> {
+        let reply = self.inner.core.queue.push(Task::Outcome(id), 0);
+        async move { reply.await.unwrap_or(Err(ProposeError::Unknown)) }
     }
 
     /// A view of what is committed now.

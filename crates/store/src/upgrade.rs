@@ -252,6 +252,7 @@ impl Upgrade<'_> {
                 modseq: old.modseq,
                 document,
                 thread: own_thread(old.message),
+                saved_after: 0,
             };
             let summary = MessageSummary {
                 prefix: old.prefix,

@@ -23,7 +23,8 @@ use crate::{
             TENANT_NAMES, TENANTS,
         },
         mailbox::{
-            self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, KEYWORDS, MAILBOXES, MailboxKey, NAMES, STATES,
+            self, ACCOUNT_METADATA, ACCOUNT_STATES, ACLS, BLOB_TOMBSTONES, CHANGED, KEYWORDS,
+            MAILBOX_METADATA, MAILBOXES, MailboxKey, NAMES, RECENT_MARKS, SHARED, STATES, SUBSCRIPTIONS,
             SUMMARIES, TENANT_STATES, TOMBSTONES, VANISHED,
         },
         once::RESULTS,
@@ -163,6 +164,7 @@ impl StoreCheck<'_> {
         self.directory()?;
         self.spool()?;
         self.mailboxes()?;
+        self.properties()?;
         self.messages()?;
         self.blobs()?;
         self.each(&STEPS, |_, _, _, _, _| Ok(()))?;
@@ -342,6 +344,44 @@ impl StoreCheck<'_> {
             );
             Ok(())
         })
+    }
+
+    fn properties(&mut self) -> Result<(), Stop> {
+        self.each(&SUBSCRIPTIONS, |check, key, _, _, _| {
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&ACCOUNT_METADATA, |check, key, _, _, _| {
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&MAILBOX_METADATA, |check, key, _, _, _| {
+            check.belongs(key, &STATES)
+        })?;
+        self.each(&RECENT_MARKS, |check, key, _, _, _| check.belongs(key, &STATES))?;
+        // Entries for deleted accounts and mailboxes may be left in both tables.
+        self.each(&ACLS, |check, key, tenant, _, row| {
+            for grantee in row.0.into_keys() {
+                if check.view.has(&mailbox::account_state(tenant, grantee))? {
+                    check.add("indexes of shared mailboxes", key, &grantee, 1);
+                }
+            }
+            check.belongs(key, &STATES)
+        })?;
+        self.each(&SHARED, |check, key, tenant, grantee, row| {
+            for (owner, id) in row.0 {
+                let place = MailboxKey::new(tenant, owner, id);
+                if check.view.has(&place.state())? {
+                    check.add("indexes of shared mailboxes", &place.acl(), &grantee, -1);
+                }
+            }
+            check.belongs(key, &ACCOUNT_STATES)
+        })
+    }
+
+    /// Checks that the id of a record has a record in another table.
+    fn belongs<I, R>(&mut self, key: &Key, owners: &Table<I, R>) -> Result<(), Stop> {
+        let exists = self.view.has(&sibling(key, owners))?;
+        self.expect(key, exists, "its account or mailbox does not exist");
+        Ok(())
     }
 
     fn messages(&mut self) -> Result<(), Stop> {

@@ -12,7 +12,7 @@ use crate::{
     command::Spooled,
     record::{
         ban::{Ban, Network},
-        mailbox::{Flags, MailboxState, ModSeq, Uid},
+        mailbox::{Flags, MailboxState, Uid},
         spool::{Destination, Priority, RecipientNumber},
     },
 };
@@ -64,12 +64,9 @@ pub enum Change {
     Removed { tenant: TenantId, message: MessageId },
     /// The messages of a mailbox changed.
     Mailbox(MailboxChange),
-    /// Mailboxes of an account were created, deleted or renamed, at this MODSEQ.
-    MailboxList {
-        tenant: TenantId,
-        account: AccountId,
-        modseq: ModSeq,
-    },
+    /// Mailboxes that an account owns or has rights to were created, deleted or renamed, or their ACL or
+    /// metadata changed; or the account's subscriptions or metadata did.
+    MailboxList { tenant: TenantId, account: AccountId },
     /// A network was banned, or is not banned any more.
     Ban(Network, Option<Ban>),
     /// A deletion left something to remove.

@@ -24,7 +24,7 @@ pub enum Rejected {
     /// There is no such mailbox, or it belongs to another account.
     #[error("no such mailbox")]
     NoSuchMailbox,
-    /// The message is not in the spool.
+    /// The message is not in the spool, or not in the mailbox.
     #[error("no such message")]
     NoSuchMessage,
     /// The recipient is not pending.

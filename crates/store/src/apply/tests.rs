@@ -66,6 +66,7 @@ impl Map {
                 tenant,
                 account: account(),
                 mailbox,
+                parent: None,
             }));
         }
         map
@@ -414,6 +415,7 @@ fn a_mailbox_has_a_limited_number_of_keywords_in_their_first_spelling() {
         tenant: TENANT,
         account: account(),
         mailbox: new_mailbox(1, "other"),
+        parent: None,
     }));
     map.must(Command::Append(Append {
         mailbox,
@@ -451,6 +453,7 @@ fn the_largest_expunge_is_within_the_limits_and_leaves_nothing() {
     let applied = map.must(Command::Expunge(Expunge {
         mailbox: place(0),
         uids,
+        only_deleted: false,
     }));
     let is_left = |key: &Key| key::mailbox::CHANGED.has(key) || key.space == Keyspace::Summary;
     assert!(!map.rows.keys().any(is_left));
@@ -472,6 +475,7 @@ fn the_largest_account_can_be_renamed_and_deleted() {
         tenant: TENANT,
         account: account(),
         mailbox: new_mailbox(MAX_MAILBOXES, "one more"),
+        parent: None,
     }));
     assert_eq!(
         too_many.err(),

@@ -94,6 +94,14 @@ impl BlobWriter {
         SealedBlob { blob, last_chunk }
     }
 
+    /// Completes the blob, which deletes its chunks by itself if it is not used.
+    #[must_use]
+    pub fn seal_pending(self) -> PendingBlob {
+        let store = (self.chunks > 0).then(|| (Arc::clone(&self.core), self.tenant));
+        let sealed = self.seal();
+        PendingBlob { sealed, store }
+    }
+
     async fn write_chunk(&mut self) -> Result<(), BlobError> {
         if !self.space.holds() {
             return Err(BlobError::Full);
@@ -122,5 +130,29 @@ impl BlobWriter {
 impl Drop for BlobWriter {
     fn drop(&mut self) {
         self.core.discard(self.tenant, self.id, self.chunks);
+    }
+}
+
+/// A complete blob. When this is dropped, its chunks are deleted unless a command that refers to it was applied.
+#[derive(Debug)]
+pub struct PendingBlob {
+    /// The blob.
+    pub sealed: SealedBlob,
+    store: Option<(Arc<Core>, TenantId)>,
+}
+
+impl From<SealedBlob> for PendingBlob {
+    /// The chunks still belong to the caller.
+    fn from(sealed: SealedBlob) -> Self {
+        Self { sealed, store: None }
+    }
+}
+
+impl Drop for PendingBlob {
+    fn drop(&mut self) {
+        if let Some((core, tenant)) = &self.store {
+            let blob = &self.sealed.blob;
+            core.discard(*tenant, blob.id, blob.chunks.saturating_sub(1));
+        }
     }
 }

@@ -11,16 +11,18 @@ use super::{
     credential::check_password,
     domain::count_address,
     mailbox::{MAX_MAILBOXES, NewMailbox, add_mailbox, bury_mailbox},
+    properties::notify_grantees,
 };
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::{
         directory::{account, address, domain},
-        mailbox::{MailboxKey, account_state, name, tenant_state},
+        mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
     },
     record::{
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Password},
         mailbox::{DocumentId, MailboxName, ModSeq, Named, UidValidity},
+        properties::Subscriptions,
         state::{AccountState, Limits, TenantState, Usage},
     },
 };
@@ -108,6 +110,9 @@ impl CreateAccount {
         for mailbox in &self.mailboxes {
             add_mailbox(self.tenant, self.account, &mut state, mailbox, tx)?;
         }
+        let subscribed = self.mailboxes.iter().filter(|mailbox| mailbox.subscribed);
+        let subscribed = Subscriptions(subscribed.map(|mailbox| mailbox.name.clone()).collect());
+        tx.put(subscriptions(self.tenant, self.account), &subscribed)?;
         tx.put(account_state(self.tenant, self.account), &state)?;
         tx.notify(Change::Account(self.tenant, self.account));
         tx.notify(Change::Address(self.tenant, self.address.clone()));
@@ -145,6 +150,8 @@ impl DeleteAccount {
         if state.list_modseq != self.list_modseq || self.mailboxes.len() != state.mailboxes as usize {
             return Err(Rejected::Stale("the list of mailboxes has changed"));
         }
+        let ids = self.mailboxes.iter().map(|(id, _)| *id);
+        notify_grantees(self.tenant, self.account, ids, tx)?;
         for (mailbox, text) in &self.mailboxes {
             let name_key = name(self.tenant, self.account, text);
             let named: Named = tx.get(&name_key, Rejected::NoSuchMailbox)?;
@@ -173,6 +180,9 @@ impl DeleteAccount {
         tx.delete(key);
         tx.delete(address(self.tenant, &self.address.lookup_key()));
         tx.delete(state_key);
+        tx.delete(subscriptions(self.tenant, self.account));
+        tx.delete(shared(self.tenant, self.account));
+        tx.delete(metadata(self.tenant, self.account, None));
         tx.notify(Change::Account(self.tenant, self.account));
         tx.notify(Change::Address(self.tenant, self.address.clone()));
         Ok(Outcome::Done)

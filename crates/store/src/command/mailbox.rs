@@ -4,18 +4,21 @@ use std::collections::BTreeSet;
 
 use message::id::{AccountId, MailboxId, TenantId};
 
-use super::tenant::reduce_usage;
+use super::{
+    properties::{Subscribe, inherit_acl, notify_grantees},
+    tenant::reduce_usage,
+};
 use crate::{
     apply::{
         Change, Outcome, Rejected, Transaction, bounded,
         change::{MailboxChange, MailboxEvent},
         rejected::Noun,
     },
-    key::mailbox::{MailboxKey, account_state, name},
+    key::mailbox::{MailboxKey, account_state, metadata, name},
     record::{
         mailbox::{
-            MAX_MAILBOX_NAME_OCTETS, Mailbox, MailboxName, MailboxState, MailboxTombstone, ModSeq, Named,
-            SpecialUse, Uid,
+            FIRST_MAILBOXES, MAX_MAILBOX_NAME_OCTETS, Mailbox, MailboxName, MailboxState, MailboxTombstone,
+            ModSeq, Named, SpecialUse, Uid,
         },
         state::{AccountState, Usage},
     },
@@ -33,6 +36,8 @@ pub struct CreateMailbox {
     pub account: AccountId,
     /// The mailbox.
     pub mailbox: NewMailbox,
+    /// A mailbox of the account whose ACL it inherits.
+    pub parent: Option<MailboxId>,
 }
 
 /// A mailbox to create.
@@ -44,7 +49,7 @@ pub struct NewMailbox {
     pub name: MailboxName,
     /// Its special use, if any.
     pub special_use: Option<SpecialUse>,
-    /// Whether the owner is subscribed to it.
+    /// Whether its name is added to the owner's subscriptions.
     pub subscribed: bool,
 }
 
@@ -52,14 +57,6 @@ impl NewMailbox {
     /// The mailboxes of a new account: INBOX, Drafts, Sent, Junk, Trash and Archive.
     #[must_use]
     pub fn first(ids: [MailboxId; 6]) -> Vec<Self> {
-        let uses = [
-            ("INBOX", None),
-            ("Drafts", Some(SpecialUse::Drafts)),
-            ("Sent", Some(SpecialUse::Sent)),
-            ("Junk", Some(SpecialUse::Junk)),
-            ("Trash", Some(SpecialUse::Trash)),
-            ("Archive", Some(SpecialUse::Archive)),
-        ];
         let new = |(id, (name, special_use))| {
             Some(Self {
                 id,
@@ -68,7 +65,7 @@ impl NewMailbox {
                 subscribed: true,
             })
         };
-        ids.into_iter().zip(uses).filter_map(new).collect()
+        ids.into_iter().zip(FIRST_MAILBOXES).filter_map(new).collect()
     }
 }
 
@@ -80,6 +77,22 @@ impl CreateMailbox {
         let uid_validity = account.next_uid_validity;
         add_mailbox(self.tenant, self.account, &mut account, &self.mailbox, tx)?;
         tx.put(key, &account)?;
+        if let Some(parent) = self.parent {
+            inherit_acl(
+                &MailboxKey::new(self.tenant, self.account, self.mailbox.id),
+                parent,
+                tx,
+            )?;
+        }
+        if self.mailbox.subscribed {
+            let subscribe = Subscribe {
+                tenant: self.tenant,
+                account: self.account,
+                name: self.mailbox.name.clone(),
+                subscribed: true,
+            };
+            subscribe.apply(tx)?;
+        }
         Ok(Outcome::MailboxCreated { uid_validity })
     }
 }
@@ -141,6 +154,7 @@ impl RenameMailbox {
             tx.put(key.mailbox(), &row)?;
         }
         list_changed(self.tenant, self.account, &mut account, tx)?;
+        notify_grantees(self.tenant, self.account, ids, tx)?;
         tx.put(state_key, &account)?;
         Ok(Outcome::Done)
     }
@@ -193,6 +207,7 @@ impl DeleteMailbox {
             return Err(Rejected::Stale("the mailbox has another name"));
         }
         list_changed(key.tenant, key.account, &mut account, tx)?;
+        notify_grantees(key.tenant, key.account, [key.mailbox], tx)?;
         let usage = bury_mailbox(key, &mailbox.name, account.modseq, tx)?;
         account.usage = account.usage.minus(usage);
         account.mailboxes = account.mailboxes.saturating_sub(1);
@@ -215,6 +230,9 @@ pub(super) fn bury_mailbox(
     tx.delete(key.mailbox());
     tx.delete(key.state());
     tx.delete(key.keywords());
+    tx.delete(key.acl());
+    tx.delete(key.recent());
+    tx.delete(metadata(key.tenant, key.account, Some(key.mailbox)));
     if state.usage.messages > 0 || state.vanished > 0 {
         let tombstone = MailboxTombstone {
             owner: key.account,
@@ -256,7 +274,7 @@ pub(super) fn add_mailbox(
         name: new.name.clone(),
         owner,
         special_use: new.special_use,
-        subscribed: new.subscribed,
+        unused: false,
         created: tx.at,
     };
     let state = MailboxState {
@@ -287,7 +305,6 @@ fn list_changed(
     tx.notify(Change::MailboxList {
         tenant,
         account: owner,
-        modseq: account.modseq,
     });
     Ok(())
 }
@@ -295,4 +312,11 @@ fn list_changed(
 pub(super) fn next_modseq(account: &AccountState) -> Result<ModSeq, Rejected> {
     let next = account.modseq.next();
     next.ok_or_else(|| Rejected::broken("no MODSEQ is left"))
+}
+
+/// The counters of a mailbox, if it belongs to the account that its key names.
+pub(super) fn mailbox_state(key: &MailboxKey, tx: &Transaction<'_>) -> Result<MailboxState, Rejected> {
+    let state: Option<MailboxState> = tx.find(&key.state())?;
+    let state = state.filter(|state| state.owner == key.account);
+    state.ok_or(Rejected::NoSuchMailbox)
 }

@@ -11,7 +11,7 @@ use message::{
 
 use super::{
     cleanup::release_blob,
-    mailbox::next_modseq,
+    mailbox::{mailbox_state, next_modseq},
     spool::{Accept, PendingRecipient},
     tenant::reduce_usage,
 };
@@ -29,7 +29,7 @@ use crate::{
     record::{
         blob::BlobRow,
         mailbox::{
-            Changed, Flags, Keywords, MAX_KEYWORDS, MAX_MAILBOX_KEYWORDS, MAX_PREFIX_OCTETS,
+            Changed, DocumentId, Flags, Keywords, MAX_KEYWORDS, MAX_MAILBOX_KEYWORDS, MAX_PREFIX_OCTETS,
             MAX_SUMMARY_OCTETS, MailboxMessage, MailboxState, MessageSummary, ModSeq, Parsed, StoredFlags,
             SystemFlags, Uid, Vanished,
         },
@@ -84,73 +84,28 @@ impl Append {
                 _ => Err(Rejected::Stale("the attempt has ended")),
             };
         }
-        self.check()?;
         let pending = PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx)?;
         let key = MailboxKey::new(self.tenant, self.account, self.mailbox);
-        let account_key = account_state(self.tenant, self.account);
-        let mut tenant: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
-        let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
-        let mut mailbox: MailboxState = tx.get(&key.state(), Rejected::NoSuchMailbox)?;
-        if mailbox.owner != self.account {
-            return Err(Rejected::NoSuchMailbox);
-        }
-
-        let size = pending.message.octets.saturating_add(self.prefix.len() as u64);
-        let added = Usage::of_message(size);
-        account.usage = account.usage.plus(added);
-        tenant.usage = tenant.usage.plus(added);
-        if !account.limits.allow(account.usage) {
-            return Err(Rejected::OverQuota { whose: Noun::Account });
-        }
-        if !tenant.limits.allow(tenant.usage) {
-            return Err(Rejected::OverQuota { whose: Noun::Tenant });
-        }
-        let (uid, modseq) = (mailbox.uid_next, next_modseq(&account)?);
-        account.modseq = modseq;
-        mailbox.highest_modseq = modseq;
-        let uid_next = uid.next();
-        mailbox.uid_next = uid_next.ok_or(Rejected::NotPermitted("no UID is left in the mailbox"))?;
-        mailbox.usage = mailbox.usage.plus(added);
-        count_flags(&mut mailbox, None, Some(self.flags.system));
-        let document = account.next_document;
-        let next_document = document.next();
-        account.next_document =
-            next_document.ok_or(Rejected::NotPermitted("no document id is left in the account"))?;
-        let (flags, keywords) = numbered(&key, &self.flags, tx)?;
-        if let Some(keywords) = keywords {
-            tx.put(key.keywords(), &keywords)?;
-        }
-        tx.put(tenant_state(self.tenant), &tenant)?;
-        tx.put(account_key, &account)?;
-        tx.put(key.state(), &mailbox)?;
-
-        let row = MailboxMessage {
+        let message = AddedMessage {
             message: self.message,
             other_blob: pending.message.other_blob,
-            size,
-            flags,
+            size: pending.message.octets.saturating_add(self.prefix.len() as u64),
+            flags: self.flags.clone(),
             internal_date: self.internal_date,
-            appended: modseq,
-            modseq,
-            document,
+            document: None,
             thread: self.thread,
+            summary: MessageSummary {
+                prefix: self.prefix.clone(),
+                parsed: self.parsed,
+                summary: self.summary.clone(),
+            },
         };
-        let summary = MessageSummary {
-            prefix: self.prefix.clone(),
-            parsed: self.parsed,
-            summary: self.summary.clone(),
-        };
-        let appended = Appended {
-            mailbox: self.mailbox,
-            uid_validity: mailbox.uid_validity,
-            uid,
-            modseq,
-        };
-        tx.put(key.message(uid), &row)?;
-        tx.put(key.summary(uid), &summary)?;
+        let appended = message.add(&key, tx)?;
+        check_account_quota(&key, tx)?;
+        check_tenant_quota(self.tenant, tx)?;
         // The last recipient takes over the spool's reference to the blob, which saves writing the count.
         if !pending.is_last() {
-            count_reference(self.tenant, row.blob(), tx)?;
+            count_reference(self.tenant, pending.message.blob(self.message), tx)?;
         }
         if let Some(accept) = &self.accept {
             accept.apply(tx)?;
@@ -161,32 +116,115 @@ impl Append {
             parsed: self.parsed,
         };
         pending.finish("", event, tx)?;
+        Ok(Outcome::Appended(appended))
+    }
+}
+
+/// A message that enters a mailbox by delivery, import or copy. The fields are those of [`MailboxMessage`].
+pub(super) struct AddedMessage {
+    pub(super) message: MessageId,
+    pub(super) other_blob: Option<BlobId>,
+    pub(super) size: u64,
+    pub(super) flags: Flags,
+    pub(super) internal_date: Timestamp,
+    /// `None` if it is new to the account.
+    pub(super) document: Option<DocumentId>,
+    pub(super) thread: ThreadId,
+    pub(super) summary: MessageSummary,
+}
+
+impl AddedMessage {
+    /// Stores it with the next UID and MODSEQ. Quotas and the reference to its blob are left to the caller.
+    pub(super) fn add(self, key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<Appended, Rejected> {
+        let summary = self.summary.summary.as_ref().map_or(0, Bytes::len);
+        bounded(
+            "added header fields",
+            self.summary.prefix.len(),
+            MAX_PREFIX_OCTETS,
+        )?;
+        bounded("keywords", self.flags.keywords().len(), MAX_KEYWORDS)?;
+        bounded("summary", summary, MAX_SUMMARY_OCTETS)?;
+        let (tenant_key, account_key) = (tenant_state(key.tenant), account_state(key.tenant, key.account));
+        let mut tenant: TenantState = tx.get(&tenant_key, Rejected::NoSuchTenant)?;
+        let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
+        let mut mailbox = mailbox_state(key, tx)?;
+
+        for usage in [&mut tenant.usage, &mut account.usage, &mut mailbox.usage] {
+            *usage = usage.plus(Usage::of_message(self.size));
+        }
+        let (uid, modseq) = (mailbox.uid_next, next_modseq(&account)?);
+        account.modseq = modseq;
+        mailbox.highest_modseq = modseq;
+        let uid_next = uid.next();
+        mailbox.uid_next = uid_next.ok_or(Rejected::NotPermitted("no UID is left in the mailbox"))?;
+        count_flags(&mut mailbox, None, Some(self.flags.system));
+        let document = self.document.unwrap_or(account.next_document);
+        if self.document.is_none() {
+            let next = document.next();
+            account.next_document =
+                next.ok_or(Rejected::NotPermitted("no document id is left in the account"))?;
+        }
+        let (flags, keywords) = numbered(key, &self.flags, tx)?;
+        if let Some(keywords) = keywords {
+            tx.put(key.keywords(), &keywords)?;
+        }
+        let row = MailboxMessage {
+            message: self.message,
+            other_blob: self.other_blob,
+            size: self.size,
+            flags,
+            internal_date: self.internal_date,
+            appended: modseq,
+            modseq,
+            document,
+            thread: self.thread,
+            saved_after: tx.at.as_secs() as i64 - self.message.id().timestamp().as_secs() as i64,
+        };
+        tx.put(tenant_key, &tenant)?;
+        tx.put(account_key, &account)?;
+        tx.put(key.state(), &mailbox)?;
+        tx.put(key.message(uid), &row)?;
+        tx.put(key.summary(uid), &self.summary)?;
         tx.notify(Change::Mailbox(MailboxChange {
-            tenant: self.tenant,
-            mailbox: self.mailbox,
+            tenant: key.tenant,
+            mailbox: key.mailbox,
             state: mailbox,
             what: MailboxEvent::Appended {
                 uid,
                 message: self.message,
-                size,
-                flags: self.flags.clone(),
+                size: self.size,
+                flags: self.flags,
             },
         }));
-        Ok(Outcome::Appended(appended))
-    }
-
-    fn check(&self) -> Result<(), Rejected> {
-        let summary = self.summary.as_ref().map_or(0, Bytes::len);
-        bounded("added header fields", self.prefix.len(), MAX_PREFIX_OCTETS)?;
-        bounded("keywords", self.flags.keywords().len(), MAX_KEYWORDS)?;
-        bounded("summary", summary, MAX_SUMMARY_OCTETS)
+        Ok(Appended {
+            mailbox: key.mailbox,
+            uid_validity: mailbox.uid_validity,
+            uid,
+            modseq,
+        })
     }
 }
 
-fn count_reference(tenant: TenantId, blob: BlobId, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+pub(super) fn check_account_quota(key: &MailboxKey, tx: &Transaction<'_>) -> Result<(), Rejected> {
+    let account: AccountState = tx.get(&account_state(key.tenant, key.account), Rejected::NoSuchAccount)?;
+    let allowed = account.limits.allow(account.usage).then_some(());
+    allowed.ok_or(Rejected::OverQuota { whose: Noun::Account })
+}
+
+pub(super) fn check_tenant_quota(tenant: TenantId, tx: &Transaction<'_>) -> Result<(), Rejected> {
+    let tenant: TenantState = tx.get(&tenant_state(tenant), Rejected::NoSuchTenant)?;
+    let allowed = tenant.limits.allow(tenant.usage).then_some(());
+    allowed.ok_or(Rejected::OverQuota { whose: Noun::Tenant })
+}
+
+pub(super) fn count_reference(
+    tenant: TenantId,
+    blob: BlobId,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
     tx.update(
         blob_key(tenant, blob),
-        Rejected::broken("a spooled message has no blob"),
+        Rejected::broken("a message has no blob"),
         |row: &mut BlobRow| {
             let refs = row.refs.checked_add(1);
             row.refs = refs.ok_or_else(|| Rejected::broken("a blob has too many references"))?;
@@ -249,10 +287,11 @@ impl ChangeFlags {
         let key = &self.mailbox;
         let account_key = account_state(key.tenant, key.account);
         let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
-        let mut mailbox: MailboxState = tx.get(&key.state(), Rejected::NoSuchMailbox)?;
+        let mut mailbox = mailbox_state(key, tx)?;
         let modseq = next_modseq(&account)?;
         let (flags, keywords) = match &self.change {
             FlagChange::Add(flags) | FlagChange::Replace(flags) => numbered(key, flags, tx)?,
+            FlagChange::Remove(flags) if flags.keywords().is_empty() => numbered(key, flags, tx)?,
             FlagChange::Remove(flags) => {
                 let keywords: Keywords = tx.find(&key.keywords())?.unwrap_or_default();
                 (keywords.numbers(flags), None)
@@ -313,6 +352,8 @@ pub struct Expunge {
     pub mailbox: MailboxKey,
     /// At most [`MAX_EXPUNGED`] messages.
     pub uids: Vec<Uid>,
+    /// Skips messages without `\Deleted`: another session may have removed the flag.
+    pub only_deleted: bool,
 }
 
 /// How many messages one command may delete.
@@ -324,13 +365,16 @@ impl Expunge {
         let key = &self.mailbox;
         let account_key = account_state(key.tenant, key.account);
         let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
-        let mut mailbox: MailboxState = tx.get(&key.state(), Rejected::NoSuchMailbox)?;
+        let mut mailbox = mailbox_state(key, tx)?;
 
         let (mut uids, mut removed) = (Vec::new(), Usage::default());
         for uid in self.uids.iter().copied().collect::<BTreeSet<Uid>>() {
             let Some(message) = tx.find::<MailboxMessage>(&key.message(uid))? else {
                 continue;
             };
+            if self.only_deleted && !message.flags.system.deleted() {
+                continue;
+            }
             removed = removed.plus(Usage::of_message(message.size));
             count_flags(&mut mailbox, Some(message.flags.system), None);
             remove_message(key, uid, &message, tx)?;

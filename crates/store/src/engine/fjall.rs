@@ -255,6 +255,20 @@ impl Snapshot for FjallSnapshot {
         Ok(value.map(Bytes::from))
     }
 
+    fn visit(
+        &self,
+        space: Keyspace,
+        first: &[u8],
+        last: &[u8],
+        each: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<(), StoreError> {
+        for record in self.snapshot.range(self.keyspaces.of(space), first..=last) {
+            let (key, value) = record.into_inner().map_err(unreadable)?;
+            each(&key, &value);
+        }
+        Ok(())
+    }
+
     fn has(&self, key: &Key) -> Result<bool, StoreError> {
         self.snapshot
             .contains_key(self.keyspaces.of(key.space), &key.bytes)

@@ -11,6 +11,7 @@ use crate::record::{
         BlobTombstone, Changed, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
         MailboxTombstone, MessageSummary, ModSeq, Named, Uid, Vanished,
     },
+    properties::{Acl, Metadata, RecentMark, SharedMailboxes, Subscriptions},
     state::{AccountState, TenantState},
 };
 
@@ -34,6 +35,18 @@ pub const KEYWORDS: Table<MailboxId, Keywords> = Table::new(Keyspace::Mailbox, b
 pub const CHANGED: Table<(MailboxId, ModSeq, Uid), Changed> = Table::new(Keyspace::Mailbox, b'c');
 /// UIDs of expunged messages.
 pub const VANISHED: Table<(MailboxId, ModSeq), Vanished> = Table::new(Keyspace::Mailbox, b'v');
+/// Subscriptions of accounts.
+pub const SUBSCRIPTIONS: Table<AccountId, Subscriptions> = Table::new(Keyspace::Mailbox, b'u');
+/// Access control lists.
+pub const ACLS: Table<MailboxId, Acl> = Table::new(Keyspace::Mailbox, b'l');
+/// The mailboxes that are shared with each account.
+pub const SHARED: Table<AccountId, SharedMailboxes> = Table::new(Keyspace::Mailbox, b'h');
+/// Metadata of accounts.
+pub const ACCOUNT_METADATA: Table<AccountId, Metadata> = Table::new(Keyspace::Mailbox, b'd');
+/// Metadata of mailboxes.
+pub const MAILBOX_METADATA: Table<MailboxId, Metadata> = Table::new(Keyspace::Mailbox, b'e');
+/// Marks for `\Recent`.
+pub const RECENT_MARKS: Table<MailboxId, RecentMark> = Table::new(Keyspace::Mailbox, b'r');
 /// Deleted mailboxes whose messages are still there.
 pub const TOMBSTONES: Table<MailboxId, MailboxTombstone> = Table::new(Keyspace::Mailbox, b'z');
 /// Deleted blobs whose chunks are still there.
@@ -49,6 +62,25 @@ pub fn tenant_state(tenant: TenantId) -> Key {
 #[must_use]
 pub fn account_state(tenant: TenantId, account: AccountId) -> Key {
     ACCOUNT_STATES.key(tenant, Partition::of_account(account), &[account.as_bytes()])
+}
+
+/// The subscriptions of an account.
+pub(crate) fn subscriptions(tenant: TenantId, account: AccountId) -> Key {
+    SUBSCRIPTIONS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
+}
+
+/// The mailboxes that are shared with an account.
+pub(crate) fn shared(tenant: TenantId, account: AccountId) -> Key {
+    SHARED.key(tenant, Partition::of_account(account), &[account.as_bytes()])
+}
+
+/// The metadata of an account, or of one of its mailboxes.
+pub(crate) fn metadata(tenant: TenantId, account: AccountId, mailbox: Option<MailboxId>) -> Key {
+    let partition = Partition::of_account(account);
+    match mailbox {
+        Some(mailbox) => MAILBOX_METADATA.key(tenant, partition, &[mailbox.as_bytes()]),
+        None => ACCOUNT_METADATA.key(tenant, partition, &[account.as_bytes()]),
+    }
 }
 
 /// The name of a mailbox.
@@ -139,6 +171,16 @@ impl MailboxKey {
     #[must_use]
     pub fn keywords(&self) -> Key {
         self.key(&KEYWORDS, [&[], &[]])
+    }
+
+    /// Its access control list.
+    pub(crate) fn acl(&self) -> Key {
+        self.key(&ACLS, [&[], &[]])
+    }
+
+    /// Its mark for `\Recent`.
+    pub(crate) fn recent(&self) -> Key {
+        self.key(&RECENT_MARKS, [&[], &[]])
     }
 
     /// The index entry of a message whose flags changed.

@@ -1,6 +1,9 @@
 //! Reads of mailboxes and their messages.
 
-use std::{collections::BTreeSet, ops::RangeInclusive};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use bytes::Bytes;
 use message::id::{AccountId, MailboxId, TenantId};
@@ -14,11 +17,12 @@ use crate::{
         mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
     },
     record::{
-        Record,
+        Record, decode,
         mailbox::{
-            Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState, MessageSummary, ModSeq, Named, Uid,
-            Vanished,
+            Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState, MessageSummary, ModSeq, Named,
+            Rights, Uid, Vanished,
         },
+        properties::{Acl, Metadata, RecentMark, SharedMailboxes, Subscriptions},
     },
     view::View,
 };
@@ -50,14 +54,19 @@ pub struct Content {
 pub fn mailboxes(view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<MailboxEntry>, StoreError> {
     let mut entries = Vec::new();
     for (_, id) in names(view, tenant, account)? {
-        let key = MailboxKey::new(tenant, account, id);
-        if let (Some(mailbox), Some(state)) =
-            (undamaged(view, &key.mailbox())?, undamaged(view, &key.state())?)
-        {
-            entries.push(MailboxEntry { id, mailbox, state });
-        }
+        entries.extend(entry(view, MailboxKey::new(tenant, account, id))?);
     }
     Ok(entries)
+}
+
+/// A mailbox with its counters.
+///
+/// # Errors
+/// [`StoreError`]
+pub fn entry(view: &View, key: MailboxKey) -> Result<Option<MailboxEntry>, StoreError> {
+    let id = key.mailbox;
+    let records = undamaged(view, &key.mailbox())?.zip(undamaged(view, &key.state())?);
+    Ok(records.map(|(mailbox, state)| MailboxEntry { id, mailbox, state }))
 }
 
 /// The names of all mailboxes of an account, in order.
@@ -121,6 +130,32 @@ pub fn messages(
     page(view, &MESSAGES, uids, |uid| key.message(uid), limit)
 }
 
+/// Calls `each` for all messages with these UIDs, in order. Faster than [`messages`]: nothing is copied.
+///
+/// # Errors
+/// [`StoreError`]
+pub fn each_message(
+    view: &View,
+    key: MailboxKey,
+    uids: RangeInclusive<Uid>,
+    mut each: impl FnMut(Uid, MailboxMessage),
+) -> Result<(), StoreError> {
+    if uids.is_empty() {
+        return Ok(());
+    }
+    let (first, last) = uids.into_inner();
+    let (space, first, last) = (MESSAGES.space, key.message(first), key.message(last));
+    view.visit(space, &first.bytes, &last.bytes, &mut |bytes, value| {
+        if let (Some((_, (_, uid))), Ok(message)) = (MESSAGES.parse(bytes), decode(value)) {
+            return each(uid, message);
+        }
+        let bytes = bytes.to_vec();
+        if let Err(damaged) = MESSAGES.decode(&Key { space, bytes }, value) {
+            view.report(&damaged);
+        }
+    })
+}
+
 /// The summaries of the first `limit` messages with these UIDs; see [`messages`].
 ///
 /// # Errors
@@ -182,10 +217,7 @@ pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>
     }))
 }
 
-/// The messages that were appended or changed after a MODSEQ: CHANGEDSINCE of RFC 7162 §3.1.4.
-///
-/// Messages whose flags changed are in an index. Appended ones are the last of the mailbox, because their
-/// MODSEQ grows with the UID: the first of them is found by binary search.
+/// The messages whose flags were changed after a MODSEQ. Those that were only appended are not among them.
 ///
 /// # Errors
 /// [`StoreError`]
@@ -193,25 +225,9 @@ pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTr
     let Some(next) = modseq.next() else {
         return Ok(BTreeSet::new());
     };
-    let all = Range::prefix(&key.all(&MESSAGES));
-    let (mut low, mut high) = (0, u32::MAX);
-    while low < high {
-        let middle = low + (high - low) / 2;
-        let range = all.clone().starting(key.message(Uid::new(middle)).bytes);
-        match MESSAGES.records(view, range).next().transpose()? {
-            Some(((_, uid), message)) if message.appended <= modseq => low = uid.get().saturating_add(1),
-            _ => high = middle,
-        }
-    }
     let changed = Range::prefix(&key.all(&CHANGED)).starting(key.changed(next, Uid::default()).bytes);
-    let changed = CHANGED
-        .records(view, changed)
-        .map(|row| row.map(|((.., uid), _)| uid));
-    let appended = all.starting(key.message(Uid::new(low)).bytes);
-    let appended = MESSAGES
-        .records(view, appended)
-        .map(|row| row.map(|((_, uid), _)| uid));
-    changed.chain(appended).collect()
+    let changed = CHANGED.records(view, changed);
+    changed.map(|row| row.map(|((.., uid), _)| uid)).collect()
 }
 
 /// The UIDs that were expunged after a MODSEQ: VANISHED of RFC 7162 §3.2. `None` if records of that time were
@@ -248,4 +264,93 @@ pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSe
         .into_iter()
         .map(|((_, modseq), row)| (modseq, row))
         .collect())
+}
+
+/// The names that an account is subscribed to.
+///
+/// # Errors
+/// [`ReadError`]
+pub fn subscriptions(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<BTreeSet<MailboxName>, ReadError> {
+    let Subscriptions(names) = record(view, &keys::subscriptions(tenant, account))?.unwrap_or_default();
+    Ok(names)
+}
+
+/// The rights of all accounts to a mailbox, except those of its owner.
+///
+/// # Errors
+/// [`ReadError`]
+pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, ReadError> {
+    let mut current = Vec::new();
+    for (grantee, rights) in record::<Acl>(view, &key.acl())?.unwrap_or_default().0 {
+        if view.has(&keys::account_state(key.tenant, grantee))? {
+            current.push((grantee, rights));
+        }
+    }
+    Ok(current)
+}
+
+/// The rights of an account to a mailbox: all, without a read, if the key names it as the owner. A damaged ACL
+/// grants nothing.
+///
+/// # Errors
+/// [`StoreError`]
+pub fn rights(view: &View, key: MailboxKey, account: AccountId) -> Result<Rights, StoreError> {
+    if account == key.account {
+        return Ok(Rights::ALL);
+    }
+    let Acl(acl) = undamaged(view, &key.acl())?.unwrap_or_default();
+    match acl.get(&account) {
+        Some(rights) if view.has(&keys::account_state(key.tenant, account))? => Ok(*rights),
+        _ => Ok(Rights::NONE),
+    }
+}
+
+/// The mailboxes of others that an account has rights to, by owner.
+///
+/// # Errors
+/// [`StoreError`]
+pub fn shared_with(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Vec<(MailboxEntry, Rights)>, StoreError> {
+    let SharedMailboxes(index) = undamaged(view, &keys::shared(tenant, account))?.unwrap_or_default();
+    let mut shared = Vec::new();
+    for (owner, mailbox) in index {
+        let key = MailboxKey::new(tenant, owner, mailbox);
+        let rights = rights(view, key, account)?;
+        if rights != Rights::NONE {
+            shared.extend(entry(view, key)?.map(|entry| (entry, rights)));
+        }
+    }
+    Ok(shared)
+}
+
+/// The shared metadata of an account or of one of its mailboxes, and the private entries of `user`.
+///
+/// # Errors
+/// [`ReadError`]
+pub fn metadata(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    mailbox: Option<MailboxId>,
+    user: AccountId,
+) -> Result<BTreeMap<String, Bytes>, ReadError> {
+    let Metadata(mut by_user) = record(view, &keys::metadata(tenant, account, mailbox))?.unwrap_or_default();
+    let visible = [None, Some(user)].map(|user| by_user.remove(&user).unwrap_or_default());
+    Ok(visible.into_iter().flatten().collect())
+}
+
+/// The UID up to which messages were reported as `\Recent`; 0 at first.
+///
+/// # Errors
+/// [`StoreError`]
+pub fn recent_mark(view: &View, key: MailboxKey) -> Result<Uid, StoreError> {
+    let RecentMark(mark) = undamaged(view, &key.recent())?.unwrap_or_default();
+    Ok(mark)
 }

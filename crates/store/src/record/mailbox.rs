@@ -16,6 +16,16 @@ pub const MAX_PREFIX_OCTETS: usize = 1024;
 /// Octets of a stored summary. A larger one is not stored but computed on request.
 pub const MAX_SUMMARY_OCTETS: usize = 12 << 10;
 
+/// The mailboxes of a new account.
+pub(crate) const FIRST_MAILBOXES: [(&str, Option<SpecialUse>); 6] = [
+    ("INBOX", None),
+    ("Drafts", Some(SpecialUse::Drafts)),
+    ("Sent", Some(SpecialUse::Sent)),
+    ("Junk", Some(SpecialUse::Junk)),
+    ("Trash", Some(SpecialUse::Trash)),
+    ("Archive", Some(SpecialUse::Archive)),
+];
+
 /// The mailbox that has a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Named {
@@ -32,8 +42,8 @@ pub struct Mailbox {
     pub owner: AccountId,
     /// Its special use. RFC 6154
     pub special_use: Option<SpecialUse>,
-    /// Whether its owner is subscribed to it. RFC 9051 §6.3.7
-    pub subscribed: bool,
+    /// Keeps the layout of the record: subscriptions have their own.
+    pub(crate) unused: bool,
     /// When it was created.
     pub created: Timestamp,
 }
@@ -84,9 +94,27 @@ pub struct MailboxMessage {
     pub document: DocumentId,
     /// Its conversation.
     pub thread: ThreadId,
+    /// Seconds from the time in its id to its [save date](Self::saved). Must stay the last field: 0 is not stored.
+    #[serde(skip_serializing_if = "is_zero", deserialize_with = "zero_at_end")]
+    pub saved_after: i64,
+}
+
+const fn is_zero(number: &i64) -> bool {
+    *number == 0
+}
+
+fn zero_at_end<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
+    Ok(i64::deserialize(deserializer).unwrap_or(0))
 }
 
 impl MailboxMessage {
+    /// When it came into this mailbox, in whole seconds. RFC 8514
+    #[must_use]
+    pub fn saved(&self) -> Timestamp {
+        let created = self.message.id().timestamp().as_secs();
+        Timestamp::from_secs(created.saturating_add_signed(self.saved_after))
+    }
+
     /// Its data.
     #[must_use]
     pub fn blob(&self) -> BlobId {

@@ -18,18 +18,19 @@ use crate::{
     command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME},
     engine::{Engine, Group, StoreError},
     key::{
-        Key, PREFIX_OCTETS, Partition,
+        Key, PREFIX_OCTETS, Partition, Table,
         blob::{BLOBS, CHUNKS, UPLOADS, blob as blob_key},
         directory::{
             self, ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, MAINTENANCE_JOBS, TENANT_NAMES, TENANTS,
         },
         mailbox::{
-            self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, KEYWORDS, MAILBOXES, MESSAGES, MailboxKey, NAMES,
-            STATES, SUMMARIES, TENANT_STATES, TOMBSTONES, VANISHED,
+            self, ACCOUNT_METADATA, ACCOUNT_STATES, ACLS, BLOB_TOMBSTONES, CHANGED, KEYWORDS,
+            MAILBOX_METADATA, MAILBOXES, MESSAGES, MailboxKey, NAMES, RECENT_MARKS, SHARED, STATES,
+            SUBSCRIPTIONS, SUMMARIES, TENANT_STATES, TOMBSTONES, VANISHED,
         },
         spool::{self, DUE, DueKey, RECIPIENTS},
     },
-    read::{Range, trail},
+    read::{Range, mailbox::acl, trail},
     record::{
         Damaged, Record,
         blob::BlobRow,
@@ -39,6 +40,7 @@ use crate::{
             Changed, DocumentId, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
             MessageSummary, ModSeq, Named, Parsed, StoredFlags, Uid, UidValidity, own_thread,
         },
+        properties::SharedMailboxes,
         spool::{Due, RecipientState, SpoolMessage, SpoolRecipient},
         state::{AccountState, TenantState, Usage},
     },
@@ -59,6 +61,7 @@ pub fn is_derived(key: &Key) -> bool {
     TENANT_NAMES.has(key)
         || DOMAIN_NAMES.has(key)
         || MAINTENANCE_JOBS.has(key)
+        || SHARED.has(key)
         || CHANGED.has(key)
         || VANISHED.has(key)
         || BLOB_TOMBSTONES.has(key)
@@ -82,6 +85,7 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
     rebuild.find_messages()?;
     rebuild.inboxes()?;
     rebuild.remove_orphans()?;
+    rebuild.properties()?;
     advance_counters(engine)
 }
 
@@ -407,10 +411,37 @@ impl Rebuild<'_> {
                 None => self.delete(key)?,
             }
         }
-        for key in KEYWORDS.keys(&view)? {
+        self.remove_without(&KEYWORDS, &MAILBOXES)?;
+        self.remove_without(&ACLS, &MAILBOXES)?;
+        self.remove_without(&MAILBOX_METADATA, &MAILBOXES)?;
+        // Without the counters, UIDs may be used again under a new UIDVALIDITY.
+        self.remove_without(&RECENT_MARKS, &STATES)
+    }
+
+    /// Removes the records of a table whose id has no record in another one.
+    fn remove_without<I, R, O>(&self, table: &Table<I, R>, owners: &Table<I, O>) -> Result<(), StoreError> {
+        for key in table.keys(&self.view())? {
             let key = key?;
-            if !self.has(&sibling(&key, &MAILBOXES))? {
+            if !self.has(&sibling(&key, owners))? {
                 self.delete(key)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the properties of lost accounts, and makes the index of shared mailboxes.
+    fn properties(&self) -> Result<(), StoreError> {
+        self.remove_without(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
+        self.remove_without(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
+        for row in MAILBOXES.all(&self.view())? {
+            let (tenant, id, row) = row?;
+            for (grantee, _) in
+                acl(&self.view(), MailboxKey::new(tenant, row.owner, id)).map_err(impossible)?
+            {
+                let key = mailbox::shared(tenant, grantee);
+                let mut shared: SharedMailboxes = self.get(&key)?.unwrap_or_default();
+                shared.0.insert((row.owner, id));
+                self.put(&key, &shared)?;
             }
         }
         Ok(())
@@ -625,6 +656,7 @@ impl Rebuild<'_> {
                 modseq,
                 document: DocumentId::new(uid.get()),
                 thread: own_thread(id.id().into()),
+                saved_after: 0,
             };
             self.put(&place.message(*uid), &message)?;
             self.put(&place.summary(*uid), &NO_SUMMARY)?;
@@ -769,7 +801,7 @@ fn new_mailbox(name: MailboxName, place: MailboxKey) -> Mailbox {
         name,
         owner: place.account,
         special_use: None,
-        subscribed: true,
+        unused: false,
         created: place.mailbox.id().timestamp(),
     }
 }

@@ -126,7 +126,11 @@ pub(crate) fn expunge(store: &Store, messages: impl Iterator<Item = u64>) {
     let commands = messages.chunks(200).zip(0..).map(|(group, n)| {
         let uids = group.iter().map(|&n| Uid::new(n as u32 + 1)).collect();
         let mailbox = inbox();
-        let expunge = Command::Expunge(Expunge { mailbox, uids });
+        let expunge = Command::Expunge(Expunge {
+            mailbox,
+            uids,
+            only_deleted: false,
+        });
         Proposal::new(CommandId::new(id(9, n)), NOW, expunge)
     });
     propose(store, commands);

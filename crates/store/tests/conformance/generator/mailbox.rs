@@ -48,7 +48,11 @@ impl Generator {
         if e % 8 == 0 {
             uids.push(Uid::new(u32::from(d)));
         }
-        Command::Expunge(Expunge { mailbox, uids })
+        Command::Expunge(Expunge {
+            mailbox,
+            uids,
+            only_deleted: false,
+        })
     }
 
     pub(super) fn create_mailbox(&mut self, seed: Seed, model: &Model) -> Command {
@@ -64,6 +68,7 @@ impl Generator {
             tenant,
             account,
             mailbox,
+            parent: None,
         })
     }
 

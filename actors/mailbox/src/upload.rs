@@ -1,0 +1,67 @@
+//! Receives a message for [`ImportMessages`](store::command::ImportMessages), with one chunk in memory at a time.
+
+use std::sync::Arc;
+
+use imap::SummaryScanner;
+use message::{id::TenantId, mailbox::Flags, time::Timestamp};
+use runtime::node::Node;
+use store::{
+    blob::{BlobError, BlobWriter},
+    command::NewMessage,
+    record::mailbox::{MAX_SUMMARY_OCTETS, Parsed},
+};
+
+/// A message that is being received. Its chunks are deleted if this, or the finished message, is dropped without
+/// being imported.
+#[derive(Debug)]
+pub struct Upload {
+    writer: BlobWriter,
+    scanner: SummaryScanner,
+}
+
+impl Upload {
+    /// Begins a message for a mailbox of this tenant.
+    #[must_use]
+    pub fn new(node: &Node, tenant: TenantId) -> Self {
+        Self {
+            writer: node.store.blob_writer(tenant, node.ids.id()),
+            scanner: SummaryScanner::default(),
+        }
+    }
+
+    /// Reserves disk space for a message of known size.
+    ///
+    /// # Errors
+    /// [`BlobError::Full`]
+    pub fn expect(&mut self, octets: u64) -> Result<(), BlobError> {
+        self.writer.expect(octets)
+    }
+
+    /// Adds octets, which are stored as they are.
+    ///
+    /// # Errors
+    /// [`BlobError`]: drop the upload.
+    pub async fn push(&mut self, octets: &[u8]) -> Result<(), BlobError> {
+        self.scanner.feed(octets);
+        self.writer.push(octets).await
+    }
+
+    /// Ends the message.
+    #[must_use]
+    pub fn finish(self, flags: Flags, internal_date: Timestamp) -> NewMessage {
+        let scanned = self.scanner.finish();
+        NewMessage {
+            blob: Arc::new(self.writer.seal_pending()),
+            flags,
+            internal_date,
+            thread: scanned.thread,
+            parsed: if scanned.is_truncated {
+                Parsed::Partly
+            } else {
+                Parsed::Whole
+            },
+            // A larger one is made on request.
+            summary: (scanned.summary.len() <= MAX_SUMMARY_OCTETS).then(|| scanned.summary.into()),
+        }
+    }
+}

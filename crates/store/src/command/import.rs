@@ -1,0 +1,234 @@
+//! Commands that add messages to a mailbox without the spool: from a client, or from another mailbox.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use bytes::Bytes;
+use message::{
+    id::{MessageId, ThreadId},
+    time::Timestamp,
+};
+
+use super::{
+    mailbox::mailbox_state,
+    messages::{AddedMessage, Expunge, check_account_quota, check_tenant_quota, count_reference},
+};
+use crate::{
+    apply::{Copied, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    blob::{PendingBlob, SealedBlob},
+    key::{blob as blob_keys, mailbox::MailboxKey},
+    record::{
+        blob::BlobRow,
+        mailbox::{
+            Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid, own_thread,
+        },
+    },
+};
+
+/// How many messages one command may import.
+pub const MAX_IMPORTED: usize = 1000;
+/// The limit of the sum of [`NewMessage::octets`] in one command.
+pub const MAX_IMPORTED_OCTETS: usize = 7 << 20;
+/// How many messages one command may copy: their summaries must fit into one transaction.
+pub const MAX_COPIED: usize = 512;
+/// Octets that the copy of an ordinary message writes.
+pub(super) const USUAL_COPY_OCTETS: usize = 2048;
+
+/// Adds messages to a mailbox, all or none. They get consecutive UIDs; the outcome is [`Outcome::Appended`] of
+/// the first.
+#[derive(Clone, Debug)]
+pub struct ImportMessages {
+    /// The mailbox.
+    pub mailbox: MailboxKey,
+    /// 1 to [`MAX_IMPORTED`] messages.
+    pub messages: Vec<NewMessage>,
+    /// A message that is expunged before quotas are checked (RFC 8508); `NoSuchMessage` if it is missing.
+    pub replace: Option<(MailboxKey, Uid)>,
+}
+
+/// A message to import.
+#[derive(Clone, Debug)]
+pub struct NewMessage {
+    /// Its data, whose id becomes that of the message.
+    pub blob: Arc<PendingBlob>,
+    /// Flags and keywords.
+    pub flags: Flags,
+    /// INTERNALDATE.
+    pub internal_date: Timestamp,
+    /// Its conversation; without one it is alone in a new one.
+    pub thread: Option<ThreadId>,
+    /// Whether `summary` is complete.
+    pub parsed: Parsed,
+    /// See [`MessageSummary::summary`].
+    pub summary: Option<Bytes>,
+}
+
+impl NewMessage {
+    /// Octets that it adds to the command: the summary and the last chunk. Other chunks are stored already.
+    #[must_use]
+    pub fn octets(&self) -> usize {
+        self.blob.sealed.last_chunk.len() + self.summary.as_ref().map_or(0, Bytes::len)
+    }
+
+    fn import(&self, key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let SealedBlob { blob, last_chunk } = &self.blob.sealed;
+        let row = blob_keys::blob(key.tenant, blob.id);
+        if tx.exists(&row)? {
+            return Err(Rejected::Exists(Noun::Message));
+        }
+        let last = blob.chunks.checked_sub(1);
+        let last = last.ok_or(Rejected::NotPermitted("a blob needs a chunk"))?;
+        if last > 0 {
+            let upload = blob_keys::upload(key.tenant, blob.id);
+            if !tx.exists(&upload)? {
+                return Err(Rejected::Stale("the data of the message was discarded"));
+            }
+            tx.delete(upload);
+        }
+        tx.put(row, &BlobRow::new(blob, 1))?;
+        tx.write(
+            blob_keys::chunk(key.tenant, blob.id, last),
+            Some(last_chunk.clone()),
+        );
+        let message = MessageId::new(blob.id.id());
+        let added = AddedMessage {
+            message,
+            other_blob: None,
+            size: blob.octets,
+            flags: self.flags.clone(),
+            internal_date: self.internal_date,
+            document: None,
+            thread: self.thread.unwrap_or(own_thread(message)),
+            summary: MessageSummary {
+                prefix: Bytes::new(),
+                parsed: self.parsed,
+                summary: self.summary.clone(),
+            },
+        };
+        added.add(key, tx).map(Outcome::Appended)
+    }
+}
+
+impl ImportMessages {
+    pub(super) fn octets(&self) -> usize {
+        self.messages.iter().map(NewMessage::octets).sum()
+    }
+
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        bounded("messages", self.messages.len(), MAX_IMPORTED)?;
+        bounded("octets of messages", self.octets(), MAX_IMPORTED_OCTETS)?;
+        let Some((first, others)) = self.messages.split_first() else {
+            return Err(Rejected::NotPermitted("there is no message to import"));
+        };
+        let outcome = first.import(&self.mailbox, tx)?;
+        for message in others {
+            message.import(&self.mailbox, tx)?;
+        }
+        if let Some((mailbox, uid)) = self.replace {
+            mailbox_state(&mailbox, tx)?;
+            if !tx.exists(&mailbox.message(uid))? {
+                return Err(Rejected::NoSuchMessage);
+            }
+            expunge(mailbox, vec![uid], tx)?;
+        }
+        check_account_quota(&self.mailbox, tx)?;
+        check_tenant_quota(self.mailbox.tenant, tx)?;
+        Ok(outcome)
+    }
+}
+
+/// Copies or moves messages within a tenant. Missing messages are skipped. A quota is checked only if its
+/// usage grows.
+#[derive(Clone, Debug)]
+pub struct CopyMessages {
+    /// The mailbox that has them.
+    pub from: MailboxKey,
+    /// The mailbox that gets them, which may be the same.
+    pub to: MailboxKey,
+    /// At most [`MAX_COPIED`] messages.
+    pub uids: Vec<Uid>,
+    /// Whether the originals are expunged.
+    pub remove: bool,
+    /// The user's rights to `to`. Flags that they do not allow are dropped. RFC 4314 §4
+    pub rights: Rights,
+}
+
+impl CopyMessages {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        bounded("messages", self.uids.len(), MAX_COPIED)?;
+        let (from, to) = (&self.from, &self.to);
+        if from.tenant != to.tenant {
+            return Err(Rejected::NotPermitted(
+                "the mailboxes belong to different tenants",
+            ));
+        }
+        let uid_next = mailbox_state(from, tx)?.uid_next;
+        let uid_validity = mailbox_state(to, tx)?.uid_validity;
+        let keywords: Keywords = tx.find(&from.keywords())?.unwrap_or_default();
+        let is_same_account = from.account == to.account;
+
+        let mut uids = Vec::new();
+        // Higher UIDs could be those of the copies.
+        for &uid in self
+            .uids
+            .iter()
+            .copied()
+            .collect::<BTreeSet<Uid>>()
+            .range(..uid_next)
+        {
+            let Some(row) = tx.find::<MailboxMessage>(&from.message(uid))? else {
+                continue;
+            };
+            let copy = AddedMessage {
+                message: row.message,
+                other_blob: row.other_blob,
+                size: row.size,
+                flags: self.allowed(keywords.flags(&row.flags)),
+                internal_date: row.internal_date,
+                document: is_same_account.then_some(row.document),
+                thread: row.thread,
+                summary: tx.get(&from.summary(uid), Rejected::broken("a message has no summary"))?,
+            };
+            uids.push((uid, copy.add(to, tx)?.uid));
+            count_reference(to.tenant, row.blob(), tx)?;
+        }
+        if !uids.is_empty() {
+            if !(self.remove && is_same_account) {
+                check_account_quota(to, tx)?;
+            }
+            if self.remove {
+                expunge(*from, uids.iter().map(|(original, _)| *original).collect(), tx)?;
+            } else {
+                check_tenant_quota(to.tenant, tx)?;
+            }
+        }
+        Ok(Outcome::Copied(Copied { uid_validity, uids }))
+    }
+
+    fn allowed(&self, flags: Flags) -> Flags {
+        let system = flags.system;
+        let mut allowed = if self.rights.has(Rights::WRITE) {
+            flags
+        } else {
+            Flags::default()
+        };
+        for (flag, right) in [
+            (SystemFlags::SEEN, Rights::SEEN),
+            (SystemFlags::DELETED, Rights::DELETE_MESSAGES),
+        ] {
+            allowed.system = match system.has(flag) && self.rights.has(right) {
+                true => allowed.system.with(flag),
+                false => allowed.system.without(flag),
+            };
+        }
+        allowed
+    }
+}
+
+fn expunge(mailbox: MailboxKey, uids: Vec<Uid>, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+    Expunge {
+        mailbox,
+        uids,
+        only_deleted: false,
+    }
+    .apply(tx)
+}

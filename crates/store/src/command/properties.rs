@@ -1,0 +1,246 @@
+//! Commands on subscriptions, access control lists, metadata and the mark for `\Recent`. They use no MODSEQ.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use message::id::{AccountId, MailboxId, TenantId};
+
+use super::mailbox::mailbox_state;
+use crate::{
+    apply::{Change, Outcome, Rejected, Transaction, bounded},
+    key::mailbox::{self as keys, MailboxKey, account_state},
+    record::{
+        mailbox::{Mailbox, MailboxName, Rights, SpecialUse, Uid},
+        properties::{
+            Acl, MAX_GRANTEES, MAX_METADATA_ENTRIES, MAX_METADATA_OCTETS, MAX_SHARED, MAX_SUBSCRIPTIONS,
+            Metadata, RecentMark, SharedMailboxes, Subscriptions,
+        },
+    },
+};
+
+/// Subscribes to a name, or unsubscribes. Deleting or renaming a mailbox changes no subscription.
+#[derive(Clone, Debug)]
+pub struct Subscribe {
+    /// The account's tenant.
+    pub tenant: TenantId,
+    /// The account.
+    pub account: AccountId,
+    /// The name as this account sees it.
+    pub name: MailboxName,
+    /// Whether it is subscribed afterwards.
+    pub subscribed: bool,
+}
+
+impl Subscribe {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let (tenant, account) = (self.tenant, self.account);
+        require_account(tenant, account, tx)?;
+        let key = keys::subscriptions(tenant, account);
+        let mut names: Subscriptions = tx.find(&key)?.unwrap_or_default();
+        let is_changed = match self.subscribed {
+            true => names.0.insert(self.name.clone()),
+            false => names.0.remove(&self.name),
+        };
+        if is_changed {
+            bounded("subscriptions", names.0.len(), MAX_SUBSCRIPTIONS)?;
+            tx.put(key, &names)?;
+            tx.notify(Change::MailboxList { tenant, account });
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+/// Changes the rights of another account of the tenant to a mailbox. Without rights it leaves the list.
+#[derive(Clone, Debug)]
+pub struct SetAcl {
+    /// The mailbox.
+    pub mailbox: MailboxKey,
+    /// An account other than its owner.
+    pub grantee: AccountId,
+    /// Rights that are removed first: [`Rights::ALL`] to replace them.
+    pub remove: Rights,
+    /// Rights that are added then.
+    pub add: Rights,
+}
+
+impl SetAcl {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let (key, tenant) = (&self.mailbox, self.mailbox.tenant);
+        mailbox_state(key, tx)?;
+        require_account(tenant, self.grantee, tx)?;
+        if self.grantee == key.account {
+            return Err(Rejected::NotPermitted("the owner always has all rights"));
+        }
+        let mut acl = current_acl(key, tx)?;
+        let rights = acl.0.remove(&self.grantee).unwrap_or_default();
+        let rights = rights.without(self.remove).with(self.add);
+        if rights != Rights::NONE {
+            acl.0.insert(self.grantee, rights);
+        }
+        bounded("accounts with rights", acl.0.len(), MAX_GRANTEES)?;
+        tx.put(key.acl(), &acl)?;
+        index_shared(key, self.grantee, rights != Rights::NONE, tx)?;
+        let account = key.account;
+        tx.notify(Change::MailboxList { tenant, account });
+        Ok(Outcome::Done)
+    }
+}
+
+/// Gives a new mailbox the ACL of its parent. RFC 4314 §4
+pub(super) fn inherit_acl(
+    key: &MailboxKey,
+    parent: MailboxId,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let parent = MailboxKey::new(key.tenant, key.account, parent);
+    mailbox_state(&parent, tx)?;
+    let acl = current_acl(&parent, tx)?;
+    if acl.0.is_empty() {
+        return Ok(());
+    }
+    for &grantee in acl.0.keys() {
+        index_shared(key, grantee, true, tx)?;
+    }
+    tx.put(key.acl(), &acl)
+}
+
+/// The ACL of a mailbox without deleted accounts.
+fn current_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> {
+    let mut current = Acl::default();
+    for (grantee, rights) in tx.find::<Acl>(&key.acl())?.unwrap_or_default().0 {
+        if tx.exists(&account_state(key.tenant, grantee))? {
+            current.0.insert(grantee, rights);
+        }
+    }
+    Ok(current)
+}
+
+/// Adds a mailbox to those that are shared with an account, or removes it.
+fn index_shared(
+    key: &MailboxKey,
+    account: AccountId,
+    is_shared: bool,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let tenant = key.tenant;
+    let mut shared: SharedMailboxes = tx.find(&keys::shared(tenant, account))?.unwrap_or_default();
+    match is_shared {
+        true => shared.0.insert((key.account, key.mailbox)),
+        false => shared.0.remove(&(key.account, key.mailbox)),
+    };
+    if shared.0.len() > MAX_SHARED {
+        for (owner, mailbox) in std::mem::take(&mut shared.0) {
+            if tx.exists(&MailboxKey::new(tenant, owner, mailbox).state())? {
+                shared.0.insert((owner, mailbox));
+            }
+        }
+    }
+    bounded("mailboxes shared with one account", shared.0.len(), MAX_SHARED)?;
+    tx.notify(Change::MailboxList { tenant, account });
+    tx.put(keys::shared(tenant, account), &shared)
+}
+
+/// Notifies the accounts that these mailboxes are shared with.
+pub(super) fn notify_grantees(
+    tenant: TenantId,
+    owner: AccountId,
+    mailboxes: impl IntoIterator<Item = MailboxId>,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let mut grantees = BTreeSet::new();
+    for mailbox in mailboxes {
+        let acl: Option<Acl> = tx.find_undamaged(&MailboxKey::new(tenant, owner, mailbox).acl())?;
+        grantees.extend(acl.unwrap_or_default().0.into_keys());
+    }
+    for account in grantees {
+        tx.notify(Change::MailboxList { tenant, account });
+    }
+    Ok(())
+}
+
+/// Sets and removes metadata, all or none. Private entries of users without rights to the mailbox are removed.
+#[derive(Clone, Debug)]
+pub struct SetMetadata {
+    /// The account's tenant.
+    pub tenant: TenantId,
+    /// The owner.
+    pub account: AccountId,
+    /// Its mailbox; `None` for the entries of the account, which RFC 5464 calls server entries.
+    pub mailbox: Option<MailboxId>,
+    /// Who gets the entries below `/private`: the owner, or an account with rights to the mailbox.
+    pub user: AccountId,
+    /// Names in lower case with their values; `None` removes an entry.
+    pub entries: Vec<(String, Option<Bytes>)>,
+    /// A change of the special use of the mailbox. RFC 6154 §4
+    pub special_use: Option<Option<SpecialUse>>,
+}
+
+impl SetMetadata {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let (tenant, account) = (self.tenant, self.account);
+        require_account(tenant, account, tx)?;
+        let mut users = BTreeSet::from([account]);
+        if let Some(mailbox) = self.mailbox {
+            let key = MailboxKey::new(tenant, account, mailbox);
+            mailbox_state(&key, tx)?;
+            users.extend(current_acl(&key, tx)?.0.into_keys());
+            if let Some(special_use) = self.special_use {
+                let row: Mailbox = tx.get(&key.mailbox(), Rejected::NoSuchMailbox)?;
+                tx.put(key.mailbox(), &Mailbox { special_use, ..row })?;
+            }
+        } else if self.special_use.is_some() {
+            return Err(Rejected::NotPermitted("only a mailbox has a special use"));
+        }
+        if !users.contains(&self.user) {
+            return Err(Rejected::NotPermitted("the user has no rights"));
+        }
+
+        let key = keys::metadata(tenant, account, self.mailbox);
+        let Metadata(mut by_user) = tx.find(&key)?.unwrap_or_default();
+        for (name, value) in &self.entries {
+            let user = name.starts_with("/private").then_some(self.user);
+            let entries = by_user.entry(user).or_default();
+            match value {
+                Some(value) => entries.insert(name.clone(), value.clone()),
+                None => entries.remove(name),
+            };
+        }
+        by_user.retain(|user, _| user.is_none_or(|user| users.contains(&user)));
+        for entries in by_user.values() {
+            let octets = entries.iter().map(|(name, value)| name.len() + value.len());
+            bounded("metadata entries", entries.len(), MAX_METADATA_ENTRIES)?;
+            bounded("octets of metadata", octets.sum(), MAX_METADATA_OCTETS)?;
+        }
+        tx.put(key, &Metadata(by_user))?;
+        for account in users {
+            tx.notify(Change::MailboxList { tenant, account });
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+/// Raises the [`RecentMark`] of a mailbox. The outcome is [`Outcome::MarkedRecent`].
+#[derive(Clone, Debug)]
+pub struct MarkRecent {
+    /// The mailbox.
+    pub mailbox: MailboxKey,
+    /// The highest UID that the session knows.
+    pub up_to: Uid,
+}
+
+impl MarkRecent {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let uid_next = mailbox_state(&self.mailbox, tx)?.uid_next;
+        let mark = self.up_to.min(Uid::new(uid_next.get().saturating_sub(1)));
+        let RecentMark(previous) = tx.find_undamaged(&self.mailbox.recent())?.unwrap_or_default();
+        if mark > previous {
+            tx.put(self.mailbox.recent(), &RecentMark(mark))?;
+        }
+        Ok(Outcome::MarkedRecent { previous })
+    }
+}
+
+fn require_account(tenant: TenantId, account: AccountId, tx: &Transaction<'_>) -> Result<(), Rejected> {
+    let exists = tx.exists(&account_state(tenant, account))?;
+    exists.then_some(()).ok_or(Rejected::NoSuchAccount)
+}

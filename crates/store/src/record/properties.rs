@@ -1,0 +1,53 @@
+//! Subscriptions, access control lists, metadata and the mark for `\Recent`.
+//!
+//! Each record is deleted with its mailbox or account. Entries that name another one may outlive that: reads
+//! leave them out, and later commands remove them. Ids are never used twice.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use message::id::{AccountId, MailboxId};
+use serde::{Deserialize, Serialize};
+
+use super::mailbox::{FIRST_MAILBOXES, MailboxName, Rights, Uid};
+
+/// How many names an account may subscribe to.
+pub const MAX_SUBSCRIPTIONS: usize = 2000;
+/// How many accounts a mailbox may be shared with.
+pub const MAX_GRANTEES: usize = 100;
+/// How many mailboxes may be shared with an account.
+pub const MAX_SHARED: usize = 2000;
+/// How many shared entries, and how many private entries of each user, a mailbox or an account may have.
+pub const MAX_METADATA_ENTRIES: usize = 64;
+/// Octets of the names and values of these entries together.
+pub const MAX_METADATA_OCTETS: usize = 64 << 10;
+
+/// The names that an account is subscribed to. They need not exist. RFC 9051 §6.3.7
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subscriptions(pub BTreeSet<MailboxName>);
+
+impl Default for Subscriptions {
+    /// An account without this record is subscribed to the mailboxes of a new account.
+    fn default() -> Self {
+        let names = FIRST_MAILBOXES
+            .iter()
+            .flat_map(|(name, _)| MailboxName::new(name));
+        Self(names.collect())
+    }
+}
+
+/// The rights of other accounts to a mailbox. Its owner has all rights. RFC 4314
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acl(pub BTreeMap<AccountId, Rights>);
+
+/// The index of the mailboxes whose [`Acl`] names an account, with their owners.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedMailboxes(pub BTreeSet<(AccountId, MailboxId)>);
+
+/// Entries by name: shared ones under `None`, private ones under their user. RFC 5464
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Metadata(pub BTreeMap<Option<AccountId>, BTreeMap<String, Bytes>>);
+
+/// Messages up to this UID were reported as `\Recent` to a session. RFC 3501 §2.3.2
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecentMark(pub Uid);
