@@ -96,7 +96,8 @@ pub fn encode<R: Record>(record: &R) -> Result<Bytes, RecordError> {
     let mut octets = encoded.map_err(|_| RecordError(R::NAME, "cannot be encoded"))?;
     let checksum = crc32fast::hash(&octets);
     octets.extend_from_slice(&checksum.to_be_bytes());
-    Ok(octets.into())
+    // No spare capacity: the memtable keeps this allocation, and counts only its length.
+    Ok(octets.into_boxed_slice().into())
 }
 
 /// Decodes a record.

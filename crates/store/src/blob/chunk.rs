@@ -26,24 +26,21 @@ thread_local! {
 
 /// The stored form of a chunk.
 pub(crate) fn encode(raw: &[u8], compression: Compression) -> Bytes {
-    let mut stored = Vec::with_capacity(HEAD_OCTETS + raw.len());
-    stored.extend_from_slice(&[VERSION, METHOD_STORED]);
+    let packed = match compression {
+        Compression::Zstd(level) if raw.len() >= MIN_COMPRESSED_OCTETS => compress(raw, level),
+        Compression::Zstd(_) | Compression::None => None,
+    };
+    let (method, body) = match &packed {
+        Some(packed) => (METHOD_ZSTD, &packed[..]),
+        None => (METHOD_STORED, raw),
+    };
+    // No spare capacity: the memtable keeps this allocation, and counts only its length.
+    let mut stored = Vec::with_capacity(HEAD_OCTETS + body.len());
+    stored.extend_from_slice(&[VERSION, method]);
     // A chunk has at most 256 KiB.
     stored.extend_from_slice(&u32::try_from(raw.len()).unwrap_or(u32::MAX).to_be_bytes());
     stored.extend_from_slice(&[0; 4]);
-    match compression {
-        Compression::Zstd(level) if raw.len() >= MIN_COMPRESSED_OCTETS => {
-            if let Some(packed) = compress(raw, level) {
-                if let Some(method) = stored.get_mut(1) {
-                    *method = METHOD_ZSTD;
-                }
-                stored.extend_from_slice(&packed);
-            } else {
-                stored.extend_from_slice(raw);
-            }
-        }
-        Compression::Zstd(_) | Compression::None => stored.extend_from_slice(raw),
-    }
+    stored.extend_from_slice(body);
     let checksum = checksum(&stored).to_be_bytes();
     if let Some(place) = stored.get_mut(CHECKSUM_OFFSET..HEAD_OCTETS) {
         place.copy_from_slice(&checksum);
@@ -116,6 +113,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_compressed_chunk_takes_no_more_memory_than_its_length() {
+        let stored = Vec::from(encode(&[b'a'; 1 << 16], Compression::Zstd(1)));
+        assert!(stored.capacity() < 100, "{}", stored.capacity());
+    }
 
     #[test]
     fn compresses_where_it_pays() {
