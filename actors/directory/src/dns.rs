@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use config::{Config, Protocol, TlsMode};
+use config::{Config, Protocol, RouteKind, TlsMode};
 use dkim::SigningKey;
 use message::address::DomainName;
 use operations::{Problem, Spec};
@@ -42,6 +42,7 @@ impl Operation for DomainDns {
                 "; mail from {name} is not signed: make DKIM keys with domain key add {name}"
             ));
         }
+        lines.extend(smart_host_note(&domain.name, &config));
         // All at once, because a DNS server that does not answer takes its time for each.
         let checks = needed(&domain, &config).into_iter().map(|record| {
             let resolver = resolver.clone();
@@ -58,6 +59,20 @@ impl Operation for DomainDns {
         }
         Ok(lines)
     }
+}
+
+/// The SPF record that is shown refuses mail that comes from a smart host. Only its provider knows what must be added.
+fn smart_host_note(domain: &DomainName, config: &Config) -> Option<String> {
+    let of_sender = config.routes.get(format!("from:{domain}").as_str());
+    let route = of_sender.or_else(|| config.routes.get("*"))?;
+    let host = route
+        .host
+        .as_ref()
+        .filter(|_| route.kind == RouteKind::SmartHost)?
+        .as_str();
+    Some(format!(
+        "; mail is sent through {host}: add what its provider names (include:…) to the SPF record of {domain}, or SPF fails"
+    ))
 }
 
 /// Octets of one string in a TXT record. RFC 1035 §3.3

@@ -88,3 +88,12 @@ fn published_records_are_compared() {
         assert!(found.starts_with(expected), "{published:?}: {found}");
     }
 }
+
+#[test]
+fn a_smart_host_needs_more_in_the_spf_record() {
+    let route = Source::command_line("routes.\"from:example.org\".host=smtp.example.net");
+    let config = parse(&[route], Profile::Development).unwrap();
+    let note = |domain: &str| smart_host_note(&domain.parse().unwrap(), &config);
+    assert!(note("example.org").unwrap().contains("through smtp.example.net"));
+    assert_eq!(note("example.com"), None);
+}
