@@ -9,7 +9,7 @@ use ractor::{ActorCell, Message};
 use tokio::task::AbortHandle;
 
 use crate::address::Address;
-use crate::crash::{CrashKind, Subject};
+use crate::crash::{CrashKind, CrashReport, Subject};
 use crate::mailbox::{Mailbox, NanoInstant, SentMessage};
 use crate::pool::start_on_demand;
 use crate::run::Run;
@@ -54,6 +54,13 @@ impl<M: Message> Context<M> {
     #[must_use]
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.run.tree.crashes.of(subject)
+    }
+
+    /// The last of these crashes, if it is among the latest [`crate::CRASH_REPORTS`].
+    #[must_use]
+    pub fn last_crash(&self, subject: Subject) -> Option<Arc<CrashReport>> {
+        let mut reports = self.run.tree.crashes.latest().into_iter();
+        reports.rfind(|report| report.subject == Some(subject) && report.kind != CrashKind::Killed)
     }
 
     /// Reports the panic of a task of this actor, which continues.

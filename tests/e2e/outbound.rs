@@ -220,6 +220,35 @@ async fn mail_waits_for_a_server_that_is_down() -> Result<()> {
 }
 
 #[tokio::test]
+async fn mail_that_is_to_be_sent_later_keeps_its_time() -> Result<()> {
+    let (node, mut other) = servers(|_| None).await?;
+    let mut alice = node.submission(ALICE, PASSWORD).await?;
+    alice
+        .dialogue(&format!(
+            "MAIL FROM:<{ALICE}> HOLDFOR=86400 => 250\nRCPT TO:<{FRIEND}> => 250\nDATA => 354"
+        ))
+        .await?;
+    let id = message_id(&alice.command(&format!("{TEXT}.")).await?)?;
+    let mut shell = node.shell().await?;
+    let before = shell.run("queue why").await?;
+    shell
+        .refused("queue retry --domain elsewhere.test", "to be sent later")
+        .await?;
+    for change in ["hold", "release", "reroute other.test"] {
+        shell
+            .run(&format!("queue {change} --domain elsewhere.test"))
+            .await?;
+    }
+    let after = shell.run("queue why").await?;
+    for field in ["why", "next_attempt"] {
+        assert_eq!(after[0][field], before[0][field]);
+    }
+    shell.run(&format!("queue release {id}")).await?;
+    other.next().await?;
+    node.stop().await
+}
+
+#[tokio::test]
 async fn mail_to_other_servers_is_signed() -> Result<()> {
     let (node, mut other) = servers(|_| None).await?;
     let mut shell = node.shell().await?;

@@ -78,7 +78,11 @@ pub enum Cause {
 impl Cause {
     fn diagnosis(&self) -> Option<Diagnosis<'_>> {
         match self {
-            Self::Reply { host, reply } => Some(Diagnosis::Reply { host, reply }),
+            Self::Reply { host, reply } => {
+                // Remote-MTA is a name, without the address. RFC 3464 §2.3.5
+                let host = host.split(' ').next().unwrap_or(host);
+                Some(Diagnosis::Reply { host, reply })
+            }
             Self::Found(why) => Some(Diagnosis::Reason(why)),
             Self::Internal(_) => None,
         }

@@ -4,7 +4,7 @@
 use std::{collections::HashSet, time::Duration};
 
 use directory::Directory;
-use message::{DomainName, dsn::EnhancedCode, id::TenantId};
+use message::{DomainName, Timestamp, dsn::EnhancedCode, id::TenantId};
 use operations::{Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
@@ -116,7 +116,7 @@ impl Action {
         match self {
             Self::Hold => !is_held,
             Self::Release => waits || is_held,
-            Self::Retry => waits,
+            Self::Retry => waits && scheduled(queued, recipient, context.clock.timestamp()).is_none(),
             Self::Reroute(to) => recipient.route.remote_domain().is_some_and(|domain| domain != to),
             Self::Bounce | Self::Delete => true,
         }
@@ -132,7 +132,7 @@ impl Action {
             ),
             Self::Retry => (
                 format!("retry {mail} now"),
-                "nothing to retry: it is due, being delivered, or held; queue release tries held mail, too",
+                "nothing to retry: it is due, being delivered, held, or to be sent later; queue release tries such mail, too",
             ),
             Self::Reroute(to) => (
                 format!("send {mail} by way of {to}"),
@@ -317,6 +317,7 @@ impl MessageChange {
     ) -> Result<Option<Command>, Problem> {
         let now = self.context.clock.timestamp();
         let why = Reason::new(ReasonKind::Operator, self.why.clone());
+        let next_due = scheduled(queued, recipient, now).unwrap_or(now);
         let (settlement, route) = match (&self.action, &recipient.state) {
             (Action::Delete, _) => {
                 return Ok(Some(Command::Remove(Remove {
@@ -331,11 +332,12 @@ impl MessageChange {
             (Action::Hold, _) => (Settlement::Held { why }, None),
             // It waits only for the pause of its domain.
             (Action::Release | Action::Retry, RecipientState::Due(due)) if *due <= now => return Ok(None),
+            (Action::Release, RecipientState::Held { .. }) => (Settlement::Deferred { next_due, why }, None),
             (Action::Release | Action::Retry, _) => (Settlement::Deferred { next_due: now, why }, None),
             (Action::Reroute(to), state) => {
                 let settlement = match state {
                     RecipientState::Held { why, .. } => Settlement::Held { why: why.clone() },
-                    RecipientState::Due(_) => Settlement::Deferred { next_due: now, why },
+                    RecipientState::Due(_) => Settlement::Deferred { next_due, why },
                 };
                 (settlement, Some(by_way_of(&recipient.route, to)))
             }
@@ -383,6 +385,13 @@ impl MessageChange {
             .await;
         settle.map(Command::Settle).map_err(|why| Problem::failed(why.0))
     }
+}
+
+/// The time at which its sender wants the message to be sent (RFC 4865), if the recipient still waits for that.
+fn scheduled(queued: &QueuedMessage, recipient: &SpoolRecipient, now: Timestamp) -> Option<Timestamp> {
+    let time = queued.message.options.hold?.due(queued.message.arrived);
+    let was_released = matches!(recipient.state, RecipientState::Due(due) if due < time);
+    (time > now && !was_released).then_some(time)
 }
 
 fn by_way_of(route: &Route, to: &DomainName) -> Route {

@@ -16,9 +16,20 @@ pub mod why;
 pub mod window;
 
 use message::id::MessageId;
-use supervision::Subject;
+use store::record::spool::MAX_FACT_OCTETS;
+use supervision::{CrashReport, Subject};
 
 /// The subject of actor messages about a message: crashes are counted by it.
 fn subject(message: MessageId) -> Subject {
     Subject::new("message", u128::from_be_bytes(message.id().to_bytes()))
+}
+
+/// Why a message is held on which deliveries have crashed. It is stored, unlike the reports of `crash list`.
+fn crash_reason(crashes: u32, last: Option<&CrashReport>) -> String {
+    let mut why = format!("{crashes} deliveries crashed on this message");
+    if let Some(last) = last {
+        why += &format!("; the last in {} with {last}", last.path);
+    }
+    why.truncate(why.floor_char_boundary(MAX_FACT_OCTETS));
+    why
 }

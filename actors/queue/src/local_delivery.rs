@@ -53,7 +53,7 @@ use tokio::time::Instant;
 
 use crate::{
     bounce::{Cause, Failure, Reporter, first_due},
-    local, subject,
+    crash_reason, local, subject,
     window::DueRecipient,
 };
 
@@ -336,11 +336,12 @@ impl State {
         crashes: u32,
     ) -> Result<AttemptResult, ActorError> {
         // Without those that were killed: the message did not cause that.
-        let own_crashes = ctx.crashes(subject(attempt.recipient.message));
+        let subject = subject(attempt.recipient.message);
+        let own_crashes = ctx.crashes(subject);
         match &attempt.route {
             _ if own_crashes >= MAX_CRASHES => Ok(AttemptResult::hold(
                 ReasonKind::Crashed,
-                format!("{own_crashes} deliveries crashed on this message"),
+                crash_reason(own_crashes, ctx.last_crash(subject).as_deref()),
             )),
             Route::Local(account) => self.append(attempt, *account, crashes).await,
             Route::Discard => Ok(AttemptResult::discard()),

@@ -306,7 +306,14 @@ impl State {
         let messages: Vec<_> = self.waiting.drain(..count).collect();
         self.active.extend(&messages);
         self.is_connecting = true;
+        let waiting: Vec<_> = messages
+            .iter()
+            .map(|id| (*id, ctx.crashes(subject(*id))))
+            .collect();
+        let crashed = waiting.iter().filter(|(_, crashes)| *crashes > 0);
+        let last_crashes = crashed.filter_map(|(id, _)| Some((*id, ctx.last_crash(subject(*id))?)));
         let delivery = Delivery {
+            last_crashes: last_crashes.collect(),
             node: self.args.node.clone(),
             directory: self.args.directory.clone(),
             pool: self.args.pool.clone(),
@@ -316,10 +323,6 @@ impl State {
             actor,
             pause: self.pause.clone(),
         };
-        let waiting = messages
-            .iter()
-            .map(|id| (*id, ctx.crashes(subject(*id))))
-            .collect();
         let queue = ctx.address();
         self.tasks.spawn(async move {
             let end = match catching(pin!(delivery.run(waiting, &queue))).await {

@@ -180,12 +180,15 @@ fn why_due(pending: &Pending<'_>, due: Timestamp, now: Timestamp) -> Why {
             format!("queue delete {id}"),
         )
     } else if due > now {
-        match last {
+        // An administrator may have held or rerouted it meanwhile.
+        match last
+            .filter(|last| last.why.kind != ReasonKind::Operator || pending.message.options.hold.is_none())
+        {
             None => wait(
                 "its sender wants it to be sent later (HOLDFOR or HOLDUNTIL)".to_owned(),
                 arrived,
                 None,
-                format!("none needed; queue retry {id} sends it now"),
+                format!("none needed; queue release {id} sends it now"),
             ),
             Some(last) => {
                 let (setting, advice) = failed(last.why.kind, &id);
@@ -503,7 +506,7 @@ mod tests {
                 "its sender wants it to be sent later",
                 0,
                 None,
-                "queue retry",
+                "queue release",
             ),
             (
                 due(900),

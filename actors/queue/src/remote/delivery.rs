@@ -1,7 +1,7 @@
 //! Deliveries: tasks of the queue of a domain that send its messages, each to all its recipients of the domain at once.
 
 use std::{
-    collections::VecDeque,
+    collections::{HashMap, VecDeque},
     fmt::Display,
     mem,
     path::PathBuf,
@@ -43,7 +43,7 @@ use store::{
     store::Store,
     view::View,
 };
-use supervision::{ActorError, Address, catching};
+use supervision::{ActorError, Address, CrashReport, catching};
 use telemetry::{QUEUE_ATTEMPTS_TIME, QUEUE_PAUSED};
 use tokio::time::{Instant, sleep};
 
@@ -56,6 +56,7 @@ use super::{
 };
 use crate::{
     bounce::{Cause, Failure, Reporter, awaits_notice, first_due, retry_wait},
+    crash_reason,
     local_delivery::{must_wait, report_settled},
     window::DueRecipient,
 };
@@ -87,6 +88,8 @@ pub(super) struct Delivery {
     pub(super) actor: String,
     /// Why no connection is made now. Only recipients that have waited for too long are settled.
     pub(super) pause: Option<Pause>,
+    /// The last crash on each of its messages that has caused one.
+    pub(super) last_crashes: HashMap<MessageId, Arc<CrashReport>>,
 }
 
 /// A message for a delivery, and how many deliveries have crashed on it.
@@ -265,11 +268,8 @@ impl Delivery {
     async fn attempt(&self, mail: &DueMail, next: Option<&DueMail>, progress: &mut Progress) -> Attempted {
         let started = Instant::now();
         let outcomes = if mail.crashes >= MAX_CRASHES {
-            let why = format!(
-                "{} deliveries crashed on this message: see crash list",
-                mail.crashes
-            );
-            let why = Reason::new(ReasonKind::Crashed, why);
+            let last = self.last_crashes.get(&mail.id).map(Arc::as_ref);
+            let why = Reason::new(ReasonKind::Crashed, crash_reason(mail.crashes, last));
             vec![Some(Ok(Settlement::Held { why })); mail.recipients.len()]
         } else if let Some(pause) = &self.pause {
             self.late(mail, &pause.why)
@@ -390,7 +390,9 @@ impl Delivery {
                 true => ReasonKind::Throttled,
                 false => ReasonKind::ConnectionLost,
             };
-            self.pause(&Reason::new(kind, why), None, progress).await;
+            if !self.has_several_routes() {
+                self.pause(&Reason::new(kind, why), None, progress).await;
+            }
         } else if progress.pause.take().is_some() {
             self.propose_pause(None).await;
         }
@@ -516,9 +518,17 @@ impl Delivery {
         }
     }
 
-    /// There is no connection: the domain is paused, unless there never will be one.
+    /// Whether the route depends on the sender. Then the domain is never paused: the oldest message would be tried again and again,
+    /// and mail with a working route would expire behind it.
+    fn has_several_routes(&self) -> bool {
+        let routes = &self.config.routes;
+        !routes.contains_key(self.domain.as_str())
+            && routes.keys().any(|name| name.as_ref().starts_with("from:"))
+    }
+
+    /// There is no connection: the domain is paused, unless there never will be one or only this message is concerned.
     async fn unreachable(&self, mail: &DueMail, why: Unreachable, progress: &mut Progress) -> Vec<Outcome> {
-        if why.status.class == 5 {
+        if why.status.class == 5 || self.has_several_routes() {
             let failure = Failure {
                 kind: why.why.kind,
                 status: why.status,

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use config::{Host, Route as RouteSettings, RouteName, TlsRequired};
+use config::{Host, Profile, Route as RouteSettings, RouteName, Source, TlsRequired};
 use fixture::Fixture;
-use message::{EmailAddress, envelope::RecipientOptions};
+use message::{EmailAddress, ReversePath, envelope::RecipientOptions};
 use runtime::admin::DEFAULT_TENANT;
 use store::{
     apply::Change,
@@ -479,6 +479,35 @@ async fn a_message_on_which_deliveries_crash_is_held() {
     test.until(|change| matches!(change, Change::Held { .. })).await;
     let history = test.history(message);
     assert!(history[0].contains("2 deliveries crashed"), "{history:?}");
+    assert!(history[0].contains("with panic: a panic"), "{history:?}");
+}
+
+#[tokio::test]
+async fn the_dead_smart_host_of_one_sender_delays_no_other() {
+    let mut test = Test::new(|_, line| usual(line)).await;
+    let dead = ["host=127.0.0.1", "port=1"]
+        .map(|line| Source::command_line(&format!("routes.\"from:dead.example\".{line}")));
+    test.config
+        .routes
+        .extend(config::parse(&dead, Profile::Development).unwrap().routes);
+    let edit = |spooled: &mut store::command::Spooled| {
+        spooled.reverse_path = ReversePath::Address("a@dead.example".parse().unwrap());
+        spooled.recipients[0].route = Route::Remote(domain());
+    };
+    let first = test
+        .fixture
+        .accept_text(b"Subject: x\r\n\r\n", edit)
+        .await
+        .message;
+    test.accept(&["b"]).await;
+    let _queue = test.queue();
+    test.until(|change| is_done(change) || is_paused(change)).await;
+    assert_eq!(test.pause(), None);
+    let history = test.history(first);
+    assert!(
+        history[0].contains("Deferred") && history[0].contains("cannot connect"),
+        "{history:?}"
+    );
 }
 
 #[tokio::test]
