@@ -19,7 +19,8 @@ const IMPURE: [&str; 8] = [
 fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
     match (folder, name) {
         ("supervision", _) | ("crates", "message") => Some(&[]),
-        ("crates", "imap" | "pop3" | "smtp") => Some(&["auth", "message"]),
+        ("crates", "imap") => Some(&["auth", "message", "search"]),
+        ("crates", "pop3" | "smtp") => Some(&["auth", "message"]),
         ("crates" | "config", _) => Some(&["message"]),
         _ => None,
     }

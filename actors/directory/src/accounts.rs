@@ -35,9 +35,11 @@ use super::{
 
 /// An account with its usage and limits.
 #[derive(Clone, Debug)]
-pub(super) struct FoundAccount {
-    pub(super) tenant: TenantId,
-    pub(super) id: AccountId,
+pub struct FoundAccount {
+    /// Its tenant.
+    pub tenant: TenantId,
+    /// Its id.
+    pub id: AccountId,
     pub(super) record: records::Account,
     pub(super) state: AccountState,
 }
@@ -170,7 +172,7 @@ pub(super) fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, P
 }
 
 /// The account of an address.
-pub(super) async fn find(context: &AdminContext, address: &EmailAddress) -> Result<FoundAccount, Problem> {
+pub async fn find(context: &AdminContext, address: &EmailAddress) -> Result<FoundAccount, Problem> {
     let address = address.clone();
     context.read(move |store| find_in(store, &address)).await
 }

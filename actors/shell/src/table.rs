@@ -102,6 +102,7 @@ pub static OPERATIONS: &[Registered] = &[
     Registered::of::<BackupList>(),
     Registered::of::<BackupVerify>(),
     Registered::of::<CheckStore>(),
+    Registered::of::<indexer::MailboxReindex>(),
     Registered::of::<Space>(),
     Registered::of::<SpaceReclaim>(),
     Registered::of::<MaintenanceShow>(),

@@ -282,6 +282,7 @@ pub const CLASSES: &[&str] = &[
     "connection_pool",
     "directory",
     "http_acceptor",
+    "indexer",
     "limits",
     "local_delivery",
     "local_queue",

@@ -6,6 +6,7 @@
 //! ├── authenticator                     verifies passwords, slows down guessing
 //! ├── store                             one for one
 //! │   ├── sweeper                       removes deleted and expired data
+//! │   ├── indexer                       writes the search index
 //! │   └── maintenance                   checks, backups, reclaiming of disk space
 //! ├── limits                            rate limits and bans
 //! ├── telemetry                         one for one
@@ -52,6 +53,7 @@ use directory::{
     self, Directory, DirectoryKeeper,
     authenticator::{self, Authenticator},
 };
+use indexer::SearchIndex;
 use limits::{
     Limits,
     actor::{self, LimitsActor},
@@ -145,6 +147,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     let kept = pool.clone();
     let (pool_keeper, _) = child::<PoolKeeper>("connections", Restart::Permanent, move |_| kept.clone());
     let (sweeper, sweeper_address) = sweeper(parts);
+    let (indexer, index) = SearchIndex::new(&parts.node.store, &parts.config.server.data);
     let (reloader, reloader_address) = reloader(parts);
     let (maintenance, maintenance_address) = maintenance(parts);
     let limits = Limits::new(&parts.config, parts.node.clock);
@@ -167,6 +170,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .with(directory_address)
         .with(directory)
         .with(pool)
+        .with(index)
         .with(listeners::listener_parts(parts, &shared))
         .with(parts.traces.clone())
         .with(reloader_address.clone())
@@ -174,6 +178,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     let store = Supervisor::new("store", Strategy::OneForOne)
         .intensity(10, Duration::from_secs(10))
         .child(sweeper)
+        .child(indexer)
         .child(maintenance);
     let root = Supervisor::root(Strategy::OneForOne)
         .intensity(5, Duration::from_secs(30))

@@ -1,0 +1,211 @@
+//! The indexer: keeps the search index of the accounts that have searched up to date (decision 0095).
+//!
+//! Supervised by `/store` (permanent). Its death loses nothing: searches open the messages that are not in the index, and ask
+//! for an update again. It has no part in deliveries, and uses half of one thread at most.
+
+mod files;
+mod operation;
+mod update;
+
+use std::{
+    collections::{HashMap, VecDeque},
+    io,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use message::{AccountId, TenantId, mailbox::ModSeq};
+use ractor_cluster_derive::RactorMessage;
+use runtime::blocking_pool::BlockingPool;
+use search::{BlockMatches, TextKey};
+use store::{key::mailbox::MailboxKey, read::directory::account_state, store::Store};
+use supervision::{Actor, ActorError, Address, Child, Context, Reply, Restart, Timer, child};
+
+pub use self::operation::MailboxReindex;
+use self::{files::IndexFiles, update::Update};
+
+/// How often new messages are added to all indexes, and deleted ones removed.
+const INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// When this is first done after a start.
+const FIRST_ROUND: Duration = Duration::from_secs(5 * 60);
+
+/// The account that an index belongs to.
+type Owner = (TenantId, AccountId);
+
+/// The search index of all accounts.
+#[derive(Clone)]
+pub struct SearchIndex {
+    files: IndexFiles,
+    indexer: Address<Msg>,
+}
+
+impl SearchIndex {
+    /// The index in a data directory, and its actor.
+    #[must_use]
+    pub fn new(store: &Store, data: &Path) -> (Child, Self) {
+        let files = IndexFiles::new(data);
+        let args = (store.clone(), files.clone());
+        let (child, indexer) = child::<Indexer>("indexer", Restart::Permanent, move |_| args.clone());
+        (child, Self { files, indexer })
+    }
+
+    /// Looks for keys in a block of the mailbox's owner. Blocks.
+    #[must_use]
+    pub fn search(&self, mailbox: MailboxKey, block: u32, keys: &[TextKey]) -> BlockMatches {
+        let owner = (mailbox.tenant, mailbox.account);
+        self.files
+            .read(owner, block, |block| block.search(keys))
+            .unwrap_or_default()
+    }
+
+    /// Asks for the messages of the mailbox's owner to be indexed.
+    pub fn request_update(&self, mailbox: MailboxKey) {
+        let _ = self.indexer.cast(Msg::Update((mailbox.tenant, mailbox.account)));
+    }
+}
+
+#[derive(RactorMessage)]
+enum Msg {
+    /// A search has met messages that are not in the index.
+    Update(Owner),
+    /// Delete an index, answer, and build it again.
+    Rebuild(Owner, Reply<io::Result<()>>),
+    /// Sent by its timer: update all indexes.
+    Round,
+    /// Sent by its timer: take the next step.
+    Step,
+}
+
+struct Indexer;
+
+struct State {
+    store: Store,
+    files: IndexFiles,
+    /// Not the threads for reads, which deliveries wait for.
+    thread: BlockingPool,
+    work: Work,
+    round: Timer,
+    /// Absent when there is no work.
+    step: Option<Timer>,
+}
+
+#[derive(Default)]
+struct Work {
+    waiting: VecDeque<Owner>,
+    current: Option<Update>,
+    /// The MODSEQ of each account at its last complete update.
+    updated: HashMap<Owner, ModSeq>,
+}
+
+impl Actor for Indexer {
+    const CLASS: &'static str = "indexer";
+    type Msg = Msg;
+    type Args = (Store, IndexFiles);
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, (store, files): Self::Args) -> Result<State, ActorError> {
+        Ok(State {
+            store,
+            files,
+            thread: BlockingPool::new(1),
+            work: Work::default(),
+            round: ctx.after(FIRST_ROUND, Msg::Round),
+            step: None,
+        })
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        let started = Instant::now();
+        match msg {
+            Msg::Update(owner) => state.work.request(owner),
+            Msg::Rebuild(owner, reply) => {
+                reply.send(state.run(move |_, _, files| files.remove_all(owner)).await?);
+                state.work.request(owner);
+            }
+            Msg::Round => {
+                state.round = ctx.after(INTERVAL, Msg::Round);
+                report(state.run(|work, _, files| work.begin_round(files)).await?);
+            }
+            Msg::Step => {
+                state.step = None;
+                report(state.run(Work::step).await?);
+            }
+        }
+        if state.step.is_none() && !state.work.is_done() {
+            state.step = Some(ctx.after(started.elapsed(), Msg::Step));
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    async fn run(
+        &mut self,
+        task: impl FnOnce(&mut Work, &Store, &IndexFiles) -> io::Result<()> + Send + 'static,
+    ) -> Result<io::Result<()>, ActorError> {
+        let (mut work, store, files) = (
+            std::mem::take(&mut self.work),
+            self.store.clone(),
+            self.files.clone(),
+        );
+        let result;
+        (result, self.work) = self
+            .thread
+            .run(move || (task(&mut work, &store, &files), work))
+            .await?;
+        Ok(result)
+    }
+}
+
+/// The next round or search tries again.
+fn report(result: io::Result<()>) {
+    if let Err(why) = result {
+        tracing::warn!(target: "angarium::store", %why, "cannot update the search index");
+    }
+}
+
+impl Work {
+    fn request(&mut self, owner: Owner) {
+        self.updated.remove(&owner);
+        if !self.waiting.contains(&owner) {
+            self.waiting.push_back(owner);
+        }
+    }
+
+    fn begin_round(&mut self, files: &IndexFiles) -> io::Result<()> {
+        let mut owners = files.owners()?;
+        for owner in &self.waiting {
+            owners.remove(owner);
+        }
+        self.waiting.extend(owners);
+        Ok(())
+    }
+
+    fn is_done(&self) -> bool {
+        self.current.is_none() && self.waiting.is_empty()
+    }
+
+    /// Updates one block, or begins with the next account.
+    fn step(&mut self, store: &Store, files: &IndexFiles) -> io::Result<()> {
+        if let Some(mut update) = self.current.take() {
+            if update.step(store, files)?.is_continue() {
+                self.current = Some(update);
+            } else if !self.waiting.contains(&update.owner) {
+                self.updated.insert(update.owner, update.modseq);
+            }
+        } else if let Some(owner) = self.waiting.pop_front() {
+            let view = store.snapshot();
+            let Some(account) = account_state(&view, owner.0, owner.1).map_err(io::Error::other)? else {
+                self.updated.remove(&owner);
+                return files.remove_all(owner);
+            };
+            if self.updated.get(&owner) != Some(&account.modseq) {
+                self.current = Some(Update::begin(&view, files, owner, account.modseq)?);
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

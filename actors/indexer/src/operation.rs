@@ -1,0 +1,44 @@
+//! The operation `mailbox reindex`.
+
+use std::time::Duration;
+
+use message::EmailAddress;
+use operations::{Problem, Server, Spec};
+use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::{Msg, SearchIndex};
+
+/// How long the indexer may take to finish its step and delete an index.
+const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+
+/// Delete the search index of an account and build it again in the background
+#[derive(Deserialize, JsonSchema)]
+pub struct MailboxReindex {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+}
+
+impl Operation for MailboxReindex {
+    const SPEC: Spec = Spec::permanent("mailbox reindex", "no mail is changed").on(Server::Running);
+    type Answer = Changed;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        let account = directory::accounts::find(context, &self.address).await?;
+        let indexer = context.service::<SearchIndex>()?.indexer.clone();
+        let owner = (account.tenant, account.id);
+        let work = async move {
+            indexer
+                .call(ANSWER_LIMIT, |reply| Msg::Rebuild(owner, reply))
+                .await??;
+            Ok(
+                vec!["until the index is complete, searches find the same messages more slowly".to_owned()]
+                    .into(),
+            )
+        };
+        let change = call.change(format!("rebuild the search index of {}", self.address.shown()));
+        change.make(context, work).await
+    }
+}

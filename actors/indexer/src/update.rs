@@ -1,0 +1,118 @@
+//! An update of one account's index: each block is compared with the messages in the store, and rewritten if they differ.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::ControlFlow,
+    panic::{AssertUnwindSafe, catch_unwind},
+    time::{Duration, Instant},
+};
+
+use message::{
+    MailboxId,
+    mailbox::{ModSeq, Uid},
+};
+use search::{Document, Text};
+use store::{
+    key::mailbox::MailboxKey,
+    read::mailbox::{self, ALL_UIDS},
+    space::Space,
+    store::Store,
+    view::View,
+};
+
+use crate::{
+    Owner,
+    files::{IndexFiles, UNFINISHED},
+};
+
+/// After this time a step writes what it has.
+const STEP: Duration = Duration::from_secs(1);
+/// Nothing is written unless the disk has room for a message of this size.
+const FREE_OCTETS: u64 = 128 << 20;
+
+pub(crate) struct Update {
+    pub(crate) owner: Owner,
+    /// That of the account when its messages were listed.
+    pub(crate) modseq: ModSeq,
+    /// The blocks that are left, with their messages.
+    blocks: BTreeMap<u32, Vec<(Document, MailboxId, Uid)>>,
+}
+
+impl Update {
+    pub(crate) fn begin(view: &View, files: &IndexFiles, owner: Owner, modseq: ModSeq) -> io::Result<Self> {
+        files.remove(owner, UNFINISHED)?;
+        let mut blocks: BTreeMap<_, _> = files
+            .blocks(owner)?
+            .into_iter()
+            .map(|block| (block, Vec::new()))
+            .collect();
+        for (_, id) in mailbox::names(view, owner.0, owner.1).map_err(io::Error::other)? {
+            let key = MailboxKey::new(owner.0, owner.1, id);
+            let listed = mailbox::each_message(view, key, ALL_UIDS, |uid, row| {
+                let document = Document::new(row.document, row.message);
+                let block = blocks.entry(document.block()).or_default();
+                block.push((document, id, uid));
+            });
+            listed.map_err(io::Error::other)?;
+        }
+        Ok(Self {
+            owner,
+            modseq,
+            blocks,
+        })
+    }
+
+    /// Updates the newest block that is left.
+    pub(crate) fn step(&mut self, store: &Store, files: &IndexFiles) -> io::Result<ControlFlow<()>> {
+        let Some((number, mut messages)) = self.blocks.pop_last() else {
+            return Ok(ControlFlow::Break(()));
+        };
+        messages.sort_unstable();
+        messages.dedup_by_key(|(document, ..)| *document);
+        let documents = || messages.iter().map(|(document, ..)| *document);
+        let contents = files
+            .read(self.owner, number, |block| block.contents())
+            .unwrap_or_default();
+        let kept = documents().filter(|document| contents.has(*document)).count();
+        let has_deleted = kept < contents.count();
+        if messages.is_empty() || store.space(FREE_OCTETS) == Space::Low {
+            if has_deleted {
+                files.remove(self.owner, number)?;
+            }
+        } else if has_deleted || kept < messages.len() {
+            let mut block = files
+                .read(self.owner, number, |block| block.retain(documents()))
+                .unwrap_or_default();
+            let (started, mut is_late) = (Instant::now(), false);
+            for &(document, mailbox, uid) in &messages {
+                if is_late || !block.is_free(document) {
+                    continue;
+                }
+                let key = MailboxKey::new(self.owner.0, self.owner.1, mailbox);
+                // No message may crash this actor again and again: that would end the server.
+                match catch_unwind(AssertUnwindSafe(|| text(store, key, uid))) {
+                    Ok(Ok(Some(text))) => block.add(document, Some(&text)),
+                    Ok(Ok(None)) => continue,
+                    // Searches open it, and report what is wrong.
+                    Ok(Err(_)) | Err(_) => block.add(document, None),
+                }
+                is_late = started.elapsed() > STEP;
+            }
+            files.write(self.owner, number, &block)?;
+            self.blocks.extend(is_late.then_some((number, messages)));
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+/// `None` if the message was moved or expunged.
+fn text(store: &Store, key: MailboxKey, uid: Uid) -> io::Result<Option<Text>> {
+    let Some(content) = mailbox::content(&store.snapshot(), key, uid).map_err(io::Error::other)? else {
+        return Ok(None);
+    };
+    let reader = store.blob_reader(key.tenant, &content.blob);
+    let data = || (0..content.blob.chunks).map(|number| reader.chunk(number));
+    let text = Text::read(|| [Ok(content.prefix.clone())].into_iter().chain(data()));
+    text.map(Some).map_err(io::Error::other)
+}

@@ -1,0 +1,373 @@
+//! A block of the search index: the words of up to 512 messages with consecutive document ids (decision 0094).
+//!
+//! A word is a run of letters and digits of any length. A key is matched *inside* the list of distinct words, which finds any
+//! substring without opening a message.
+//!
+//! Format: the end of each section as a 32-bit number, then the sections, each followed by its CRC-32. The first has a state and
+//! a fingerprint for each message. Then each column has two: its words, each between spaces, and for each word the messages
+//! that have it.
+
+use std::{cell::OnceCell, collections::HashMap, ops::Range};
+
+use memchr::{memchr_iter, memmem};
+use message::{MessageId, mailbox::DocumentId};
+
+use crate::{Scope, Text, TextKey};
+
+/// Part of each checksum, so that blocks of other versions count as damaged. Raise it with any change of the format or of
+/// what [`Text`] has for a message.
+const VERSION: u8 = 1;
+/// Messages in a block.
+const SLOTS: usize = 512;
+/// Header fields with a column of their own. Then come the columns of all other header text, and of the body.
+const FIELDS: [&[u8]; 5] = [b"subject", b"from", b"to", b"cc", b"bcc"];
+const OTHER: usize = FIELDS.len();
+const BODY: usize = OTHER + 1;
+const COLUMNS: usize = BODY + 1;
+const SECTIONS: usize = 1 + 2 * COLUMNS;
+/// Octets of memory that a block may need while it is built, and that one message may add. A message that exceeds a limit is
+/// opened by each search.
+const MAX_BLOCK_OCTETS: usize = 48 << 20;
+const MAX_MESSAGE_OCTETS: usize = 4 << 20;
+/// Octets of memory that a word needs besides its letters.
+const WORD_OCTETS: usize = 96;
+/// Words of a key that are looked up.
+const MAX_KEY_WORDS: usize = 8;
+
+/// A message as the index knows it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Document {
+    id: DocumentId,
+    /// Tells it from the message that had the same id before the store was restored or salvaged.
+    fingerprint: u64,
+}
+
+impl Document {
+    /// The document of a message in a mailbox.
+    pub const fn new(id: DocumentId, message: MessageId) -> Self {
+        Self {
+            id,
+            fingerprint: message.id().tail(),
+        }
+    }
+
+    /// The number of its block.
+    pub const fn block(self) -> u32 {
+        self.id.get() / SLOTS as u32
+    }
+
+    const fn slot(self) -> usize {
+        self.id.get() as usize % SLOTS
+    }
+}
+
+/// A set of the messages of a block.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct SlotSet([u64; SLOTS / 64]);
+
+impl SlotSet {
+    const ALL: Self = Self([u64::MAX; SLOTS / 64]);
+
+    fn insert(&mut self, slot: usize) {
+        if let Some(bits) = self.0.get_mut(slot / 64) {
+            *bits |= 1 << (slot % 64);
+        }
+    }
+
+    fn contains(&self, slot: usize) -> bool {
+        self.0
+            .get(slot / 64)
+            .is_some_and(|bits| bits >> (slot % 64) & 1 == 1)
+    }
+
+    fn intersect(&mut self, other: &Self) {
+        self.0
+            .iter_mut()
+            .zip(other.0)
+            .for_each(|(bits, other)| *bits &= other);
+    }
+
+    /// Writes the distance of each slot from the one before, then 0. The octet 255 adds 254 to the next distance.
+    fn write(&self, out: &mut Vec<u8>) {
+        let mut previous = 0;
+        for (first, mut bits) in (1..).step_by(64).zip(self.0) {
+            while bits != 0 {
+                let position = first + bits.trailing_zeros() as usize;
+                let gap = position - previous - 1;
+                out.extend(std::iter::repeat_n(255, gap / 254).chain([(gap % 254 + 1) as u8]));
+                (previous, bits) = (position, bits & (bits - 1));
+            }
+        }
+        out.push(0);
+    }
+
+    /// Inserts what [`write`](Self::write) has written.
+    fn insert_written(&mut self, written: &[u8]) {
+        let mut position = 0;
+        for &distance in written.iter().take_while(|octet| **octet != 0) {
+            position += usize::from(distance.min(254));
+            if distance != 255 {
+                self.insert(position - 1);
+            }
+        }
+    }
+}
+
+/// Which messages a block has: for each slot, a state and a fingerprint.
+#[derive(Debug, Clone)]
+pub struct Contents(Vec<[u8; 9]>);
+
+const EMPTY: u8 = 0;
+const INDEXED: u8 = 1;
+/// Its words are not in the block, and no attempt is made again.
+const SKIPPED: u8 = 2;
+
+impl Default for Contents {
+    fn default() -> Self {
+        Self(vec![[EMPTY; 9]; SLOTS])
+    }
+}
+
+impl Contents {
+    /// Whether a message was [added](Block::add).
+    pub fn has(&self, document: Document) -> bool {
+        self.state(document) != EMPTY
+    }
+
+    /// How many messages were added.
+    pub fn count(&self) -> usize {
+        self.0.iter().filter(|[state, ..]| *state != EMPTY).count()
+    }
+
+    fn state(&self, document: Document) -> u8 {
+        match self.0.get(document.slot()) {
+            Some([state, fingerprint @ ..]) if *fingerprint == document.fingerprint.to_le_bytes() => *state,
+            _ => EMPTY,
+        }
+    }
+
+    fn set(&mut self, document: Document, to: u8) {
+        if let Some([state, fingerprint @ ..]) = self.0.get_mut(document.slot()) {
+            (*state, *fingerprint) = (to, document.fingerprint.to_le_bytes());
+        }
+    }
+}
+
+/// A block that is being built.
+#[derive(Debug, Default)]
+pub struct Block {
+    contents: Contents,
+    columns: [HashMap<Box<[u8]>, SlotSet>; COLUMNS],
+    /// The memory of `columns`.
+    octets: usize,
+}
+
+impl Block {
+    /// Whether no message with this document id was added.
+    pub fn is_free(&self, document: Document) -> bool {
+        matches!(self.contents.0.get(document.slot()), Some([EMPTY, ..]))
+    }
+
+    /// Adds a message, unless its document id is taken. Without a text, each search opens it.
+    pub fn add(&mut self, document: Document, text: Option<&Text>) {
+        if self.is_free(document) {
+            let added = text.and_then(|text| self.add_words(document.slot(), text));
+            self.contents.set(document, added.map_or(SKIPPED, |()| INDEXED));
+        }
+    }
+
+    /// `None` if a limit is reached. The words that were added until then do no harm.
+    fn add_words(&mut self, slot: usize, text: &Text) -> Option<()> {
+        let limit = MAX_BLOCK_OCTETS.min(self.octets + MAX_MESSAGE_OCTETS);
+        let fields = text
+            .fields()
+            .flat_map(|(name, value)| [(OTHER, name), (column(name.as_bytes()), value)]);
+        for (column, text) in fields.chain([(OTHER, &*text.part_headers), (BODY, &*text.body)]) {
+            let words = self.columns.get_mut(column)?;
+            for word in text.split(is_separator).filter(|word| !word.is_empty()) {
+                if let Some(slots) = words.get_mut(word.as_bytes()) {
+                    slots.insert(slot);
+                    continue;
+                }
+                self.octets =
+                    Some(self.octets + WORD_OCTETS + word.len()).filter(|octets| *octets <= limit)?;
+                words.entry(word.as_bytes().into()).or_default().insert(slot);
+            }
+        }
+        Some(())
+    }
+
+    /// The block as it is stored.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut sections = vec![self.contents.0.concat()];
+        for column in &self.columns {
+            let (mut words, mut lists) = (vec![b' '], Vec::new());
+            for (word, slots) in column {
+                words.extend(word.iter().chain(b" "));
+                slots.write(&mut lists);
+            }
+            sections.extend([words, lists]);
+        }
+        let (mut encoded, mut end) = (Vec::new(), 4 * SECTIONS);
+        for section in &sections {
+            end += section.len() + 4;
+            encoded.extend((end as u32).to_le_bytes());
+        }
+        for (number, section) in sections.iter().enumerate() {
+            encoded.extend(section);
+            encoded.extend(checksum(number, section));
+        }
+        encoded
+    }
+}
+
+fn column(field: &[u8]) -> usize {
+    let own = FIELDS.iter().position(|name| name.eq_ignore_ascii_case(field));
+    own.unwrap_or(OTHER)
+}
+
+/// The accents of decomposed letters and kana belong to words.
+fn is_separator(character: char) -> bool {
+    !character.is_alphanumeric() && !matches!(character, '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}')
+}
+
+fn checksum(number: usize, section: &[u8]) -> [u8; 4] {
+    // Letters and their cases change with the version of Unicode.
+    let (major, minor, _) = char::UNICODE_VERSION;
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&[VERSION, major, minor, number as u8]);
+    hasher.update(section);
+    hasher.finalize().to_le_bytes()
+}
+
+/// An encoded block, of which only the needed sections are read. All functions return `None` if it is damaged.
+pub struct StoredBlock<R> {
+    read: R,
+    /// Where the first section begins, and where each ends.
+    offsets: Vec<usize>,
+    sections: [OnceCell<Option<Vec<u8>>>; SECTIONS],
+}
+
+impl<R: Fn(Range<usize>) -> Option<Vec<u8>>> StoredBlock<R> {
+    /// The block whose octets `read` returns.
+    pub fn open(read: R) -> Option<Self> {
+        let ends = read(0..4 * SECTIONS)?;
+        let ends = ends
+            .as_chunks()
+            .0
+            .iter()
+            .map(|end| u32::from_le_bytes(*end) as usize);
+        Some(Self {
+            offsets: [4 * SECTIONS].into_iter().chain(ends).collect(),
+            read,
+            sections: Default::default(),
+        })
+    }
+
+    /// Which messages it has.
+    pub fn contents(&self) -> Option<Contents> {
+        Some(Contents(self.section(0)?.as_chunks().0.to_vec()))
+    }
+
+    /// A block to which messages can be added, with nothing left of others than these.
+    pub fn retain(&self, documents: impl Iterator<Item = Document>) -> Option<Block> {
+        let (contents, mut block, mut kept) = (self.contents()?, Block::default(), SlotSet::default());
+        for document in documents.filter(|document| contents.has(*document)) {
+            block.contents.set(document, contents.state(document));
+            kept.insert(document.slot());
+        }
+        for (number, column) in block.columns.iter_mut().enumerate() {
+            let words = self.section(1 + 2 * number)?.split(|octet| *octet == b' ');
+            let lists = self.section(2 + 2 * number)?.split(|octet| *octet == 0);
+            for (word, list) in words.skip(1).zip(lists) {
+                let mut slots = SlotSet::default();
+                slots.insert_written(list);
+                slots.intersect(&kept);
+                if slots != SlotSet::default() {
+                    block.octets += WORD_OCTETS + word.len();
+                    column.insert(word.into(), slots);
+                }
+            }
+        }
+        Some(block)
+    }
+
+    /// Looks for keys.
+    pub fn search(&self, keys: &[TextKey]) -> Option<BlockMatches> {
+        Some(BlockMatches {
+            contents: self.contents()?,
+            keys: keys
+                .iter()
+                .map(|key| self.candidates(key))
+                .collect::<Option<_>>()?,
+        })
+    }
+
+    /// The messages that may match a key, and whether all of them do.
+    fn candidates(&self, key: &TextKey) -> Option<(SlotSet, bool)> {
+        let columns = match &key.scope {
+            Scope::Field(name) => column(name)..column(name) + 1,
+            Scope::Body => BODY..COLUMNS,
+            Scope::Everywhere => 0..COLUMNS,
+        };
+        let last = key.folded.matches(is_separator).count();
+        let words = key.folded.split(is_separator).enumerate();
+        let mut candidates = SlotSet::ALL;
+        for (position, word) in words.filter(|(_, word)| !word.is_empty()).take(MAX_KEY_WORDS) {
+            // Where the key has a separator, a word of the text begins or ends.
+            let space = |is_there| if is_there { " " } else { "" };
+            let pattern = [space(position > 0), word, space(position < last)].concat();
+            let mut found = SlotSet::default();
+            for column in columns.clone() {
+                self.find(column, &pattern, &mut found)?;
+            }
+            candidates.intersect(&found);
+        }
+        Some((
+            candidates,
+            last == 0 && !key.folded.is_empty() && columns.start != OTHER,
+        ))
+    }
+
+    /// Adds the messages with a word in which the pattern occurs.
+    fn find(&self, column: usize, pattern: &str, found: &mut SlotSet) -> Option<()> {
+        let finder = memmem::Finder::new(pattern);
+        // The rest of the words, from the space before one, and where the list of that word begins.
+        let (mut words, mut list) = (self.section(1 + 2 * column)?, 0);
+        while let Some(at) = finder.find(words) {
+            let (before, rest) = words.split_at_checked(at + 1)?;
+            let lists = self.section(2 + 2 * column)?.get(list..)?;
+            let mut starts = [0].into_iter().chain(memchr_iter(0, lists).map(|end| end + 1));
+            let start = starts.nth(memchr_iter(b' ', before).count().checked_sub(1)?)?;
+            found.insert_written(lists.get(start..)?);
+            (words, list) = (rest.get(memchr::memchr(b' ', rest)?..)?, list + starts.next()?);
+        }
+        Some(())
+    }
+
+    fn section(&self, number: usize) -> Option<&[u8]> {
+        let section = self.sections.get(number)?.get_or_init(|| {
+            let mut section = (self.read)(*self.offsets.get(number)?..*self.offsets.get(number + 1)?)?;
+            let sum = section.split_off(section.len().checked_sub(4)?);
+            (sum == checksum(number, &section)).then_some(section)
+        });
+        section.as_deref()
+    }
+}
+
+/// What a block knows about some keys. By default nothing, like a block that is missing.
+#[derive(Debug, Clone, Default)]
+pub struct BlockMatches {
+    /// Which messages it has.
+    pub contents: Contents,
+    keys: Vec<(SlotSet, bool)>,
+}
+
+impl BlockMatches {
+    /// Whether a message matches the key at this position; `None` if it must be opened to tell.
+    pub fn get(&self, document: Document, key: usize) -> Option<bool> {
+        let (candidates, is_exact) = self.keys.get(key)?;
+        let is_candidate = candidates.contains(document.slot());
+        (self.contents.state(document) == INDEXED && (*is_exact || !is_candidate)).then_some(is_candidate)
+    }
+}

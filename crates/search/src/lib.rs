@@ -1,0 +1,15 @@
+//! Searching in messages, without I/O.
+//!
+//! [`Text::contains`] defines what matches: a [`TextKey`] is a substring of the decoded text, without regard to case. A
+//! [`Block`] of the index gives the same answer without the message, or none.
+
+pub mod block;
+pub mod decode;
+mod html;
+mod text;
+
+pub use block::{Block, BlockMatches, Document};
+pub use text::{PREVIEW_SOURCE_OCTETS, Scope, Text, TextKey, fold, preview};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,257 @@
+//! The text of a message as a reader sees it: header fields and text parts, decoded. Other attachments are not searched.
+
+use std::{convert::Infallible, ops::Range};
+
+use icu_normalizer::DecomposingNormalizerBorrowed;
+use memchr::memmem;
+use message::{
+    Structure, StructureScanner,
+    field::split_field,
+    structure::{MAX_HEADER, MimePart, PartKind},
+};
+
+use crate::{decode, html};
+
+/// Octets of headers and text parts that are searched in one message.
+pub(crate) const MAX_TEXT_OCTETS: usize = 4 << 20;
+/// Octets at the beginning of a message that are kept while its structure is scanned. It is read a second time if it has text
+/// after them.
+pub(crate) const KEPT_OCTETS: usize = 1 << 20;
+/// Octets at the beginning of a message in which [`preview`] should look for text.
+pub const PREVIEW_SOURCE_OCTETS: usize = 128 << 10;
+/// RFC 8970 §3.3
+const PREVIEW_CHARACTERS: usize = 200;
+
+/// Where a key is searched.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Scope {
+    /// In the values of the header fields with this name, which is in lower case.
+    Field(Vec<u8>),
+    /// In text parts, and in the headers of attached messages.
+    Body,
+    /// In the body, and in the names and values of all header fields, also those of parts.
+    Everywhere,
+}
+
+/// A string to search for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TextKey {
+    /// Where.
+    pub scope: Scope,
+    pub(crate) folded: String,
+}
+
+impl TextKey {
+    /// The key for a string as a user has typed it.
+    pub fn new(scope: Scope, string: &str) -> Self {
+        Self {
+            scope,
+            folded: fold(string),
+        }
+    }
+}
+
+/// The [folded](fold) text of a message. Each field and each part is a line, so no key matches across two.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Text {
+    /// Lines of the form `NAME: VALUE`.
+    pub(crate) header: String,
+    pub(crate) part_headers: String,
+    pub(crate) body: String,
+}
+
+impl Text {
+    /// The text of a message in memory.
+    pub fn of(message: &[u8]) -> Self {
+        let Ok(text) = Self::read(|| [Ok::<_, Infallible>(message)].into_iter());
+        text
+    }
+
+    /// The text of some header fields.
+    pub fn of_header(header: &[u8]) -> Self {
+        let mut text = Self::default();
+        add_fields(header, &mut text.header);
+        text
+    }
+
+    /// The text of a message of any size. `chunks` reads it from its beginning, and is called once or twice.
+    pub fn read<C: AsRef<[u8]>, E, I: Iterator<Item = Result<C, E>>>(
+        chunks: impl Fn() -> I,
+    ) -> Result<Self, E> {
+        let (mut scanner, mut kept, mut kept_octets) = (StructureScanner::new(), Vec::new(), 0);
+        for chunk in chunks() {
+            let chunk = chunk?;
+            scanner.feed(chunk.as_ref());
+            if kept_octets < KEPT_OCTETS {
+                kept_octets += chunk.as_ref().len();
+                kept.push(chunk);
+            }
+        }
+        let parts = scanner.finish().parts;
+        let ranges = searched_ranges(&parts);
+        let is_kept = |range: &Range<usize>| range.is_empty() || range.end <= kept_octets;
+        let pieces = match ranges.iter().all(is_kept) {
+            true => cut(kept.into_iter().map(Ok), &ranges)?,
+            false => cut(chunks(), &ranges)?,
+        };
+
+        let (mut text, mut previous) = (Self::default(), None);
+        for (part, [header, body]) in parts.iter().zip(pieces.as_chunks().0) {
+            match previous.replace(&part.kind) {
+                None => add_fields(header, &mut text.header),
+                Some(PartKind::Message(_)) => add_fields(header, &mut text.body),
+                Some(_) => add_fields(header, &mut text.part_headers),
+            }
+            add_folded(&displayed(part, body), &mut text.body);
+            text.body.push('\n');
+        }
+        Ok(text)
+    }
+
+    /// Whether the key matches. RFC 3501 §6.4.4
+    pub fn contains(&self, key: &TextKey) -> bool {
+        let is_in = |text: &str| memmem::find(text.as_bytes(), key.folded.as_bytes()).is_some();
+        match &key.scope {
+            Scope::Field(wanted) => {
+                let mut fields = self.fields();
+                fields.any(|(name, value)| wanted.eq_ignore_ascii_case(name.as_bytes()) && is_in(value))
+            }
+            Scope::Body => is_in(&self.body),
+            Scope::Everywhere => is_in(&self.header) || is_in(&self.part_headers) || is_in(&self.body),
+        }
+    }
+
+    /// Names and values of the message's header fields.
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.header.lines().filter_map(|line| line.split_once(": "))
+    }
+}
+
+/// For each part, the searched octets of its header and those of its body.
+fn searched_ranges(parts: &[MimePart]) -> Vec<Range<usize>> {
+    let mut left = MAX_TEXT_OCTETS;
+    let mut range = |start: u64, end: u64, most: usize| {
+        let octets = (end.saturating_sub(start) as usize).min(most).min(left);
+        left -= octets;
+        start as usize..start as usize + octets
+    };
+    let ranges = parts.iter().flat_map(|part| {
+        // `message` is for the reports of delivery and disposition.
+        let is_text = part.kind == PartKind::Leaf && matches!(part.media.main(), "text" | "message");
+        let most = if is_text { MAX_TEXT_OCTETS } else { 0 };
+        [
+            range(part.header_start, part.body_start, MAX_HEADER),
+            range(part.body_start, part.body_end, most),
+        ]
+    });
+    ranges.collect()
+}
+
+/// Copies ranges out of a message.
+fn cut<C: AsRef<[u8]>, E>(
+    chunks: impl Iterator<Item = Result<C, E>>,
+    ranges: &[Range<usize>],
+) -> Result<Vec<Vec<u8>>, E> {
+    let (mut pieces, mut offset) = (vec![Vec::new(); ranges.len()], 0);
+    for chunk in chunks {
+        let chunk = chunk?;
+        let chunk = chunk.as_ref();
+        let within = |position: usize| position.saturating_sub(offset).min(chunk.len());
+        for (piece, range) in pieces.iter_mut().zip(ranges) {
+            piece.extend_from_slice(
+                chunk
+                    .get(within(range.start)..within(range.end))
+                    .unwrap_or_default(),
+            );
+        }
+        offset += chunk.len();
+    }
+    Ok(pieces)
+}
+
+/// Appends a line for each field. Lines of the header may end with a bare LF.
+fn add_fields(header: &[u8], out: &mut String) {
+    let fields = header.chunk_by(|octet, next| *octet != b'\n' || matches!(next, b' ' | b'\t'));
+    for (name, value) in fields.filter_map(split_field) {
+        out.extend(name.iter().map(|octet| char::from(octet.to_ascii_uppercase())));
+        out.push_str(": ");
+        add_folded(&decode::header_value(value), out);
+        out.push('\n');
+    }
+}
+
+fn displayed(part: &MimePart, body: &[u8]) -> String {
+    let octets = decode::body(&part.encoding, body);
+    let text = part
+        .parameter("charset")
+        .and_then(|name| decode::charset(name.as_bytes(), &octets));
+    let text = text.unwrap_or_else(|| decode::utf8(&octets));
+    match part.media.sub() {
+        "html" => html::displayed(&text),
+        _ => text,
+    }
+}
+
+/// The form in which text is compared and sorted: decomposed and in upper case, like `i;unicode-casemap` (RFC 5051). Each run of
+/// white space becomes one space, so that a phrase is found across a line break.
+pub fn fold(text: &str) -> String {
+    let mut folded = String::new();
+    add_folded(text, &mut folded);
+    folded
+}
+
+fn add_folded(text: &str, out: &mut String) {
+    out.reserve(text.len());
+    for character in DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(text.chars()) {
+        if character.is_ascii_graphic() {
+            out.push(character.to_ascii_uppercase());
+        } else if is_space(character) {
+            out.extend((!out.ends_with(' ')).then_some(' '));
+        } else if out.len() > 4 * MAX_TEXT_OCTETS {
+            // Some characters decompose into 18.
+            return;
+        } else if !is_invisible(character) {
+            out.extend(character.to_uppercase());
+        }
+    }
+}
+
+fn is_space(character: char) -> bool {
+    character.is_whitespace() || character.is_control()
+}
+
+/// Soft hyphens, and the characters without width with which newsletters fill their previews.
+const fn is_invisible(character: char) -> bool {
+    matches!(
+        character,
+        '\u{ad}' | '\u{34f}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}'
+    )
+}
+
+/// The first words of a message, without quoted lines; empty if its beginning has no text. RFC 8970
+pub fn preview(beginning: &[u8]) -> String {
+    let of_part = |part: &MimePart| {
+        let is_attached = part
+            .disposition
+            .as_ref()
+            .is_some_and(|it| it.kind == "attachment");
+        if is_attached || !matches!(part.media.as_str(), "text/plain" | "text/html") {
+            return None;
+        }
+        let text = displayed(
+            part,
+            beginning.get(part.body_start as usize..part.body_end as usize)?,
+        );
+        let lines = text.lines().filter(|line| !line.starts_with('>'));
+        let words = lines.flat_map(|line| line.split(is_space));
+        let words = words.filter(|word| !word.chars().all(is_invisible));
+        let characters = words.flat_map(|word| word.chars().chain([' ']));
+        let preview: String = characters.take(PREVIEW_CHARACTERS).collect();
+        (!preview.is_empty()).then(|| preview.trim_end().to_owned())
+    };
+    Structure::of(beginning)
+        .parts
+        .iter()
+        .find_map(of_part)
+        .unwrap_or_default()
+}
