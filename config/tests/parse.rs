@@ -62,6 +62,7 @@ fn the_sample_has_the_defaults() {
     config.log.file = None;
     config.statsd.address = None;
     config.shell.readers = None;
+    (config.oauth.issuer, config.oauth.audience) = (None, None);
     (config.tls.certificate, config.tls.key) = (None, None);
     config.auth.default_domain = None;
     config.server.sendmail = None;
