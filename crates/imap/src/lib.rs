@@ -1,8 +1,35 @@
 //! IMAP4rev1 and IMAP4rev2 (RFC 3501, RFC 9051) without sockets, clock or store.
 //!
-//! So far it has the [summary] of a message: what FETCH needs most often, made once when the message arrives.
+//! A [`Session`] is a value. Each [turn](Session::turn) gives it input and the time, runs at most one command against a
+//! [`Backend`](backend::Backend), and returns a bounded part of the reply. A copy made between two turns can continue the
+//! connection, even in the middle of a message.
+//!
+//! To follow a command, read `turn.rs`, the table in `commands.rs`, and the command's file.
 
+pub mod backend;
+mod commands;
+mod context;
+pub mod date;
+mod failure;
+mod fetch;
+mod flags;
+mod namespace;
+mod notify;
+mod numbers;
+mod parser;
+mod pattern;
+mod reader;
+mod replies;
+mod session;
 mod string;
 pub mod summary;
+mod turn;
+pub mod utf7;
+pub mod view;
 
+pub use failure::{ImapError, Result};
+pub use numbers::NumberSet;
+pub use parser::Parser;
+pub use session::{AfterTurn, ImapSettings, Session};
 pub use summary::{FieldSelection, SectionText, Summary, SummaryScanner};
+pub use turn::{ImapInput, ImapOutput};

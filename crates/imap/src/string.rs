@@ -1,4 +1,4 @@
-//! Strings in replies. RFC 9051 §4.3
+//! Strings, numbers and lists in replies. RFC 9051 §4
 
 use message::structure::RawText;
 
@@ -32,4 +32,62 @@ pub(crate) fn nstring(text: Option<&RawText>, out: &mut Vec<u8>) {
 /// Appends a number. Those of RFC 3501 have 32 bits.
 pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
     out.extend_from_slice(value.min(u32::MAX.into()).to_string().as_bytes());
+}
+
+/// Appends values to a reply.
+macro_rules! put {
+    ($out:expr, $($value:expr),+ $(,)?) => {{
+        use $crate::string::Encode as _;
+        $($value.encode(&mut $out);)+
+    }};
+}
+pub(crate) use put;
+
+/// A value in a reply. Texts and octets are written as they are.
+pub(crate) trait Encode {
+    fn encode(&self, out: &mut Vec<u8>);
+}
+
+impl Encode for [u8] {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self);
+    }
+}
+
+impl Encode for str {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.as_bytes());
+    }
+}
+
+macro_rules! encode_numbers {
+    ($($number:ty),+) => {$(
+        impl Encode for $number {
+            fn encode(&self, out: &mut Vec<u8>) {
+                itoa::Buffer::new().format(*self).encode(out);
+            }
+        }
+    )+};
+}
+encode_numbers!(u32, u64, usize);
+
+/// A text that is written as an atom if it is a plain word, and else as a string.
+pub(crate) struct Astring<'a>(pub(crate) &'a str);
+
+impl Encode for Astring<'_> {
+    fn encode(&self, out: &mut Vec<u8>) {
+        let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"-_./@".contains(&octet);
+        if !self.0.is_empty() && self.0.bytes().all(is_plain) && !self.0.eq_ignore_ascii_case("NIL") {
+            self.0.encode(out);
+        } else {
+            string(self.0.as_bytes(), out);
+        }
+    }
+}
+
+/// Appends the space before an item of a list, unless it is the first.
+pub(crate) fn separate(out: &mut Vec<u8>) {
+    if out.last() != Some(&b'(') {
+        out.push(b' ');
+    }
 }

@@ -30,7 +30,7 @@ const LISTED_PREFIX: &[u8] = b"list-";
 const ANY_NAME: u16 = 0;
 
 /// The fields that a client wants to see.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldSelection {
     names: Vec<Vec<u8>>,
     is_inverted: bool,

@@ -1,0 +1,82 @@
+//! AUTHENTICATE and LOGIN. RFC 9051 §6.2.2, §6.2.3
+
+use auth::{
+    LoginDenial, LoginStep, Secret,
+    sasl::lines::{self, LineError},
+};
+
+use super::capability;
+use crate::{
+    backend::LoginRequest,
+    context::{COMPLETED, CommandContext, Completion},
+    failure::{ImapError, bad, no},
+    parser::Parser,
+    session::Expecting,
+    string::put,
+};
+
+pub(super) async fn login(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.not_authenticated()?;
+    let name = args.space()?.text()?;
+    let password = Secret::new(args.space()?.astring()?.into_owned());
+    args.end()?;
+    if !capability::offers_login(cx.session) {
+        return Err(refusal(LineError::TlsRequired));
+    }
+    step(cx, LoginRequest::Password(name, password)).await
+}
+
+pub(super) async fn authenticate(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.not_authenticated()?;
+    let name = args.space()?.atom()?;
+    let initial = args.accept(" ").then(|| args.rest());
+    let begun = cx
+        .session
+        .settings
+        .mechanisms
+        .begin(cx.session.security, name.as_bytes(), initial);
+    let (mechanism, initial) = begun.map_err(refusal)?;
+    step(cx, LoginRequest::Begin(mechanism, initial)).await
+}
+
+/// Handles the response to a challenge.
+pub(crate) async fn respond(cx: &mut CommandContext<'_>, line: &[u8]) -> Completion {
+    if cx.session.has_crashed {
+        return Err(ImapError::Crashed);
+    }
+    step(
+        cx,
+        LoginRequest::Response(lines::parse_response(line).map_err(refusal)?),
+    )
+    .await
+}
+
+async fn step(cx: &mut CommandContext<'_>, request: LoginRequest) -> Completion {
+    match cx.backend.log_in(request).await {
+        LoginStep::Challenge(challenge) => {
+            put!(cx.out, "+ ", lines::encode_challenge(&challenge), "\r\n");
+            cx.session.expecting = Expecting::SaslResponse;
+            COMPLETED
+        }
+        LoginStep::Accepted(login) => {
+            cx.session.user = Some(login.account);
+            Ok(format!("[{}] logged in", capability::list(cx.session)).into())
+        }
+        LoginStep::Denied(LoginDenial::Temporary) => {
+            Err(no("[UNAVAILABLE] cannot log in now, try again later"))
+        }
+        LoginStep::Denied(LoginDenial::Malformed | LoginDenial::Credentials) => {
+            cx.session.failed_logins += 1;
+            Err(no("[AUTHENTICATIONFAILED] authentication failed"))
+        }
+    }
+}
+
+fn refusal(error: LineError) -> ImapError {
+    match error {
+        LineError::UnknownMechanism => no("this mechanism is not supported"),
+        LineError::TlsRequired => no("[PRIVACYREQUIRED] use TLS to log in"),
+        LineError::Cancelled => bad("authentication cancelled"),
+        LineError::NotBase64 => bad("expected base64"),
+    }
+}

@@ -1,0 +1,59 @@
+//! CAPABILITY and ID: what the server tells about itself. RFC 9051 §6.1.1, RFC 2971
+
+use auth::sasl::{Mechanism, lines::ClientSecurity};
+
+use crate::{
+    context::{COMPLETED, CommandContext, Completion},
+    parser::Parser,
+    session::Session,
+    string::put,
+};
+
+/// All of them are also named before the log-in, because some clients do not ask again.
+const EXTENSIONS: &str = "IMAP4rev1 IMAP4rev2 ACL BINARY CHILDREN COMPRESS=DEFLATE CONDSTORE CREATE-SPECIAL-USE ENABLE ID IDLE \
+    LIST-EXTENDED LIST-STATUS LITERAL- METADATA MOVE MULTIAPPEND NAMESPACE NOTIFY OBJECTID QRESYNC QUOTA QUOTA=RES-MESSAGE \
+    QUOTA=RES-STORAGE REPLACE RIGHTS=texk SASL-IR SAVEDATE SPECIAL-USE STATUS=SIZE UIDPLUS UNSELECT UTF8=ACCEPT XLIST";
+
+pub(super) fn capability(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    args.end()?;
+    put!(cx.out, "* ", list(cx.session), "\r\n");
+    COMPLETED
+}
+
+/// `CAPABILITY` and the capabilities of this moment.
+pub(crate) fn list(session: &Session) -> String {
+    let settings = &session.settings;
+    let mut list = format!("CAPABILITY {EXTENSIONS} APPENDLIMIT={}", settings.max_message);
+    if session.user.is_none() {
+        list.extend(offers_starttls(session).then_some(" STARTTLS"));
+        list.extend((!offers_login(session)).then_some(" LOGINDISABLED"));
+        list.extend(
+            settings
+                .mechanisms
+                .offered(session.security)
+                .flat_map(|mechanism| [" AUTH=", mechanism.name()]),
+        );
+    }
+    list
+}
+
+pub(super) fn offers_starttls(session: &Session) -> bool {
+    session.settings.starttls && session.security == ClientSecurity::Clear
+}
+
+pub(super) fn offers_login(session: &Session) -> bool {
+    session
+        .settings
+        .mechanisms
+        .offered(session.security)
+        .any(|mechanism| mechanism == Mechanism::Plain)
+}
+
+pub(super) fn id(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    if !args.space()?.accept("NIL") {
+        args.list(|args| Ok((args.string()?, args.space()?.nstring()?)))?;
+    }
+    args.end()?;
+    put!(cx.out, "* ID (\"name\" \"Angarium\")\r\n");
+    COMPLETED
+}

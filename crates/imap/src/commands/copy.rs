@@ -1,0 +1,54 @@
+//! COPY and MOVE. RFC 9051 §6.4.7, §6.4.8
+
+use message::mailbox::Rights;
+
+use crate::{
+    backend::{CopiedUids, CopyRequest},
+    context::{COMPLETED, CommandContext, Completion},
+    failure::ImapError,
+    namespace::require,
+    parser::Parser,
+    string::put,
+};
+
+/// The rights to take a message out of a mailbox. RFC 6851 §4.2
+pub(super) const REMOVING: Rights = Rights::DELETE_MESSAGES.with(Rights::EXPUNGE);
+
+pub(super) async fn copy(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_move: bool) -> Completion {
+    let from = cx.session.selected()?.mailbox;
+    let set = args.space()?.sequence_set()?;
+    let name = args.space()?.text()?;
+    args.end()?;
+
+    let uids = cx.messages(&set)?;
+    require(cx.rights()?, if is_move { REMOVING } else { Rights::READ })?;
+    let to = cx
+        .namespace()?
+        .find(&name, Rights::INSERT)
+        .map_err(ImapError::suggest_create)?;
+    // RFC 2180 §4.4.1. After a crash, this command itself may have moved the messages.
+    if !cx.by_uid && !cx.session.has_crashed && cx.view()?.uids().intersection(&uids) != uids {
+        return Err(ImapError::Expunged);
+    }
+    let request = CopyRequest {
+        from,
+        to: to.info.mailbox,
+        rights: to.rights,
+        is_move,
+    };
+    let CopiedUids {
+        uid_validity,
+        originals,
+        copies,
+    } = cx.backend.copy(request, &uids).await?;
+    // RFC 4315 §6: UIDs would tell something about a mailbox that the user cannot read.
+    if copies.is_empty() || !to.rights.has(Rights::READ) {
+        return COMPLETED;
+    }
+    let code = format!("[COPYUID {uid_validity} {originals} {copies}]");
+    if is_move {
+        put!(cx.out, "* OK ", code, " moved\r\n");
+        return COMPLETED;
+    }
+    Ok(format!("{code} completed").into())
+}

@@ -1,0 +1,26 @@
+//! IDLE. RFC 9051 §6.3.13
+
+use crate::{
+    context::{COMPLETED, CommandContext, Completion},
+    parser::Parser,
+    session::{Expecting, QueuedReply},
+    string::put,
+};
+
+pub(super) fn idle(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.authenticated()?;
+    args.end()?;
+    put!(cx.out, "+ idling\r\n");
+    cx.session.expecting = Expecting::Done;
+    if cx.session.selected.is_some() {
+        cx.session
+            .replies
+            .push_back(QueuedReply::Changes { may_expunge: true });
+    }
+    COMPLETED
+}
+
+pub(crate) fn done(line: &mut Parser<'_>) -> Completion {
+    line.require("DONE")?.end()?;
+    COMPLETED
+}

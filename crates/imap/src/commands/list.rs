@@ -1,0 +1,233 @@
+//! LIST with its options, its older forms LSUB and XLIST, and NAMESPACE. RFC 9051 §6.3.9, §6.3.10, RFC 6154
+
+use std::collections::BTreeMap;
+
+use message::mailbox::Rights;
+
+use super::status::{self, StatusItem};
+use crate::{
+    context::{COMPLETED, CommandContext, Completion, yield_now},
+    failure::{ImapError, Result, bad, no},
+    namespace::{OTHER_USERS, VisibleMailbox, parents},
+    parser::Parser,
+    pattern::Pattern,
+    string::put,
+};
+
+/// Patterns of one command.
+const MAX_PATTERNS: usize = 64;
+/// Octets of all of them.
+const MAX_PATTERN_OCTETS: usize = 8192;
+/// Names that are matched before other sessions get the thread.
+const BATCH: usize = 128;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum ListCommand {
+    #[default]
+    List,
+    Lsub,
+    /// Google's predecessor of SPECIAL-USE, which Outlook needs.
+    Xlist,
+}
+
+#[derive(Default)]
+struct ListRequest {
+    command: ListCommand,
+    /// Each with the reference before it.
+    patterns: Vec<String>,
+    /// Whether it has the syntax of RFC 5258.
+    is_extended: bool,
+    only_subscribed: bool,
+    only_special: bool,
+    is_recursive: bool,
+    returns_subscribed: bool,
+    status: Vec<(&'static str, StatusItem)>,
+}
+
+/// A name in the hierarchy.
+#[derive(Default)]
+struct ListEntry<'m> {
+    mailbox: Option<&'m VisibleMailbox>,
+    is_subscribed: bool,
+    has_children: bool,
+    has_subscribed_children: bool,
+}
+
+pub(super) async fn list(
+    cx: &mut CommandContext<'_>,
+    args: &mut Parser<'_>,
+    command: ListCommand,
+) -> Completion {
+    let namespace = cx.namespace()?;
+    let mut request = ListRequest::parse(args, command)?;
+    if request.patterns.is_empty() && !request.is_extended && command != ListCommand::Lsub {
+        put!(cx.out, "* ", request.name(), " (\\Noselect) \"/\" \"\"\r\n");
+        return COMPLETED;
+    }
+    request.is_extended |= cx.session.enabled.rev2 && command == ListCommand::List;
+    let patterns = request
+        .patterns
+        .iter()
+        .map(|pattern| Ok(Pattern::new(&namespace.decode(pattern)?)));
+    let patterns: Vec<Pattern> = patterns.collect::<Result<_>>()?;
+
+    let (mailboxes, subscriptions) = (namespace.list()?, cx.backend.subscriptions()?);
+    let mut entries: BTreeMap<&str, ListEntry<'_>> = BTreeMap::new();
+    for mailbox in &mailboxes {
+        entries.entry(&mailbox.name).or_default().mailbox = Some(mailbox);
+        parents(&mailbox.name).for_each(|parent| entries.entry(parent).or_default().has_children = true);
+    }
+    for name in &subscriptions {
+        entries.entry(name.as_str()).or_default().is_subscribed = true;
+        parents(name.as_str())
+            .for_each(|parent| entries.entry(parent).or_default().has_subscribed_children = true);
+    }
+    let inbox = entries.remove_entry("INBOX");
+    for (count, (name, entry)) in (1..).zip(inbox.into_iter().chain(entries)) {
+        if request.selects(&entry) && patterns.iter().any(|pattern| pattern.matches(name)) {
+            request.write(cx, name, &entry)?;
+        }
+        if count % BATCH == 0 {
+            yield_now().await;
+        }
+    }
+    COMPLETED
+}
+
+impl ListRequest {
+    fn parse(args: &mut Parser<'_>, command: ListCommand) -> Result<Self> {
+        let mut request = Self {
+            command,
+            is_extended: args.is_at(" ("),
+            ..Self::default()
+        };
+        args.options(|option, _| {
+            match option {
+                "SUBSCRIBED" => (request.only_subscribed, request.returns_subscribed) = (true, true),
+                "SPECIAL-USE" => request.only_special = true,
+                "RECURSIVEMATCH" => request.is_recursive = true,
+                "REMOTE" => {}
+                _ => return Err(bad("unknown selection option")),
+            }
+            Ok(())
+        })?;
+        let reference = args.space()?.text()?;
+        request.is_extended |= args.is_at(" (");
+        let patterns = args.space()?.one_or_list(Parser::pattern)?;
+        if args.is_at(" RETURN (") {
+            request.is_extended = true;
+            args.require(" RETURN")?.options(|option, args| {
+                match option {
+                    "SUBSCRIBED" => request.returns_subscribed = true,
+                    "STATUS" => request.status = status::parse_items(args)?,
+                    // Always returned: Apple Mail expects special uses without asking.
+                    "CHILDREN" | "SPECIAL-USE" => {}
+                    _ => return Err(bad("unknown return option")),
+                }
+                Ok(())
+            })?;
+        }
+        args.end()?;
+        if request.is_extended && command != ListCommand::List {
+            return Err(bad("only LIST has options"));
+        }
+        if request.is_recursive && !request.only_subscribed {
+            return Err(bad("RECURSIVEMATCH needs SUBSCRIBED"));
+        }
+        let octets: usize = patterns
+            .iter()
+            .map(|pattern| reference.len() + pattern.len())
+            .sum();
+        if patterns.len() > MAX_PATTERNS || octets > MAX_PATTERN_OCTETS {
+            return Err(no("[LIMIT] the patterns are too many or too long"));
+        }
+        let patterns = patterns.iter().filter(|pattern| !pattern.is_empty());
+        request.patterns = patterns.map(|pattern| format!("{reference}{pattern}")).collect();
+        if command == ListCommand::Lsub {
+            // RFC 3501 §6.3.9: `%` also finds the parents of subscribed names.
+            request.only_subscribed = true;
+            request.is_recursive = request.patterns.iter().any(|pattern| pattern.ends_with('%'));
+        }
+        Ok(request)
+    }
+
+    const fn name(&self) -> &'static str {
+        match self.command {
+            ListCommand::List => "LIST",
+            ListCommand::Lsub => "LSUB",
+            ListCommand::Xlist => "XLIST",
+        }
+    }
+
+    fn selects(&self, entry: &ListEntry<'_>) -> bool {
+        if self.only_special && entry.mailbox.is_none_or(|mailbox| mailbox.special_use.is_none()) {
+            return false;
+        }
+        match self.only_subscribed {
+            true => entry.is_subscribed || (self.is_recursive && entry.has_subscribed_children),
+            false => entry.mailbox.is_some() || entry.has_children,
+        }
+    }
+
+    fn write(&self, cx: &mut CommandContext<'_>, name: &str, entry: &ListEntry<'_>) -> Result<()> {
+        let is_only_parent = self.only_subscribed && !entry.is_subscribed;
+        let readable = entry.mailbox.filter(|mailbox| mailbox.rights.has(Rights::READ));
+        let existence = match readable {
+            None if entry.mailbox.is_none() && self.is_extended && !entry.has_children => {
+                Some("\\NonExistent")
+            }
+            None if entry.mailbox.is_none() && self.is_extended => Some("\\NonExistent \\Noselect"),
+            None => Some("\\Noselect"),
+            Some(_) => (is_only_parent && !self.is_extended).then_some("\\Noselect"),
+        };
+        let special_use = match (
+            self.command,
+            entry.mailbox.and_then(|mailbox| mailbox.special_use),
+        ) {
+            (ListCommand::Xlist, Some("\\Junk")) => Some("\\Spam"),
+            (ListCommand::Xlist, _) if name == "INBOX" => Some("\\Inbox"),
+            (_, special_use) => special_use,
+        };
+        let subscribed = (self.returns_subscribed && entry.is_subscribed).then_some("\\Subscribed");
+        let children = if entry.has_children {
+            "\\HasChildren"
+        } else {
+            "\\HasNoChildren"
+        };
+        let attributes: Vec<&str> = [existence, subscribed, Some(children), special_use]
+            .into_iter()
+            .flatten()
+            .collect();
+        let name = cx.namespace()?.encode(name);
+        put!(
+            cx.out,
+            "* ",
+            self.name(),
+            " (",
+            attributes.join(" "),
+            ") \"/\" ",
+            name
+        );
+        if self.is_extended && self.is_recursive && entry.has_subscribed_children {
+            put!(cx.out, " (\"CHILDINFO\" (\"SUBSCRIBED\"))");
+        }
+        put!(cx.out, "\r\n");
+        let with_status = readable.filter(|_| !self.status.is_empty() && !is_only_parent);
+        match with_status.map(|mailbox| status::write(cx, mailbox, &self.status)) {
+            None | Some(Err(ImapError::NoSuchMailbox)) => Ok(()),
+            Some(written) => written,
+        }
+    }
+}
+
+pub(super) fn namespace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.authenticated()?;
+    args.end()?;
+    put!(
+        cx.out,
+        "* NAMESPACE ((\"\" \"/\")) ((\"",
+        OTHER_USERS,
+        "/\" \"/\")) NIL\r\n"
+    );
+    COMPLETED
+}

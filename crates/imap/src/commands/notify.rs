@@ -1,0 +1,137 @@
+//! NOTIFY. RFC 5465
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use crate::{
+    context::{COMPLETED, CommandContext, Completion},
+    failure::{Result, bad, no},
+    fetch::item::FetchItem,
+    namespace::Namespace,
+    notify::{MailboxFilter, Notifications, WantedEvents},
+    parser::Parser,
+    string::put,
+};
+
+/// Groups of mailboxes in one command.
+const MAX_FILTERS: usize = 64;
+
+pub(super) fn notify(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    let namespace = cx.namespace()?;
+    if args.space()?.accept("NONE") {
+        args.end()?;
+        cx.session.notifications = None;
+        return COMPLETED;
+    }
+    let wants_status = args.require("SET")?.accept(" STATUS");
+    let mut notifications = Notifications::default();
+    args.space()?
+        .separated(" ", |args| parse_group(args, namespace, &mut notifications))?;
+    args.end()?;
+    if notifications.others.len() > MAX_FILTERS {
+        return Err(no("[NOTIFICATIONOVERFLOW] too many groups of mailboxes"));
+    }
+
+    notifications.update(namespace, None, false)?;
+    if wants_status {
+        notifications.reported.counters.clear();
+    }
+    cx.backend
+        .watch(notifications.owners.iter().map(|owner| owner.id()).collect());
+    cx.session.notifications = Some(Arc::new(notifications));
+    report(cx);
+    COMPLETED
+}
+
+/// Reports the events in other mailboxes than the selected one.
+pub(crate) fn report(cx: &mut CommandContext<'_>) {
+    let Some(mut notifications) = cx.session.notifications.take() else {
+        return;
+    };
+    let (selected, condstore) = (cx.session.mailbox(), cx.session.enabled.condstore);
+    match cx
+        .namespace()
+        .and_then(|namespace| Arc::make_mut(&mut notifications).update(namespace, selected, condstore))
+    {
+        Ok(replies) => {
+            put!(cx.out, replies);
+            cx.session.notifications = Some(notifications);
+        }
+        Err(_) => put!(
+            cx.out,
+            "* OK [NOTIFICATIONOVERFLOW] the mailboxes cannot be read\r\n"
+        ),
+    }
+}
+
+fn parse_group(
+    args: &mut Parser<'_>,
+    namespace: Namespace<'_>,
+    notifications: &mut Notifications,
+) -> Result<()> {
+    let word = args.require("(")?.word()?;
+    let mut names = || -> Result<BTreeSet<String>> {
+        let names = args.space()?.one_or_list(Parser::text)?;
+        names
+            .iter()
+            .map(|name| Ok(namespace.name(name)?.to_string()))
+            .collect()
+    };
+    let filter = match word.as_str() {
+        "SELECTED" | "SELECTED-DELAYED" => None,
+        // RFC 5465 §6.3 allows both to be the same.
+        "INBOXES" | "PERSONAL" => Some(MailboxFilter::Personal),
+        "SUBSCRIBED" => Some(MailboxFilter::Subscribed),
+        "SUBTREE" => Some(MailboxFilter::Subtrees(names()?)),
+        "MAILBOXES" => Some(MailboxFilter::Names(names()?)),
+        _ => return Err(bad("unknown group of mailboxes")),
+    };
+    let mut wanted = if args.accept(" NONE") {
+        WantedEvents::default()
+    } else {
+        parse_events(args)?
+    };
+    wanted.is_delayed = word == "SELECTED-DELAYED";
+    args.require(")")?;
+    match filter {
+        Some(_) if !wanted.items.is_empty() => {
+            return Err(bad("FETCH items are for the selected mailbox only"));
+        }
+        Some(filter) => notifications.others.push((filter, wanted)),
+        None if notifications.selected.is_some() => return Err(bad("the selected mailbox is named twice")),
+        None => notifications.selected = Some(wanted),
+    }
+    Ok(())
+}
+
+fn parse_events(args: &mut Parser<'_>) -> Result<WantedEvents> {
+    let (mut wanted, mut expunges) = (WantedEvents::default(), false);
+    args.space()?.list(|args| {
+        match args.word()?.as_str() {
+            "MESSAGENEW" => {
+                wanted.messages = true;
+                if args.is_at(" (") {
+                    wanted.items = FetchItem::ordered(FetchItem::parse_all(args.space()?)?);
+                }
+            }
+            "MESSAGEEXPUNGE" => expunges = true,
+            "FLAGCHANGE" => wanted.flags = true,
+            "MAILBOXNAME" => wanted.names = true,
+            "SUBSCRIPTIONCHANGE" => wanted.subscriptions = true,
+            "MAILBOXMETADATACHANGE" => wanted.mailbox_metadata = true,
+            "SERVERMETADATACHANGE" => wanted.server_metadata = true,
+            _ => {
+                return Err(no(
+                    "[BADEVENT (MessageNew MessageExpunge FlagChange MailboxName SubscriptionChange \
+                    MailboxMetadataChange ServerMetadataChange)] this event is not supported",
+                ));
+            }
+        }
+        Ok(())
+    })?;
+    if wanted.messages != expunges || (wanted.flags && !expunges) {
+        return Err(bad(
+            "MessageNew and MessageExpunge belong together, and FlagChange needs both",
+        ));
+    }
+    Ok(wanted)
+}

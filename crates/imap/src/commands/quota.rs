@@ -1,0 +1,54 @@
+//! GETQUOTA, GETQUOTAROOT and SETQUOTA. An account with a quota has one root, `""`. RFC 9208
+
+use message::mailbox::Rights;
+
+use crate::{
+    context::{COMPLETED, CommandContext, Completion},
+    failure::{Result, no},
+    parser::Parser,
+    string::put,
+};
+
+pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.authenticated()?;
+    let root = args.space()?.astring()?;
+    args.end()?;
+    let reply = reply(cx)?.filter(|_| root.is_empty());
+    put!(cx.out, reply.ok_or(no("[NONEXISTENT] no such quota root"))?);
+    COMPLETED
+}
+
+/// The quota of another user is not shown.
+pub(super) fn get_root(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    let namespace = cx.namespace()?;
+    let given = args.space()?.text()?;
+    args.end()?;
+    let reply = match namespace.locate(&given)?.0 == namespace.user {
+        true => reply(cx)?,
+        false => namespace.find(&given, Rights::READ).map(|_| None)?,
+    };
+    let name = namespace.encode(namespace.name(&given)?.as_str());
+    match reply {
+        Some(reply) => put!(cx.out, "* QUOTAROOT ", name, " \"\"\r\n", reply),
+        None => put!(cx.out, "* QUOTAROOT ", name, "\r\n"),
+    }
+    COMPLETED
+}
+
+pub(super) fn set(cx: &CommandContext<'_>) -> Completion {
+    cx.session.authenticated()?;
+    Err(no("[NOPERM] only an administrator can change a quota"))
+}
+
+/// The QUOTA reply, if there is a limit.
+fn reply(cx: &CommandContext<'_>) -> Result<Option<String>> {
+    let resources = [("STORAGE", 1024), ("MESSAGE", 1)]
+        .into_iter()
+        .zip(cx.backend.quota()?);
+    let limited: Vec<String> = resources
+        .filter_map(|((name, unit), (used, limit))| {
+            Some(format!("{name} {} {}", used.div_ceil(unit), limit? / unit))
+        })
+        .collect();
+    Ok((!limited.is_empty()).then(|| format!("* QUOTA \"\" ({})\r\n", limited.join(" "))))
+}

@@ -1,0 +1,149 @@
+//! SELECT, EXAMINE and UNSELECT. RFC 9051 §6.3.2, RFC 7162 §3.2.5
+
+use std::sync::Arc;
+
+use message::mailbox::Rights;
+
+use crate::{
+    context::{COMPLETED, CommandContext, Completion},
+    failure::{ImapError, Result, bad},
+    numbers::NumberSet,
+    parser::Parser,
+    session::{QueuedReply, SelectedMailbox},
+    string::put,
+};
+
+/// Without any of these rights a mailbox is read-only. RFC 4314 §5.2
+const WRITING: Rights = Rights::INSERT
+    .with(Rights::EXPUNGE)
+    .with(Rights::SEEN)
+    .with(Rights::WRITE)
+    .with(Rights::DELETE_MESSAGES);
+
+/// What a client remembers of the mailbox.
+struct Qresync {
+    uid_validity: u32,
+    modseq: u64,
+    uids: NumberSet,
+}
+
+pub(super) fn select(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_examine: bool) -> Completion {
+    cx.session.authenticated()?;
+    let name = args.space()?.text()?;
+    let (mut condstore, mut qresync) = (false, None);
+    args.options(|option, args| {
+        match option {
+            "CONDSTORE" => condstore = true,
+            "QRESYNC" if cx.session.enabled.qresync => qresync = Some(parse_qresync(args)?),
+            "QRESYNC" => return Err(bad("QRESYNC is not enabled")),
+            _ => return Err(bad("unknown option")),
+        }
+        Ok(())
+    })?;
+    args.end()?;
+
+    // Even if the command fails.
+    if cx.session.selected.take().is_some() {
+        put!(cx.out, "* OK [CLOSED] the previous mailbox is closed\r\n");
+    }
+    if cx.session.has_crashed {
+        return Err(ImapError::Crashed);
+    }
+    cx.session.enabled.condstore |= condstore;
+    open(cx, &name, is_examine, qresync).inspect_err(|_| cx.session.selected = None)
+}
+
+fn parse_qresync(args: &mut Parser<'_>) -> Result<Qresync> {
+    let uid_validity = args.require(" (")?.positive()?;
+    let modseq = args.space()?.number()?;
+    let uids = match !args.is_at(" (") && args.accept(" ") {
+        true => args.sequence_set()?.numbers(u32::MAX),
+        false => NumberSet::of_ranges([1..=u32::MAX]),
+    };
+    // Pairs of sequence numbers and UIDs only help servers that do not record expunges.
+    if args.accept(" ") {
+        args.list(Parser::sequence_set)?;
+    }
+    args.require(")")?;
+    Ok(Qresync {
+        uid_validity,
+        modseq,
+        uids,
+    })
+}
+
+fn open(cx: &mut CommandContext<'_>, name: &str, is_examine: bool, qresync: Option<Qresync>) -> Completion {
+    let found = cx.namespace()?.find(name, Rights::READ)?;
+    let (mailbox, is_read_only) = (found.info.mailbox, is_examine || !found.rights.has_any(WRITING));
+    cx.session.selected = Some(SelectedMailbox {
+        mailbox,
+        is_read_only,
+        uids: Arc::default(),
+        uid_next: 0,
+        modseq: 0,
+        complete_modseq: 0,
+        known: None,
+        keywords: None,
+        recent: Arc::default(),
+        saved: Arc::default(),
+    });
+    let view = cx.view()?;
+    cx.report_new(&view)?;
+    let (counters, selected) = (view.counters, cx.session.selected()?);
+    (selected.modseq, selected.complete_modseq) = (counters.modseq, counters.modseq);
+
+    if cx.session.enabled.rev2 {
+        let name = cx.namespace()?.encode(&found.name);
+        put!(
+            cx.out,
+            "* LIST (",
+            found.special_use.unwrap_or_default(),
+            ") \"/\" ",
+            name,
+            "\r\n"
+        );
+    } else if counters.unseen > 0
+        && let Some(index) = view.range(1..=u32::MAX).position(|row| row.flags.unseen())
+    {
+        put!(cx.out, "* OK [UNSEEN ", index + 1, "] first unseen message\r\n");
+    }
+    put!(
+        cx.out,
+        "* OK [UIDVALIDITY ",
+        counters.uid_validity,
+        "] UIDs are valid\r\n"
+    );
+    put!(cx.out, "* OK [UIDNEXT ", counters.uid_next, "] next UID\r\n");
+    put!(
+        cx.out,
+        "* OK [HIGHESTMODSEQ ",
+        counters.modseq,
+        "] highest MODSEQ\r\n"
+    );
+    put!(
+        cx.out,
+        "* OK [MAILBOXID (F",
+        mailbox.id.to_string(),
+        ")] mailbox id\r\n"
+    );
+
+    if let Some(known) = qresync.filter(|known| known.uid_validity == counters.uid_validity) {
+        cx.report_vanished(&known.uids, known.modseq)?;
+        let changed: NumberSet = view.changed_since(known.modseq).map(|row| row.uid).collect();
+        let replies = cx.fetch(&view, changed.intersection(&known.uids), cx.flag_items(true))?;
+        cx.session.replies.push_back(QueuedReply::Unsolicited(replies));
+    }
+    Ok(if is_read_only {
+        "[READ-ONLY] completed"
+    } else {
+        "[READ-WRITE] completed"
+    }
+    .into())
+}
+
+pub(super) fn unselect(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.selected()?;
+    args.end()?;
+    cx.session.selected = None;
+    COMPLETED
+}

@@ -1,0 +1,234 @@
+//! What a command works with, and the steps that commands on the selected mailbox share.
+
+use std::{borrow::Cow, sync::Arc, task::Poll};
+
+use message::mailbox::{MAX_MAILBOX_KEYWORDS, Rights};
+
+use crate::{
+    backend::Backend,
+    failure::{ImapError, Result, bad},
+    fetch::{FetchReplies, item::FetchItem},
+    flags,
+    namespace::Namespace,
+    numbers::{NumberSet, SequenceSet},
+    session::{AfterTurn, QueuedReply, Session},
+    string::put,
+    view::MailboxView,
+};
+
+/// The text of the tagged OK. It is not sent if the command expects more input.
+pub(crate) type Completion = Result<Cow<'static, str>>;
+
+/// Success without a response code.
+pub(crate) const COMPLETED: Completion = Ok(Cow::Borrowed("completed"));
+
+/// A session during a turn.
+pub(crate) struct CommandContext<'t> {
+    pub(crate) session: &'t mut Session,
+    pub(crate) backend: &'t mut dyn Backend,
+    /// The output of the turn. What a command writes here precedes the replies that it queues.
+    pub(crate) out: Vec<u8>,
+    /// Whether the command has the prefix UID.
+    pub(crate) by_uid: bool,
+    /// Whether sequence numbers may change before the command ends. RFC 9051 §7.5.1
+    pub(crate) may_expunge: bool,
+}
+
+impl CommandContext<'_> {
+    /// The mailboxes of the user, who must have logged in.
+    pub(crate) fn namespace(&self) -> Result<Namespace<'_>> {
+        Ok(Namespace {
+            backend: self.backend,
+            user: self.session.authenticated()?,
+            is_utf8: self.session.enabled.utf8 || self.session.enabled.rev2,
+        })
+    }
+
+    /// The user's current rights in the selected mailbox.
+    pub(crate) fn rights(&mut self) -> Result<Rights> {
+        let selected = self.session.selected()?;
+        let (mailbox, is_read_only) = (selected.mailbox, selected.is_read_only);
+        match self.namespace()?.rights(mailbox)? {
+            rights if !rights.has(Rights::READ) => Err(ImapError::NoSuchMailbox),
+            _ if is_read_only => Ok(Rights::READ),
+            rights => Ok(rights),
+        }
+    }
+
+    /// The selected mailbox as it is now. Reports keywords that the client does not know yet.
+    pub(crate) fn view(&mut self) -> Result<Arc<MailboxView>> {
+        let rights = self.rights()?;
+        let selected = self.session.selected()?;
+        let view = self.backend.view(selected.mailbox)?;
+        let keywords = view.keywords.all();
+        if selected.keywords.replace(keywords.len()) != Some(keywords.len()) {
+            let all = flags::all(keywords);
+            let permanent = flags::allowed(&all, rights);
+            let may_add = rights.has(Rights::WRITE) && keywords.len() < MAX_MAILBOX_KEYWORDS;
+            put!(self.out, "* FLAGS ");
+            flags::write(all.system, all.keywords(), None, &mut self.out);
+            put!(self.out, "\r\n* OK [PERMANENTFLAGS ");
+            flags::write(
+                permanent.system,
+                permanent.keywords(),
+                may_add.then_some("\\*"),
+                &mut self.out,
+            );
+            put!(self.out, "] flags that can be changed\r\n");
+        }
+        Ok(view)
+    }
+
+    /// Reports the messages that the client does not know yet, which gives them sequence numbers.
+    pub(crate) fn report_new(&mut self, view: &Arc<MailboxView>) -> Result<()> {
+        let has_recent = !self.session.enabled.rev2;
+        let selected = self.session.selected()?;
+        let new = NumberSet::of_ranges(view.uids().within(selected.uid_next..=u32::MAX));
+        let is_first = selected.uid_next == 0;
+        if new.is_empty() && !is_first {
+            return Ok(());
+        }
+        if has_recent && let Some(last) = new.last() {
+            let reported = self
+                .backend
+                .recent(selected.mailbox, if selected.is_read_only { 0 } else { last })?;
+            Arc::make_mut(&mut selected.recent)
+                .push(selected.uid_next.max(reported.saturating_add(1))..=last);
+        }
+        selected.uid_next = view.counters.uid_next;
+        if selected.uids.len() + new.len() == view.uids().len() {
+            selected.uids = Arc::clone(view.uids());
+        } else {
+            new.ranges()
+                .for_each(|range| Arc::make_mut(&mut selected.uids).push(range));
+        }
+        put!(self.out, "* ", selected.uids.len(), " EXISTS\r\n");
+        if has_recent {
+            put!(
+                self.out,
+                "* ",
+                selected.uids.intersection(&selected.recent).len(),
+                " RECENT\r\n"
+            );
+        }
+        let wanted = self
+            .session
+            .notifications
+            .as_ref()
+            .and_then(|wanted| wanted.selected.as_ref());
+        if let Some(wanted) = wanted.filter(|wanted| !wanted.items.is_empty() && !is_first) {
+            let replies = self.fetch(view, new, wanted.items.clone())?;
+            self.session.replies.push_back(QueuedReply::Unsolicited(replies));
+        }
+        Ok(())
+    }
+
+    /// The UIDs of the messages that a command names. `*` is the last message that the client knows, so that it never changes
+    /// mail which it has not seen; but it may name a UID that it has learnt on another connection.
+    pub(crate) fn messages(&mut self, set: &SequenceSet) -> Result<NumberSet> {
+        let selected = self.session.selected()?;
+        let SequenceSet::Ranges(ranges) = set else {
+            return Ok(selected.resolve(set, self.by_uid));
+        };
+        let has_star = ranges.as_flattened().contains(&None);
+        let highest = ranges.as_flattened().iter().flatten().max().copied().unwrap_or(0);
+        // Clients send `1:*` to an empty mailbox, too.
+        if !self.by_uid && highest > selected.uids.len().max(has_star.into()) {
+            return Err(bad("no message has this sequence number"));
+        }
+        if self.by_uid && !has_star && highest >= selected.uid_next {
+            let view = self.view()?;
+            self.report_new(&view)?;
+        }
+        Ok(self.session.selected()?.resolve(set, self.by_uid))
+    }
+
+    /// Turns CONDSTORE on, as every command does that uses it. RFC 7162 §3.1
+    pub(crate) fn enable_condstore(&mut self) {
+        let was_enabled = std::mem::replace(&mut self.session.enabled.condstore, true);
+        if let Some(selected) = self.session.selected.as_ref().filter(|_| !was_enabled) {
+            put!(
+                self.out,
+                "* OK [HIGHESTMODSEQ ",
+                selected.complete_modseq,
+                "] highest MODSEQ\r\n"
+            );
+        }
+    }
+
+    /// The items that report a change of flags.
+    pub(crate) fn flag_items(&self, with_uid: bool) -> Vec<FetchItem> {
+        let enabled = self.session.enabled;
+        let uid = (with_uid || enabled.condstore || enabled.rev2).then_some(FetchItem::Uid);
+        [
+            uid,
+            Some(FetchItem::Flags),
+            enabled.condstore.then_some(FetchItem::ModSeq),
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
+    }
+
+    /// FETCH replies for messages that the client knows.
+    pub(crate) fn fetch(
+        &mut self,
+        view: &Arc<MailboxView>,
+        uids: NumberSet,
+        items: Vec<FetchItem>,
+    ) -> Result<Box<FetchReplies>> {
+        let selected = self.session.selected()?;
+        Ok(Box::new(FetchReplies {
+            mailbox: selected.mailbox,
+            view: Arc::clone(view),
+            numbered: Arc::clone(&selected.uids),
+            recent: Arc::clone(&selected.recent),
+            uids: Arc::new(uids),
+            items: items.into(),
+            done: 0,
+            current: None,
+            failure: None,
+        }))
+    }
+
+    /// Queues `VANISHED (EARLIER)` for those of these UIDs that were expunged after a MODSEQ. RFC 7162 §3.2.6
+    pub(crate) fn report_vanished(&mut self, uids: &NumberSet, modseq: u64) -> Result<()> {
+        let selected = self.session.selected()?;
+        let ever = NumberSet::of_ranges([1..=selected.uid_next.saturating_sub(1)]);
+        let vanished = self
+            .backend
+            .vanished_since(selected.mailbox, modseq)?
+            .unwrap_or(ever);
+        let uids = vanished
+            .intersection(uids)
+            .without(&selected.uids)
+            .ranges()
+            .collect();
+        self.session.replies.push_back(QueuedReply::Vanished {
+            uids,
+            is_earlier: true,
+        });
+        Ok(())
+    }
+
+    /// Ends the session.
+    pub(crate) fn bye(&mut self, reason: &str) {
+        put!(self.out, "* BYE ", reason, "\r\n");
+        self.session.selected = None;
+        self.session.replies.clear();
+        self.session.then = AfterTurn::Close;
+    }
+}
+
+/// Lets other sessions use the thread during a long command.
+pub(crate) async fn yield_now() {
+    let mut has_yielded = false;
+    std::future::poll_fn(|task| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        task.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,77 @@
+//! Dates as IMAP writes them: `17-Jul-1996 02:44:25 -0700`. RFC 9051 §9
+
+use message::Timestamp;
+use time::{Date, Month, OffsetDateTime};
+
+const MONTHS: [&str; 12] = [
+    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+];
+
+/// Parses a `date`, and returns the seconds from 1970 to its beginning in UTC.
+pub fn parse_date(text: &str) -> Option<i64> {
+    let [day, month, year] = split(text, '-')?;
+    let (month, _) = (1..)
+        .zip(MONTHS)
+        .find(|(_, name)| name.eq_ignore_ascii_case(month))?;
+    let day = digits(day, 1, 9).or(digits(day, 2, 31))?;
+    let date =
+        Date::from_calendar_date(digits(year, 4, 9999)?, Month::try_from(month).ok()?, day as u8).ok()?;
+    Some(date.midnight().assume_utc().unix_timestamp())
+}
+
+/// Parses a `date-time` without its quotes. Times before 1970 become 1970.
+pub fn parse_date_time(text: &str) -> Option<Timestamp> {
+    let [date, time, zone] = split(text.trim_start(), ' ')?;
+    let [hour, minute, second] = split(time, ':')?;
+    let time = digits(hour, 2, 23)? * 3600 + digits(minute, 2, 59)? * 60 + digits(second, 2, 60)?;
+    let offset = digits(zone.strip_prefix(['+', '-'])?, 4, 2359)?;
+    let offset = (offset / 100 * 3600 + offset % 100 * 60) * if zone.starts_with('-') { -1 } else { 1 };
+    let seconds = parse_date(date)? + i64::from(time - offset);
+    Some(Timestamp::from_secs(seconds.max(0) as u64))
+}
+
+/// A `date-time` in UTC, with its quotes.
+pub fn format(at: Timestamp) -> String {
+    let at = OffsetDateTime::UNIX_EPOCH.saturating_add(time::Duration::seconds(at.as_secs() as i64));
+    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.to_hms());
+    let month = MONTHS.get(month as usize - 1).unwrap_or(&"");
+    format!("\"{day:02}-{month}-{year} {hour:02}:{minute:02}:{second:02} +0000\"")
+}
+
+fn split(text: &str, separator: char) -> Option<[&str; 3]> {
+    let mut pieces = text.splitn(3, separator);
+    Some([pieces.next()?, pieces.next()?, pieces.next()?])
+}
+
+fn digits(text: &str, length: usize, largest: i32) -> Option<i32> {
+    let is_digits = text.len() == length && text.bytes().all(|octet| octet.is_ascii_digit());
+    text.parse().ok().filter(|number| is_digits && *number <= largest)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_are_converted_to_utc() {
+        for (text, expected) in [
+            (
+                "17-Jul-1996 22:44:25 -0730",
+                Some("\"18-Jul-1996 06:14:25 +0000\""),
+            ),
+            (
+                " 1-jan-1900 00:00:00 +0100",
+                Some("\"01-Jan-1970 00:00:00 +0000\""),
+            ),
+            (
+                "31-Dec-9999 23:59:60 -2359",
+                Some("\"31-Dec-9999 23:59:59 +0000\""),
+            ),
+            ("30-Feb-2020 00:00:00 +0000", None),
+            ("01-Feb-2020 24:00:00 +0000", None),
+            ("01-Feb-2020 00:00:00 GMT", None),
+        ] {
+            assert_eq!(parse_date_time(text).map(format).as_deref(), expected, "{text}");
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Reads the summary and the sections of one message, each only when it is needed.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::Bytes;
+use message::{Structure, structure::Encoding};
+
+use super::decoder::TransferDecoder;
+use crate::{
+    backend::{Backend, MailboxRef, MessageContent},
+    failure::{ImapError, Result, no},
+    summary::{FieldSelection, SectionText, Summary, SummaryScanner},
+    view::MessageRow,
+};
+
+/// Octets of a header in which fields are looked for.
+const MAX_SELECTED_HEADER: u64 = 1 << 20;
+
+/// A message that is being read.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenMessage {
+    mailbox: MailboxRef,
+    uid: u32,
+    size: u64,
+    summary: Option<Bytes>,
+    content: Option<Arc<dyn MessageContent>>,
+    /// A measure of the work done.
+    pub(crate) octets_read: u64,
+}
+
+impl OpenMessage {
+    pub(crate) fn new(mailbox: MailboxRef, row: &MessageRow, summary: Option<Bytes>) -> Self {
+        Self {
+            mailbox,
+            uid: row.uid,
+            size: row.size.into(),
+            summary,
+            content: None,
+            octets_read: 0,
+        }
+    }
+
+    /// Takes the next octets from a range of the message; `None` at its end.
+    pub(crate) fn read(&mut self, backend: &dyn Backend, range: &mut Range<u64>) -> Result<Option<Bytes>> {
+        if range.is_empty() {
+            return Ok(None);
+        }
+        let content = match &mut self.content {
+            Some(content) => content,
+            closed => closed.insert(backend.content(self.mailbox, self.uid)?),
+        };
+        let mut octets = content.read(range.start)?;
+        self.octets_read += octets.len() as u64;
+        octets.truncate((range.end - range.start) as usize);
+        range.start += octets.len() as u64;
+        Ok(Some(octets))
+    }
+
+    /// Its summary, which is made from the message if none of this version is stored.
+    pub(crate) fn summary(&mut self, backend: &dyn Backend) -> Result<Summary<'_>> {
+        if self.summary.is_none() {
+            self.summary = backend.summaries(self.mailbox, &[self.uid])?.pop().flatten();
+        }
+        if self.summary.as_deref().and_then(Summary::read).is_none() {
+            let (mut scanner, mut rest) = (SummaryScanner::default(), 0..self.size);
+            while let Some(octets) = self.read(backend, &mut rest)? {
+                scanner.feed(&octets);
+            }
+            self.summary = Some(scanner.finish().summary.into());
+        }
+        self.summary
+            .as_deref()
+            .and_then(Summary::read)
+            .ok_or(ImapError::Crashed)
+    }
+
+    /// Where a section is; empty if there is none.
+    pub(crate) fn range(
+        &mut self,
+        backend: &dyn Backend,
+        part: &[u32],
+        text: SectionText,
+    ) -> Result<Range<u64>> {
+        if part.is_empty() && text == SectionText::All {
+            return Ok(0..self.size);
+        }
+        Ok(self.summary(backend)?.section(part, text).unwrap_or_default())
+    }
+
+    /// Selected fields of its header, or of the header of the message in a part.
+    pub(crate) fn fields(
+        &mut self,
+        backend: &dyn Backend,
+        part: &[u32],
+        selection: &FieldSelection,
+    ) -> Result<Vec<u8>> {
+        let mut fields = Vec::with_capacity(1024);
+        if !part.is_empty() || !self.summary(backend)?.header_fields(selection, &mut fields) {
+            selection.select(&self.header(backend, part, SectionText::Header)?, &mut fields);
+        }
+        Ok(fields)
+    }
+
+    fn header(&mut self, backend: &dyn Backend, part: &[u32], text: SectionText) -> Result<Vec<u8>> {
+        let (mut header, mut rest) = (Vec::new(), self.range(backend, part, text)?);
+        rest.end = rest.end.min(rest.start + MAX_SELECTED_HEADER);
+        while let Some(octets) = self.read(backend, &mut rest)? {
+            header.extend_from_slice(&octets);
+        }
+        Ok(header)
+    }
+}
+
+/// Reads a section chunk by chunk.
+#[derive(Clone, Debug)]
+pub(super) struct SectionReader {
+    /// What is left of it in the message.
+    rest: Range<u64>,
+    decoder: TransferDecoder,
+    /// What is wanted of the octets that are still to be decoded.
+    wanted: Range<u64>,
+}
+
+impl SectionReader {
+    pub(super) const fn raw(range: Range<u64>) -> Self {
+        Self {
+            rest: range,
+            decoder: TransferDecoder::Text,
+            wanted: 0..u64::MAX,
+        }
+    }
+
+    /// A reader that removes the transfer encoding of a part. RFC 3516
+    pub(super) fn decoding(
+        message: &mut OpenMessage,
+        backend: &dyn Backend,
+        part: &[u32],
+        rest: Range<u64>,
+        wanted: Range<u64>,
+    ) -> Result<Self> {
+        let header = Structure::of(&message.header(backend, part, SectionText::Mime)?);
+        let decoder = match header.parts.first().map(|part| &part.encoding) {
+            Some(Encoding::Base64) => TransferDecoder::Base64 { bits: 0, count: 0 },
+            Some(Encoding::QuotedPrintable) => TransferDecoder::QuotedPrintable(Vec::new()),
+            None | Some(Encoding::SevenBit | Encoding::EightBit | Encoding::Binary) => {
+                TransferDecoder::Binary
+            }
+            Some(_) => return Err(no("[UNKNOWN-CTE] the part has an unknown transfer encoding")),
+        };
+        Ok(Self {
+            rest,
+            decoder,
+            wanted,
+        })
+    }
+
+    /// Appends the next octets, and returns whether there may be more.
+    pub(super) fn read(
+        &mut self,
+        message: &mut OpenMessage,
+        backend: &dyn Backend,
+        out: &mut Vec<u8>,
+    ) -> Result<bool> {
+        let start = out.len();
+        let octets = message.read(backend, &mut self.rest)?.unwrap_or_default();
+        self.decoder.decode(&octets, self.rest.is_empty(), out);
+        let decoded = (out.len() - start) as u64;
+        out.truncate(start + self.wanted.end.min(decoded) as usize);
+        out.drain(start..start + self.wanted.start.min(decoded) as usize);
+        self.wanted = self.wanted.start.saturating_sub(decoded)..self.wanted.end.saturating_sub(decoded);
+        Ok(!self.rest.is_empty() && !self.wanted.is_empty())
+    }
+
+    /// How many octets it will give, and whether NUL is among them.
+    pub(super) fn measure(&self, message: &mut OpenMessage, backend: &dyn Backend) -> Result<(usize, bool)> {
+        let (mut reader, mut size, mut has_nul) = (self.clone(), 0, false);
+        loop {
+            let mut octets = Vec::new();
+            let has_more = reader.read(message, backend, &mut octets)?;
+            size += octets.len();
+            has_nul |= octets.contains(&0);
+            if !has_more {
+                return Ok((size, has_nul));
+            }
+        }
+    }
+}

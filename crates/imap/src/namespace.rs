@@ -1,0 +1,172 @@
+//! Mailboxes as one user sees them: their own without a prefix, shared ones under `Other Users/<address>/`. RFC 2342
+
+use message::{
+    AccountId,
+    mailbox::{MailboxName, Rights, SpecialUse},
+};
+
+use crate::{
+    backend::{Backend, MailboxInfo, MailboxRef},
+    failure::{ImapError, Result, no},
+    string::{Astring, put},
+    utf7,
+};
+
+pub(crate) const OTHER_USERS: &str = "Other Users";
+
+/// RFC 6154 §2
+const SPECIAL_USES: [(&str, SpecialUse); 5] = [
+    ("\\Archive", SpecialUse::Archive),
+    ("\\Drafts", SpecialUse::Drafts),
+    ("\\Junk", SpecialUse::Junk),
+    ("\\Sent", SpecialUse::Sent),
+    ("\\Trash", SpecialUse::Trash),
+];
+
+pub(crate) fn parse_special_use(attribute: &str) -> Result<SpecialUse> {
+    let known = SPECIAL_USES
+        .iter()
+        .find(|(name, _)| name.eq_ignore_ascii_case(attribute));
+    Ok(known.ok_or(no("[USEATTR] this special use is not supported"))?.1)
+}
+
+/// The names of the parents of a mailbox, from the top.
+pub(crate) fn parents(name: &str) -> impl DoubleEndedIterator<Item = &str> {
+    name.match_indices('/').map(|(end, _)| name.split_at(end).0)
+}
+
+/// Refuses a command that needs rights which the user does not have.
+pub(crate) fn require(rights: Rights, needed: Rights) -> Result<()> {
+    rights
+        .has(needed)
+        .then_some(())
+        .ok_or(no("[NOPERM] permission denied"))
+}
+
+/// The mailboxes of a user who has logged in.
+#[derive(Clone, Copy)]
+pub(crate) struct Namespace<'b> {
+    pub(crate) backend: &'b dyn Backend,
+    pub(crate) user: AccountId,
+    /// Whether the client uses UTF-8 for names, and not modified UTF-7.
+    pub(crate) is_utf8: bool,
+}
+
+/// A mailbox that the user has access to.
+#[derive(Clone, Debug)]
+pub(crate) struct VisibleMailbox {
+    /// Its name for this user.
+    pub(crate) name: String,
+    pub(crate) info: MailboxInfo,
+    pub(crate) rights: Rights,
+    /// The attribute of its special use. Those of other users are hidden, or clients would file mail there.
+    pub(crate) special_use: Option<&'static str>,
+}
+
+impl Namespace<'_> {
+    /// A name or pattern from the client, in UTF-8.
+    pub(crate) fn decode(self, given: &str) -> Result<String> {
+        match self.is_utf8 {
+            true => Ok(given.to_owned()),
+            false => utf7::decode(given).ok_or(no("[CANNOT] the name is not valid modified UTF-7")),
+        }
+    }
+
+    /// A name for a reply.
+    pub(crate) fn encode(self, name: &str) -> Vec<u8> {
+        let mut out = Vec::new();
+        match self.is_utf8 {
+            true if name.is_ascii() => put!(out, Astring(name)),
+            true => put!(out, "\"", name.replace('\\', "\\\\").replace('"', "\\\""), "\""),
+            false => put!(out, Astring(&utf7::encode(name))),
+        }
+        out
+    }
+
+    /// Checks a name from the client.
+    pub(crate) fn name(self, given: &str) -> Result<MailboxName> {
+        let name = self.decode(given.strip_suffix('/').unwrap_or(given))?;
+        MailboxName::new(&name).map_err(|why| no(format!("[CANNOT] {why}")))
+    }
+
+    /// The account to which a name from the client belongs, and the name there.
+    pub(crate) fn locate(self, given: &str) -> Result<(AccountId, MailboxName)> {
+        let name = self.name(given)?;
+        let (first, rest) = name.as_str().split_once('/').unwrap_or((name.as_str(), ""));
+        if first != OTHER_USERS {
+            return Ok((self.user, name));
+        }
+        // A local part may contain `/`.
+        let shared = parents(rest)
+            .find(|address| address.contains('@'))
+            .and_then(|address| {
+                let owner = self
+                    .backend
+                    .account(address)
+                    .filter(|owner| *owner != self.user)?;
+                Some((owner, MailboxName::new(rest.get(address.len() + 1..)?).ok()?))
+            });
+        shared.ok_or(ImapError::NoSuchMailbox)
+    }
+
+    /// Finds a mailbox in which the user needs some rights. One that the user cannot see does not exist. RFC 4314 §6
+    pub(crate) fn find(self, given: &str, needed: Rights) -> Result<VisibleMailbox> {
+        let (owner, name) = self.locate(given)?;
+        let found = self.visible(self.backend.find(owner, &name)?)?;
+        if !found
+            .rights
+            .has_any(Rights::LOOKUP.with(Rights::READ).with(needed))
+        {
+            return Err(ImapError::NoSuchMailbox);
+        }
+        require(found.rights, needed)?;
+        Ok(found)
+    }
+
+    /// All mailboxes that the user can see.
+    pub(crate) fn list(self) -> Result<Vec<VisibleMailbox>> {
+        let all = self
+            .backend
+            .mailboxes()?
+            .into_iter()
+            .map(|info| self.visible(info));
+        all.filter(|found| match found {
+            Ok(found) => found.rights.has(Rights::LOOKUP),
+            Err(why) => *why != ImapError::NoSuchMailbox,
+        })
+        .collect()
+    }
+
+    pub(crate) fn rights(self, mailbox: MailboxRef) -> Result<Rights> {
+        if mailbox.owner == self.user {
+            return Ok(Rights::ALL);
+        }
+        let entry = self
+            .backend
+            .acl(mailbox)?
+            .into_iter()
+            .find(|(grantee, _)| *grantee == self.user);
+        Ok(entry.map_or(Rights::NONE, |(_, rights)| rights))
+    }
+
+    fn visible(self, info: MailboxInfo) -> Result<VisibleMailbox> {
+        let (name, special_use) = if info.mailbox.owner == self.user {
+            let special = SPECIAL_USES
+                .iter()
+                .find(|(_, special)| info.special_use == Some(*special));
+            (info.name.to_string(), special.map(|(attribute, _)| *attribute))
+        } else {
+            let owner = self
+                .backend
+                .address(info.mailbox.owner)
+                .ok_or(ImapError::NoSuchMailbox)?;
+            (format!("{OTHER_USERS}/{owner}/{}", info.name), None)
+        };
+        Ok(VisibleMailbox {
+            name,
+            rights: self.rights(info.mailbox)?,
+            info,
+            special_use,
+        })
+    }
+}

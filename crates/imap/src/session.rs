@@ -1,0 +1,259 @@
+//! The state of a session between two turns.
+
+use std::{borrow::Cow, collections::VecDeque, ops::RangeInclusive, sync::Arc, time::Duration};
+
+use auth::sasl::lines::{ClientSecurity, MAX_LINE, Mechanisms};
+use message::{AccountId, Tick, mailbox::Rights};
+
+use crate::{
+    backend::MailboxRef,
+    failure::{ImapError, Result, bad},
+    fetch::FetchReplies,
+    notify::Notifications,
+    numbers::{NumberSet, SequenceSet},
+    reader::CommandReader,
+};
+
+/// What a listener offers and allows.
+#[derive(Clone, Debug)]
+pub struct ImapSettings {
+    /// The name in the greeting.
+    pub hostname: String,
+    /// Whether STARTTLS is offered.
+    pub starttls: bool,
+    /// The SASL mechanisms. LOGIN is allowed where PLAIN is.
+    pub mechanisms: Mechanisms,
+    /// Octets of a command with its literals, except messages.
+    pub max_line: usize,
+    /// Octets of a message in APPEND.
+    pub max_message: u64,
+    /// Malformed commands in a row after which the session is closed.
+    pub max_errors: u32,
+    /// Failed log-ins after which the session is closed.
+    pub max_failed_logins: u32,
+    /// The time limit for the log-in.
+    pub login_timeout: Duration,
+    /// The longest wait for the client after that.
+    pub idle_timeout: Duration,
+    /// How often something is sent during IDLE, so that routers keep the connection.
+    pub keepalive: Duration,
+}
+
+/// What the connection does after it has sent the output of a turn.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum AfterTurn {
+    /// Wait for input.
+    #[default]
+    Read,
+    /// Ask for more output.
+    Continue,
+    /// Discard the remaining input and start TLS.
+    StartTls,
+    /// Compress from now on.
+    Compress,
+    /// Close.
+    Close,
+}
+
+/// An IMAP session. Copies are cheap.
+#[derive(Clone, Debug)]
+pub struct Session {
+    pub(crate) settings: Arc<ImapSettings>,
+    pub(crate) security: ClientSecurity,
+    pub(crate) user: Option<AccountId>,
+    pub(crate) selected: Option<SelectedMailbox>,
+    pub(crate) enabled: Enabled,
+    pub(crate) notifications: Option<Arc<Notifications>>,
+    pub(crate) reader: CommandReader,
+    pub(crate) expecting: Expecting,
+    /// The tag of the current command.
+    pub(crate) tag: String,
+    /// Untagged replies that are still to be written.
+    pub(crate) replies: VecDeque<QueuedReply>,
+    /// The tagged reply, which follows them.
+    pub(crate) completion: Option<Result<Cow<'static, str>>>,
+    /// What follows the tagged reply.
+    pub(crate) then: AfterTurn,
+    pub(crate) errors: u32,
+    pub(crate) failed_logins: u32,
+    /// When the session times out.
+    pub(crate) expires: Tick,
+    /// Whether the next turn repeats one that has crashed.
+    pub(crate) has_crashed: bool,
+}
+
+/// The extensions that the client has turned on.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Enabled {
+    pub(crate) rev2: bool,
+    pub(crate) utf8: bool,
+    pub(crate) condstore: bool,
+    pub(crate) qresync: bool,
+    pub(crate) compress: bool,
+}
+
+/// What the next line is.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Expecting {
+    #[default]
+    Command,
+    SaslResponse,
+    /// The `DONE` that ends IDLE.
+    Done,
+    /// What follows a message of APPEND.
+    RestOfAppend(Box<Appending>),
+}
+
+/// An APPEND or REPLACE whose messages are being received.
+#[derive(Clone, Debug)]
+pub(crate) struct Appending {
+    pub(crate) to: MailboxRef,
+    pub(crate) rights: Rights,
+    pub(crate) replaced: Option<(MailboxRef, u32)>,
+    pub(crate) messages: u32,
+    /// Whether the last message is in `UTF8 (…)`. RFC 6855 §4
+    pub(crate) is_utf8: bool,
+    /// Whether the last message is in a binary literal. RFC 3516
+    pub(crate) is_binary: bool,
+    /// Why the command will fail when the message has ended.
+    pub(crate) failure: Option<ImapError>,
+}
+
+/// Untagged replies that may be too long for one turn.
+#[derive(Clone, Debug)]
+pub(crate) enum QueuedReply {
+    /// What has changed in the selected mailbox.
+    Changes { may_expunge: bool },
+    /// The data that a command has asked for.
+    Fetch(Box<FetchReplies>),
+    /// Data about changed and new messages.
+    Unsolicited(Box<FetchReplies>),
+    /// EXPUNGE for these sequence numbers, the highest first.
+    Expunged(Vec<RangeInclusive<u32>>),
+    /// VANISHED for these UIDs.
+    Vanished {
+        uids: Vec<RangeInclusive<u32>>,
+        is_earlier: bool,
+    },
+}
+
+/// What the client knows of the selected mailbox.
+#[derive(Clone, Debug)]
+pub(crate) struct SelectedMailbox {
+    pub(crate) mailbox: MailboxRef,
+    pub(crate) is_read_only: bool,
+    /// Its messages, including expunged ones that were not reported yet. Their positions are the sequence numbers.
+    pub(crate) uids: Arc<NumberSet>,
+    /// Messages from this UID on were not reported yet.
+    pub(crate) uid_next: u32,
+    /// Changes of flags up to this MODSEQ were reported.
+    pub(crate) modseq: u64,
+    /// Expunges, too, up to this one.
+    pub(crate) complete_modseq: u64,
+    /// Messages whose flags the client knows from the current command, up to a later MODSEQ.
+    pub(crate) known: Option<(Arc<NumberSet>, u64)>,
+    /// How many keywords were reported.
+    pub(crate) keywords: Option<usize>,
+    /// The UIDs that have `\Recent` in this session, if they exist.
+    pub(crate) recent: Arc<NumberSet>,
+    /// The UIDs that `$` stands for.
+    pub(crate) saved: Arc<NumberSet>,
+}
+
+impl SelectedMailbox {
+    /// The UIDs of the messages that a set of UIDs or sequence numbers names. Numbers without a message are ignored.
+    pub(crate) fn resolve(&self, set: &SequenceSet, by_uid: bool) -> NumberSet {
+        match set {
+            SequenceSet::Saved => self.uids.intersection(&self.saved),
+            _ if by_uid => self
+                .uids
+                .intersection(&set.numbers(self.uids.last().unwrap_or(0))),
+            _ => self.uids.at_positions(&set.numbers(self.uids.len())),
+        }
+    }
+}
+
+impl Session {
+    /// A session before its greeting.
+    pub fn new(settings: Arc<ImapSettings>, now: Tick) -> Self {
+        Self {
+            expires: now + settings.login_timeout,
+            settings,
+            security: ClientSecurity::Clear,
+            user: None,
+            selected: None,
+            enabled: Enabled::default(),
+            notifications: None,
+            reader: CommandReader::default(),
+            expecting: Expecting::Command,
+            tag: String::new(),
+            replies: VecDeque::new(),
+            completion: None,
+            then: AfterTurn::Read,
+            errors: 0,
+            failed_logins: 0,
+            has_crashed: false,
+        }
+    }
+
+    /// Tells the session that its next turn has crashed before. The command of that turn then fails, unless it was committed.
+    pub const fn recover(&mut self) {
+        self.has_crashed = true;
+    }
+
+    /// Whether a turn can consume any of this input.
+    pub fn is_ready(&self, input: &[u8]) -> bool {
+        self.reader.is_ready(input, self.max_line())
+    }
+
+    /// The account that has logged in.
+    pub const fn user(&self) -> Option<AccountId> {
+        self.user
+    }
+
+    /// The selected mailbox.
+    pub fn mailbox(&self) -> Option<MailboxRef> {
+        self.selected.as_ref().map(|selected| selected.mailbox)
+    }
+
+    /// Whether the next line is a SASL response.
+    pub const fn is_authenticating(&self) -> bool {
+        matches!(self.expecting, Expecting::SaslResponse)
+    }
+
+    /// Whether a message is being received.
+    pub const fn is_appending(&self) -> bool {
+        matches!(self.expecting, Expecting::RestOfAppend(_))
+    }
+
+    /// Whether the next input belongs to a literal.
+    pub fn is_in_literal(&self) -> bool {
+        self.reader.is_in_literal()
+    }
+
+    /// Whether the client waits in IDLE.
+    pub const fn is_idle(&self) -> bool {
+        matches!(self.expecting, Expecting::Done)
+    }
+
+    /// Clients that have not logged in get less memory.
+    pub(crate) fn max_line(&self) -> usize {
+        self.user.map_or(MAX_LINE, |_| self.settings.max_line)
+    }
+
+    /// For commands of the not authenticated state.
+    pub(crate) fn not_authenticated(&self) -> Result<()> {
+        self.user.map_or(Ok(()), |_| Err(bad("already logged in")))
+    }
+
+    /// For commands of the authenticated and the selected state.
+    pub(crate) fn authenticated(&self) -> Result<AccountId> {
+        self.user.ok_or(bad("log in first"))
+    }
+
+    /// For commands of the selected state.
+    pub(crate) fn selected(&mut self) -> Result<&mut SelectedMailbox> {
+        self.authenticated()?;
+        self.selected.as_mut().ok_or(bad("no mailbox is selected"))
+    }
+}

@@ -1,0 +1,233 @@
+//! One turn of a session: input, at most one command, output.
+
+use std::mem;
+
+use auth::sasl::lines::ClientSecurity;
+use message::{Id, Tick};
+
+use crate::{
+    backend::Backend,
+    commands::{self, append, authenticate, capability, idle, notify},
+    context::{CommandContext, Completion},
+    failure::{ImapError, bad},
+    parser::Parser,
+    reader::{Frame, Literal},
+    replies,
+    session::{AfterTurn, Expecting, QueuedReply, Session},
+    string::put,
+};
+
+/// What has happened to the connection.
+#[derive(Clone, Copy, Debug)]
+pub enum ImapInput<'i> {
+    /// It is open, perhaps with TLS.
+    Connected(ClientSecurity),
+    /// The handshake after STARTTLS has succeeded.
+    Secured(ClientSecurity),
+    /// All input that was not consumed yet.
+    Received(&'i [u8]),
+    /// The last output was sent: see [`AfterTurn::Continue`].
+    Continue,
+    /// Something that the session [watches](Backend::watch) may have changed.
+    Changed,
+    /// The deadline has passed.
+    Timeout,
+    /// The session must end, for this reason.
+    End(&'i str),
+}
+
+/// The result of a turn.
+#[derive(Debug)]
+pub struct ImapOutput {
+    /// How many octets of the input were consumed.
+    pub consumed: usize,
+    /// What to send.
+    pub octets: Vec<u8>,
+    /// What to do then.
+    pub then: AfterTurn,
+    /// When [`ImapInput::Timeout`] is due.
+    pub deadline: Tick,
+    /// Whether the command was malformed.
+    pub is_malformed: bool,
+}
+
+impl Session {
+    /// Handles one input. It waits only for the backend.
+    pub async fn turn(&mut self, input: ImapInput<'_>, now: Tick, backend: &mut dyn Backend) -> ImapOutput {
+        let errors = self.errors;
+        let mut cx = CommandContext {
+            session: self,
+            backend,
+            out: Vec::new(),
+            by_uid: false,
+            may_expunge: false,
+        };
+        let mut consumed = 0;
+        match input {
+            ImapInput::Connected(security) => {
+                cx.session.security = security;
+                put!(
+                    cx.out,
+                    "* OK [",
+                    capability::list(cx.session),
+                    "] ",
+                    cx.session.settings.hostname,
+                    " ready\r\n"
+                );
+            }
+            ImapInput::Secured(security) => cx.session.security = security,
+            _ if cx.session.user.is_none() && now >= cx.session.expires => cx.bye("the log-in took too long"),
+            ImapInput::Received(octets) => consumed = receive(&mut cx, octets).await,
+            ImapInput::Continue => {}
+            ImapInput::Changed => changed(&mut cx),
+            ImapInput::Timeout if now < cx.session.expires => put!(cx.out, "* OK still here\r\n"),
+            ImapInput::Timeout => cx.bye("inactive for too long"),
+            ImapInput::End(reason) => cx.bye(reason),
+        }
+        // Before the mailbox is read, so that no change is missed.
+        cx.backend.watch(cx.session.watched());
+        let is_complete = replies::write(&mut cx);
+        let octets = cx.out;
+
+        self.has_crashed = false;
+        if self.user.is_some() && matches!(input, ImapInput::Received(_) | ImapInput::Continue) {
+            self.expires = now + self.settings.idle_timeout;
+        }
+        ImapOutput {
+            consumed,
+            octets,
+            then: if is_complete {
+                mem::take(&mut self.then)
+            } else {
+                AfterTurn::Continue
+            },
+            deadline: match self.is_idle() {
+                true => self.expires.min(now + self.settings.keepalive),
+                false => self.expires,
+            },
+            is_malformed: self.errors > errors,
+        }
+    }
+
+    /// The mailboxes and accounts whose changes are reported without a command.
+    fn watched(&self) -> Vec<Id> {
+        let selected = self
+            .mailbox()
+            .filter(|_| self.is_idle() || self.notifications.is_some());
+        let owners = self
+            .notifications
+            .iter()
+            .flat_map(|notifications| &notifications.owners);
+        owners
+            .map(|owner| owner.id())
+            .chain(selected.map(|mailbox| mailbox.id.id()))
+            .collect()
+    }
+}
+
+/// Reads until a command has ended or waits for the client. Returns how many octets were consumed.
+async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
+    let (mut rest, limit) = (input, cx.session.max_line());
+    while let Some(frame) = cx.session.reader.read(&mut rest, limit) {
+        let completion = match frame {
+            Frame::Data(octets) => {
+                append::receive(cx, octets).await;
+                continue;
+            }
+            Frame::Line(text, Some(literal)) if !has_message(cx.session, &text) => {
+                if is_acceptable(cx.session, &text, literal) {
+                    if literal.is_synchronizing {
+                        put!(cx.out, "+ ready\r\n");
+                    }
+                    cx.session.reader.collect(text, literal);
+                    continue;
+                }
+                refuse(cx.session, &text, "[TOOBIG] the literal is too large")
+            }
+            Frame::Line(text, _) => line(cx, &text).await,
+            Frame::TooLong(text) => refuse(cx.session, &text, "[TOOBIG] the line is too long"),
+        };
+        match cx.session.expecting {
+            Expecting::RestOfAppend(_) => continue,
+            Expecting::Command => complete(cx, completion),
+            Expecting::SaslResponse | Expecting::Done => {}
+        }
+        break;
+    }
+    input.len() - rest.len()
+}
+
+/// Whether the literal at the end of this text is a message.
+fn has_message(session: &Session, text: &[u8]) -> bool {
+    session.is_appending() || append::is_before_message(text)
+}
+
+fn is_acceptable(session: &Session, text: &[u8], literal: Literal) -> bool {
+    literal.size.saturating_add(text.len() as u64) <= session.max_line() as u64
+}
+
+fn refuse(session: &mut Session, text: &[u8], reason: &'static str) -> Completion {
+    if let Expecting::Command = mem::take(&mut session.expecting) {
+        session.tag = Parser::new(text).tag().unwrap_or("*").to_owned();
+    }
+    Err(bad(reason))
+}
+
+async fn line(cx: &mut CommandContext<'_>, text: &[u8]) -> Completion {
+    let mut parser = Parser::new(text);
+    cx.may_expunge = true;
+    match mem::take(&mut cx.session.expecting) {
+        Expecting::Command => {
+            let tag = parser.tag();
+            tag.as_deref().unwrap_or("*").clone_into(&mut cx.session.tag);
+            tag?;
+            commands::run(cx, &mut parser).await
+        }
+        Expecting::SaslResponse => authenticate::respond(cx, text).await,
+        Expecting::Done => idle::done(&mut parser),
+        Expecting::RestOfAppend(appending) => append::after_message(cx, &mut parser, appending).await,
+    }
+}
+
+/// Queues the end of a command: the changes of the selected mailbox, then the tagged reply.
+fn complete(cx: &mut CommandContext<'_>, completion: Completion) {
+    cx.backend.discard_uploads();
+    let session = &mut *cx.session;
+    session.errors = if matches!(completion, Err(ImapError::Bad(_))) {
+        session.errors + 1
+    } else {
+        0
+    };
+    // After a crash nothing is read, because that may have been its cause.
+    if session.selected.is_some() && session.errors == 0 && completion != Err(ImapError::Crashed) {
+        session.replies.push_back(QueuedReply::Changes {
+            may_expunge: cx.may_expunge,
+        });
+    }
+    session.completion = Some(completion);
+    if session.errors >= session.settings.max_errors {
+        cx.bye("too many malformed commands");
+    } else if session.failed_logins >= session.settings.max_failed_logins {
+        cx.bye("too many failed log-ins");
+    }
+}
+
+/// Reports changes between commands: during IDLE, or after NOTIFY.
+fn changed(cx: &mut CommandContext<'_>) {
+    // A restarted session watches nothing yet.
+    cx.backend.watch(cx.session.watched());
+    notify::report(cx);
+    let session = &mut *cx.session;
+    let wanted = session
+        .notifications
+        .as_ref()
+        .map(|wanted| wanted.selected.as_ref());
+    let may_expunge = match wanted {
+        Some(Some(wanted)) if wanted.messages => !wanted.is_delayed || session.is_idle(),
+        None if session.is_idle() => true,
+        _ => return,
+    };
+    if session.selected.is_some() {
+        session.replies.push_back(QueuedReply::Changes { may_expunge });
+    }
+}

@@ -1,0 +1,68 @@
+//! Modified UTF-7, in which IMAP4rev1 and Maildir write the names of mailboxes. RFC 3501 §5.1.3
+
+use base64ct::{Base64Unpadded, Encoding};
+
+/// Encodes a name.
+pub fn encode(name: &str) -> String {
+    let is_direct = |character| matches!(character, ' '..='~');
+    let (mut encoded, mut rest) = (String::new(), name);
+    while !rest.is_empty() {
+        let (direct, behind) =
+            rest.split_at(rest.find(|character| !is_direct(character)).unwrap_or(rest.len()));
+        let (shifted, behind) = behind.split_at(behind.find(is_direct).unwrap_or(behind.len()));
+        encoded += &direct.replace('&', "&-");
+        if !shifted.is_empty() {
+            let octets: Vec<u8> = shifted.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            encoded += &format!("&{}-", Base64Unpadded::encode_string(&octets).replace('/', ","));
+        }
+        rest = behind;
+    }
+    encoded
+}
+
+/// Decodes a name. Only what [`encode`] writes is valid, so that no name has two spellings and none hides a `/`.
+pub fn decode(encoded: &str) -> Option<String> {
+    let mut pieces = encoded.split('&');
+    let mut name = pieces.next()?.to_owned();
+    for piece in pieces {
+        let (shifted, direct) = piece.split_once('-')?;
+        let octets = Base64Unpadded::decode_vec(&shifted.replace(',', "/")).ok()?;
+        let units = octets.as_chunks().0.iter().copied().map(u16::from_be_bytes);
+        name.extend(char::decode_utf16(units).flatten());
+        name.extend(shifted.is_empty().then_some('&'));
+        name += direct;
+    }
+    (encode(&name) == encoded).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_has_one_spelling() {
+        for (name, encoded) in [
+            ("Entwürfe & Co", "Entw&APw-rfe &- Co"),
+            ("台北/日本語", "&U,BTFw-/&ZeVnLIqe-"),
+            ("ü&😀", "&APw-&-&2D3eAA-"),
+        ] {
+            assert_eq!(
+                (&*encode(name), decode(encoded).as_deref()),
+                (encoded, Some(name))
+            );
+        }
+        for invalid in [
+            "&",
+            "&Jjo!",
+            "&AC8-",
+            "&AC4ALg-",
+            "&U,BTFw-&ZeVnLIqe-",
+            "&2D0-",
+            "&APx-",
+            "&AA-",
+            "ü",
+        ] {
+            assert_eq!(decode(invalid), None, "{invalid}");
+        }
+    }
+}

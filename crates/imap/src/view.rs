@@ -1,0 +1,213 @@
+//! The messages of a mailbox at one MODSEQ, in memory: 40 octets for each. Copies share the chunks that have not changed.
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use message::{
+    Timestamp,
+    mailbox::{Flags, Keywords, SystemFlags},
+};
+
+use crate::numbers::NumberSet;
+
+/// Messages in a chunk.
+const CHUNK: usize = 512;
+
+/// What is listed of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageRow {
+    /// Its UID.
+    pub uid: u32,
+    /// Its number in the search index.
+    pub document: u32,
+    /// RFC822.SIZE.
+    pub size: u32,
+    /// Its system flags.
+    pub flags: SystemFlags,
+    /// The numbers of its keywords, if it has any. A pointer to a slice would be twice as large.
+    pub keywords: Option<Arc<Vec<u8>>>,
+    /// The MODSEQ of its last change.
+    pub modseq: u64,
+    /// INTERNALDATE.
+    pub internal_date: Timestamp,
+}
+
+impl MessageRow {
+    /// The numbers of its keywords in [`MailboxView::keywords`].
+    pub fn keyword_numbers(&self) -> &[u8] {
+        self.keywords.as_ref().map_or(&[], |numbers| numbers)
+    }
+}
+
+/// The counters of a mailbox.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MailboxCounters {
+    /// UIDVALIDITY.
+    pub uid_validity: u32,
+    /// The UID of the next message.
+    pub uid_next: u32,
+    /// The MODSEQ of its last change.
+    pub modseq: u64,
+    /// Messages.
+    pub messages: u64,
+    /// Messages without `\Seen`.
+    pub unseen: u32,
+    /// Messages with `\Deleted`.
+    pub deleted: u32,
+    /// The sum of their sizes.
+    pub octets: u64,
+}
+
+/// The messages of a mailbox at one MODSEQ.
+#[derive(Clone, Debug, Default)]
+pub struct MailboxView {
+    /// Its counters.
+    pub counters: MailboxCounters,
+    /// Its keywords.
+    pub keywords: Keywords,
+    uids: Arc<NumberSet>,
+    chunks: Vec<Arc<RowChunk>>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct RowChunk {
+    rows: Vec<MessageRow>,
+    /// No row has a higher UID, and all rows of the next chunk have.
+    last_uid: u32,
+    /// No row has a higher MODSEQ.
+    modseq: u64,
+}
+
+impl MailboxView {
+    /// The UIDs of all messages.
+    pub const fn uids(&self) -> &Arc<NumberSet> {
+        &self.uids
+    }
+
+    /// About how much memory it takes.
+    pub fn octets(&self) -> usize {
+        self.uids.len() as usize * size_of::<MessageRow>() + self.uids.ranges().len() * size_of::<[u32; 3]>()
+    }
+
+    /// Adds a message with a higher UID than all before.
+    pub fn push(&mut self, row: MessageRow) {
+        if self.chunks.last().is_none_or(|chunk| chunk.rows.len() == CHUNK) {
+            self.chunks.push(Arc::default());
+        }
+        Arc::make_mut(&mut self.uids).push(row.uid..=row.uid);
+        if let Some(chunk) = self.chunks.last_mut().map(Arc::make_mut) {
+            (chunk.last_uid, chunk.modseq) = (row.uid, chunk.modseq.max(row.modseq));
+            chunk.rows.push(row);
+        }
+    }
+
+    /// Replaces the message with this UID, if there is one.
+    pub fn replace(&mut self, row: MessageRow) {
+        let index = self.chunks.partition_point(|chunk| chunk.last_uid < row.uid);
+        if let Some(chunk) = self.chunks.get_mut(index).map(Arc::make_mut)
+            && let Ok(index) = chunk.rows.binary_search_by_key(&row.uid, |old| old.uid)
+            && let Some(old) = chunk.rows.get_mut(index)
+        {
+            chunk.modseq = chunk.modseq.max(row.modseq);
+            *old = row;
+        }
+    }
+
+    /// Removes messages.
+    pub fn remove(&mut self, uids: &NumberSet) {
+        self.uids = Arc::new(self.uids.without(uids));
+        self.chunks.retain_mut(|chunk| {
+            let first = chunk.rows.first().map_or(0, |row| row.uid);
+            if uids.within(first..=chunk.last_uid).next().is_some() {
+                let rows = &mut Arc::make_mut(chunk).rows;
+                rows.retain(|row| !uids.contains(row.uid));
+                rows.shrink_to_fit();
+            }
+            !chunk.rows.is_empty()
+        });
+    }
+
+    /// The messages with UIDs in a range.
+    pub fn range(&self, uids: RangeInclusive<u32>) -> impl Iterator<Item = &MessageRow> {
+        let (first, last) = uids.into_inner();
+        let chunks = self
+            .chunks
+            .iter()
+            .skip(self.chunks.partition_point(|chunk| chunk.last_uid < first));
+        chunks
+            .flat_map(move |chunk| {
+                chunk
+                    .rows
+                    .split_at(chunk.rows.partition_point(|row| row.uid < first))
+                    .1
+            })
+            .take_while(move |row| row.uid <= last)
+    }
+
+    /// The message with this UID.
+    pub fn row(&self, uid: u32) -> Option<&MessageRow> {
+        self.range(uid..=uid).next()
+    }
+
+    /// The messages with these UIDs.
+    pub fn rows<'v>(&'v self, uids: &NumberSet) -> impl Iterator<Item = &'v MessageRow> {
+        uids.ranges().flat_map(|range| self.range(range))
+    }
+
+    /// The messages that were added or changed after a MODSEQ.
+    pub fn changed_since(&self, modseq: u64) -> impl Iterator<Item = &MessageRow> {
+        let chunks = self.chunks.iter().filter(move |chunk| chunk.modseq > modseq);
+        chunks
+            .flat_map(|chunk| &chunk.rows)
+            .filter(move |row| row.modseq > modseq)
+    }
+
+    /// The flags of a message with the texts of its keywords.
+    pub fn flags(&self, row: &MessageRow) -> Flags {
+        let numbers = row.keyword_numbers().iter();
+        Flags::new(
+            row.flags,
+            numbers.filter_map(|number| self.keywords.all().get(usize::from(*number)).cloned()),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(uid: u32, modseq: u64) -> MessageRow {
+        MessageRow {
+            uid,
+            document: uid,
+            size: 1,
+            flags: SystemFlags::NONE,
+            keywords: None,
+            modseq,
+            internal_date: Timestamp::EPOCH,
+        }
+    }
+
+    #[test]
+    fn changes_across_chunks_leave_a_copy_alone() {
+        let mut view = MailboxView::default();
+        (1..=2000).for_each(|uid| view.push(row(uid, 1)));
+        let copy = view.clone();
+        view.remove(&NumberSet::of_ranges([500..=1030, 1990..=2000]));
+        [499, 600, 1536, 1537]
+            .into_iter()
+            .for_each(|uid| view.replace(row(uid, 2)));
+        view.push(row(2005, 3));
+        assert_eq!(view.uids().to_string(), "1:499,1031:1989,2005");
+        assert!(view.range(0..=u32::MAX).map(|row| row.uid).eq(view.uids().iter()));
+        assert!(
+            view.changed_since(1)
+                .map(|row| row.uid)
+                .eq([499, 1536, 1537, 2005])
+        );
+        assert_eq!((view.row(600), copy.row(600)), (None, Some(&row(600, 1))));
+        assert_eq!(
+            (copy.changed_since(1).count(), copy.octets()),
+            (0, 2000 * 40 + 12)
+        );
+    }
+}
