@@ -1,5 +1,5 @@
-//! The sweeper: removes what deleted accounts, mailboxes and messages left behind, and records that have been kept for as long as
-//! the configuration says.
+//! The sweeper: removes what deleted accounts, mailboxes and messages left behind, and records and messages in Junk and Trash that
+//! have been kept for as long as the configuration says.
 //!
 //! Supervised by `/store` (permanent). Its death loses nothing: what is to be removed follows from the store. Each step removes a
 //! bounded number of records with one command, and can be repeated.
@@ -20,17 +20,20 @@ use message::{
 use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
-    command::{Command, MAX_SWEEP, Save, Sweep, SweepRows},
+    apply::Outcome,
+    command::{Command, Expunge, MAX_EXPUNGED, MAX_SWEEP, Save, Sweep, SweepRows},
     engine::StoreError,
     key::{SYSTEM_TENANT, mailbox::MailboxKey, outbound::SUPPRESSIONS},
+    propose::ProposeError,
     read::{
         audit,
         directory::{self, lapsed_before},
         job::{next_reap, results_before},
-        mailbox,
+        mailbox::{self, ALL_UIDS, MailboxEntry},
         outbound::all_saved,
         spool, trail,
     },
+    record::mailbox::SpecialUse,
     view::View,
 };
 use supervision::{Actor, ActorError, Context, Timer};
@@ -47,7 +50,7 @@ const RETRY: Duration = Duration::from_secs(10);
 /// Records that one step removes.
 const STEP: usize = MAX_SWEEP;
 
-/// Accounts that one step examines for records of expunged messages.
+/// Accounts that one step examines for old messages and records of expunged ones.
 const ACCOUNTS: usize = 64;
 
 /// Searches without a result that are made at once.
@@ -98,7 +101,7 @@ enum Expired {
     Deleted,
     Results,
     Trail,
-    Expunged,
+    Mailboxes,
     Suppressions,
     Bans,
     Audit,
@@ -106,7 +109,7 @@ enum Expired {
 
 impl Expired {
     /// What each tenant has.
-    const OF_TENANTS: [Self; 4] = [Self::Deleted, Self::Trail, Self::Expunged, Self::Suppressions];
+    const OF_TENANTS: [Self; 4] = [Self::Deleted, Self::Trail, Self::Mailboxes, Self::Suppressions];
     /// What belongs to no tenant.
     const OF_SYSTEM: [Self; 3] = [Self::Results, Self::Bans, Self::Audit];
 }
@@ -169,7 +172,7 @@ impl State {
             self.next_round = Instant::now() + INTERVAL;
         }
         if let Some(command) = command
-            && let Err(why) = self.node.propose(command).await
+            && let Err(why) = self.remove(command).await
         {
             tracing::warn!(target: "angarium::store", %why, "cannot remove expired records");
             // Other records may still be removable.
@@ -180,6 +183,19 @@ impl State {
             true => self.next_round.saturating_duration_since(Instant::now()),
             false => Duration::ZERO,
         })
+    }
+
+    /// Proposes a command, and logs it if it deletes mail.
+    async fn remove(&self, command: Command) -> Result<(), ProposeError> {
+        let key = match &command {
+            Command::Expunge(expunge) => Some(expunge.mailbox),
+            _ => None,
+        };
+        if let (Outcome::Expunged(expunged), Some(key)) = (self.node.propose(command).await?, key) {
+            let (account, mailbox, messages) = (key.account, key.mailbox, expunged.uids.len());
+            tracing::info!(target: "angarium::store", %account, %mailbox, messages, "deleted expired messages from Junk or Trash");
+        }
+        Ok(())
     }
 }
 
@@ -223,7 +239,7 @@ impl Round {
                 break;
             };
             let (command, position) = step(snapshot, config, search, now)?;
-            let is_for_age = matches!(command, Some(Command::Sweep(_) | Command::Save(_)));
+            let is_for_age = command.is_some() && search.kind != Expired::Deleted;
             // While the clock may be wrong, nothing is removed for its age.
             let is_untrusted = is_for_age && !self.retention.is_trusted(now, tick, snapshot);
             if command.is_some() && !is_untrusted {
@@ -254,10 +270,7 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
     let (tenant, store) = (search.tenant, &config.store);
     let (before, rows) = match search.kind {
         Expired::Deleted => return Ok((next_reap(snapshot, tenant)?.map(Command::Reap), None)),
-        Expired::Expunged => {
-            let before = now - store.expunged_retention;
-            return expunged(snapshot, tenant, search.position.clone(), before);
-        }
+        Expired::Mailboxes => return in_mailboxes(snapshot, config, search, now),
         Expired::Suppressions => return suppression(snapshot, tenant, search.position.as_deref(), now),
         Expired::Results => {
             let before = now - store.command_retention;
@@ -295,14 +308,16 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
 /// A command to propose, if any, and the position at which the search continues.
 type SweepStep = (Option<Command>, Option<Vec<u8>>);
 
-/// Examines some accounts after a position. If a mailbox has old records of expunged messages, the command removes those, and the
-/// next step examines the same accounts again.
-fn expunged(
+/// Examines some accounts after a position. If a mailbox has expired messages or old records of expunged ones, the command removes
+/// those, and the next step examines the same accounts again.
+fn in_mailboxes(
     snapshot: &View,
-    tenant: TenantId,
-    position: Option<Vec<u8>>,
-    before: Timestamp,
+    config: &Config,
+    search: &Search,
+    now: Timestamp,
 ) -> Result<SweepStep, StoreError> {
+    let (tenant, position) = (search.tenant, search.position.clone());
+    let before = now - config.store.expunged_retention;
     let page = directory::accounts_page(snapshot, tenant, position.as_deref(), ACCOUNTS)?;
     for (account, _) in page.rows {
         for entry in mailbox::mailboxes(snapshot, tenant, account)? {
@@ -311,6 +326,9 @@ fn expunged(
                 account,
                 mailbox: entry.id,
             };
+            if let Some(expunge) = expired_messages(snapshot, config, mailbox, &entry, now)? {
+                return Ok((Some(Command::Expunge(expunge)), position));
+            }
             if entry.state.vanished == 0 {
                 continue;
             }
@@ -326,6 +344,38 @@ fn expunged(
         }
     }
     Ok((None, page.next))
+}
+
+/// Deletes messages that have been in Junk or Trash for too long. The INBOX never expires, whatever its special use.
+fn expired_messages(
+    snapshot: &View,
+    config: &Config,
+    key: MailboxKey,
+    entry: &MailboxEntry,
+    now: Timestamp,
+) -> Result<Option<Expunge>, StoreError> {
+    let retention = match entry.mailbox.special_use {
+        Some(SpecialUse::Junk) => config.imap.junk_retention,
+        Some(SpecialUse::Trash) => config.imap.trash_retention,
+        _ => Duration::ZERO,
+    };
+    if retention.is_zero() || entry.mailbox.name.is_inbox() {
+        return Ok(None);
+    }
+    let before = now - retention;
+    // The first message is the oldest, unless the clock was ahead when it was saved.
+    let first = mailbox::messages(snapshot, key, ALL_UIDS, 1)?.rows.pop();
+    if first.is_some_and(|(_, message)| (before..=now).contains(&message.saved())) {
+        return Ok(None);
+    }
+    let messages = mailbox::messages(snapshot, key, ALL_UIDS, MAX_EXPUNGED)?.rows;
+    let expired = messages.iter().filter(|(_, message)| message.saved() < before);
+    let uids: Vec<_> = expired.map(|(uid, _)| *uid).collect();
+    Ok((!uids.is_empty()).then_some(Expunge {
+        mailbox: key,
+        uids,
+        only_deleted: false,
+    }))
 }
 
 /// Removes the first entry of the suppression list after a position that has ended long ago.
@@ -357,10 +407,10 @@ fn is_spooled(snapshot: &View, tenant: TenantId, message: MessageId) -> bool {
 mod tests {
     use message::id::ThreadId;
     use store::{
-        command::{Append, Expunge, WriteAuditEntry},
+        command::{Append, CopyMessages, Proposal, WriteAuditEntry},
         record::{
             audit::{AuditEntry, AuditOutcome},
-            mailbox::{Flags, Parsed, Uid},
+            mailbox::{Flags, Parsed, Rights, Uid},
             outbound::Suppression,
             spool::RecipientNumber,
         },
@@ -372,8 +422,8 @@ mod tests {
 
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-    /// Delivers a message to the INBOX and expunges it; returns its id.
-    async fn deliver_and_expunge(fixture: &Fixture) -> MessageId {
+    /// Delivers a message to the INBOX; returns its id.
+    async fn deliver(fixture: &Fixture) -> MessageId {
         let now = fixture.clock.timestamp();
         let message = fixture.accept(fixture.account, now, now).await.message;
         let append = Append {
@@ -391,14 +441,23 @@ mod tests {
             summary: None,
             accept: None,
         };
+        commit(fixture, Command::Append(append), now).await;
+        message
+    }
+
+    async fn commit(fixture: &Fixture, command: Command, at: Timestamp) {
+        let proposal = Proposal::new(fixture.ids.id(), at, command);
+        fixture.store.propose(proposal).await.unwrap();
+    }
+
+    async fn deliver_and_expunge(fixture: &Fixture) -> MessageId {
+        let message = deliver(fixture).await;
         let expunge = Expunge {
             mailbox: fixture.inbox,
             uids: vec![Uid::new(1)],
             only_deleted: false,
         };
-        for command in [Command::Append(append), Command::Expunge(expunge)] {
-            fixture.store.propose(fixture.proposal(command)).await.unwrap();
-        }
+        commit(fixture, Command::Expunge(expunge), fixture.clock.timestamp()).await;
         message
     }
 
@@ -469,6 +528,41 @@ mod tests {
         assert_eq!((vanished(), trail(), suppressed()), (0, 0, 2));
         assert!(!fixture.store.recall(DEFAULT_TENANT, message).await.unwrap());
         assert_eq!(sweep(&fixture, now + DAY * 31).await, 0);
+    }
+
+    #[tokio::test]
+    async fn junk_and_trash_expire_by_save_date() {
+        let mut fixture = Fixture::new().await;
+        let (now, store, from) = (fixture.clock.timestamp(), fixture.store.clone(), fixture.inbox);
+        deliver(&fixture).await;
+        let entries = || mailbox::mailboxes(&store.snapshot(), from.tenant, from.account).unwrap();
+        // Archive, Drafts, INBOX, Junk, Sent, Trash.
+        let counts = || Vec::from_iter(entries().iter().map(|entry| entry.state.usage.messages));
+        for entry in entries() {
+            // At first the clock is wrong.
+            for days in [900, 0, 10] {
+                let copy = CopyMessages {
+                    from,
+                    to: MailboxKey::new(from.tenant, from.account, entry.id),
+                    uids: vec![Uid::new(1)],
+                    remove: false,
+                    rights: Rights::ALL,
+                };
+                commit(&fixture, Command::CopyMessages(copy), now + DAY * days).await;
+            }
+        }
+        sweep(&fixture, now + DAY * 500).await;
+        assert_eq!(counts(), [3, 3, 4, 3, 3, 3]);
+
+        let mut config = Config::clone(&fixture.config);
+        (config.imap.junk_retention, config.imap.trash_retention) = (DAY * 5, DAY * 15);
+        fixture.config = config.into();
+        let mut round = Round::default();
+        round.begin(&store.snapshot()).unwrap();
+        let after_jump = round.next(&store.snapshot(), &fixture.config, now + DAY * 16, Tick::ZERO);
+        assert!(after_jump.unwrap().is_none());
+        sweep(&fixture, now + DAY * 16).await;
+        assert_eq!(counts(), [3, 3, 4, 1, 3, 2]);
     }
 
     #[tokio::test]
