@@ -18,6 +18,7 @@ use crate::{
         self,
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Suspension},
         mailbox::*,
+        properties::*,
         spool::{Arrival, MAX_FACT_OCTETS, MAX_RECIPIENTS, Priority, RecipientNumber, Route},
         state::{AccountState, Limits},
         trail::Settlement,
@@ -466,6 +467,122 @@ fn the_largest_expunge_is_within_the_limits_and_leaves_nothing() {
         assert_eq!(reaped.outcome, Outcome::Reaped { finished: true });
     }
     assert!(map.rows.keys().all(|key| key.space != Keyspace::Blob));
+}
+
+#[test]
+fn the_largest_move_and_import_are_within_the_limits() {
+    let mut map = Map::with_account(1);
+    let flags = keywords(0..MAX_KEYWORDS);
+    for number in 1..=MAX_COPIED as u64 {
+        map.must(accept(number, 1, 1));
+        let Command::Append(command) = append(number, 0) else {
+            panic!("an append")
+        };
+        map.must(Command::Append(Append {
+            prefix: vec![0; MAX_PREFIX_OCTETS].into(),
+            summary: Some(vec![0; MAX_SUMMARY_OCTETS].into()),
+            ..command
+        }));
+    }
+    map.must(change_flags(1..=MAX_COPIED as u32, FlagChange::Add(flags)));
+    map.must(Command::CopyMessages(CopyMessages {
+        from: place(0),
+        to: place(1),
+        uids: (1..=MAX_COPIED as u32).map(Uid::new).collect(),
+        remove: true,
+        rights: Rights::ALL,
+    }));
+
+    let import = |octets: usize| {
+        let messages = (0..MAX_IMPORTED as u64).map(|number| {
+            let blob = BlobRef {
+                id: blob_id(10_000 + number),
+                octets: 1,
+                checksum: [7; 32],
+                chunks: 1,
+            };
+            let last_chunk = vec![0; octets].into();
+            NewMessage {
+                blob: std::sync::Arc::new(SealedBlob { blob, last_chunk }.into()),
+                flags: Flags::default(),
+                internal_date: AT,
+                thread: None,
+                parsed: Parsed::Not,
+                summary: None,
+            }
+        });
+        Command::ImportMessages(ImportMessages {
+            mailbox: place(0),
+            messages: messages.collect(),
+            replace: Some((place(1), Uid::new(1))),
+        })
+    };
+    let most = MAX_IMPORTED_OCTETS / MAX_IMPORTED;
+    assert!(matches!(
+        map.apply(import(most + 1)),
+        Err(Rejected::TooLarge { .. })
+    ));
+    map.must(import(most));
+}
+
+#[test]
+fn grantees_are_notified_and_deleted_mailboxes_leave_their_index() {
+    let mut map = Map::with_account(1);
+    let (tenant, grantee) = (TENANT, AccountId::from_bytes([2; 16]));
+    map.must(Command::CreateAccount(CreateAccount {
+        tenant,
+        account: grantee,
+        address: "other@example.org".parse().unwrap(),
+        password: None,
+        limits: Limits::default(),
+        mailboxes: vec![new_mailbox(9, "INBOX")],
+    }));
+    let index = key::mailbox::shared(tenant, grantee);
+    let deleted = (0..MAX_SHARED).map(|number| (account(), mailbox(100 + number)));
+    map.rows.insert(
+        index.clone(),
+        record::encode(&SharedMailboxes(deleted.collect())).unwrap(),
+    );
+    let set = |entries: usize, octets| {
+        let entries = (0..entries).map(|number| (format!("/private/{number}"), Some(vec![0; octets].into())));
+        Command::SetMetadata(SetMetadata {
+            tenant,
+            account: account(),
+            mailbox: Some(mailbox(1)),
+            user: grantee,
+            entries: entries.collect(),
+            special_use: None,
+        })
+    };
+    let child = new_mailbox(2, "top/child");
+    for command in [
+        Command::SetAcl(SetAcl {
+            mailbox: place(1),
+            grantee,
+            remove: Rights::ALL,
+            add: Rights::READ,
+        }),
+        set(MAX_METADATA_ENTRIES, 1),
+        Command::CreateMailbox(CreateMailbox {
+            tenant,
+            account: account(),
+            mailbox: child.clone(),
+            parent: Some(mailbox(1)),
+        }),
+        Command::DeleteMailbox(DeleteMailbox {
+            mailbox: place(2),
+            name: child.name,
+        }),
+    ] {
+        let changes = map.must(command).changes;
+        for account in [account(), grantee] {
+            assert!(changes.contains(&Change::MailboxList { tenant, account }));
+        }
+    }
+    assert_eq!(map.get::<SharedMailboxes>(&index).0.len(), 2);
+    for command in [set(MAX_METADATA_ENTRIES + 1, 1), set(1, MAX_METADATA_OCTETS)] {
+        assert!(matches!(map.apply(command), Err(Rejected::TooLarge { .. })));
+    }
 }
 
 #[test]

@@ -248,10 +248,9 @@ impl Rebuild<'_> {
     fn recovered_address(&self, tenant: TenantId, id: AccountId) -> Result<EmailAddress, StoreError> {
         let domains = DOMAINS.range(tenant, Partition::OF_TENANT);
         let domains = DOMAINS.page(&self.view(), &domains, 1)?.rows;
-        // RFC 2606 §2
-        let domain = domains
-            .first()
-            .map_or("recovered.invalid", |(name, _)| name.as_str());
+        // RFC 2606 §2. A domain belongs to one tenant.
+        let invalid = format!("recovered-{}.invalid", tenant.get());
+        let domain = domains.first().map_or(&*invalid, |(name, _)| name.as_str());
         EmailAddress::parse(format!("recovered-{id}@{domain}").as_bytes()).map_err(impossible)
     }
 

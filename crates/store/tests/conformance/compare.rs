@@ -37,6 +37,7 @@ pub(crate) fn compare(store: &Store, model: &Model) {
     compare_directory(&snapshot, model);
     for ((tenant, account), expected) in &model.accounts {
         compare_account(&snapshot, *tenant, *account, expected);
+        compare_properties(&snapshot, *tenant, *account, model);
     }
     compare_spool(&snapshot, model);
     compare_rest(&snapshot, model);
@@ -234,6 +235,29 @@ fn compare_account(snapshot: &View, tenant: TenantId, id: AccountId, account: &A
     }
 }
 
+/// What a user sees of all accounts of the tenant.
+fn compare_properties(snapshot: &View, tenant: TenantId, user: AccountId, model: &Model) {
+    let subscriptions = mailbox::subscriptions(snapshot, tenant, user).unwrap();
+    assert_eq!(subscriptions, model.accounts[&(tenant, user)].subscriptions);
+    let mut shared = Vec::new();
+    for (&(_, owner), account) in model.accounts.iter().filter(|((of, _), _)| *of == tenant) {
+        let compare_metadata = |mailbox, all: &crate::model::Metadata| {
+            let visible = all.iter().filter(|((of, _), _)| of.is_none_or(|of| of == user));
+            let visible = visible.map(|((_, name), value)| (name.clone(), value.clone()));
+            let found = mailbox::metadata(snapshot, tenant, owner, mailbox, user);
+            assert_eq!(found.unwrap(), visible.collect());
+        };
+        compare_metadata(None, &account.metadata);
+        for (&id, mailbox) in &account.mailboxes {
+            compare_metadata(Some(id), &mailbox.metadata);
+            shared.extend(mailbox.acl.get(&user).map(|rights| (id, *rights)));
+        }
+    }
+    let found = mailbox::shared_with(snapshot, tenant, user).unwrap();
+    let found = found.into_iter().map(|(entry, rights)| (entry.id, rights));
+    assert_eq!(found.collect::<Vec<_>>(), shared);
+}
+
 fn compare_messages(snapshot: &View, key: MailboxKey, mailbox: &Mailbox) {
     // In several pages.
     let (mut listed, mut rest) = (Vec::new(), Some(ALL_UIDS));
@@ -246,6 +270,14 @@ fn compare_messages(snapshot: &View, key: MailboxKey, mailbox: &Mailbox) {
         listed.iter().map(|(uid, _)| *uid).collect::<Vec<_>>(),
         mailbox.messages.keys().copied().collect::<Vec<_>>()
     );
+    let mut visited = Vec::new();
+    mailbox::each_message(snapshot, key, ALL_UIDS, |uid, row| visited.push((uid, row))).unwrap();
+    assert_eq!(visited, listed);
+    assert_eq!(mailbox::recent_mark(snapshot, key).unwrap().get(), mailbox.recent);
+    assert_eq!(
+        mailbox::acl(snapshot, key).unwrap(),
+        Vec::from_iter(mailbox.acl.clone())
+    );
     let keywords = mailbox::keywords(snapshot, key).unwrap();
     let texts = keywords.all().iter().map(|keyword| keyword.as_str().to_owned());
     assert_eq!(texts.collect::<Vec<_>>(), mailbox.keywords);
@@ -256,8 +288,16 @@ fn compare_messages(snapshot: &View, key: MailboxKey, mailbox: &Mailbox) {
             (expected.message, expected.blob, expected.size)
         );
         assert_eq!(
-            (keywords.flags(&row.flags), row.modseq.get(), row.document.get()),
+            (
+                keywords.flags(&row.flags),
+                row.modseq.get(),
+                Some(row.document.get())
+            ),
             (expected.flags.clone(), expected.modseq, expected.document)
+        );
+        assert_eq!(
+            (row.internal_date, row.saved().as_secs(), row.thread),
+            (expected.internal_date, expected.saved.as_secs(), expected.thread)
         );
         let content = mailbox::content(snapshot, key, *uid).unwrap().unwrap();
         assert_eq!(
@@ -279,7 +319,7 @@ fn compare_messages(snapshot: &View, key: MailboxKey, mailbox: &Mailbox) {
         let expected = mailbox
             .messages
             .iter()
-            .filter(|(_, message)| message.modseq > since);
+            .filter(|(_, message)| message.changed > since);
         assert_eq!(
             changed,
             expected.map(|(uid, _)| *uid).collect(),

@@ -1,6 +1,9 @@
 //! Whether `verify` notices missing and changed records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
 use rand::{Rng as _, SeedableRng as _};
 use store::{
@@ -19,6 +22,15 @@ use crate::{
 fn a_record_that_is_lost_or_changed_is_noticed() {
     let rows = rows();
     assert_eq!(findings(&rows, None), Vec::new());
+    for kind in [b'l', b'h'] {
+        let mut others = rows.clone();
+        others.retain(|(space, key, _)| (*space, key[PREFIX_OCTETS - 1]) != (Keyspace::Mailbox, kind));
+        assert_ne!(
+            findings(&others, None),
+            [],
+            "ACLs and their index are not compared"
+        );
+    }
     let mut seen = BTreeMap::<_, u32>::new();
     for (at, (space, key, value)) in rows.iter().enumerate() {
         // Some of each kind.
@@ -54,8 +66,8 @@ fn is_needed(rows: &[Row], key: &Key) -> bool {
         Keyspace::Directory => !b"bk".contains(&key.bytes[PREFIX_OCTETS - 1]),
         // The pause of a domain.
         Keyspace::Spool => key.bytes[PREFIX_OCTETS - 1] != b'p',
-        // Perhaps no message has a keyword any more.
-        Keyspace::Mailbox => key.bytes[PREFIX_OCTETS - 1] != b'k',
+        // Perhaps no message has a keyword any more; and the properties of mailboxes are optional.
+        Keyspace::Mailbox => !b"kulhder".contains(&key.bytes[PREFIX_OCTETS - 1]),
         Keyspace::Blob => {
             let mut blob = key.bytes[..PREFIX_OCTETS + 16].to_vec();
             blob[PREFIX_OCTETS - 1] = b'b';
@@ -68,9 +80,12 @@ fn is_needed(rows: &[Row], key: &Key) -> bool {
 
 /// The records of a store that has every kind of record.
 pub(crate) fn rows() -> Vec<Row> {
-    let mut runner = Runner::new(crate::memory());
-    runner.run(&every_kind());
-    dump(&runner.store)
+    static ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
+        let mut runner = Runner::new(crate::memory());
+        runner.run(&every_kind());
+        dump(&runner.store)
+    });
+    ROWS.clone()
 }
 
 /// Commands that leave a record of every kind. More are added as long as they add a kind and remove none.
@@ -103,7 +118,7 @@ pub(crate) fn every_kind() -> Vec<Seed> {
 const KINDS: [(Keyspace, &str); 7] = [
     (Keyspace::Directory, "tndeak@b"),
     (Keyspace::Spool, "mrq"),
-    (Keyspace::Mailbox, "tanxsmkcvzy"),
+    (Keyspace::Mailbox, "tanxsmkcvzyulhder"),
     (Keyspace::Blob, "bc"),
     (Keyspace::Trail, "h"),
     (Keyspace::Once, "r"),

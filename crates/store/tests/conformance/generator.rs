@@ -3,6 +3,7 @@
 mod audit;
 mod ban;
 mod credential;
+mod imap;
 mod mailbox;
 mod pick;
 
@@ -102,7 +103,7 @@ impl Generator {
         } else {
             TenantId::new(u32::from(a % 4))
         };
-        let command = match kind % 46 {
+        let command = match kind % 58 {
             0 => self.tenant(seed, model),
             1 => Command::LimitTenant(LimitTenant {
                 tenant,
@@ -169,6 +170,9 @@ impl Generator {
                 }),
             }),
             44 | 45 => audit::generate(seed),
+            46 | 47 => self.import(seed, model),
+            48..=50 => imap::copy(seed, model),
+            51..=56 => imap::property(kind % 58 - 51, seed, model),
             _ => return self.again(a),
         };
         self.action(command)
@@ -178,8 +182,9 @@ impl Generator {
     fn again(&mut self, which: u8) -> Action {
         let back = usize::from(which) % self.actions.len().clamp(1, 20);
         match self.actions.iter().rev().nth(back) {
-            Some(action) => action.clone(),
-            None => self.action(Command::LimitTenant(LimitTenant {
+            // The chunks of a rejected message are gone.
+            Some(action) if action.body.is_none() => action.clone(),
+            _ => self.action(Command::LimitTenant(LimitTenant {
                 tenant: DEFAULT_TENANT,
                 limits: Limits::default(),
                 max_accounts: None,

@@ -11,7 +11,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use message::time::Timestamp;
+use message::{
+    id::{AccountId, MailboxId},
+    mailbox::{MailboxName, Rights, Uid},
+    time::Timestamp,
+};
 use store::{
     backup::{Manifest, restore, take},
     engine::{Engine, Group, Snapshot, StoreError, fjall::FjallEngine, memory::MemoryEngine},
@@ -27,6 +31,7 @@ use store::{
         directory::Domain,
         encode,
         mailbox::{Keywords, MailboxMessage, MailboxState, MessageSummary},
+        properties::*,
         spool::{SpoolMessage, SpoolRecipient},
         state::AccountState,
         trail::{TrailEvent, TrailStep},
@@ -70,6 +75,31 @@ fn the_golden_store_is_read() {
     }
 }
 
+/// The golden store is older than these records.
+#[test]
+fn the_records_for_imap_keep_their_encoding() {
+    fn check(record: &impl Record, fields: &[&[u8]]) {
+        let encoded = encode(record).unwrap();
+        assert_eq!(
+            encoded[..encoded.len() - 4],
+            [&[1], &fields.concat()[..]].concat()
+        );
+    }
+    let (account, mailbox) = (AccountId::from_bytes([7; 16]), MailboxId::from_bytes([8; 16]));
+    check(&Subscriptions([MailboxName::inbox()].into()), &[b"\x01\x05INBOX"]);
+    check(&Acl([(account, Rights::READ)].into()), &[&[1], &[7; 16], &[2]]);
+    check(
+        &SharedMailboxes([(account, mailbox)].into()),
+        &[&[1], &[7; 16], &[8; 16]],
+    );
+    let entries = [("/n".to_owned(), Bytes::from_static(b"v"))].into();
+    check(
+        &Metadata([(Some(account), entries)].into()),
+        &[&[1, 1], &[7; 16], b"\x01\x02/n\x01v"],
+    );
+    check(&RecentMark(Uid::new(9)), &[&[9]]);
+}
+
 #[test]
 fn the_store_of_the_previous_version_is_converted() {
     let dir = tempfile::tempdir().unwrap();
@@ -93,6 +123,12 @@ fn the_store_of_the_previous_version_is_converted() {
         }
     }
     assert!(converted > 100, "{converted}");
+    let (tenant, account) = found
+        .values()
+        .find_map(|(key, _)| ACCOUNTS.parse(&key.bytes))
+        .unwrap();
+    let subscribed = read::mailbox::subscriptions(&store.snapshot(), tenant, account);
+    assert_eq!(subscribed.unwrap().len(), 6);
     drop(store);
     let format = fs::read_to_string(dir.path().join("format")).unwrap();
     assert_eq!(format, "angarium store format 4\n");
@@ -348,6 +384,12 @@ fn describe_row(key: &Key, value: &[u8]) -> Option<String> {
         STATES,
         mailbox::MESSAGES,
         KEYWORDS,
+        SUBSCRIPTIONS,
+        ACLS,
+        SHARED,
+        ACCOUNT_METADATA,
+        MAILBOX_METADATA,
+        RECENT_MARKS,
         SUMMARIES,
         CHANGED,
         VANISHED,

@@ -45,8 +45,11 @@ fn options() -> Options {
 fn all_outcomes_are_tested() {
     let mut rng = rand::rngs::SmallRng::seed_from_u64(9);
     let mut seen = std::collections::BTreeMap::<String, u32>::new();
-    for _ in 0..30 {
-        let seeds: Vec<Seed> = (0..250).map(|_| rng.random()).collect();
+    for round in 0..100 {
+        if round >= 20 && REACHED.iter().all(|what| seen.contains_key(*what)) {
+            break;
+        }
+        let seeds: Vec<Seed> = (0..320).map(|_| rng.random()).collect();
         let mut runner = Runner::new(memory());
         runner.run(&seeds);
         runner.check();
@@ -81,6 +84,9 @@ const REACHED: &[&str] = &[
     "Ban Ok",
     "Ban TooLarge",
     "ChangeFlags Ok",
+    "CopyMessages NoSuchMailbox",
+    "CopyMessages Ok",
+    "CopyMessages OverQuota",
     "CreateAccount Exists",
     "CreateAccount NoSuchDomain",
     "CreateAccount NotPermitted",
@@ -104,10 +110,15 @@ const REACHED: &[&str] = &[
     "DeleteTenant NotPermitted",
     "DeleteTenant Ok",
     "Expunge Ok",
+    "ImportMessages NoSuchMessage",
+    "ImportMessages NotPermitted",
+    "ImportMessages Ok",
+    "ImportMessages OverQuota",
     "KeepDecoyKey Exists",
     "KeepDecoyKey Ok",
     "LimitAccount Ok",
     "LimitTenant Ok",
+    "MarkRecent Ok",
     "PauseDomain Ok",
     "Reap Ok",
     "WriteAuditEntry Exists",
@@ -133,8 +144,13 @@ const REACHED: &[&str] = &[
     "RetireDkimKey Ok",
     "ResumeAccount NotSuspended",
     "ResumeAccount Ok",
+    "SetAcl NoSuchAccount",
+    "SetAcl NotPermitted",
+    "SetAcl Ok",
     "SetCatchAll NoSuchDomain",
     "SetCatchAll Ok",
+    "SetMetadata NotPermitted",
+    "SetMetadata Ok",
     "SetPassword Ok",
     "Settle NoSuchMessage",
     "Settle Ok",
@@ -142,6 +158,7 @@ const REACHED: &[&str] = &[
     "Settle+Accept NotPermitted",
     "Settle+Accept Ok",
     "Settle+Accept Stale",
+    "Subscribe Ok",
     "SuspendAccount Exists",
     "SuspendAccount Ok",
     "Sweep NoSuchMailbox",

@@ -4,16 +4,19 @@
 mod audit;
 mod ban;
 mod directory;
+mod import;
 mod job;
 mod mailbox;
+mod properties;
 mod spool;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use message::{
     address::{DomainName, EmailAddress},
     envelope::{MailOptions, RecipientOptions},
-    id::{AccountId, BlobId, CommandId, MailboxId, MessageId, ReceiptId, TenantId},
+    id::{AccountId, BlobId, CommandId, MailboxId, MessageId, ReceiptId, TenantId, ThreadId},
     time::Timestamp,
 };
 use store::{
@@ -24,7 +27,7 @@ use store::{
         audit::AuditEntry,
         ban::{Ban, Network},
         directory::{AppPassword, DkimKey, Password},
-        mailbox::{Flags, MailboxName, MessageSummary, SpecialUse, SystemFlags, Uid, UidValidity},
+        mailbox::{Flags, MailboxName, MessageSummary, Rights, SpecialUse, SystemFlags, Uid, UidValidity},
         spool::{Pause, Priority, RecipientNumber, RecipientState, Route},
         state::{Limits, Usage},
     },
@@ -89,7 +92,12 @@ pub(crate) struct Account {
     pub(crate) next_document: u32,
     pub(crate) next_validity: u32,
     pub(crate) mailboxes: BTreeMap<MailboxId, Mailbox>,
+    pub(crate) subscriptions: BTreeSet<MailboxName>,
+    pub(crate) metadata: Metadata,
 }
+
+/// By the user of a private entry, and name.
+pub(crate) type Metadata = BTreeMap<(Option<AccountId>, String), Bytes>;
 
 #[derive(Clone)]
 pub(crate) struct Mailbox {
@@ -103,6 +111,9 @@ pub(crate) struct Mailbox {
     pub(crate) floor: u64,
     /// In their first spelling.
     pub(crate) keywords: Vec<String>,
+    pub(crate) acl: BTreeMap<AccountId, Rights>,
+    pub(crate) metadata: Metadata,
+    pub(crate) recent: u32,
 }
 
 #[derive(Clone)]
@@ -112,7 +123,13 @@ pub(crate) struct Message {
     pub(crate) size: u64,
     pub(crate) flags: Flags,
     pub(crate) modseq: u64,
-    pub(crate) document: u32,
+    /// The MODSEQ of the last change of its flags, or 0.
+    pub(crate) changed: u64,
+    pub(crate) internal_date: Timestamp,
+    pub(crate) saved: Timestamp,
+    pub(crate) thread: ThreadId,
+    /// `None` until it is added to an account.
+    pub(crate) document: Option<u32>,
     pub(crate) summary: MessageSummary,
 }
 
@@ -279,7 +296,13 @@ impl Model {
                     .ok_or("NoSuchAlias")
             }
             Command::Accept(command) => self.accept(command, proposal.id),
-            Command::Append(command) => self.append(command, proposal.id),
+            Command::Append(command) => self.append(command, proposal),
+            Command::ImportMessages(command) => self.import(command, proposal.at),
+            Command::CopyMessages(command) => self.copy(command, proposal.at),
+            Command::Subscribe(command) => self.subscribe(command),
+            Command::SetAcl(command) => self.set_acl(command),
+            Command::SetMetadata(command) => self.set_metadata(command),
+            Command::MarkRecent(command) => self.mark_recent(command),
             Command::Settle(command) => self.settle(command, proposal),
             Command::Remove(command) => self.remove(command, proposal.id),
             Command::ChangeFlags(command) => self.change_flags(command),
@@ -320,7 +343,12 @@ impl Account {
             vanished: BTreeMap::new(),
             floor: 0,
             keywords: Vec::new(),
+            acl: BTreeMap::new(),
+            metadata: Metadata::new(),
+            recent: 0,
         };
+        self.subscriptions
+            .extend(new.subscribed.then(|| new.name.clone()));
         self.mailboxes.insert(new.id, mailbox);
         UidValidity::new(validity)
     }

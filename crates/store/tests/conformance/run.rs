@@ -126,6 +126,8 @@ impl Runner {
             }
             _ => panic!("{:?} gave {answer:?}, expected {expected:?}", proposal.command),
         }
+        let kept = self.runtime.block_on(self.store.outcome(proposal.id));
+        assert_eq!(kept.unwrap().as_ref(), self.model.results.get(&proposal.id));
         let end = expected.as_ref().map_or_else(|refusal| *refusal, |_| "Ok");
         let mut command = variant(&proposal.command);
         if let Command::Settle(Settle { accept: Some(_), .. }) = &proposal.command {
@@ -219,7 +221,7 @@ async fn discard(store: &Store, proposal: &Proposal) {
     }
 }
 
-fn runtime() -> Runtime {
+pub(crate) fn runtime() -> Runtime {
     tokio::runtime::Builder::new_current_thread().build().unwrap()
 }
 

@@ -1,15 +1,21 @@
 //! Data of messages.
 
+use message::time::Timestamp;
 use store::{
     blob::{BlobError, BlobRef},
+    command::{Command, ImportMessages, NewMessage, Proposal},
     engine::{Engine as _, Group, fjall::FjallEngine},
     key,
     options::{Compression, Options},
+    record::mailbox::{Flags, Parsed, Uid},
     store::Store,
 };
 
 use crate::{
-    fixture::{TENANT, accept, blob, furnish, large, message, noise, octets, open, small, wait, write_blob},
+    fixture::{
+        TENANT, accept, accept_command, blob, furnish, inbox, large, message, noise, octets, open, small,
+        stored_blob, wait, write_blob,
+    },
     gate::GatedEngine,
 };
 
@@ -100,6 +106,38 @@ fn unused_data_is_deleted() {
     wait(store.propose(small(&store, 9))).unwrap();
     assert_eq!((uploaded(&store, 1), uploaded(&store, 2)), (0, 0));
     assert_eq!(store.blob_reader(TENANT, &blob).whole(1 << 20).unwrap(), octets);
+}
+
+#[test]
+fn pending_data_is_deleted_unless_it_is_imported() {
+    let store = memory();
+    let octets = noise(1, 300 << 10);
+    let import = |n, replace| {
+        let mut writer = store.blob_writer(TENANT, blob(n));
+        wait(writer.push(&octets)).unwrap();
+        let at = Timestamp::EPOCH;
+        let messages = vec![NewMessage {
+            blob: writer.seal_pending().into(),
+            flags: Flags::default(),
+            internal_date: at,
+            thread: None,
+            parsed: Parsed::Not,
+            summary: None,
+        }];
+        let import = ImportMessages {
+            mailbox: inbox(),
+            messages,
+            replace,
+        };
+        Proposal::new(accept_command(n), at, Command::ImportMessages(import))
+    };
+    drop(import(1, None));
+    wait(store.propose(import(2, Some((inbox(), Uid::new(7)))))).unwrap_err();
+    let outcome = wait(store.propose(import(3, None))).unwrap();
+    assert_eq!(wait(store.outcome(accept_command(3))), Ok(Some(outcome)));
+    assert_eq!((uploaded(&store, 1), uploaded(&store, 2)), (0, 0));
+    let reader = store.blob_reader(TENANT, &stored_blob(&store, 3));
+    assert_eq!(reader.whole(1 << 20).unwrap(), octets);
 }
 
 #[test]

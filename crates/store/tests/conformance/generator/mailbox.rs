@@ -51,7 +51,7 @@ impl Generator {
         Command::Expunge(Expunge {
             mailbox,
             uids,
-            only_deleted: false,
+            only_deleted: c > 190,
         })
     }
 
@@ -68,7 +68,7 @@ impl Generator {
             tenant,
             account,
             mailbox,
-            parent: None,
+            parent: (seed[4] > 60).then(|| pick_mailbox(seed, model).0.mailbox),
         })
     }
 

@@ -166,6 +166,8 @@ impl Model {
             next_document: 0,
             next_validity: floor.max(at.as_secs() as u32),
             mailboxes: BTreeMap::new(),
+            subscriptions: BTreeSet::new(),
+            metadata: BTreeMap::new(),
         };
         for mailbox in &command.mailboxes {
             account.add(mailbox);
@@ -191,6 +193,13 @@ impl Model {
         let tenant = self.tenants.get_mut(&command.tenant).unwrap();
         tenant.floor = tenant.floor.max(account.next_validity);
         self.accounts.remove(&place);
+        for mailbox in self
+            .accounts
+            .values_mut()
+            .flat_map(|other| other.mailboxes.values_mut())
+        {
+            mailbox.acl.remove(&command.account);
+        }
         Ok(Outcome::Done)
     }
 

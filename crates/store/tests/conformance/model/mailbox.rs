@@ -36,6 +36,7 @@ impl Model {
             if flags != message.flags {
                 message.flags = flags;
                 message.modseq = modseq;
+                message.changed = modseq;
                 outcome.changed.push(uid);
             }
         }
@@ -54,7 +55,11 @@ impl Model {
         let (account_modseq, mailbox) = self.mailbox(&command.mailbox)?;
         let mut uids = Vec::new();
         for uid in command.uids.iter().copied().collect::<BTreeSet<_>>() {
-            if mailbox.messages.remove(&uid).is_some() {
+            let is_deleted = mailbox
+                .messages
+                .get(&uid)
+                .is_some_and(|message| message.flags.system.deleted());
+            if (is_deleted || !command.only_deleted) && mailbox.messages.remove(&uid).is_some() {
                 uids.push(uid);
             }
         }
@@ -82,6 +87,10 @@ impl Model {
         account.modseq += 1;
         account.list_modseq = account.modseq;
         let uid_validity = account.add(&command.mailbox);
+        if let Some(parent) = command.parent {
+            let acl = account.mailboxes.get(&parent).ok_or("NoSuchMailbox")?.acl.clone();
+            account.mailboxes.get_mut(&id).unwrap().acl = acl;
+        }
         Ok(Outcome::MailboxCreated { uid_validity })
     }
 

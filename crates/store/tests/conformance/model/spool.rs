@@ -3,12 +3,12 @@
 use message::id::{CommandId, MessageId, TenantId};
 use std::collections::BTreeSet;
 use store::{
-    apply::{Appended, Outcome},
+    apply::Outcome,
     command::{Accept, Append, Proposal, Remove, Settle},
+    key::mailbox::MailboxKey,
     record::{
-        mailbox::{MessageSummary, ModSeq, Uid, UidValidity},
+        mailbox::MessageSummary,
         spool::{RecipientNumber, RecipientState},
-        state::Usage,
         trail::Settlement,
     },
 };
@@ -64,7 +64,7 @@ impl Model {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn append(&mut self, command: &Append, id: CommandId) -> Result<Outcome, Refusal> {
+    pub(super) fn append(&mut self, command: &Append, proposal: &Proposal) -> Result<Outcome, Refusal> {
         let place = (command.message, Some(command.recipient), command.attempt);
         if let Some(step) = self
             .trail
@@ -78,48 +78,29 @@ impl Model {
             return Err("Stale");
         }
         let blob = self.spool[&command.message].blob.clone();
-        let tenant = self.tenants.get(&command.tenant).ok_or("NoSuchTenant")?.limits;
-        let tenant_usage = self.usage(command.tenant);
-        let account = self.account(command.tenant, command.account)?;
-        let account_usage = account.usage();
-        let mailbox = account
-            .mailboxes
-            .get_mut(&command.mailbox)
-            .ok_or("NoSuchMailbox")?;
-        let size = blob.octets + command.prefix.len() as u64;
-        let more = Usage::of_message(size);
-        if !account.limits.allow(account_usage.plus(more)) || !tenant.allow(tenant_usage.plus(more)) {
-            return Err("OverQuota");
-        }
-        account.modseq += 1;
-        mailbox.highest = account.modseq;
-        let uid = Uid::new(mailbox.next_uid);
-        mailbox.next_uid += 1;
         let message = Message {
             message: command.message,
             blob: blob.id,
-            size,
+            size: blob.octets + command.prefix.len() as u64,
             flags: command.flags.clone(),
-            modseq: account.modseq,
-            document: account.next_document,
+            modseq: 0,
+            changed: 0,
+            internal_date: command.internal_date,
+            saved: proposal.at,
+            thread: command.thread,
+            document: None,
             summary: MessageSummary {
                 prefix: command.prefix.clone(),
                 parsed: command.parsed,
                 summary: command.summary.clone(),
             },
         };
-        account.next_document += 1;
-        mailbox.learn(&command.flags);
-        mailbox.messages.insert(uid, message);
-        let appended = Appended {
-            mailbox: command.mailbox,
-            uid_validity: UidValidity::new(mailbox.validity),
-            uid,
-            modseq: ModSeq::new(account.modseq),
-        };
+        let key = MailboxKey::new(command.tenant, command.account, command.mailbox);
+        let appended = self.add_message(&key, message)?;
+        self.check_quotas(&key, true, true)?;
         let step = Step {
             tenant: command.tenant,
-            command: id,
+            command: proposal.id,
             appended: Some(appended),
         };
         self.trail.insert(place, step);

@@ -1,0 +1,152 @@
+//! Messages that enter mailboxes, in the model.
+
+use message::{id::ThreadId, mailbox::*, time::Timestamp};
+use store::{
+    apply::{Appended, Copied, Outcome},
+    command::{CopyMessages, Expunge, ImportMessages},
+    key::mailbox::MailboxKey,
+    record::mailbox::MessageSummary,
+};
+
+use super::{Message, Model, Refusal};
+
+impl Model {
+    pub(super) fn import(&mut self, command: &ImportMessages, at: Timestamp) -> Result<Outcome, Refusal> {
+        let mut first = None;
+        for new in &command.messages {
+            let blob = &new.blob.sealed.blob;
+            if self
+                .chunks
+                .insert(blob.id, (command.mailbox.tenant, blob.chunks))
+                .is_some()
+            {
+                return Err("Exists");
+            }
+            let message = Message {
+                message: blob.id.id().into(),
+                blob: blob.id,
+                size: blob.octets,
+                flags: new.flags.clone(),
+                modseq: 0,
+                changed: 0,
+                internal_date: new.internal_date,
+                saved: at,
+                thread: new.thread.unwrap_or(ThreadId::new(blob.id.id().tail())),
+                document: None,
+                summary: MessageSummary {
+                    prefix: bytes::Bytes::new(),
+                    parsed: new.parsed,
+                    summary: new.summary.clone(),
+                },
+            };
+            first.get_or_insert(self.add_message(&command.mailbox, message)?);
+        }
+        let first = first.ok_or("NotPermitted")?;
+        if let Some((mailbox, uid)) = command.replace {
+            self.existing(&mailbox)?
+                .messages
+                .get(&uid)
+                .ok_or("NoSuchMessage")?;
+            self.take(mailbox, vec![uid], at)?;
+        }
+        self.check_quotas(&command.mailbox, true, true)?;
+        Ok(Outcome::Appended(first))
+    }
+
+    pub(super) fn copy(&mut self, command: &CopyMessages, at: Timestamp) -> Result<Outcome, Refusal> {
+        let (from, to) = (command.from, command.to);
+        if from.tenant != to.tenant {
+            return Err("NotPermitted");
+        }
+        let mut source = self.existing(&from)?.clone();
+        source.messages.retain(|uid, _| command.uids.contains(uid));
+        let uid_validity = UidValidity::new(self.existing(&to)?.validity);
+        let usages = |model: &Self| {
+            (
+                model.accounts[&(to.tenant, to.account)].usage(),
+                model.usage(to.tenant),
+            )
+        };
+        let before = usages(self);
+        let mut uids = Vec::new();
+        for (uid, message) in source.messages {
+            // Keywords are copied in the spelling of the source.
+            let keywords = source.keywords.iter().map(|text| Keyword::new(text).unwrap());
+            let mut flags = Flags::new(
+                message.flags.system,
+                keywords.filter(|keyword| message.flags.keywords().contains(keyword)),
+            );
+            let [seen, deleted] = [SystemFlags::SEEN, SystemFlags::DELETED].map(|flag| Flags::new(flag, []));
+            let others = flags.without(&seen).without(&deleted);
+            for (right, these) in [('s', seen), ('t', deleted), ('w', others)] {
+                if !command.rights.to_string().contains(right) {
+                    flags = flags.without(&these);
+                }
+            }
+            let document = message.document.filter(|_| from.account == to.account);
+            let copy = Message {
+                flags,
+                changed: 0,
+                saved: at,
+                document,
+                ..message
+            };
+            uids.push((uid, self.add_message(&to, copy)?.uid));
+        }
+        if command.remove {
+            self.take(from, uids.iter().map(|(uid, _)| *uid).collect(), at)?;
+        }
+        let after = usages(self);
+        self.check_quotas(&to, after.0 != before.0, after.1 != before.1)?;
+        Ok(Outcome::Copied(Copied { uid_validity, uids }))
+    }
+
+    fn take(&mut self, mailbox: MailboxKey, uids: Vec<Uid>, at: Timestamp) -> Result<Outcome, Refusal> {
+        self.expunge(
+            &Expunge {
+                mailbox,
+                uids,
+                only_deleted: false,
+            },
+            at,
+        )
+    }
+
+    pub(super) fn add_message(
+        &mut self,
+        key: &MailboxKey,
+        mut message: Message,
+    ) -> Result<Appended, Refusal> {
+        self.tenants.get(&key.tenant).ok_or("NoSuchTenant")?;
+        let account = self.account(key.tenant, key.account)?;
+        let mailbox = account.mailboxes.get_mut(&key.mailbox).ok_or("NoSuchMailbox")?;
+        account.modseq += 1;
+        (mailbox.highest, message.modseq) = (account.modseq, account.modseq);
+        let uid = Uid::new(mailbox.next_uid);
+        mailbox.next_uid += 1;
+        if message.document.is_none() {
+            message.document = Some(account.next_document);
+            account.next_document += 1;
+        }
+        mailbox.learn(&message.flags);
+        mailbox.messages.insert(uid, message);
+        Ok(Appended {
+            mailbox: key.mailbox,
+            uid_validity: UidValidity::new(mailbox.validity),
+            uid,
+            modseq: ModSeq::new(account.modseq),
+        })
+    }
+
+    pub(super) fn check_quotas(
+        &self,
+        key: &MailboxKey,
+        of_account: bool,
+        of_tenant: bool,
+    ) -> Result<(), Refusal> {
+        let account = &self.accounts[&(key.tenant, key.account)];
+        let is_over = of_account && !account.limits.allow(account.usage())
+            || of_tenant && !self.tenants[&key.tenant].limits.allow(self.usage(key.tenant));
+        if is_over { Err("OverQuota") } else { Ok(()) }
+    }
+}
