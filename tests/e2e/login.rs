@@ -2,8 +2,10 @@
 
 use anyhow::{Context, Result};
 use auth::{Secret, sasl::ScramClient};
-use base64ct::{Base64, Encoding};
+use base64ct::{Base64, Base64UrlUnpadded, Encoding};
+use ring::signature::{Ed25519KeyPair, KeyPair};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
+use serde_json::json;
 use testkit::{Client, DOMAIN, Node, PASSWORD, message_id, plain, without_trace};
 
 const ALICE: &str = "alice@example.org";
@@ -122,6 +124,89 @@ async fn every_mechanism_works_with_pop3_and_submission() -> Result<()> {
         }
     }
     node.stop().await
+}
+
+#[test]
+fn access_tokens_of_the_provider_are_accepted() -> Result<()> {
+    // Trusting another authority takes a process of its own.
+    testkit::in_own_network(async || {
+        let base64 = Base64UrlUnpadded::encode_string;
+        let [key, forger] = [1, 2].map(|seed| Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap());
+        let answers = [
+            json!({"issuer": "https://127.0.0.1:{port}/realm", "jwks_uri": "https://127.0.0.1:{port}/keys"}),
+            json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": base64(key.public_key().as_ref())}]}),
+        ];
+        let answers = answers
+            .iter()
+            .cycle()
+            .take(20)
+            .map(|body| format!("HTTP/1.1 200 OK\r\n\r\n{body}"));
+        let authority = testdns::Authority::new();
+        let (port, requests) = testdns::web_server(&authority, "127.0.0.1", answers.collect()).await;
+        let mut trust = outbound::Trust {
+            dns_keys: Default::default(),
+            authorities: rustls::RootCertStore::empty(),
+        };
+        trust.authorities.add(authority.certificate().clone())?;
+        assert!(trust.begin().is_ok());
+        let issuer = format!("https://127.0.0.1:{port}/realm");
+        let node = Node::new(&[
+            &format!("oauth.issuer={issuer}"),
+            "oauth.audience=mail",
+            "outbound.dns=127.0.0.1:1",
+            "auth.free_failures=100",
+        ])
+        .await?;
+        let token = |key: &Ed25519KeyPair, email: &str, exp: u32| {
+            let claims =
+                json!({"iss": issuer, "aud": "mail", "exp": exp, "email": email, "groups": "x".repeat(5000)});
+            let signed = [json!({"alg": "EdDSA"}), claims]
+                .map(|part| base64(part.to_string().as_bytes()))
+                .join(".");
+            format!("Bearer {signed}.{}", base64(key.sign(signed.as_bytes()).as_ref()))
+        };
+        let valid = token(&key, ALICE, u32::MAX);
+        let discovery = format!("{issuer}/.well-known/openid-configuration");
+        let error =
+            encode(&json!({"status": "invalid_token", "openid-configuration": discovery}).to_string());
+        for profile in [POP3, SMTP] {
+            for (mechanism, header, token, is_valid) in [
+                ("OAUTHBEARER", "n,a=Alice@example.org,\x01port=1", &valid, true),
+                ("OAUTHBEARER", "n,,", &valid, true),
+                ("XOAUTH2", "user=alice@example.org", &valid, true),
+                ("XOAUTH2", "user=bob@example.org", &valid, false),
+                ("OAUTHBEARER", "n,a=bob@example.org,", &valid, false),
+                ("OAUTHBEARER", "n,,", &token(&forger, ALICE, u32::MAX), false),
+                ("OAUTHBEARER", "n,,", &token(&key, ALICE, 1_700_000_000), false),
+                (
+                    "OAUTHBEARER",
+                    "n,,",
+                    &token(&key, "nobody@example.org", u32::MAX),
+                    false,
+                ),
+                ("OAUTHBEARER", "n,,", &String::new(), false),
+            ] {
+                let mut client = secure(&node, profile).await?;
+                client
+                    .ask(&format!("AUTH {mechanism}"), profile.challenge)
+                    .await?;
+                let response = encode(&format!("{header}\x01auth={token}\x01\x01"));
+                if is_valid {
+                    client.ask(&response, profile.success).await?;
+                } else {
+                    client
+                        .ask(&response, &format!("{}{error}", profile.challenge))
+                        .await?;
+                    client
+                        .ask(if mechanism == "XOAUTH2" { "" } else { "AQ==" }, profile.refusal)
+                        .await?;
+                }
+                client.command("QUIT").await?;
+            }
+        }
+        assert!(requests.lock().unwrap()[0].starts_with("GET /realm/.well-known/openid-configuration "));
+        node.stop().await
+    })
 }
 
 /// Attacks 8, 13, 27 and 29: nothing less than the password is accepted, and a refusal does not tell what was wrong.

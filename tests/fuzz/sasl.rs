@@ -57,6 +57,7 @@ fn exchange(mechanism: Mechanism, responses: &[&[u8]], has_initial: bool, verifi
                 return check_password(mechanism, responses, has_initial, &password);
             }
             ExchangeStep::Certificate(_) => return assert_eq!(mechanism, Mechanism::External),
+            ExchangeStep::Token(..) => return assert!(mechanism.is_oauth()),
             ExchangeStep::Proven(claimant) => panic!("{claimant:?} is let in by {mechanism:?}"),
             ExchangeStep::Refused(..) => return,
         };

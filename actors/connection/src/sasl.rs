@@ -1,7 +1,7 @@
 //! The log-ins of one connection: runs the SASL exchange between the session, which knows the lines of its protocol, and the
 //! authenticator, which knows the accounts. Every failure is logged and counted for the address of the client.
 
-use std::{fmt::Display, net::SocketAddr, time::Duration};
+use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 
 use auth::{
     Login, LoginDenial, LoginName, LoginStep, Secret,
@@ -20,6 +20,8 @@ use message::{
     address::Domain,
     id::{AccountId, ConnectionId},
 };
+pub use outbound::OpenIdProvider;
+use runtime::clock::Clock;
 use store::record::directory::Protocol;
 use supervision::{Address, Inspection};
 use tokio::time::Instant;
@@ -31,7 +33,13 @@ use crate::Handshake;
 const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 
 /// The mechanisms without TLS, where they are allowed.
-const IN_CLEAR: [Mechanism; 3] = [Mechanism::ScramSha256, Mechanism::Plain, Mechanism::Login];
+const IN_CLEAR: [Mechanism; 5] = [
+    Mechanism::ScramSha256,
+    Mechanism::Plain,
+    Mechanism::Login,
+    Mechanism::OAuthBearer,
+    Mechanism::XOAuth2,
+];
 
 /// The connection of a client.
 #[derive(Clone, Debug)]
@@ -109,6 +117,7 @@ pub fn mechanisms(config: &config::Config, listener: &config::Listener, is_loopb
         let mechanisms = mechanisms.iter().copied().filter(|_| is_offered);
         mechanisms
             .filter(|mechanism| config.auth.scram || !mechanism.is_scram())
+            .filter(|mechanism| config.oauth.issuer.is_some() || !mechanism.is_oauth())
             .filter(|mechanism| config.auth.channel_binding || *mechanism != Mechanism::ScramSha256Plus)
             .collect()
     };
@@ -129,6 +138,10 @@ pub struct Logins {
     pub default_domain: Option<Domain>,
     /// Bans addresses that guess passwords.
     pub limits: Limits,
+    /// Verifies access tokens.
+    pub provider: Option<Arc<OpenIdProvider>>,
+    /// The time, for their expiry.
+    pub clock: Clock,
 }
 
 /// Describes the account of a session for administrators. It may have been renamed or suspended since the log-in.
@@ -160,6 +173,8 @@ struct Dialogue {
     client: Vec<String>,
     /// The account whose verifier is used; `None` if it is a decoy, which no password matches.
     account: Option<AccountId>,
+    /// The client was told that its token is refused, and only has to confirm that. RFC 7628 §3.2.3
+    is_refused: bool,
     _permit: Option<LoginPermit>,
 }
 
@@ -195,6 +210,7 @@ impl Sasl {
             exchange,
             client: channel.client,
             account: None,
+            is_refused: false,
             _permit: None,
         };
         let answer = self.follow(dialogue, step).await;
@@ -207,6 +223,9 @@ impl Sasl {
             return LoginStep::Denied(LoginDenial::Temporary);
         };
         let started = Instant::now();
+        if dialogue.is_refused {
+            return self.count(LoginStep::Denied(LoginDenial::Credentials), started);
+        }
         let step = dialogue.exchange.receive(response.expose());
         let answer = self.follow(dialogue, step).await;
         self.count(answer, started)
@@ -249,6 +268,8 @@ impl Sasl {
             }
             ExchangeStep::Password(name, password) => self.verify(name, password, mechanism).await,
             ExchangeStep::Verifier(name) => self.challenge_with_verifier(dialogue, name).await,
+            // Boxed, because every session would have room for its HTTPS request.
+            ExchangeStep::Token(name, token) => Box::pin(self.bearer(dialogue, name, token)).await,
             ExchangeStep::Certificate(name) => self.certified(dialogue.client, name, mechanism).await,
             ExchangeStep::Proven(name) => match dialogue.account {
                 Some(account) => {
@@ -321,6 +342,47 @@ impl Sasl {
             Ok(VerifierResult::Busy) => self.defer(&name, mechanism, "too many log-ins at once"),
             Err(_) => LoginStep::Denied(LoginDenial::Temporary),
         }
+    }
+
+    /// OAUTHBEARER and XOAUTH2: the client is the account in its token.
+    async fn bearer(
+        &mut self,
+        mut dialogue: Dialogue,
+        wanted: Option<LoginName>,
+        token: Secret,
+    ) -> LoginStep {
+        let mechanism = dialogue.exchange.mechanism().name();
+        let Some(provider) = &self.logins.provider else {
+            return self.refuse(wanted, mechanism, &"oauth.issuer is not set").await;
+        };
+        let why = match provider
+            .verify(token.expose(), self.logins.clock.timestamp())
+            .await
+        {
+            None => {
+                self.log(
+                    wanted.as_ref(),
+                    mechanism,
+                    &"the keys of the provider are not available",
+                );
+                return LoginStep::Denied(LoginDenial::Temporary);
+            }
+            Some(Err(why)) => why.to_string(),
+            Some(Ok(name)) => {
+                let name = LoginName::new(&name, self.logins.default_domain.as_ref());
+                let is_wanted = wanted.as_ref().is_none_or(|wanted| wanted.key() == name.key());
+                let directory = self.logins.directory.snapshot();
+                match name.address().and_then(|address| directory.login(address)) {
+                    Some((account, _)) if is_wanted => return self.accept(account, &name, mechanism),
+                    Some(_) => format!("the token is for another account, {name}"),
+                    None => format!("the token is for {name}, which is not an active account"),
+                }
+            }
+        };
+        self.refuse(wanted, mechanism, &why).await;
+        dialogue.is_refused = true;
+        self.dialogue = Some(dialogue);
+        LoginStep::Challenge(provider.refusal())
     }
 
     /// EXTERNAL: the client is the account that it names, or the only one in its certificate.

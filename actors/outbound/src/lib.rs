@@ -10,6 +10,7 @@ mod dns;
 mod https;
 mod maildir;
 mod mta_sts;
+mod openid;
 mod route;
 #[cfg(test)]
 mod testing;
@@ -26,6 +27,7 @@ pub use self::{
     dns::{Answer, DnsError, DnsSettings, Mx, Resolver, SignatureCheck},
     maildir::Maildir,
     mta_sts::{MtaSts, StsLookup, StsMode, StsPolicy},
+    openid::OpenIdProvider,
     route::{Host, Route, RouteError, RouteRules},
     tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, public_roots},
     tls_results::{TlsReport, TlsResults, add_counts},

@@ -1,18 +1,9 @@
 //! For tests: clients that trust the DNS server and the authority of the crate `testdns`.
 
-use std::{
-    ops::Deref,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{ops::Deref, time::Duration};
 
 use rustls::RootCertStore;
-pub(crate) use testdns::Identity;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpListener,
-};
-use tokio_rustls::TlsAcceptor;
+pub(crate) use testdns::{Identity, web_server};
 
 use crate::{
     dns::{DnsSettings, Resolver},
@@ -86,46 +77,4 @@ impl Authority {
         roots.add(self.certificate().clone()).unwrap();
         TlsClient::new(roots)
     }
-}
-
-/// A web server with this name. It answers requests one after the other; the last answer is repeated. Returns its port and the
-/// requests.
-pub(crate) async fn web_server(
-    authority: &Authority,
-    name: &str,
-    answers: Vec<String>,
-) -> (u16, Arc<Mutex<Vec<String>>>) {
-    let acceptor = TlsAcceptor::from(authority.issue(name, false).server());
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let requests = Arc::<Mutex<Vec<String>>>::default();
-    let received = requests.clone();
-    tokio::spawn(async move {
-        loop {
-            let (socket, _) = listener.accept().await.unwrap();
-            let Ok(mut stream) = acceptor.accept(socket).await else {
-                continue;
-            };
-            let mut request = Vec::new();
-            while !request.ends_with(b"\r\n\r\n") {
-                request.push(stream.read_u8().await.unwrap());
-            }
-            let head = String::from_utf8(request.clone()).unwrap().to_ascii_lowercase();
-            let length = head
-                .lines()
-                .find_map(|line| line.strip_prefix("content-length: "));
-            let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
-            stream.read_exact(&mut body).await.unwrap();
-            request.extend(body);
-            let place = {
-                let mut received = received.lock().unwrap();
-                received.push(String::from_utf8(request).unwrap());
-                (received.len() - 1).min(answers.len() - 1)
-            };
-            // The client may have closed the connection because of the first half.
-            let _ = stream.write_all(answers[place].as_bytes()).await;
-            let _ = stream.shutdown().await;
-        }
-    });
-    (port, requests)
 }

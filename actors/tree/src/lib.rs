@@ -64,6 +64,7 @@ use queue::{
 };
 use runtime::{
     admin::{AdminContext, RunningServices},
+    clock::Clock,
     log_levels::LogLevels,
     node::Node,
     reload::{
@@ -161,6 +162,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     };
     let (feed, _) = child::<ChangeFeed>("feed", Restart::Permanent, move |_| feed_args.clone());
     let shared = SessionServices {
+        clock: parts.node.clock,
         directory: directory.clone(),
         authenticator: authenticator_address,
         tenants: tenants.clone(),
@@ -209,6 +211,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
 /// What the sessions of all protocols use.
 #[derive(Clone)]
 struct SessionServices {
+    clock: Clock,
     directory: Directory,
     authenticator: Address<authenticator::Msg>,
     tenants: Tenants,

@@ -10,7 +10,7 @@ use connection::{
         proxy::Proxies,
         table::OpenListener,
     },
-    sasl::Logins,
+    sasl::{Logins, OpenIdProvider},
 };
 use mailbox::FindMailbox;
 use message::address::Domain;
@@ -34,6 +34,8 @@ impl SessionServices {
             directory: self.directory.clone(),
             default_domain: config.auth.default_domain.clone().map(Domain::Name),
             limits: self.limits.clone(),
+            provider: OpenIdProvider::of(config).map(Arc::new),
+            clock: self.clock,
         }
     }
 

@@ -5,6 +5,7 @@
 
 pub mod app_password;
 mod expiring_map;
+pub mod jwt;
 mod login;
 pub mod password;
 pub mod password_cache;

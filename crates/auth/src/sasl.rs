@@ -20,7 +20,7 @@ pub use client::{ClientProof, ScramClient};
 pub use lines::Mechanisms;
 pub use scram::{Bindings, NONCE_LENGTH};
 
-/// Octets of a message of the client.
+/// Octets of a message of the client, except for tokens.
 const MAX_MESSAGE: usize = 4096;
 /// Octets of a login name: an address has at most 256.
 const MAX_NAME: usize = 512;
@@ -38,16 +38,22 @@ pub enum Mechanism {
     Plain,
     /// Asks for name and password one after the other. draft-murchison-sasl-login
     Login,
+    /// An access token of OAuth 2.0. RFC 7628
+    OAuthBearer,
+    /// The same in the older format of Google and Microsoft.
+    XOAuth2,
 }
 
 impl Mechanism {
     /// All mechanisms, the best first.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 7] = [
         Self::ScramSha256Plus,
         Self::ScramSha256,
         Self::External,
         Self::Plain,
         Self::Login,
+        Self::OAuthBearer,
+        Self::XOAuth2,
     ];
 
     /// The mechanism of this name, in any case.
@@ -61,6 +67,11 @@ impl Mechanism {
         matches!(self, Self::ScramSha256Plus | Self::ScramSha256)
     }
 
+    /// Whether it carries an access token.
+    pub const fn is_oauth(self) -> bool {
+        matches!(self, Self::OAuthBearer | Self::XOAuth2)
+    }
+
     /// The registered name.
     pub const fn name(self) -> &'static str {
         match self {
@@ -69,6 +80,8 @@ impl Mechanism {
             Self::External => "EXTERNAL",
             Self::Plain => "PLAIN",
             Self::Login => "LOGIN",
+            Self::OAuthBearer => "OAUTHBEARER",
+            Self::XOAuth2 => "XOAUTH2",
         }
     }
 }
@@ -93,6 +106,8 @@ pub enum ExchangeStep {
     Verifier(LoginName),
     /// The end: verify this password of the account.
     Password(LoginName, Secret),
+    /// The end: verify this access token, which must be for this account if one is named.
+    Token(Option<LoginName>, Secret),
     /// The end: check that the client certificate belongs to this account, or find its only account.
     Certificate(Option<LoginName>),
     /// The end: the client has proved that it knows the password of the verifier.
@@ -195,7 +210,12 @@ impl Exchange {
 
     fn process(&mut self, response: &[u8]) -> Result<ExchangeStep, (Option<LoginName>, Refusal)> {
         let anonymous = |why| (None, why);
-        if response.len() > MAX_MESSAGE {
+        let limit = if self.mechanism.is_oauth() {
+            lines::MAX_LINE
+        } else {
+            MAX_MESSAGE
+        };
+        if response.len() > limit {
             self.progress = ExchangeState::Ended;
             return Err(anonymous(Refusal::Malformed("too long")));
         }
@@ -204,6 +224,9 @@ impl Exchange {
             self.mechanism,
         ) {
             (ExchangeState::Begun, Mechanism::Plain) => self.plain(response),
+            (ExchangeState::Begun, Mechanism::OAuthBearer | Mechanism::XOAuth2) => {
+                self.bearer(response).map_err(anonymous)
+            }
             (ExchangeState::Begun | ExchangeState::LoginName, Mechanism::Login) => {
                 self.progress = ExchangeState::LoginPassword(self.name(response).map_err(anonymous)?);
                 Ok(ExchangeStep::Challenge(b"Password:".to_vec()))
@@ -251,6 +274,31 @@ impl Exchange {
         let identity = Some(identity).filter(|identity| !identity.is_empty());
         let name = self.authorize(name, identity)?;
         Ok(ExchangeStep::Password(name, password))
+    }
+
+    /// `n,a=name, ^A auth=Bearer token ^A ^A` (RFC 7628 §3.1); XOAUTH2 begins with `user=name` instead.
+    fn bearer(&self, response: &[u8]) -> Result<ExchangeStep, Refusal> {
+        let malformed = Refusal::Malformed("no bearer token");
+        let text = str::from_utf8(response)
+            .ok()
+            .and_then(|text| text.strip_suffix("\x01\x01"));
+        let (header, pairs) = text.and_then(|text| text.split_once('\x01')).ok_or(malformed)?;
+        let name = match (self.mechanism, header.split(',').collect::<Vec<_>>().as_slice()) {
+            (Mechanism::XOAuth2, _) => header.strip_prefix("user=").ok_or(malformed)?.to_owned(),
+            (_, ["n" | "y", "", ""]) => String::new(),
+            (_, ["n" | "y", name, ""]) => scram::parse_name(name.strip_prefix("a=").ok_or(malformed)?)?,
+            _ => return Err(malformed),
+        };
+        let name = (!name.is_empty())
+            .then(|| self.name(name.as_bytes()))
+            .transpose()?;
+        let authorization = pairs.split('\x01').find_map(|pair| pair.strip_prefix("auth="));
+        let token = match authorization.ok_or(malformed)?.split_once(' ') {
+            Some((scheme, token)) if scheme.eq_ignore_ascii_case("Bearer") => token.trim_start(),
+            // RFC 7628 §4.3: a client without a token learns from the refusal where it gets one.
+            _ => "",
+        };
+        Ok(ExchangeStep::Token(name, Secret::new(token)))
     }
 
     fn scram(&mut self, response: &[u8]) -> Result<ExchangeStep, (Option<LoginName>, Refusal)> {

@@ -1,8 +1,13 @@
-//! For tests: a DNS server with a signed root zone, and an authority for certificates.
+//! For tests: a DNS server with a signed root zone, an authority for certificates, and a web server.
 
 #![expect(clippy::unwrap_used, reason = "helper functions of tests are tests, too")]
 
-use std::{future::pending, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    future::pending,
+    net::SocketAddr,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use hickory_server::{
     Server,
@@ -23,7 +28,11 @@ use rustls::{
     ServerConfig,
     pki_types::{CertificateDer, PrivateKeyDer},
 };
-use tokio::net::{TcpListener, UdpSocket};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, UdpSocket},
+};
+use tokio_rustls::TlsAcceptor;
 
 /// For a query over TCP.
 const ANSWER_TIME: Duration = Duration::from_secs(20);
@@ -226,4 +235,47 @@ impl Identity {
             .unwrap();
         Arc::new(config)
     }
+}
+
+/// A web server with this name. It answers requests one after the other; the last answer is repeated. Returns its port and the
+/// requests. `{port}` in an answer stands for the port.
+pub async fn web_server(
+    authority: &Authority,
+    name: &str,
+    answers: Vec<String>,
+) -> (u16, Arc<Mutex<Vec<String>>>) {
+    let acceptor = TlsAcceptor::from(authority.issue(name, false).server());
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let requests = Arc::<Mutex<Vec<String>>>::default();
+    let received = requests.clone();
+    tokio::spawn(async move {
+        loop {
+            let (socket, _) = listener.accept().await.unwrap();
+            let Ok(mut stream) = acceptor.accept(socket).await else {
+                continue;
+            };
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            let head = String::from_utf8(request.clone()).unwrap().to_ascii_lowercase();
+            let length = head
+                .lines()
+                .find_map(|line| line.strip_prefix("content-length: "));
+            let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+            stream.read_exact(&mut body).await.unwrap();
+            request.extend(body);
+            let place = {
+                let mut received = received.lock().unwrap();
+                received.push(String::from_utf8(request).unwrap());
+                (received.len() - 1).min(answers.len() - 1)
+            };
+            let answer = answers.get(place).unwrap().replace("{port}", &port.to_string());
+            // The client may have closed the connection because of the first half.
+            let _ = stream.write_all(answer.as_bytes()).await;
+            let _ = stream.shutdown().await;
+        }
+    });
+    (port, requests)
 }

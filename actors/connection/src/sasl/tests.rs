@@ -34,6 +34,8 @@ fn door(fixture: &Fixture) -> Sasl {
         directory,
         default_domain: Some(Domain::parse(b"example.org").unwrap()),
         limits: Limits::new(&fixture.config, fixture.clock),
+        provider: None,
+        clock: fixture.clock,
     };
     Sasl::new(origin, logins)
 }
@@ -273,6 +275,7 @@ fn mechanisms_depend_on_the_listener() {
     };
     assert!(!offers_binding(&config, &listener));
     config.auth.channel_binding = true;
+    config.oauth.issuer = config::HttpsUrl::new("https://id.example");
     for (plaintext, loopback, expected) in [
         (PlaintextAuth::Never, true, &[][..]),
         (PlaintextAuth::Loopback, false, &[]),
@@ -285,6 +288,7 @@ fn mechanisms_depend_on_the_listener() {
         assert_eq!(offered.clear, expected, "{plaintext} {loopback}");
     }
     config.auth.scram = false;
+    config.oauth.issuer = None;
     let offered = mechanisms(&config, &listener, true);
     assert_eq!(offered.clear, [Mechanism::Plain, Mechanism::Login]);
     let mx = config.listeners.get("mx").unwrap();

@@ -182,7 +182,7 @@ fn parse_utf8(message: &[u8]) -> Result<&str, Refusal> {
 }
 
 /// saslname: `=2C` is a comma, `=3D` an equals sign. RFC 5802 §5.1
-fn parse_name(text: &str) -> Result<String, Refusal> {
+pub(super) fn parse_name(text: &str) -> Result<String, Refusal> {
     let mut parts = text.split('=');
     let mut name = parts.next().unwrap_or_default().to_owned();
     for part in parts {
