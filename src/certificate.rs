@@ -20,6 +20,7 @@ use store::disk::write_file;
 
 /// Protocol names in ALPN (RFC 7301). There is no registered name for SMTP; Exim uses these, too.
 const SMTP_NAMES: &[&str] = &["smtp", "esmtp"];
+const IMAP_NAMES: &[&str] = &["imap"];
 const POP3_NAMES: &[&str] = &["pop3"];
 
 /// The largest file with certificates or a key, in bytes: four times the bundle of all authorities that browsers trust.
@@ -115,6 +116,7 @@ fn tls_settings(config: &Config, name: &str, listener: &Listener) -> anyhow::Res
         protocols: match listener.protocol {
             Protocol::Smtp | Protocol::Submission | Protocol::Lmtp => SMTP_NAMES,
             Protocol::Pop3 => POP3_NAMES,
+            Protocol::Imap => IMAP_NAMES,
         },
         client_roots: client_roots(name, listener)?,
         handshake_limit: config.tls.handshake_timeout,

@@ -107,7 +107,7 @@ impl Checks<'_> {
             if !self.draft.origins.contains_key(&protocol) {
                 self.error(
                     &[&protocol],
-                    "required: \"smtp\", \"submission\", \"lmtp\" or \"pop3\"",
+                    "required: \"smtp\", \"submission\", \"lmtp\", \"pop3\" or \"imap\"",
                 );
             }
             if listener.bind.is_empty() {
@@ -134,8 +134,13 @@ impl Checks<'_> {
             {
                 self.error(&[&bind, &protocol], "LMTP must not use port 25");
             }
-            if listener.protocol == Protocol::Pop3 && !listener.xclient_from.is_empty() {
-                self.error(&[&key("xclient_from"), &protocol], "POP3 has no XCLIENT command");
+            if matches!(listener.protocol, Protocol::Pop3 | Protocol::Imap)
+                && !listener.xclient_from.is_empty()
+            {
+                self.error(
+                    &[&key("xclient_from"), &protocol],
+                    "POP3 and IMAP have no XCLIENT command",
+                );
             }
             for (setting, is_set) in [
                 ("min_tls", listener.min_tls.is_some()),

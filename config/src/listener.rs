@@ -15,6 +15,8 @@ choices! {
         Lmtp = "lmtp",
         /// Access to mailboxes (RFC 1939).
         Pop3 = "pop3",
+        /// Access to mailboxes with folders (RFC 3501, RFC 9051).
+        Imap = "imap",
     }
 }
 
@@ -22,7 +24,7 @@ impl Protocol {
     /// Whether clients must log in.
     #[must_use]
     pub const fn wants_login(self) -> bool {
-        matches!(self, Self::Submission | Self::Pop3)
+        matches!(self, Self::Submission | Self::Pop3 | Self::Imap)
     }
 }
 
@@ -57,7 +59,7 @@ section! {
         enabled: bool = true;
 
         /// The protocol: "smtp" (mail from other servers), "submission" (mail from users), "lmtp" (mail from a local mail
-        /// server) or "pop3". Required.
+        /// server), "pop3" or "imap". Required.
         protocol: Protocol = Protocol::Smtp;
 
         /// IP address and port, or a list; port 0 chooses a free port. An IPv6 address accepts no IPv4 connections: use
@@ -84,7 +86,7 @@ section! {
         /// Networks of proxies that may use XCLIENT to set the address and the account of their client, without a password.
         xclient_from: Vec<Network> = Vec::new();
 
-        /// Open connections; further clients get 421 (SMTP, LMTP) or -ERR (POP3).
+        /// Open connections; further clients get 421 (SMTP, LMTP), -ERR (POP3) or BYE (IMAP).
         max_connections: u32 = 16_384, 1..=1_000_000;
 
         /// Connections that wait to be accepted; the system may have a lower limit (somaxconn).

@@ -49,6 +49,17 @@ protocol = "smtp"
 bind = "127.0.0.1:2525"
 tls = "starttls"
 
+[listeners.imap]
+protocol = "imap"
+bind = "127.0.0.1:2143"
+tls = "starttls"
+plaintext_auth = "loopback"
+
+[listeners.imaps]
+protocol = "imap"
+bind = "127.0.0.1:2993"
+tls = "implicit"
+
 [listeners.pop3]
 protocol = "pop3"
 bind = "127.0.0.1:2110"
@@ -80,6 +91,8 @@ max_connections = 4096
 
 [listeners]
 mx.bind = "127.0.0.1:0"
+imap.bind = "127.0.0.1:0"
+imaps.bind = "127.0.0.1:0"
 pop3.bind = "127.0.0.1:0"
 submission.bind = "127.0.0.1:0"
 submissions.bind = "127.0.0.1:0"

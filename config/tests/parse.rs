@@ -67,8 +67,8 @@ fn the_sample_has_the_defaults() {
     config.auth.default_domain = None;
     config.server.sendmail = None;
     config.certificates.clear();
-    let mx = config.listeners.get_mut("mx").unwrap();
-    (mx.client_ca, mx.min_tls) = (None, None);
+    let first = config.listeners.get_mut("imap").unwrap();
+    (first.client_ca, first.min_tls) = (None, None);
     assert_eq!(config, development);
 }
 
@@ -212,11 +212,11 @@ fn without_tls_or_auth_some_listeners_are_not_opened() {
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     assert_eq!(
         without("tls.enabled=false"),
-        (names(&["mx", "pop3", "submission"]), TlsMode::None)
+        (names(&["imap", "mx", "pop3", "submission"]), TlsMode::None)
     );
     assert_eq!(
         without("auth.enabled=false"),
-        (names(&["mx", "pop3"]), TlsMode::Starttls)
+        (names(&["imap", "imaps", "mx", "pop3"]), TlsMode::Starttls)
     );
 }
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Starts and stops Angarium for the mail bench, in the way of its peers' scripts:
-#   angarium.sh start DIR PORTBASE     writes DIR/env with NAME PID CG SMTP SUBMISSION POP3 SINK COUNT
+#   angarium.sh start DIR PORTBASE     writes DIR/env with NAME PID CG SMTP SUBMISSION POP3 IMAP IMAPS SINK COUNT
 #   angarium.sh stop DIR
 # ANGARIUM is the program (default: the release build). ROUTE: "discard" measures intake alone, "relay" sends everything to
 # a server at port PORTBASE + 9, "defer" to a port where none listens; the default is mailboxes.
@@ -32,6 +32,10 @@ bind = "127.0.0.1:$((P + 1))"
 bind = "127.0.0.1:$((P + 2))"
 [listeners.submissions]
 enabled = false
+[listeners.imap]
+bind = "127.0.0.1:$((P + 3))"
+[listeners.imaps]
+bind = "127.0.0.1:$((P + 4))"
 [auth]
 remember = "${REMEMBER:-5m}"
 [log]
@@ -62,6 +66,8 @@ CG=$CG
 SMTP=127.0.0.1:$P
 SUBMISSION=127.0.0.1:$((P + 2))
 POP3=127.0.0.1:$((P + 1))
+IMAP=127.0.0.1:$((P + 3))
+IMAPS=127.0.0.1:$((P + 4))
 SINK=127.0.0.1:$((P + 9))
 COUNT="python3 $(cd "$(dirname "$0")" && pwd)/count.py 127.0.0.1:$((P + 1))"
 C

@@ -7,6 +7,7 @@ must find something.
 """
 
 import glob
+import imaplib
 import json
 import os
 import pathlib
@@ -32,6 +33,7 @@ DEADLINE = 120
 COUNTED = """
 smtp.connections.opened smtp.messages.accepted smtp.messages.refused smtp.recipients.accepted smtp.recipients.refused
 pop3.connections.opened pop3.maildrops.opened pop3.maildrops.in_use pop3.messages.sent pop3.messages.removed
+imap.connections.opened imap.messages.appended
 tls.handshakes.made tls.handshakes.failed auth.logins.succeeded auth.logins.failed
 security.offences.passwords security.offences.unknown_commands security.offences.unknown_recipients
 security.strangers.xclient security.strangers.proxy security.senders.forged
@@ -201,6 +203,13 @@ def drive_pop3(server):
         assert "-ERR" in said(server.ports["pop3"], *login)
 
 
+def drive_imap(server):
+    with imaplib.IMAP4("127.0.0.1", server.ports["imap"], timeout=30) as client:
+        client.login("alice@example.org", PASSWORD)
+        client.append("Drafts", None, None, b"Subject: draft\r\n\r\ntext\r\n")
+        client.select("Drafts")
+
+
 def drive_http(server):
     for path, expected in (("healthz", "ok"), ("readyz", "ready"), ("startupz", "started"), ("metrics", "# HELP")):
         with urllib.request.urlopen(f"http://127.0.0.1:{server.ports['http']}/{path}", timeout=30) as answer:
@@ -309,6 +318,7 @@ def main(program, directory):
             drive_lmtp(server)
             drive_submission(server)
             drive_pop3(server)
+            drive_imap(server)
             drive_http(server)
             drive_shell(server, program)
             drive_reload(server, graphite)

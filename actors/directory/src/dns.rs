@@ -160,6 +160,8 @@ fn needed(domain: &Domain, config: &Config) -> Vec<Record> {
         let service = match (listener.protocol, listener.tls) {
             (Protocol::Submission, TlsMode::Implicit) => "submissions",
             (Protocol::Submission, TlsMode::Starttls) => "submission",
+            (Protocol::Imap, TlsMode::Implicit) => "imaps",
+            (Protocol::Imap, TlsMode::Starttls) => "imap",
             (Protocol::Pop3, TlsMode::Implicit) => "pop3s",
             (Protocol::Pop3, TlsMode::Starttls) => "pop3",
             _ => continue,

@@ -433,6 +433,12 @@ impl DirectorySnapshot {
         is_active.then(|| (id, Arc::clone(&account.credentials)))
     }
 
+    /// The account of a normalised login name, even if it is suspended.
+    #[must_use]
+    pub fn account(&self, name: &str) -> Option<AccountId> {
+        self.named(name).map(|(id, _)| id)
+    }
+
     /// The passwords of a suspended account.
     #[must_use]
     pub fn suspended_login(&self, name: &str) -> Option<Arc<Credentials>> {

@@ -1,11 +1,14 @@
 //! A bounded thread pool for reads that may wait for the disk, and other work that blocks. Actors must not block a thread of the
 //! async runtime.
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    task::{Context, Poll, Wake, Waker},
+};
 
 use arc_swap::ArcSwap;
 use supervision::ActorError;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 /// A bounded thread pool. Copies share its limit.
 #[derive(Clone, Debug)]
@@ -40,5 +43,37 @@ impl BlockingPool {
         });
         done.await
             .map_err(|why| ActorError::because(format!("blocking work failed: {why}")))
+    }
+
+    /// Runs a future that may block between its `.await`s. It has a thread only while it is polled. If the caller is cancelled,
+    /// it is dropped at its next `.await`.
+    ///
+    /// # Errors
+    /// [`ActorError`] when the future panicked.
+    pub async fn drive<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, ActorError> {
+        let (mut work, woken) = (Box::pin(work), Arc::new(Woken::default()));
+        loop {
+            let waker = Waker::from(Arc::clone(&woken));
+            match self
+                .run(move || (work.as_mut().poll(&mut Context::from_waker(&waker)), work))
+                .await?
+            {
+                (Poll::Ready(output), _) => return Ok(output),
+                (Poll::Pending, unfinished) => work = unfinished,
+            }
+            woken.0.notified().await;
+        }
+    }
+}
+
+#[derive(Default)]
+struct Woken(Notify);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
     }
 }

@@ -19,7 +19,7 @@ pub fn settings(
         mode: match listener.protocol {
             config::Protocol::Submission => Mode::Submission,
             config::Protocol::Lmtp => Mode::Lmtp,
-            config::Protocol::Smtp | config::Protocol::Pop3 => Mode::Relay,
+            config::Protocol::Smtp | config::Protocol::Pop3 | config::Protocol::Imap => Mode::Relay,
         },
         max_message_size: smtp.max_message_size.as_bytes(),
         max_recipients: smtp.max_recipients as usize,
@@ -38,9 +38,7 @@ pub fn settings(
             // Mail programs and neighbouring servers are not tested.
             greeting: match listener.protocol {
                 config::Protocol::Smtp => smtp.greeting_delay,
-                config::Protocol::Submission | config::Protocol::Lmtp | config::Protocol::Pop3 => {
-                    Duration::ZERO
-                }
+                _ => Duration::ZERO,
             },
             command: smtp.command_timeout,
             data_block: smtp.data_block_timeout,

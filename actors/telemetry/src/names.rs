@@ -282,6 +282,7 @@ pub const CLASSES: &[&str] = &[
     "connection_pool",
     "directory",
     "http_acceptor",
+    "imap_session",
     "indexer",
     "limits",
     "local_delivery",

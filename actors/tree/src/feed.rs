@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use directory::Directory;
+use imap_server::Watchers;
 use message::{DomainName, id::TenantId, time::Timestamp};
 use queue::{local, scheduler};
 use ractor_cluster_derive::RactorMessage;
@@ -57,6 +58,8 @@ pub struct Args {
     pub tenants: Tenants,
     /// Notified of deleted data that can be removed.
     pub sweeper: Address<sweeper::Msg>,
+    /// IMAP sessions that wait for changes of mailboxes.
+    pub watchers: Watchers,
     /// Notified of bans.
     pub limits: Address<limits::actor::Msg>,
 }
@@ -177,6 +180,7 @@ impl State {
                     self.notify_scheduler(*tenant, domain, due);
                 }
                 Change::Mailbox(changed) => self.mailbox_changed(changed),
+                Change::MailboxList { account, .. } => args.watchers.wake(account.id()),
                 Change::Tombstone(tenant) => {
                     let _ = args.sweeper.cast(sweeper::Msg::Deleted(*tenant));
                 }
@@ -213,6 +217,8 @@ impl State {
     }
 
     fn mailbox_changed(&self, changed: &MailboxChange) {
+        self.args.watchers.wake(changed.mailbox.id());
+        self.args.watchers.wake(changed.state.owner.id());
         let Some(tenant) = self.args.tenants.known(changed.tenant) else {
             return;
         };
@@ -235,6 +241,7 @@ impl State {
     }
 
     fn missed(&self) {
+        self.args.watchers.wake_all();
         let _ = self.args.limits.cast(limits::actor::Msg::ReadBans);
         for tenant in self.args.tenants.all_known() {
             let _ = tenant.queue.cast(local::Msg::Missed);

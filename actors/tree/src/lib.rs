@@ -53,6 +53,7 @@ use directory::{
     self, Directory, DirectoryKeeper,
     authenticator::{self, Authenticator},
 };
+use imap_server::{ViewCache, Watchers};
 use indexer::SearchIndex;
 use limits::{
     Limits,
@@ -153,12 +154,14 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     let (maintenance, maintenance_address) = maintenance(parts);
     let limits = Limits::new(&parts.config, parts.node.clock);
     let (limits_actor, limits_address) = limits_actor(parts, &limits);
+    let watchers = Watchers::default();
     let feed_args = feed::Args {
         node: parts.node.clone(),
         directory: directory.clone(),
         tenants: tenants.clone(),
         sweeper: sweeper_address,
         limits: limits_address,
+        watchers: watchers.clone(),
     };
     let (feed, _) = child::<ChangeFeed>("feed", Restart::Permanent, move |_| feed_args.clone());
     let shared = SessionServices {
@@ -167,6 +170,8 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         authenticator: authenticator_address,
         tenants: tenants.clone(),
         limits,
+        views: Arc::default(),
+        watchers,
     };
     let services = RunningServices::default()
         .with(directory_address)
@@ -216,6 +221,8 @@ struct SessionServices {
     authenticator: Address<authenticator::Msg>,
     tenants: Tenants,
     limits: Limits,
+    views: Arc<ViewCache>,
+    watchers: Watchers,
 }
 
 /// Many restarts are allowed: no other part of the server depends on metrics.

@@ -12,6 +12,7 @@ use connection::{
     },
     sasl::{Logins, OpenIdProvider},
 };
+use imap_server::Imap;
 use mailbox::FindMailbox;
 use message::address::Domain;
 use pop3_server::Pop3;
@@ -67,6 +68,23 @@ impl ServerParts {
             max_hold: config.smtp.max_hold,
             home: config.server.hostname.clone(),
             node: self.node.clone(),
+        }
+    }
+
+    fn imap(&self, shared: &SessionServices, current: &CurrentListener<'_>) -> imap_server::Parts {
+        let config = current.config;
+        let settings =
+            |loopback| imap_server::settings(config, current.listener, &current.open.security, loopback);
+        shared
+            .views
+            .set_budget(config.imap.view_cache.as_bytes() as usize);
+        imap_server::Parts {
+            settings: Arc::new(settings(false)),
+            loopback_settings: Arc::new(settings(true)),
+            node: self.node.clone(),
+            logins: shared.logins(config),
+            views: Arc::clone(&shared.views),
+            watchers: shared.watchers.clone(),
         }
     }
 
@@ -126,6 +144,7 @@ pub(super) fn listeners(parts: &ServerParts, shared: &SessionServices) -> Superv
 enum Family {
     Smtp,
     Pop3,
+    Imap,
 }
 
 impl Family {
@@ -133,6 +152,7 @@ impl Family {
         match protocol {
             Protocol::Smtp | Protocol::Submission | Protocol::Lmtp => Self::Smtp,
             Protocol::Pop3 => Self::Pop3,
+            Protocol::Imap => Self::Imap,
         }
     }
 
@@ -140,6 +160,7 @@ impl Family {
         match self {
             Self::Smtp => "smtp",
             Self::Pop3 => "pop3",
+            Self::Imap => "imap",
         }
     }
 }
@@ -148,6 +169,7 @@ fn listener(parts: &ServerParts, shared: &SessionServices, name: &str, family: F
     match family {
         Family::Smtp => of_protocol::<Smtp>(parts, shared, name, family, ServerParts::smtp),
         Family::Pop3 => of_protocol::<Pop3>(parts, shared, name, family, ServerParts::pop3),
+        Family::Imap => of_protocol::<Imap>(parts, shared, name, family, ServerParts::imap),
     }
 }
 

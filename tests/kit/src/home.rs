@@ -25,10 +25,12 @@ pub const DOMAIN: &str = "example.org";
 pub const PASSWORD: &str = "secret";
 
 /// Ports that the system chooses, cheap passwords and little disk space; the rest is as a user has it.
-const SETTINGS: [&str; 11] = [
+const SETTINGS: [&str; 13] = [
     "server.profile=development",
     "server.hostname=example.org",
     "listeners.mx.bind=127.0.0.1:0",
+    "listeners.imap.bind=127.0.0.1:0",
+    "listeners.imaps.bind=127.0.0.1:0",
     "listeners.pop3.bind=127.0.0.1:0",
     "listeners.submission.bind=127.0.0.1:0",
     "listeners.submissions.bind=127.0.0.1:0",

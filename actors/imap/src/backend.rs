@@ -1,0 +1,414 @@
+//! Answers a session from the directory and the store. Every key is made with the tenant of the user who has logged in.
+
+use std::sync::Arc;
+
+use auth::{LoginName, LoginStep};
+use bytes::Bytes;
+use connection::sasl::{Channel, Logins, Sasl};
+use imap::{
+    ImapError, ImapSettings, NumberSet, Result,
+    backend::{
+        Backend, CopiedUids, CopyRequest, ListChange, LoginRequest, MailboxInfo, MailboxRef, MessageContent,
+        MessageDetails, Pending,
+    },
+    view::{MailboxCounters, MailboxView},
+};
+use message::{AccountId, EmailAddress, Id, TenantId, Timestamp};
+use runtime::node::Node;
+use store::{
+    command::{
+        ChangeFlags, Command, CopyMessages, CreateMailbox, DeleteMailbox, MarkRecent, NewMailbox, Proposal,
+        RenameMailbox, RenamedMailbox, SetAcl, SetMetadata, Subscribe,
+    },
+    key::mailbox::MailboxKey,
+    read::{
+        self,
+        directory::account_state,
+        mailbox::{self, MailboxEntry},
+    },
+    record::mailbox::{FlagChange, Flags, MailboxName, MessageSummary, ModSeq, Rights, Uid},
+    view::View,
+};
+
+use crate::{
+    commits::Commits,
+    content::StoredMessage,
+    errors::unavailable,
+    views::{self, ViewCache},
+    watchers::{SessionWatch, Watchers},
+};
+
+/// What every IMAP session of a listener needs.
+pub struct Parts {
+    /// Limits and mechanisms.
+    pub settings: Arc<ImapSettings>,
+    /// The same for clients on this machine.
+    pub loopback_settings: Arc<ImapSettings>,
+    /// Store, clock, ids and threads.
+    pub node: Node,
+    /// The accounts, log-ins and rate limits.
+    pub logins: Logins,
+    /// The views of mailboxes.
+    pub views: Arc<ViewCache>,
+    /// The sessions that wait for changes.
+    pub watchers: Watchers,
+}
+
+pub(crate) struct StoreBackend {
+    pub(crate) parts: Arc<Parts>,
+    pub(crate) user: Option<(TenantId, AccountId)>,
+    pub(crate) sasl: Sasl,
+    pub(crate) channel: Channel,
+    pub(crate) watch: SessionWatch,
+    pub(crate) commits: Commits,
+}
+
+impl StoreBackend {
+    pub(crate) fn set_user(&mut self, account: AccountId) {
+        self.user = self
+            .parts
+            .logins
+            .directory
+            .snapshot()
+            .tenant(account)
+            .zip(Some(account));
+    }
+
+    fn user(&self) -> Result<(TenantId, AccountId)> {
+        self.user.ok_or(ImapError::NoSuchMailbox)
+    }
+
+    fn key(&self, mailbox: MailboxRef) -> Result<MailboxKey> {
+        Ok(MailboxKey::new(self.user()?.0, mailbox.owner, mailbox.id))
+    }
+
+    fn snapshot(&self) -> View {
+        self.parts.node.store.snapshot()
+    }
+
+    fn command(&self, change: ListChange) -> Result<Command> {
+        let (tenant, user) = self.user()?;
+        Ok(match change {
+            ListChange::Create {
+                owner,
+                name,
+                special_use,
+                parent,
+            } => {
+                let mailbox = NewMailbox {
+                    id: self.parts.node.ids.id(),
+                    name,
+                    special_use,
+                    subscribed: false,
+                };
+                Command::CreateMailbox(CreateMailbox {
+                    tenant,
+                    account: owner,
+                    mailbox,
+                    parent,
+                })
+            }
+            ListChange::Delete(info) => Command::DeleteMailbox(DeleteMailbox {
+                mailbox: self.key(info.mailbox)?,
+                name: info.name,
+            }),
+            ListChange::Rename { owner, from, to } => Command::RenameMailbox(self.rename(owner, from, to)?),
+            ListChange::Subscribe(name, subscribed) => Command::Subscribe(Subscribe {
+                tenant,
+                account: user,
+                name,
+                subscribed,
+            }),
+            ListChange::Acl {
+                mailbox,
+                grantee,
+                remove,
+                add,
+            } => Command::SetAcl(SetAcl {
+                mailbox: self.key(mailbox)?,
+                grantee,
+                remove,
+                add,
+            }),
+            ListChange::Metadata {
+                mailbox,
+                entries,
+                special_use,
+            } => Command::SetMetadata(SetMetadata {
+                tenant,
+                account: mailbox.map_or(user, |mailbox| mailbox.owner),
+                mailbox: mailbox.map(|mailbox| mailbox.id),
+                user,
+                entries,
+                special_use,
+            }),
+        })
+    }
+
+    fn rename(&self, account: AccountId, from: MailboxName, to: MailboxName) -> Result<RenameMailbox> {
+        let (snapshot, (tenant, _)) = (self.snapshot(), self.user()?);
+        let list_modseq = found(account_state(&snapshot, tenant, account))?.list_modseq;
+        let mut names = mailbox::names(&snapshot, tenant, account).map_err(unavailable)?;
+        names.retain(|(name, _)| *name == from || name.is_below(&from));
+        let mailboxes = names
+            .into_iter()
+            .map(|(name, id)| RenamedMailbox { id, name })
+            .collect();
+        Ok(RenameMailbox {
+            tenant,
+            account,
+            from,
+            to,
+            mailboxes,
+            list_modseq,
+        })
+    }
+}
+
+/// A record without which there is no such mailbox.
+fn found<T>(read: std::result::Result<Option<T>, impl std::fmt::Display>) -> Result<T> {
+    read.map_err(unavailable)?.ok_or(ImapError::NoSuchMailbox)
+}
+
+fn info(MailboxEntry { id, mailbox, .. }: MailboxEntry) -> MailboxInfo {
+    MailboxInfo {
+        mailbox: MailboxRef {
+            owner: mailbox.owner,
+            id,
+        },
+        name: mailbox.name,
+        special_use: mailbox.special_use,
+    }
+}
+
+impl Backend for StoreBackend {
+    fn log_in(&mut self, request: LoginRequest) -> Pending<'_, LoginStep> {
+        Box::pin(async move {
+            let channel = std::mem::take(&mut self.channel);
+            let step = match request {
+                LoginRequest::Password(name, password) => self.sasl.password(&name, password, "LOGIN").await,
+                LoginRequest::Begin(mechanism, initial) => {
+                    self.sasl.begin(mechanism, initial.as_ref(), channel).await
+                }
+                LoginRequest::Response(response) => self.sasl.respond(&response).await,
+            };
+            if let LoginStep::Accepted(login) = &step {
+                self.set_user(login.account);
+            }
+            step
+        })
+    }
+
+    fn account(&self, address: &str) -> Option<AccountId> {
+        let (logins, (tenant, _)) = (&self.parts.logins, self.user?);
+        let (directory, name) = (
+            logins.directory.snapshot(),
+            LoginName::new(address, logins.default_domain.as_ref()),
+        );
+        directory
+            .account(name.address()?)
+            .filter(|account| directory.tenant(*account) == Some(tenant))
+    }
+
+    fn address(&self, account: AccountId) -> Option<String> {
+        self.parts
+            .logins
+            .directory
+            .snapshot()
+            .address(account)
+            .map(EmailAddress::lookup_key)
+    }
+
+    fn quota(&self) -> Result<[(u64, Option<u64>); 2]> {
+        let (tenant, user) = self.user()?;
+        let state = found(account_state(&self.snapshot(), tenant, user))?;
+        Ok([
+            (state.usage.octets, state.limits.octets),
+            (state.usage.messages, state.limits.messages),
+        ])
+    }
+
+    fn mailboxes(&self) -> Result<Vec<MailboxInfo>> {
+        let (snapshot, (tenant, user)) = (self.snapshot(), self.user()?);
+        let own = mailbox::mailboxes(&snapshot, tenant, user).map_err(unavailable)?;
+        let shared = mailbox::shared_with(&snapshot, tenant, user).map_err(unavailable)?;
+        Ok(own
+            .into_iter()
+            .chain(shared.into_iter().map(|(entry, _)| entry))
+            .map(info)
+            .collect())
+    }
+
+    fn find(&self, owner: AccountId, name: &MailboxName) -> Result<MailboxInfo> {
+        let (snapshot, (tenant, _)) = (self.snapshot(), self.user()?);
+        let id = found(mailbox::by_name(&snapshot, tenant, owner, name))?;
+        found(mailbox::entry(&snapshot, MailboxKey::new(tenant, owner, id))).map(info)
+    }
+
+    fn subscriptions(&self) -> Result<Vec<MailboxName>> {
+        let (tenant, user) = self.user()?;
+        mailbox::subscriptions(&self.snapshot(), tenant, user)
+            .map(Vec::from_iter)
+            .map_err(unavailable)
+    }
+
+    fn acl(&self, mailbox: MailboxRef) -> Result<Vec<(AccountId, Rights)>> {
+        mailbox::acl(&self.snapshot(), self.key(mailbox)?).map_err(unavailable)
+    }
+
+    fn metadata(&self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>> {
+        let (tenant, user) = self.user()?;
+        let (owner, id) = mailbox.map_or((user, None), |mailbox| (mailbox.owner, Some(mailbox.id)));
+        mailbox::metadata(&self.snapshot(), tenant, owner, id, user)
+            .map(Vec::from_iter)
+            .map_err(unavailable)
+    }
+
+    fn change(&mut self, change: ListChange) -> Pending<'_, Result<()>> {
+        Box::pin(async move { self.commits.commit(self.command(change)?, 0).await.map(drop) })
+    }
+
+    fn counters(&self, mailbox: MailboxRef) -> Result<MailboxCounters> {
+        Ok(views::counters(&found(mailbox::state(
+            &self.snapshot(),
+            self.key(mailbox)?,
+        ))?))
+    }
+
+    fn view(&self, mailbox: MailboxRef) -> Result<Arc<MailboxView>> {
+        found(self.parts.views.view(&self.parts.node.store, self.key(mailbox)?))
+    }
+
+    fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>> {
+        views::vanished_since(&self.snapshot(), self.key(mailbox)?, ModSeq::new(modseq)).map_err(unavailable)
+    }
+
+    fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32> {
+        let (node, mailbox) = (&self.parts.node, self.key(mailbox)?);
+        let stored = mailbox::recent_mark(&self.snapshot(), mailbox).map_err(unavailable)?;
+        let mark = self
+            .parts
+            .views
+            .claim_recent(mailbox.mailbox, claimed)
+            .max(stored.get());
+        if claimed > mark {
+            // The client does not wait for this. If it is lost, the messages are recent again, which RFC 3501 §2.3.2 allows.
+            let command = Command::MarkRecent(MarkRecent {
+                mailbox,
+                up_to: Uid::new(claimed),
+            });
+            tokio::spawn(
+                node.store
+                    .propose(Proposal::new(node.ids.id(), node.clock.timestamp(), command)),
+            );
+        }
+        Ok(mark)
+    }
+
+    fn watch(&mut self, ids: Vec<Id>) {
+        self.watch.set(ids);
+    }
+
+    fn details(&self, mailbox: MailboxRef, uid: u32) -> Result<MessageDetails> {
+        let message = mailbox::message(&self.snapshot(), self.key(mailbox)?, Uid::new(uid));
+        let message = message.map_err(unavailable)?.ok_or(ImapError::Expunged)?;
+        Ok(MessageDetails {
+            id: message.message,
+            thread: message.thread,
+            saved: message.saved(),
+        })
+    }
+
+    fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>> {
+        let (snapshot, key) = (self.snapshot(), self.key(mailbox)?);
+        // One scan is faster than single reads, as far as it finds the messages that are wanted.
+        let scanned = match *uids {
+            [first, _, .., last] => {
+                mailbox::summaries(&snapshot, key, Uid::new(first)..=Uid::new(last), uids.len())
+                    .map_err(unavailable)?
+                    .rows
+            }
+            _ => Vec::new(),
+        };
+        let mut scanned = scanned.into_iter().peekable();
+        let summary = |uid: Uid| {
+            while scanned.next_if(|(other, _)| *other < uid).is_some() {}
+            let record: Option<MessageSummary> = match scanned.next_if(|(other, _)| *other == uid) {
+                Some((_, record)) => Some(record),
+                None => read::record(&snapshot, &key.summary(uid)).map_err(unavailable)?,
+            };
+            Ok(record.and_then(|record| record.summary))
+        };
+        uids.iter().copied().map(Uid::new).map(summary).collect()
+    }
+
+    fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>> {
+        Ok(Arc::new(StoredMessage::open(
+            &self.parts.node.store,
+            self.key(mailbox)?,
+            Uid::new(uid),
+        )?))
+    }
+
+    fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()> {
+        let date = date.unwrap_or_else(|| self.parts.node.clock.timestamp());
+        self.commits.begin_upload(self.user()?.0, size, flags, date)
+    }
+
+    fn upload<'b>(&'b mut self, octets: &'b [u8]) -> Pending<'b, Result<()>> {
+        Box::pin(self.commits.upload(octets))
+    }
+
+    fn discard_uploads(&mut self) {
+        self.commits.discard_uploads();
+    }
+
+    fn append(
+        &mut self,
+        to: MailboxRef,
+        count: u32,
+        replaced: Option<(MailboxRef, u32)>,
+    ) -> Pending<'_, Result<(u32, u32)>> {
+        let replaced = replaced.map(|(mailbox, uid)| Ok((self.key(mailbox)?, Uid::new(uid))));
+        Box::pin(async move {
+            self.commits
+                .append(self.key(to)?, count, replaced.transpose()?)
+                .await
+        })
+    }
+
+    fn copy<'b>(&'b mut self, request: CopyRequest, uids: &'b NumberSet) -> Pending<'b, Result<CopiedUids>> {
+        Box::pin(async move {
+            let copy = CopyMessages {
+                from: self.key(request.from)?,
+                to: self.key(request.to)?,
+                uids: Vec::new(),
+                remove: request.is_move,
+                rights: request.rights,
+            };
+            self.commits.copy(copy, uids).await
+        })
+    }
+
+    fn change_flags<'b>(
+        &'b mut self,
+        mailbox: MailboxRef,
+        uids: &'b NumberSet,
+        change: FlagChange,
+        unchanged_since: Option<u64>,
+    ) -> Pending<'b, Result<NumberSet>> {
+        Box::pin(async move {
+            let change = ChangeFlags {
+                mailbox: self.key(mailbox)?,
+                uids: Vec::new(),
+                change,
+                unchanged_since: unchanged_since.map(ModSeq::new),
+            };
+            self.commits.change_flags(change, uids).await
+        })
+    }
+
+    fn expunge<'b>(&'b mut self, mailbox: MailboxRef, uids: &'b NumberSet) -> Pending<'b, Result<()>> {
+        Box::pin(async move { self.commits.expunge(self.key(mailbox)?, uids, true).await })
+    }
+}

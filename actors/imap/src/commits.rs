@@ -1,0 +1,251 @@
+//! The changes of messages that a session makes, in commands of bounded size, and their results after a crash.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use imap::{ImapError, NumberSet, Result, backend::CopiedUids};
+use mailbox::upload::Upload;
+use message::{
+    CommandId, TenantId, Timestamp,
+    mailbox::{Flags, Uid},
+};
+use runtime::node::Node;
+use store::{
+    apply::Outcome,
+    blob::BlobError,
+    command::{
+        ChangeFlags, Command, CopyMessages, Expunge, ImportMessages, MAX_COPIED, MAX_EXPUNGED, MAX_FLAGGED,
+        MAX_IMPORTED, MAX_IMPORTED_OCTETS, NewMessage, Proposal,
+    },
+    key::mailbox::MailboxKey,
+    space::Space,
+};
+
+use crate::errors::{not_committed, not_written};
+
+/// Commands for more messages read them ahead, so that the committer does not wait for the disk.
+const READ_AHEAD_ABOVE: usize = 4;
+
+/// The commands of the current turn. It belongs to the connection and outlives the session actor.
+#[derive(Clone, Default)]
+pub(crate) struct TurnJournal(Arc<Mutex<ProposedCommands>>);
+
+#[derive(Default)]
+struct ProposedCommands {
+    /// Counts the starts of the actor. The turn of a killed one may still be running on the thread pool; it proposes nothing more.
+    generation: u32,
+    ids: VecDeque<CommandId>,
+}
+
+impl TurnJournal {
+    fn lock(&self) -> MutexGuard<'_, ProposedCommands> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Proposes the commands of a session.
+pub(crate) struct Commits {
+    node: Node,
+    journal: TurnJournal,
+    generation: u32,
+    /// In a turn that repeats a crashed one: the commands whose results were lost.
+    lost: Option<VecDeque<CommandId>>,
+    upload: Option<Box<(Upload, Flags, Timestamp)>>,
+    uploaded: Vec<NewMessage>,
+}
+
+impl Commits {
+    pub(crate) fn new(node: Node, journal: TurnJournal, has_crashed: bool) -> Self {
+        let mut proposed = journal.lock();
+        proposed.generation += 1;
+        let (generation, lost) = (proposed.generation, has_crashed.then(|| proposed.ids.clone()));
+        drop(proposed);
+        Self {
+            node,
+            journal,
+            generation,
+            lost,
+            upload: None,
+            uploaded: Vec::new(),
+        }
+    }
+
+    pub(crate) fn end_turn(&mut self) {
+        self.lost = None;
+        self.journal.lock().ids = VecDeque::new();
+    }
+
+    /// Commits a command that reads this many messages. In a repeated turn, looks up what became of it instead.
+    pub(crate) async fn commit(&mut self, command: Command, messages: usize) -> Result<Outcome> {
+        let store = &self.node.store;
+        if let Some(lost) = &mut self.lost {
+            let outcome = store.outcome(lost.pop_front().ok_or(ImapError::Crashed)?).await;
+            return outcome.map_err(not_committed)?.ok_or(ImapError::Crashed);
+        }
+        let proposal = Proposal::new(self.node.ids.id(), self.node.clock.timestamp(), command);
+        if messages > READ_AHEAD_ABOVE {
+            store.read_ahead(&proposal);
+        }
+        let answer = {
+            let mut proposed = self.journal.lock();
+            if proposed.generation != self.generation {
+                return Err(ImapError::Crashed);
+            }
+            proposed.ids.push_back(proposal.id);
+            store.propose(proposal)
+        };
+        answer.await.map_err(not_committed)
+    }
+
+    pub(crate) fn begin_upload(
+        &mut self,
+        tenant: TenantId,
+        size: u64,
+        flags: Flags,
+        date: Timestamp,
+    ) -> Result<()> {
+        if let Some(lost) = &self.lost {
+            return lost.front().map(drop).ok_or(ImapError::Crashed);
+        }
+        self.finish_upload();
+        if self.uploaded.len() >= MAX_IMPORTED
+            || self.uploaded.iter().map(NewMessage::octets).sum::<usize>() > MAX_IMPORTED_OCTETS
+        {
+            return Err(ImapError::No("[LIMIT] too many messages for one command".into()));
+        }
+        let mut upload = Upload::new(&self.node, tenant);
+        upload.expect(size).map_err(not_written)?;
+        self.upload = Some(Box::new((upload, flags, date)));
+        Ok(())
+    }
+
+    pub(crate) async fn upload(&mut self, octets: &[u8]) -> Result<()> {
+        match &mut self.upload {
+            Some(upload) => upload.0.push(octets).await.map_err(not_written),
+            None if self.lost.is_some() => Ok(()),
+            None => Err(ImapError::Crashed),
+        }
+    }
+
+    fn finish_upload(&mut self) {
+        self.uploaded.extend(
+            self.upload
+                .take()
+                .map(|upload| upload.0.finish(upload.1, upload.2)),
+        );
+    }
+
+    pub(crate) fn discard_uploads(&mut self) {
+        (self.upload, self.uploaded) = (None, Vec::new());
+    }
+
+    pub(crate) async fn append(
+        &mut self,
+        mailbox: MailboxKey,
+        count: u32,
+        replace: Option<(MailboxKey, Uid)>,
+    ) -> Result<(u32, u32)> {
+        self.finish_upload();
+        let messages = std::mem::take(&mut self.uploaded);
+        // A restart between two turns has lost the first messages.
+        if self.lost.is_none() && messages.len() != count as usize {
+            return Err(ImapError::Crashed);
+        }
+        let import = Command::ImportMessages(ImportMessages {
+            mailbox,
+            messages,
+            replace,
+        });
+        let Outcome::Appended(first) = self.commit(import, 0).await? else {
+            return Err(ImapError::Crashed);
+        };
+        telemetry::IMAP_MESSAGES_APPENDED.count(count.into());
+        Ok((first.uid_validity.get(), first.uid.get()))
+    }
+
+    /// A move that fails leaves each message in one of the two mailboxes (RFC 6851 §3.3); a copy is undone.
+    pub(crate) async fn copy(&mut self, copy: CopyMessages, uids: &NumberSet) -> Result<CopiedUids> {
+        let mut copied = CopiedUids::default();
+        let result = self.copy_batches(&copy, uids, &mut copied).await;
+        if result.is_err() && !copy.remove {
+            self.lost = None;
+            self.expunge(copy.to, &copied.copies, false).await?;
+        }
+        result.map(|()| copied)
+    }
+
+    async fn copy_batches(
+        &mut self,
+        copy: &CopyMessages,
+        uids: &NumberSet,
+        copied: &mut CopiedUids,
+    ) -> Result<()> {
+        for (count, uids) in batches(uids, MAX_COPIED) {
+            // A move stays possible, because that is how clients delete mail.
+            if !copy.remove && self.lost.is_none() && self.node.store.space(0) == Space::Low {
+                return Err(not_written(BlobError::Full));
+            }
+            let Outcome::Copied(batch) = self
+                .commit(Command::CopyMessages(CopyMessages { uids, ..*copy }), count)
+                .await?
+            else {
+                return Err(ImapError::Crashed);
+            };
+            copied.uid_validity = batch.uid_validity.get();
+            for (original, copy) in batch.uids {
+                copied.originals.push(original.get()..=original.get());
+                copied.copies.push(copy.get()..=copy.get());
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn change_flags(&mut self, change: ChangeFlags, uids: &NumberSet) -> Result<NumberSet> {
+        let mut modified = Vec::new();
+        for (count, uids) in batches(uids, MAX_FLAGGED) {
+            if let Outcome::FlagsChanged(batch) = self
+                .commit(
+                    Command::ChangeFlags(ChangeFlags {
+                        uids,
+                        ..change.clone()
+                    }),
+                    count,
+                )
+                .await?
+            {
+                modified.extend(batch.modified);
+            }
+        }
+        Ok(modified.into_iter().map(Uid::get).collect())
+    }
+
+    pub(crate) async fn expunge(
+        &mut self,
+        mailbox: MailboxKey,
+        uids: &NumberSet,
+        only_deleted: bool,
+    ) -> Result<()> {
+        for (count, uids) in batches(uids, MAX_EXPUNGED) {
+            self.commit(
+                Command::Expunge(Expunge {
+                    mailbox,
+                    uids,
+                    only_deleted,
+                }),
+                count,
+            )
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+/// The UIDs in batches, each with its length.
+fn batches(uids: &NumberSet, size: usize) -> Vec<(usize, Vec<Uid>)> {
+    let uids: Vec<Uid> = uids.iter().map(Uid::new).collect();
+    uids.chunks(size)
+        .map(|batch| (batch.len(), batch.to_vec()))
+        .collect()
+}

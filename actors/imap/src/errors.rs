@@ -1,0 +1,50 @@
+//! What clients are told of errors of the store. The details go to the log.
+
+use std::fmt::Display;
+
+use imap::ImapError;
+use store::{
+    apply::{Rejected, rejected::Noun},
+    blob::BlobError,
+    propose::ProposeError,
+};
+
+pub(crate) fn unavailable(why: impl Display) -> ImapError {
+    tracing::error!(target: "angarium::imap", %why, "cannot read or change a mailbox");
+    ImapError::No("[UNAVAILABLE] storage error, try again later".into())
+}
+
+pub(crate) fn not_written(error: BlobError) -> ImapError {
+    match error {
+        BlobError::Full => ImapError::No("[UNAVAILABLE] the server is out of space, try again later".into()),
+        BlobError::Overloaded => not_committed(ProposeError::Overloaded),
+        other => unavailable(other),
+    }
+}
+
+pub(crate) fn not_committed(error: ProposeError) -> ImapError {
+    let rejected = match error {
+        ProposeError::Rejected(rejected) => rejected,
+        ProposeError::Overloaded => return ImapError::No("[UNAVAILABLE] too busy, try again later".into()),
+        ProposeError::Poisoned | ProposeError::Unknown => return unavailable(error),
+    };
+    let text = match rejected {
+        Rejected::NoSuchMailbox | Rejected::NoSuchAccount => return ImapError::NoSuchMailbox,
+        Rejected::Exists(Noun::Mailbox) => return ImapError::MailboxExists,
+        Rejected::NoSuchMessage => return ImapError::Expunged,
+        Rejected::OverQuota { .. } => format!("[OVERQUOTA] {rejected}"),
+        Rejected::TooLarge {
+            what: "metadata entries",
+            ..
+        } => "[METADATA TOOMANY] too many entries".to_owned(),
+        Rejected::TooLarge {
+            what: "octets of metadata",
+            limit,
+        } => format!("[METADATA MAXSIZE {limit}] the entries are too large"),
+        Rejected::TooLarge { what, limit } => format!("[LIMIT] {what}: at most {limit}"),
+        Rejected::NotPermitted(why) => format!("[CANNOT] {why}"),
+        Rejected::Stale(why) => format!("[INUSE] {why}, try again"),
+        other => return unavailable(other),
+    };
+    ImapError::No(text.into())
+}
