@@ -6,6 +6,7 @@
 mod addresses;
 mod client;
 mod home;
+mod imap;
 mod mail_server;
 mod network;
 mod node;
@@ -16,6 +17,7 @@ mod wait;
 pub use addresses::{Addresses, plain};
 pub use client::{Client, message_id, without_trace};
 pub use home::{DOMAIN, Home, PASSWORD};
+pub use imap::{FlagsByUid, Imap, ImapReply, imap_numbers};
 pub use mail_server::{Answer as MailAnswer, MailServer, ReceivedMail};
 pub use network::in_own_network;
 pub use node::{Node, RECOVERY};
