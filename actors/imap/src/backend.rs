@@ -13,8 +13,10 @@ use imap::{
     },
     view::{MailboxCounters, MailboxView},
 };
+use indexer::SearchIndex;
 use message::{AccountId, EmailAddress, Id, TenantId, Timestamp};
 use runtime::node::Node;
+use search::{BlockMatches, TextKey};
 use store::{
     command::{
         ChangeFlags, Command, CopyMessages, CreateMailbox, DeleteMailbox, MarkRecent, NewMailbox, Proposal,
@@ -50,6 +52,8 @@ pub struct Parts {
     pub logins: Logins,
     /// The views of mailboxes.
     pub views: Arc<ViewCache>,
+    /// The search index.
+    pub index: SearchIndex,
     /// The sessions that wait for changes.
     pub watchers: Watchers,
 }
@@ -348,6 +352,18 @@ impl Backend for StoreBackend {
             self.key(mailbox)?,
             Uid::new(uid),
         )?))
+    }
+
+    fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches> {
+        Ok(self.parts.index.search(self.key(mailbox)?, block, keys))
+    }
+
+    fn request_indexing(&self, mailbox: MailboxRef) -> Result<()> {
+        self.key(mailbox).map(|key| self.parts.index.request_update(key))
+    }
+
+    fn now(&self) -> Timestamp {
+        self.parts.node.clock.timestamp()
     }
 
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()> {

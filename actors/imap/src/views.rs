@@ -183,6 +183,7 @@ fn row(uid: Uid, message: &MailboxMessage) -> MessageRow {
     MessageRow {
         uid: uid.get(),
         document: message.document.get(),
+        id_check: search::id_check(message.message),
         size: u32::try_from(message.size).unwrap_or(u32::MAX),
         flags: message.flags.system,
         keywords: (!keywords.is_empty()).then(|| Arc::new(keywords.to_vec())),

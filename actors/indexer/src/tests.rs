@@ -70,7 +70,7 @@ impl Bench {
         let row = mailbox::message(&fixture.store.snapshot(), fixture.inbox, uid)
             .unwrap()
             .unwrap();
-        self.documents.push(Document::new(row.document, row.message));
+        self.documents.push(update::document(&row));
     }
 
     async fn expunge(&self, uid: u32) {

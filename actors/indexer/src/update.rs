@@ -16,6 +16,7 @@ use search::{Document, Text};
 use store::{
     key::mailbox::MailboxKey,
     read::mailbox::{self, ALL_UIDS},
+    record::mailbox::MailboxMessage,
     space::Space,
     store::Store,
     view::View,
@@ -50,7 +51,7 @@ impl Update {
         for (_, id) in mailbox::names(view, owner.0, owner.1).map_err(io::Error::other)? {
             let key = MailboxKey::new(owner.0, owner.1, id);
             let listed = mailbox::each_message(view, key, ALL_UIDS, |uid, row| {
-                let document = Document::new(row.document, row.message);
+                let document = document(&row);
                 let block = blocks.entry(document.block()).or_default();
                 block.push((document, id, uid));
             });
@@ -104,6 +105,10 @@ impl Update {
         }
         Ok(ControlFlow::Continue(()))
     }
+}
+
+pub(crate) fn document(row: &MailboxMessage) -> Document {
+    Document::new(row.document.get(), search::id_check(row.message), row.size as u32)
 }
 
 /// `None` if the message was moved or expunged.

@@ -165,6 +165,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     };
     let (feed, _) = child::<ChangeFeed>("feed", Restart::Permanent, move |_| feed_args.clone());
     let shared = SessionServices {
+        index: index.clone(),
         clock: parts.node.clock,
         directory: directory.clone(),
         authenticator: authenticator_address,
@@ -216,6 +217,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
 /// What the sessions of all protocols use.
 #[derive(Clone)]
 struct SessionServices {
+    index: SearchIndex,
     clock: Clock,
     directory: Directory,
     authenticator: Address<authenticator::Msg>,

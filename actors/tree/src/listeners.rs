@@ -79,6 +79,7 @@ impl ServerParts {
             .views
             .set_budget(config.imap.view_cache.as_bytes() as usize);
         imap_server::Parts {
+            index: shared.index.clone(),
             settings: Arc::new(settings(false)),
             loopback_settings: Arc::new(settings(true)),
             node: self.node.clone(),

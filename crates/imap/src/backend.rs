@@ -8,6 +8,7 @@ use message::{
     AccountId, Id, MailboxId, MessageId, ThreadId, Timestamp,
     mailbox::{FlagChange, Flags, MailboxName, Rights, SpecialUse},
 };
+use search::{BlockMatches, TextKey};
 
 use crate::{
     failure::Result,
@@ -63,6 +64,12 @@ pub trait Backend: Send + Sync {
     fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>>;
     /// Opens a message.
     fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>>;
+    /// What a block of the search index of the mailbox's owner knows about these keys.
+    fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches>;
+    /// Asks for that index to be brought up to date.
+    fn request_indexing(&self, mailbox: MailboxRef) -> Result<()>;
+    /// The time of day.
+    fn now(&self) -> Timestamp;
 
     /// Begins a message for the next [`append`](Self::append).
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()>;

@@ -18,10 +18,13 @@ mod metadata;
 pub(crate) mod notify;
 mod quota;
 mod rename;
+mod search;
 mod select;
+mod sort;
 mod status;
 mod store;
 mod subscribe;
+mod thread;
 
 use self::list::ListCommand;
 use crate::{
@@ -49,6 +52,9 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
         ("FETCH", _) => fetch::fetch(cx, args).await,
         ("STORE", _) => store::store(cx, args).await,
         ("EXPUNGE", _) => expunge::expunge(cx, args).await,
+        ("SEARCH", _) => search::search(cx, args),
+        ("SORT", _) => sort::sort(cx, args),
+        ("THREAD", _) => thread::thread(cx, args),
         (_, true) => Err(bad("unknown UID command")),
 
         ("CAPABILITY", _) => capability::capability(cx, args),

@@ -16,7 +16,7 @@ use crate::{
     failure::{ImapError, Result},
     flags,
     numbers::NumberSet,
-    string::put,
+    string::{put, string},
     view::{MailboxView, MessageRow},
 };
 
@@ -184,6 +184,10 @@ impl FetchReplies {
             FetchItem::SaveDate => put!(*out, "SAVEDATE ", date::format(details()?.saved)),
             FetchItem::EmailId => put!(*out, "EMAILID (M", details()?.id.to_string(), ")"),
             FetchItem::ThreadId => put!(*out, "THREADID (T", details()?.thread.get(), ")"),
+            FetchItem::Preview => {
+                put!(*out, "PREVIEW ");
+                string(message.preview(backend)?.as_bytes(), out);
+            }
             FetchItem::Envelope => put!(*out, "ENVELOPE ", message.summary(backend)?.envelope()),
             FetchItem::Body => {
                 put!(*out, "BODY ");

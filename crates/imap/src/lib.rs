@@ -18,6 +18,7 @@ mod notify;
 mod numbers;
 mod parser;
 mod pattern;
+mod query;
 mod reader;
 mod replies;
 mod session;

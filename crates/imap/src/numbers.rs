@@ -73,10 +73,15 @@ impl NumberSet {
 
     /// The numbers at these positions.
     pub fn at_positions(&self, positions: &Self) -> Self {
+        self.intersection(&self.spanning(positions))
+    }
+
+    /// The numbers at these positions, and the missing ones between neighbours.
+    pub(crate) fn spanning(&self, positions: &Self) -> Self {
         let ranges = positions.ranges();
         let ranges = ranges
             .filter_map(|range| Some(self.at(*range.start())?..=self.at(*range.end()).unwrap_or(u32::MAX)));
-        self.intersection(&Self::of_ranges(ranges))
+        Self::of_ranges(ranges)
     }
 
     /// The positions of the numbers of a subset.

@@ -7,6 +7,7 @@ use crate::{
     failure::{ImapError, Result},
     fetch::{FetchReplies, TURN_OCTETS},
     numbers::NumberSet,
+    query,
     session::{AfterTurn, QueuedReply},
     string::put,
 };
@@ -28,6 +29,14 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
             }
             QueuedReply::Fetch(replies) => write_fetch(cx, replies),
             QueuedReply::Unsolicited(replies) => replies.write(cx.backend, &mut cx.out),
+            QueuedReply::Query(query) => query::step(cx, query).or_else(|why| {
+                cx.session.completion = Some(Err(why));
+                Ok(true)
+            }),
+            QueuedReply::Octets(rest) => {
+                put!(cx.out, rest.split_to(rest.len().min(TURN_OCTETS)));
+                Ok(rest.is_empty())
+            }
             QueuedReply::Expunged(numbers) => Ok(write_expunged(numbers, &mut cx.out)),
             QueuedReply::Vanished { uids, is_earlier } => Ok(write_vanished(uids, *is_earlier, &mut cx.out)),
         };

@@ -1,8 +1,15 @@
 //! The state of a session between two turns.
 
-use std::{borrow::Cow, collections::VecDeque, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{
+    borrow::Cow,
+    collections::VecDeque,
+    ops::RangeInclusive,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use auth::sasl::lines::{ClientSecurity, MAX_LINE, Mechanisms};
+use bytes::Bytes;
 use message::{AccountId, Tick, mailbox::Rights};
 
 use crate::{
@@ -11,6 +18,7 @@ use crate::{
     fetch::FetchReplies,
     notify::Notifications,
     numbers::{NumberSet, SequenceSet},
+    query::Query,
     reader::CommandReader,
 };
 
@@ -128,6 +136,10 @@ pub(crate) enum QueuedReply {
     Fetch(Box<FetchReplies>),
     /// Data about changed and new messages.
     Unsolicited(Box<FetchReplies>),
+    /// SEARCH, SORT or THREAD while it examines messages.
+    Query(Arc<Mutex<Query>>),
+    /// The rest of a long reply.
+    Octets(Bytes),
     /// EXPUNGE for these sequence numbers, the highest first.
     Expunged(Vec<RangeInclusive<u32>>),
     /// VANISHED for these UIDs.

@@ -20,6 +20,7 @@ use message::{
 };
 
 pub use fields::FieldSelection;
+pub(crate) use fields::fields;
 pub use sections::SectionText;
 
 /// The first octet. Summaries of other versions are not read but made again.

@@ -19,6 +19,8 @@ pub struct MessageRow {
     pub uid: u32,
     /// Its number in the search index.
     pub document: u32,
+    /// See [`search::id_check`].
+    pub id_check: [u8; 3],
     /// RFC822.SIZE.
     pub size: u32,
     /// Its system flags.
@@ -179,6 +181,7 @@ mod tests {
         MessageRow {
             uid,
             document: uid,
+            id_check: [0; 3],
             size: 1,
             flags: SystemFlags::NONE,
             keywords: None,

@@ -10,7 +10,7 @@
 use std::{cell::OnceCell, collections::HashMap, ops::Range};
 
 use memchr::{memchr_iter, memmem};
-use message::{MessageId, mailbox::DocumentId};
+use message::MessageId;
 
 use crate::{Scope, Text, TextKey};
 
@@ -34,30 +34,36 @@ const WORD_OCTETS: usize = 96;
 /// Words of a key that are looked up.
 const MAX_KEY_WORDS: usize = 8;
 
+/// Random bits of a message's id: as many as a mailbox in memory has room for.
+pub const fn id_check(message: MessageId) -> [u8; 3] {
+    let [.., a, b, c] = message.to_bytes();
+    [a, b, c]
+}
+
 /// A message as the index knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Document {
-    id: DocumentId,
+    id: u32,
     /// Tells it from the message that had the same id before the store was restored or salvaged.
     fingerprint: u64,
 }
 
 impl Document {
-    /// The document of a message in a mailbox.
-    pub const fn new(id: DocumentId, message: MessageId) -> Self {
+    /// The message with this document id, [`id_check`] and size.
+    pub const fn new(id: u32, [a, b, c]: [u8; 3], size: u32) -> Self {
         Self {
             id,
-            fingerprint: message.id().tail(),
+            fingerprint: (size as u64) << 32 | u32::from_be_bytes([0, a, b, c]) as u64,
         }
     }
 
     /// The number of its block.
     pub const fn block(self) -> u32 {
-        self.id.get() / SLOTS as u32
+        self.id / SLOTS as u32
     }
 
     const fn slot(self) -> usize {
-        self.id.get() as usize % SLOTS
+        self.id as usize % SLOTS
     }
 }
 

@@ -8,7 +8,7 @@ pub mod decode;
 mod html;
 mod text;
 
-pub use block::{Block, BlockMatches, Document};
+pub use block::{Block, BlockMatches, Document, id_check};
 pub use text::{PREVIEW_SOURCE_OCTETS, Scope, Text, TextKey, fold, preview};
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 use std::ops::Range;
 
-use message::{MessageId, mailbox::DocumentId};
 use proptest::{collection::vec, prelude::*, sample::select};
 
 use crate::{
@@ -102,7 +101,7 @@ fn dates_are_read_with_their_zone() {
 }
 
 fn document(id: u32, message: usize) -> Document {
-    Document::new(DocumentId::new(id), MessageId::from_bytes([message as u8; 16]))
+    Document::new(id, [message as u8 / 2; 3], message as u32 % 2)
 }
 
 type Section = Option<Vec<u8>>;

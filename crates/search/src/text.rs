@@ -18,14 +18,14 @@ pub(crate) const MAX_TEXT_OCTETS: usize = 4 << 20;
 /// after them.
 pub(crate) const KEPT_OCTETS: usize = 1 << 20;
 /// Octets at the beginning of a message in which [`preview`] should look for text.
-pub const PREVIEW_SOURCE_OCTETS: usize = 128 << 10;
+pub const PREVIEW_SOURCE_OCTETS: u64 = 128 << 10;
 /// RFC 8970 §3.3
 const PREVIEW_CHARACTERS: usize = 200;
 
 /// Where a key is searched.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Scope {
-    /// In the values of the header fields with this name, which is in lower case.
+    /// In the values of the header fields with this name.
     Field(Vec<u8>),
     /// In text parts, and in the headers of attached messages.
     Body,
@@ -70,7 +70,7 @@ impl Text {
     /// The text of some header fields.
     pub fn of_header(header: &[u8]) -> Self {
         let mut text = Self::default();
-        add_fields(header, &mut text.header);
+        add_fields(header.get(..MAX_HEADER).unwrap_or(header), &mut text.header);
         text
     }
 
@@ -119,6 +119,11 @@ impl Text {
             Scope::Body => is_in(&self.body),
             Scope::Everywhere => is_in(&self.header) || is_in(&self.part_headers) || is_in(&self.body),
         }
+    }
+
+    /// The date in its header.
+    pub fn date(&self) -> Option<decode::SentDate> {
+        decode::date(self.fields().find(|(name, _)| *name == "DATE")?.1.as_bytes())
     }
 
     /// Names and values of the message's header fields.

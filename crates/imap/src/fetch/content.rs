@@ -101,13 +101,29 @@ impl OpenMessage {
         Ok(fields)
     }
 
-    fn header(&mut self, backend: &dyn Backend, part: &[u32], text: SectionText) -> Result<Vec<u8>> {
-        let (mut header, mut rest) = (Vec::new(), self.range(backend, part, text)?);
-        rest.end = rest.end.min(rest.start + MAX_SELECTED_HEADER);
-        while let Some(octets) = self.read(backend, &mut rest)? {
-            header.extend_from_slice(&octets);
+    pub(crate) fn header(
+        &mut self,
+        backend: &dyn Backend,
+        part: &[u32],
+        text: SectionText,
+    ) -> Result<Vec<u8>> {
+        let range = self.range(backend, part, text)?;
+        self.beginning(backend, range, MAX_SELECTED_HEADER)
+    }
+
+    /// RFC 8970
+    pub(super) fn preview(&mut self, backend: &dyn Backend) -> Result<String> {
+        let beginning = self.beginning(backend, 0..self.size, search::PREVIEW_SOURCE_OCTETS)?;
+        Ok(search::preview(&beginning))
+    }
+
+    fn beginning(&mut self, backend: &dyn Backend, mut range: Range<u64>, limit: u64) -> Result<Vec<u8>> {
+        let mut beginning = Vec::new();
+        range.end = range.end.min(range.start + limit);
+        while let Some(octets) = self.read(backend, &mut range)? {
+            beginning.extend_from_slice(&octets);
         }
-        Ok(header)
+        Ok(beginning)
     }
 }
 

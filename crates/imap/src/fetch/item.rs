@@ -22,6 +22,7 @@ pub(crate) enum FetchItem {
     SaveDate,
     EmailId,
     ThreadId,
+    Preview,
     Envelope,
     Body,
     BodyStructure,
@@ -78,6 +79,10 @@ impl FetchItem {
             "SAVEDATE" => Self::SaveDate,
             "EMAILID" => Self::EmailId,
             "THREADID" => Self::ThreadId,
+            "PREVIEW" => {
+                parser.accept(" (LAZY)");
+                Self::Preview
+            }
             "ENVELOPE" => Self::Envelope,
             "BODYSTRUCTURE" => Self::BodyStructure,
             "BODY" if !parser.is_at("[") => Self::Body,

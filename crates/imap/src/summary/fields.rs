@@ -102,7 +102,7 @@ pub(super) fn divide(header: &[u8], is_whole: bool) -> (Vec<u8>, Vec<u8>) {
 }
 
 /// The fields of a header: the name of each, and the field with its folded lines and line end. Other lines are left out.
-pub(super) fn fields(header: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+pub(crate) fn fields(header: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     let mut rest = header;
     std::iter::from_fn(move || {
         while !matches!(rest, [] | [b'\n', ..] | [b'\r', b'\n', ..]) {

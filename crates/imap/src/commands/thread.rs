@@ -1,0 +1,19 @@
+//! THREAD. RFC 5256 §3
+
+use crate::{
+    context::{CommandContext, Completion},
+    failure::bad,
+    parser::Parser,
+    query::{self, Algorithm, Results},
+};
+
+pub(super) fn thread(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+    cx.session.selected()?;
+    let algorithm = match args.space()?.word()?.as_str() {
+        "ORDEREDSUBJECT" => Algorithm::OrderedSubject,
+        "REFERENCES" => Algorithm::References,
+        _ => return Err(bad("unknown algorithm")),
+    };
+    let charset = args.space()?.astring()?;
+    query::begin(cx, args, &charset, Results::Threads(algorithm, Vec::new()))
+}

@@ -1,0 +1,224 @@
+//! Search keys. They are parsed into postfix order, so that nothing recurses, however they are nested. RFC 9051 §6.4.4
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use message::{MessageId, Timestamp, mailbox::SystemFlags};
+use search::{Scope, TextKey, decode};
+
+use crate::{
+    date::parse_date,
+    failure::{Result, bad, no},
+    numbers::{NumberSet, SequenceSet},
+    parser::Parser,
+    session::SelectedMailbox,
+    view::MailboxView,
+};
+
+/// Keys, operators and open parentheses of one command.
+const MAX_TERMS: usize = 2048;
+/// Keys of one command that search for text.
+const MAX_TEXT_KEYS: usize = 256;
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+/// The search keys of a command.
+#[derive(Debug, Default)]
+pub(super) struct Criteria {
+    /// Each operator follows its operands.
+    pub(super) terms: Vec<Term>,
+    pub(super) texts: Vec<TextKey>,
+    /// The lowest and the highest UID that can match.
+    pub(super) bounds: (u32, u32),
+    pub(super) has_sequence_numbers: bool,
+    pub(super) has_modseq: bool,
+}
+
+/// An operator or a key. Times are seconds since 1970.
+#[derive(Debug)]
+pub(super) enum Term {
+    Not,
+    And,
+    Or,
+    Uids(Arc<NumberSet>),
+    Flags(SystemFlags),
+    /// Its number, if the mailbox has this keyword.
+    Keyword(Option<u8>),
+    Larger(u64),
+    Smaller(u64),
+    ModSeq(u64),
+    Arrived(RangeInclusive<i64>),
+    Sent(RangeInclusive<i64>),
+    Saved(RangeInclusive<i64>),
+    EmailId(Option<MessageId>),
+    ThreadId(Option<u64>),
+    /// A position in [`Criteria::texts`].
+    Text(usize),
+}
+
+/// What the key that is being parsed belongs to.
+enum Open {
+    Not,
+    FirstOfOr,
+    SecondOfOr,
+    FirstOfList,
+    RestOfList,
+}
+
+impl Criteria {
+    /// Parses keys up to the end of the command.
+    pub(super) fn parse(
+        args: &mut Parser<'_>,
+        charset: &[u8],
+        selected: &SelectedMailbox,
+        view: &MailboxView,
+        now: Timestamp,
+    ) -> Result<Self> {
+        decode::charset(charset, b"").ok_or(no("[BADCHARSET (UTF-8 US-ASCII)] unknown character set"))?;
+        let mut criteria = Self {
+            bounds: (1, u32::MAX),
+            ..Self::default()
+        };
+        // The outermost list has no parentheses.
+        let mut open = vec![Open::FirstOfList];
+        while !open.is_empty() {
+            if args.accept("(") {
+                open.push(Open::FirstOfList);
+            } else if args.accept("NOT ") {
+                open.push(Open::Not);
+            } else if args.accept("OR ") {
+                open.push(Open::FirstOfOr);
+            } else {
+                criteria.key(args, charset, selected, view, now)?;
+                if let (Some(Term::Uids(uids)), [_]) = (criteria.terms.last(), &*open) {
+                    criteria.bounds = uids.at(1).zip(uids.last()).unwrap_or_default();
+                }
+                criteria.close(args, &mut open)?;
+            }
+            if criteria.terms.len() + open.len() > MAX_TERMS || criteria.texts.len() > MAX_TEXT_KEYS {
+                return Err(bad("[LIMIT] too many search keys"));
+            }
+        }
+        Ok(criteria)
+    }
+
+    /// Adds the operators that are complete after a key, and reads up to the next key.
+    fn close(&mut self, args: &mut Parser<'_>, open: &mut Vec<Open>) -> Result<()> {
+        while let Some(innermost) = open.pop() {
+            match innermost {
+                Open::Not => self.terms.push(Term::Not),
+                Open::SecondOfOr => self.terms.push(Term::Or),
+                Open::FirstOfOr => return args.space().map(|_| open.push(Open::SecondOfOr)),
+                Open::FirstOfList | Open::RestOfList => {
+                    self.terms
+                        .extend(matches!(innermost, Open::RestOfList).then_some(Term::And));
+                    let has_ended = if open.is_empty() {
+                        args.end().is_ok()
+                    } else {
+                        args.accept(")")
+                    };
+                    if !has_ended {
+                        return args.space().map(|_| open.push(Open::RestOfList));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn key(
+        &mut self,
+        args: &mut Parser<'_>,
+        charset: &[u8],
+        selected: &SelectedMailbox,
+        view: &MailboxView,
+        now: Timestamp,
+    ) -> Result<()> {
+        let by_uid = args.accept("UID ");
+        if by_uid || args.is_at_digit() || args.is_at("*") || args.is_at("$") {
+            let set = args.sequence_set()?;
+            self.has_sequence_numbers |= !by_uid && set != SequenceSet::Saved;
+            self.terms.push(Term::Uids(uids(&set, by_uid, selected)));
+            return Ok(());
+        }
+        let name = args.word()?;
+        let mut text = |scope, args: &mut Parser<'_>| -> Result<Term> {
+            let string = decode::charset(charset, &args.space()?.astring()?).unwrap_or_default();
+            self.texts.push(TextKey::new(scope, &string));
+            Ok(Term::Text(self.texts.len() - 1))
+        };
+        let ago = |seconds: u32| now.as_secs() as i64 - i64::from(seconds);
+        let term = match name.as_str() {
+            "ALL" | "SAVEDATESUPPORTED" => Term::Flags(SystemFlags::NONE),
+            "ANSWERED" | "UNANSWERED" => Term::Flags(SystemFlags::ANSWERED),
+            "DELETED" | "UNDELETED" => Term::Flags(SystemFlags::DELETED),
+            "DRAFT" | "UNDRAFT" => Term::Flags(SystemFlags::DRAFT),
+            "FLAGGED" | "UNFLAGGED" => Term::Flags(SystemFlags::FLAGGED),
+            "SEEN" | "UNSEEN" => Term::Flags(SystemFlags::SEEN),
+            "KEYWORD" | "UNKEYWORD" => {
+                let (wanted, mut all) = (args.space()?.text()?, view.keywords.all().iter());
+                let number = all.position(|keyword| keyword.as_str().eq_ignore_ascii_case(&wanted));
+                Term::Keyword(number.map(|number| number as u8))
+            }
+            "RECENT" | "OLD" | "NEW" => Term::Uids(Arc::clone(&selected.recent)),
+            "LARGER" => Term::Larger(args.space()?.number()?),
+            "SMALLER" => Term::Smaller(args.space()?.number()?),
+            "BEFORE" | "ON" | "SINCE" => Term::Arrived(period(&name, args)?),
+            "SENTBEFORE" | "SENTON" | "SENTSINCE" => Term::Sent(period(&name, args)?),
+            "SAVEDBEFORE" | "SAVEDON" | "SAVEDSINCE" => Term::Saved(period(&name, args)?),
+            "OLDER" => Term::Arrived(i64::MIN..=ago(args.space()?.positive()?)),
+            "YOUNGER" => Term::Arrived(ago(args.space()?.positive()?)..=i64::MAX),
+            "MODSEQ" => Term::ModSeq(modseq(args)?),
+            "EMAILID" => Term::EmailId(object_id(args, 'M')?),
+            "THREADID" => Term::ThreadId(object_id(args, 'T')?),
+            "BCC" | "CC" | "FROM" | "SUBJECT" | "TO" => text(Scope::Field(name.clone().into()), args)?,
+            "HEADER" => text(Scope::Field(args.space()?.astring()?.into()), args)?,
+            "BODY" => text(Scope::Body, args)?,
+            "TEXT" => text(Scope::Everywhere, args)?,
+            _ => return Err(bad("unknown search key")),
+        };
+        self.has_modseq |= name == "MODSEQ";
+        self.terms.push(term);
+        if name.starts_with("UN") || name == "OLD" {
+            self.terms.push(Term::Not);
+        } else if name == "NEW" {
+            self.terms
+                .extend([Term::Flags(SystemFlags::SEEN), Term::Not, Term::And]);
+        }
+        Ok(())
+    }
+}
+
+/// Ranges of UIDs that cover a set. Unlike the UIDs themselves, they need no more memory than the command.
+fn uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
+    match set {
+        SequenceSet::Saved => Arc::clone(&selected.saved),
+        _ if by_uid => Arc::new(set.numbers(selected.uids.last().unwrap_or(0))),
+        _ => Arc::new(selected.uids.spanning(&set.numbers(selected.uids.len()))),
+    }
+}
+
+/// The time before, on or since a date.
+fn period(key: &str, args: &mut Parser<'_>) -> Result<RangeInclusive<i64>> {
+    let midnight = parse_date(&args.space()?.text()?).ok_or(bad("malformed date"))?;
+    Ok(match key {
+        _ if key.ends_with("BEFORE") => i64::MIN..=midnight - 1,
+        _ if key.ends_with("ON") => midnight..=midnight + DAY_SECONDS - 1,
+        _ => midnight..=i64::MAX,
+    })
+}
+
+/// A flag may be named, but all flags of a message have one MODSEQ. RFC 7162 §3.1.5
+fn modseq(args: &mut Parser<'_>) -> Result<u64> {
+    if args.is_at(" \"/flags/") {
+        args.space()?.string()?;
+        if !matches!(args.space()?.word()?.as_str(), "ALL" | "PRIV" | "SHARED") {
+            return Err(bad("expected all, priv or shared"));
+        }
+    }
+    args.space()?.number()
+}
+
+/// `None` if no message can have it.
+fn object_id<T: std::str::FromStr>(args: &mut Parser<'_>, prefix: char) -> Result<Option<T>> {
+    let id = args.space()?.atom()?.strip_prefix(prefix);
+    Ok(id.and_then(|id| id.parse().ok()))
+}

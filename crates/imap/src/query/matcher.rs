@@ -1,0 +1,188 @@
+//! Tests messages against search keys. It reads as little as it can: the keys are tested with what is known of a message, and
+//! while that does not decide, the cheapest thing that is missing is read.
+
+use std::collections::BTreeMap;
+
+use search::{BlockMatches, Document, Scope, Text};
+
+use super::{
+    READ_WORK,
+    criteria::{Criteria, Term},
+};
+use crate::{
+    backend::{Backend, MailboxRef, MessageDetails},
+    failure::Result,
+    fetch::content::OpenMessage,
+    summary::{FieldSelection, SectionText},
+    view::MessageRow,
+};
+
+/// Messages outside of the index after which a search asks for an update of it.
+const MAX_UNINDEXED: usize = 16;
+/// Blocks whose answers are kept; they take 5 to 23 KiB each.
+const MAX_BLOCKS: usize = 2048;
+/// The work of looking for a key in a block.
+const BLOCK_WORK: usize = 20_000;
+
+#[derive(Debug)]
+pub(super) struct Matcher {
+    mailbox: MailboxRef,
+    pub(super) criteria: Criteria,
+    /// The header fields that the keys are about.
+    fields: FieldSelection,
+    blocks: BTreeMap<u32, BlockMatches>,
+    unindexed: usize,
+    operands: Vec<Verdict>,
+    /// See [`TURN_WORK`](super::TURN_WORK).
+    pub(super) work: usize,
+}
+
+/// Whether a message matches, or what must be read next to tell.
+type Verdict = std::result::Result<bool, Missing>;
+
+/// In the order of their cost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Missing {
+    Block,
+    Details,
+    Header,
+    Text,
+}
+
+/// What was read of a message.
+#[derive(Default)]
+struct Known {
+    details: Option<MessageDetails>,
+    header: Option<Text>,
+    text: Option<Text>,
+}
+
+impl Matcher {
+    pub(super) fn new(mailbox: MailboxRef, criteria: Criteria) -> Self {
+        let names = criteria.texts.iter().filter_map(|key| match &key.scope {
+            Scope::Field(name) => Some(name.as_slice()),
+            Scope::Body | Scope::Everywhere => None,
+        });
+        Self {
+            mailbox,
+            fields: FieldSelection::only(names.chain([&b"date"[..]])),
+            criteria,
+            blocks: BTreeMap::new(),
+            unindexed: 0,
+            operands: Vec::new(),
+            work: 0,
+        }
+    }
+
+    pub(super) fn matches(&mut self, row: &MessageRow, backend: &dyn Backend) -> Result<bool> {
+        let (mut known, document) = (
+            Known::default(),
+            Document::new(row.document, row.id_check, row.size),
+        );
+        loop {
+            match self.test(row, document, &known) {
+                Ok(is_match) => return Ok(is_match),
+                Err(missing) => self.read(missing, row, document, &mut known, backend)?,
+            }
+        }
+    }
+
+    fn test(&mut self, row: &MessageRow, document: Document, known: &Known) -> Verdict {
+        let block = self.blocks.get(&document.block());
+        let details = known.details.as_ref().ok_or(Missing::Details);
+        let text = known.text.as_ref().ok_or(Missing::Text);
+        let header = known.header.as_ref().ok_or(Missing::Header);
+        for term in &self.criteria.terms {
+            let mut operand = || self.operands.pop().unwrap_or(Ok(false));
+            let verdict = match term {
+                Term::Not => operand().map(|is_match| !is_match),
+                Term::And => combine(operand(), operand(), false),
+                Term::Or => combine(operand(), operand(), true),
+                Term::Uids(uids) => Ok(uids.contains(row.uid)),
+                Term::Flags(flags) => Ok(row.flags.has(*flags)),
+                Term::Keyword(number) => {
+                    Ok(number.is_some_and(|number| row.keyword_numbers().contains(&number)))
+                }
+                Term::Larger(size) => Ok(u64::from(row.size) > *size),
+                Term::Smaller(size) => Ok(u64::from(row.size) < *size),
+                Term::ModSeq(modseq) => Ok(row.modseq >= *modseq),
+                Term::Arrived(period) => Ok(period.contains(&(row.internal_date.as_secs() as i64))),
+                Term::Sent(period) => header.map(|header| {
+                    // Like SORT, for a message without a valid date.
+                    let arrived = row.internal_date.as_secs() as i64;
+                    period.contains(&header.date().map_or(arrived, |date| date.local))
+                }),
+                Term::Saved(period) => details.map(|it| period.contains(&(it.saved.as_secs() as i64))),
+                Term::EmailId(id) => details.map(|details| Some(details.id) == *id),
+                Term::ThreadId(id) => details.map(|details| Some(details.thread.get()) == *id),
+                Term::Text(position) => block.ok_or(Missing::Block).and_then(|block| {
+                    match (block.get(document, *position), self.criteria.texts.get(*position)) {
+                        (None, Some(key)) if matches!(key.scope, Scope::Field(_)) => {
+                            Ok(header?.contains(key))
+                        }
+                        (None, Some(key)) => Ok(text?.contains(key)),
+                        (answer, _) => Ok(answer == Some(true)),
+                    }
+                }),
+            };
+            self.operands.push(verdict);
+        }
+        self.work += self.criteria.terms.len();
+        self.operands.pop().unwrap_or(Ok(false))
+    }
+
+    fn read(
+        &mut self,
+        missing: Missing,
+        row: &MessageRow,
+        document: Document,
+        known: &mut Known,
+        backend: &dyn Backend,
+    ) -> Result<()> {
+        let (mut message, keys) = (OpenMessage::new(self.mailbox, row, None), &self.criteria.texts);
+        let block = self.blocks.get(&document.block());
+        if block.is_some_and(|block| !block.contents.has(document)) {
+            self.unindexed += 1;
+            if self.unindexed == MAX_UNINDEXED {
+                backend.request_indexing(self.mailbox)?;
+            }
+        }
+        self.work += READ_WORK;
+        match missing {
+            Missing::Block => {
+                if self.blocks.len() == MAX_BLOCKS {
+                    self.blocks.pop_first();
+                }
+                let matches = backend.search_index(self.mailbox, document.block(), keys)?;
+                self.blocks.insert(document.block(), matches);
+                self.work += BLOCK_WORK * keys.len();
+            }
+            Missing::Details => known.details = Some(backend.details(self.mailbox, row.uid)?),
+            Missing::Header => {
+                let mut header = Vec::new();
+                if !message.summary(backend)?.header_fields(&self.fields, &mut header) {
+                    header = message.header(backend, &[], SectionText::Header)?;
+                }
+                known.header = Some(Text::of_header(&header));
+                self.work += message.octets_read as usize + header.len() * keys.len();
+            }
+            Missing::Text => {
+                known.text = Some(Text::read(|| {
+                    let (mut message, mut rest) = (message.clone(), 0..row.size.into());
+                    std::iter::from_fn(move || message.read(backend, &mut rest).transpose())
+                })?);
+                self.work += row.size as usize * keys.len();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// OR if one true operand is `decisive`, AND if one false operand is.
+fn combine(one: Verdict, other: Verdict, decisive: bool) -> Verdict {
+    match (one, other) {
+        _ if one == Ok(decisive) || other == Ok(decisive) => Ok(decisive),
+        (Err(one), Err(other)) => Err(one.min(other)),
+        _ => one.and(other),
+    }
+}
