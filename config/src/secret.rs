@@ -16,7 +16,9 @@ pub enum Secret {
 }
 
 impl Secret {
-    fn new(text: &str) -> Option<Self> {
+    /// Parses a reference.
+    #[must_use]
+    pub fn new(text: &str) -> Option<Self> {
         let (kind, place) = text.split_once(':').filter(|(_, place)| !place.is_empty())?;
         match kind {
             "file" => Some(Self::File(place.into())),

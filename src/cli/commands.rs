@@ -91,7 +91,11 @@ fn on_server(
     printer: &mut Printer<'_>,
 ) -> anyhow::Result<End> {
     let mut request = invocation.request.clone();
-    if let Some(field) = invocation.operation.secret().filter(|_| !request.dry_run) {
+    if let Some(field) = invocation
+        .operation
+        .secret_for(&request.request)
+        .filter(|_| !request.dry_run)
+    {
         // Check the request before the user types a password.
         let mut check = request.clone();
         check.dry_run = true;
@@ -122,7 +126,11 @@ fn without_server(site: &Site, invocation: &Invocation, printer: &mut Printer<'_
         return Ok(Problem::failed(format!("there is no store in {data}")).into());
     }
     let mut request = invocation.request.clone();
-    if let Some(field) = invocation.operation.secret().filter(|_| !request.dry_run) {
+    if let Some(field) = invocation
+        .operation
+        .secret_for(&request.request)
+        .filter(|_| !request.dry_run)
+    {
         request
             .request
             .insert(field.name.clone(), password::ask(&field.name)?.into());

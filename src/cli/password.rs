@@ -5,8 +5,8 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use anyhow::ensure;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
-/// The longest password, in bytes.
-const MAX_PASSWORD: usize = 1_024;
+/// The longest password or access token, in bytes.
+const MAX_PASSWORD: usize = 16_384;
 
 /// Ctrl-C
 const INTERRUPT: u8 = 0x03;

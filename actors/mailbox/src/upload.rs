@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use imap::SummaryScanner;
-use message::{id::TenantId, mailbox::Flags, time::Timestamp};
+use message::{
+    id::{BlobId, TenantId},
+    mailbox::Flags,
+    time::Timestamp,
+};
 use runtime::node::Node;
 use store::{
     blob::{BlobError, BlobWriter},
@@ -23,8 +27,14 @@ impl Upload {
     /// Begins a message for a mailbox of this tenant.
     #[must_use]
     pub fn new(node: &Node, tenant: TenantId) -> Self {
+        Self::with_id(node, tenant, node.ids.id())
+    }
+
+    /// The same with an id that was never used.
+    #[must_use]
+    pub fn with_id(node: &Node, tenant: TenantId, id: BlobId) -> Self {
         Self {
-            writer: node.store.blob_writer(tenant, node.ids.id()),
+            writer: node.store.blob_writer(tenant, id),
             scanner: SummaryScanner::default(),
         }
     }

@@ -54,14 +54,8 @@ impl Maildir {
     /// # Errors
     /// Those of the file system and of `text`. The message is not visible then.
     pub fn add(&self, name: &str, text: impl Iterator<Item = io::Result<Bytes>>) -> io::Result<()> {
-        let [tmp, new, cur] = ["tmp", "new", "cur"].map(|folder| self.0.join(folder));
-        for folder in [&tmp, &new, &cur] {
-            match fs::create_dir(folder) {
-                Ok(()) => File::open(&self.0)?.sync_all()?,
-                Err(why) if why.kind() == ErrorKind::AlreadyExists => {}
-                Err(why) => return Err(why),
-            }
-        }
+        Self::create(self.0.clone())?;
+        let [new, cur] = ["new", "cur"].map(|folder| self.0.join(folder));
         // What mail programs call it when they have found it, and when it was read.
         if [":2,", ":2,S"]
             .iter()
@@ -69,19 +63,47 @@ impl Maildir {
         {
             return Ok(());
         }
-        let unfinished = tmp.join(name);
-        let mut options = OpenOptions::new();
-        let file = options.write(true).create(true).truncate(true).mode(MODE);
-        let mut file = BufWriter::new(file.open(&unfinished)?);
-        for part in text {
-            for line in part?.split(|octet| *octet == b'\r') {
-                file.write_all(line)?;
+        write_file(&self.0.join("tmp").join(name), &new.join(name), |file| {
+            for part in text {
+                for line in part?.split(|octet| *octet == b'\r') {
+                    file.write_all(line)?;
+                }
             }
-        }
-        file.into_inner()?.sync_all()?;
-        fs::rename(&unfinished, new.join(name))?;
+            Ok(())
+        })?;
         File::open(&new)?.sync_all()
     }
+
+    /// Creates the directories of a Maildir that are missing.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub fn create(path: PathBuf) -> io::Result<Self> {
+        for folder in ["tmp", "new", "cur"].map(|folder| path.join(folder)) {
+            if !folder.is_dir() {
+                fs::create_dir_all(folder)?;
+                File::open(&path)?.sync_all()?;
+            }
+        }
+        Ok(Self(path))
+    }
+}
+
+/// Writes and syncs a file under one name, and then gives it the other. The caller syncs the directory.
+///
+/// # Errors
+/// Those of the file system and of `fill`.
+pub fn write_file(
+    unfinished: &Path,
+    finished: &Path,
+    fill: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    let file = options.write(true).create(true).truncate(true).mode(MODE);
+    let mut file = BufWriter::new(file.open(unfinished)?);
+    fill(&mut file)?;
+    file.into_inner()?.sync_all()?;
+    fs::rename(unfinished, finished)
 }
 
 #[cfg(test)]

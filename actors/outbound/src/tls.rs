@@ -8,7 +8,10 @@ use std::{
 };
 
 use config::TlsRequired;
-use hickory_resolver::proto::rr::rdata::{TLSA, tlsa::CertUsage};
+use hickory_resolver::proto::rr::rdata::{
+    TLSA,
+    tlsa::{CertUsage, Matching, Selector},
+};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, ProtocolVersion, RootCertStore, SignatureScheme,
     client::{
@@ -80,6 +83,17 @@ impl fmt::Display for TlsRequirement {
 }
 
 impl TlsRequirement {
+    /// A valid certificate for this name; or exactly this certificate, whatever it says.
+    #[must_use]
+    pub fn verified(name: ServerName<'static>, pinned: Option<CertificateDer<'_>>) -> Self {
+        let pinned =
+            pinned.map(|pinned| TLSA::new(CertUsage::DaneEe, Selector::Full, Matching::Raw, pinned.to_vec()));
+        Self {
+            tlsa: pinned.into_iter().collect(),
+            ..Self::new(name, TlsPolicy::None, TlsRequired::Verified)
+        }
+    }
+
     /// A certificate of a public authority for this name.
     pub(crate) const fn new(name: ServerName<'static>, policy: TlsPolicy, level: TlsRequired) -> Self {
         Self {

@@ -139,7 +139,7 @@ pub async fn execute(
         if spec.server == Server::Running {
             context.running()?;
         }
-        if let Some(field) = command.secret() {
+        if let Some(field) = command.secret_for(&request.request) {
             let secret = request.request.entry(&field.name).or_insert("".into());
             if *secret == "" && !request.dry_run {
                 return Err(Problem::usage(format!("no {} was given", field.name)));

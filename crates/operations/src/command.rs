@@ -163,6 +163,13 @@ impl Command {
         self.request_fields().into_iter().find(Field::is_secret)
     }
 
+    /// The same, unless the request says where the password is, in a field such as `password_from`.
+    #[must_use]
+    pub fn secret_for(&self, request: &Map<String, Value>) -> Option<Field> {
+        self.secret()
+            .filter(|field| !request.contains_key(&format!("{}_from", field.name)))
+    }
+
     /// The command line of a request, without passwords.
     #[must_use]
     pub fn line(&self, request: &Map<String, Value>, reason: Option<&str>, is_dry_run: bool) -> String {

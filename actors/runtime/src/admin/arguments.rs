@@ -148,6 +148,15 @@ impl Word for Secret {
     }
 }
 
+impl Word for config::Secret {
+    const FORMAT: &'static str = "reference";
+
+    /// An error does not repeat the word: it may be the password.
+    fn parse(word: &str) -> Result<Self, String> {
+        Self::new(word).ok_or_else(|| "expected file:/path/to/file or env:NAME".to_owned())
+    }
+}
+
 /// A limit, or none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit<T>(pub Option<T>);
