@@ -34,6 +34,7 @@ mod tenant_mail;
 mod tenants;
 mod tls;
 mod transcripts;
+mod transfer;
 
 use testkit::Program;
 

@@ -23,6 +23,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use storage::operations::*;
+use transfer::*;
 
 use crate::{tree::Tree, whatif::WhatIf};
 
@@ -44,6 +45,14 @@ pub static OPERATIONS: &[Registered] = &[
     Registered::of::<IdentityAdd>(),
     Registered::of::<IdentityList>(),
     Registered::of::<IdentityRemove>(),
+    // Mailboxes
+    Registered::of::<MailboxList>(),
+    Registered::of::<MailboxCheck>(),
+    Registered::of::<indexer::MailboxReindex>(),
+    Registered::of::<MailboxExport>(),
+    Registered::of::<ImportImap>(),
+    Registered::of::<ImportMaildir>(),
+    Registered::of::<ImportMbox>(),
     // Domains, aliases and tenants
     Registered::of::<DomainAdd>(),
     Registered::of::<DomainCatchAll>(),
@@ -102,7 +111,6 @@ pub static OPERATIONS: &[Registered] = &[
     Registered::of::<BackupList>(),
     Registered::of::<BackupVerify>(),
     Registered::of::<CheckStore>(),
-    Registered::of::<indexer::MailboxReindex>(),
     Registered::of::<Space>(),
     Registered::of::<SpaceReclaim>(),
     Registered::of::<MaintenanceShow>(),

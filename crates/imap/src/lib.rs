@@ -29,6 +29,7 @@ pub mod utf7;
 pub mod view;
 
 pub use failure::{ImapError, Result};
+pub use namespace::OTHER_USERS;
 pub use numbers::NumberSet;
 pub use parser::Parser;
 pub use session::{AfterTurn, ImapSettings, Session};

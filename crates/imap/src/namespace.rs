@@ -12,7 +12,8 @@ use crate::{
     utf7,
 };
 
-pub(crate) const OTHER_USERS: &str = "Other Users";
+/// The first level of the names of shared mailboxes.
+pub const OTHER_USERS: &str = "Other Users";
 
 /// RFC 6154 §2
 const SPECIAL_USES: [(&str, SpecialUse); 5] = [

@@ -1,0 +1,19 @@
+//! Operations on the mailboxes of an account: list, check, export and import.
+//!
+//! Long ones end when their client goes away. There is no job that continues them: the same command does the rest.
+
+mod export;
+mod import;
+mod inspect;
+mod maildir;
+mod mbox;
+mod remote;
+mod report;
+
+pub use self::{
+    export::MailboxExport,
+    inspect::{MailboxCheck, MailboxList},
+    maildir::ImportMaildir,
+    mbox::ImportMbox,
+    remote::ImportImap,
+};

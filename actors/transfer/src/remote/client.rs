@@ -1,0 +1,359 @@
+//! A connection to another IMAP server, which is not trusted: everything that it sends is bounded in size and time.
+
+use std::{io, time::Duration};
+
+use auth::Secret;
+use base64ct::{Base64, Encoding as _};
+use operations::Problem;
+use outbound::{ServerName, Socket, TlsClient, TlsFailure, TlsRequirement, dial, public_roots};
+use runtime::secret::read_secret;
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::lookup_host,
+    time::{Instant, timeout_at},
+};
+
+use super::{ImportImap, ImportTls, response::ResponseItem};
+use crate::{import::too_many, report::shortened};
+
+/// Octets of a response, without a message in it.
+const MAX_RESPONSE: usize = 1 << 20;
+/// Octets of all responses to a command: the UIDs of the largest folder, or the largest message.
+const MAX_RESPONSES: usize = 512 << 20;
+/// Octets that are read at once.
+const BUFFER: usize = 64 << 10;
+/// How long the server may be silent.
+const IDLE_TIME: Duration = Duration::from_secs(5 * 60);
+/// How long a command may take.
+const COMMAND_TIME: Duration = Duration::from_secs(60 * 60);
+
+/// Why a command has failed.
+pub(super) enum RemoteError {
+    /// NO or BAD.
+    Refused(String),
+    /// Another connection may help.
+    Lost(String),
+    /// The import ends.
+    Fatal(Problem),
+}
+
+impl From<Problem> for RemoteError {
+    fn from(why: Problem) -> Self {
+        Self::Fatal(why)
+    }
+}
+
+impl From<RemoteError> for Problem {
+    fn from(why: RemoteError) -> Self {
+        match why {
+            RemoteError::Refused(why) | RemoteError::Lost(why) => Self::failed(why),
+            RemoteError::Fatal(why) => why,
+        }
+    }
+}
+
+pub(super) fn fatal(why: impl ToString) -> RemoteError {
+    Problem::failed(why.to_string()).into()
+}
+
+pub(super) type Result<T> = std::result::Result<T, RemoteError>;
+
+/// What a server has sent.
+pub(super) enum Received {
+    /// An untagged response, or the request for more of a command.
+    Response(ResponseItem),
+    /// The beginning of a response in which so many octets of a message follow.
+    Body(ResponseItem, usize),
+    /// The command is done.
+    Done,
+}
+
+/// A connection with one command at a time.
+pub(super) struct ImapClient {
+    stream: BufReader<Socket>,
+    pub(super) capabilities: ResponseItem,
+    /// The response that is being read.
+    line: Vec<u8>,
+    /// What is left for the current command.
+    octets: usize,
+    deadline: Instant,
+    /// What the server must not get into errors, which are recorded.
+    secrets: Vec<Secret>,
+}
+
+impl ImapClient {
+    /// Connects and logs in.
+    pub(super) async fn connect(source: &ImportImap) -> Result<Self> {
+        let mut socket = open(source).await?;
+        if source.tls == ImportTls::Implicit {
+            socket = secure(socket, source).await?;
+        }
+        let mut client = Self::over(socket);
+        if !matches!(client.receive().await?, Received::Response(greeting) if greeting.at(1).is("OK")) {
+            return Err(fatal(
+                "the server does not greet as an IMAP server that wants a log-in",
+            ));
+        }
+        if source.tls == ImportTls::Starttls {
+            client
+                .run(b"STARTTLS", |_| Ok(()))
+                .await
+                .map_err(|why| refusal_of("STARTTLS", why))?;
+            // What was read ahead is dropped: an attacker may have sent it.
+            client = Self::over(secure(client.stream.into_inner(), source).await?);
+        }
+        client.ask_capabilities().await?;
+        client
+            .log_in(source)
+            .await
+            .map_err(|why| refusal_of("the log-in", why))?;
+        client.ask_capabilities().await?;
+        Ok(client)
+    }
+
+    fn over(socket: Socket) -> Self {
+        Self {
+            stream: BufReader::with_capacity(BUFFER, socket),
+            capabilities: ResponseItem::List(Vec::new()),
+            line: Vec::new(),
+            octets: MAX_RESPONSES,
+            deadline: Instant::now() + COMMAND_TIME,
+            secrets: Vec::new(),
+        }
+    }
+
+    async fn ask_capabilities(&mut self) -> Result<()> {
+        self.send(b"CAPABILITY").await?;
+        while let Some(response) = self.response().await? {
+            if response.at(1).is("CAPABILITY") {
+                self.capabilities = response;
+            }
+        }
+        Ok(())
+    }
+
+    async fn log_in(&mut self, source: &ImportImap) -> Result<()> {
+        // A file is read each time, so that a token can be renewed.
+        let secret = match (&source.password_from, &source.password) {
+            (Some(place), _) => {
+                read_secret(place).map_err(|why| fatal(format!("cannot read {}: {why}", **place)))?
+            }
+            (None, Some(password)) => String::from_utf8_lossy(password.expose()).into_owned(),
+            (None, None) => return Err(fatal("no password was given")),
+        };
+        let user = source.user();
+        let (command, answer) = match source.token {
+            true => (
+                b"AUTHENTICATE XOAUTH2".to_vec(),
+                format!("user={user}\x01auth=Bearer {secret}\x01\x01"),
+            ),
+            false if self.capabilities.has("AUTH=PLAIN") => {
+                (b"AUTHENTICATE PLAIN".to_vec(), format!("\0{user}\0{secret}"))
+            }
+            false => (
+                [
+                    b"LOGIN".to_vec(),
+                    quoted(user.as_bytes())?,
+                    quoted(secret.as_bytes())?,
+                ]
+                .join(&b' '),
+                String::new(),
+            ),
+        };
+        let mut answer = Base64::encode_string(answer.as_bytes());
+        self.secrets = vec![Secret::new(answer.clone()), Secret::new(secret)];
+        self.send(&command).await?;
+        while let Some(response) = self.response().await? {
+            // The error of XOAUTH2 is a challenge that gets an empty answer.
+            if response.at(0).is("+") {
+                self.write(std::mem::take(&mut answer).as_bytes()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs a command that fetches no message.
+    pub(super) async fn run(
+        &mut self,
+        command: &[u8],
+        mut each: impl FnMut(ResponseItem) -> Result<()>,
+    ) -> Result<()> {
+        self.send(command).await?;
+        while let Some(response) = self.response().await? {
+            each(response)?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn send(&mut self, command: &[u8]) -> Result<()> {
+        (self.octets, self.deadline) = (MAX_RESPONSES, Instant::now() + COMMAND_TIME);
+        self.write(&[b"a ", command].concat()).await
+    }
+
+    async fn write(&mut self, line: &[u8]) -> Result<()> {
+        timed(self.deadline, self.stream.write_all(&[line, b"\r\n"].concat())).await?;
+        timed(self.deadline, self.stream.flush()).await
+    }
+
+    /// The next response, or the whole of the one whose message was read; `None` when the command is done.
+    pub(super) async fn response(&mut self) -> Result<Option<ResponseItem>> {
+        match self.receive().await? {
+            Received::Response(response) => Ok(Some(response)),
+            Received::Body(..) => Err(fatal("the server sends a message that was not requested")),
+            Received::Done => Ok(None),
+        }
+    }
+
+    pub(super) async fn receive(&mut self) -> Result<Received> {
+        while let Some((start, mut size)) = self.read_line().await? {
+            let name = self.line.get(start.saturating_sub(b"BODY[] ".len())..start);
+            if name.is_some_and(|name| name.eq_ignore_ascii_case(b"BODY[] ")) {
+                // The announcement remains as the value.
+                return Ok(Received::Body(ResponseItem::parse(&self.line), size));
+            }
+            if self.line.len().saturating_add(size) > MAX_RESPONSE {
+                return Err(too_many(MAX_RESPONSE, "octets in a response of the server").into());
+            }
+            self.line.extend_from_slice(b"\r\n");
+            while size > 0 {
+                let part = self.read_part(&mut size).await?;
+                self.line.extend(part);
+            }
+        }
+        let line = std::mem::take(&mut self.line);
+        let response = ResponseItem::parse(&line);
+        match (response.at(0).is("a"), response.at(1)) {
+            (true, status) if status.is("OK") => Ok(Received::Done),
+            (true, _) => Err(RemoteError::Refused(self.shown(&line))),
+            (false, status) if status.is("BYE") => Err(RemoteError::Lost(self.shown(&line))),
+            (false, _) => Ok(Received::Response(response)),
+        }
+    }
+
+    /// Adds a line to the response. Returns the place and size of the literal that it announces.
+    async fn read_line(&mut self) -> Result<Option<(usize, usize)>> {
+        let before = self.line.len();
+        let mut bounded = (&mut self.stream).take(MAX_RESPONSE.saturating_sub(before) as u64);
+        let read = timed(self.deadline, bounded.read_until(b'\n', &mut self.line)).await?;
+        if self.line.len() >= MAX_RESPONSE {
+            return Err(too_many(MAX_RESPONSE, "octets in a response of the server").into());
+        }
+        self.count(if self.line.ends_with(b"\n") { read } else { 0 })?;
+        self.line.truncate(self.line.trim_ascii_end().len().max(before));
+        let literal = || {
+            let start = self
+                .line
+                .iter()
+                .rposition(|octet| *octet == b'{')
+                .filter(|start| *start >= before)?;
+            let digits = self.line.get(start + 1..)?.strip_suffix(b"}")?;
+            Some((start, str::from_utf8(digits).ok()?.parse().ok()?))
+        };
+        Ok(literal())
+    }
+
+    /// Reads a part of a literal of which so much is left.
+    pub(super) async fn read_part(&mut self, left: &mut usize) -> Result<Vec<u8>> {
+        let buffered = timed(self.deadline, self.stream.fill_buf()).await?;
+        let part = buffered.get(..*left).unwrap_or(buffered).to_vec();
+        self.stream.consume(part.len());
+        *left -= part.len();
+        self.count(part.len()).map(|()| part)
+    }
+
+    /// Counts octets that were read. There are none at the end of the connection.
+    fn count(&mut self, octets: usize) -> Result<()> {
+        if octets == 0 {
+            return Err(RemoteError::Lost(
+                "the server has closed the connection".to_owned(),
+            ));
+        }
+        let left = self.octets.checked_sub(octets);
+        self.octets = left.ok_or_else(|| too_many(MAX_RESPONSES, "octets of responses to one command"))?;
+        Ok(())
+    }
+
+    fn shown(&self, line: &[u8]) -> String {
+        let mut text = String::from_utf8_lossy(line.get(2..).unwrap_or_default()).into_owned();
+        for secret in self.secrets.iter().filter(|secret| !secret.is_empty()) {
+            text = text.replace(&*String::from_utf8_lossy(secret.expose()), "***");
+        }
+        shortened(format!(
+            "the server replied {}",
+            text.replace(char::is_control, "?")
+        ))
+    }
+}
+
+async fn timed<T>(deadline: Instant, work: impl Future<Output = io::Result<T>>) -> Result<T> {
+    match timeout_at(deadline.min(Instant::now() + IDLE_TIME), work).await {
+        Ok(done) => done.map_err(|why| RemoteError::Lost(format!("the connection was lost: {why}"))),
+        Err(_) => Err(RemoteError::Lost("the server is too slow".to_owned())),
+    }
+}
+
+fn refusal_of(what: &str, why: RemoteError) -> RemoteError {
+    match why {
+        RemoteError::Refused(why) => fatal(format!("{what} failed: {why}")),
+        other => other,
+    }
+}
+
+async fn open(source: &ImportImap) -> Result<Socket> {
+    let (host, is_implicit) = (source.host.as_str(), source.tls == ImportTls::Implicit);
+    let port = source.port.unwrap_or(if is_implicit { 993 } else { 143 });
+    let unreachable = |why| RemoteError::Lost(format!("cannot connect to port {port} of {host}: {why}"));
+    let mut last = io::Error::other("it has no address");
+    for address in lookup_host((host, port)).await.map_err(unreachable)? {
+        if source.tls == ImportTls::None && !address.ip().is_loopback() {
+            return Err(fatal(
+                "--tls none is only for a server or a tunnel on this machine",
+            ));
+        }
+        match dial(address, &[]).await {
+            Ok(socket) => return Ok(socket),
+            Err(why) => last = why,
+        }
+    }
+    Err(unreachable(last))
+}
+
+async fn secure(socket: Socket, source: &ImportImap) -> Result<Socket> {
+    let name = ServerName::try_from(source.host.clone()).map_err(fatal)?;
+    let pinned = source
+        .certificate
+        .as_ref()
+        .map(CertificateDer::from_pem_file)
+        .transpose();
+    let pinned = pinned.map_err(|why| fatal(format!("cannot read --certificate: {why}")))?;
+    let requirement = TlsRequirement::verified(name, pinned);
+    match TlsClient::new(public_roots())
+        .handshake(socket, &requirement)
+        .await
+    {
+        Ok(secured) => Ok(Box::new(secured.stream)),
+        Err(why @ TlsFailure::Handshake(_)) => Err(RemoteError::Lost(why.to_string())),
+        Err(TlsFailure::TlsaMismatch) => Err(fatal("the server has another certificate than --certificate")),
+        Err(why) => Err(fatal(format!(
+            "{why}; --certificate FILE accepts one that you know"
+        ))),
+    }
+}
+
+pub(super) fn quoted(text: &[u8]) -> Result<Vec<u8>> {
+    let mut quoted = vec![b'"'];
+    for octet in text {
+        match octet {
+            b'\r' | b'\n' | 0 => {
+                return Err(RemoteError::Refused(
+                    "a name or password has a line end".to_owned(),
+                ));
+            }
+            b'"' | b'\\' => quoted.extend([b'\\', *octet]),
+            _ => quoted.push(*octet),
+        }
+    }
+    quoted.push(b'"');
+    Ok(quoted)
+}

@@ -1,0 +1,112 @@
+//! Responses of an IMAP server as nested lists. The grammar is not checked: servers deviate from it, and only a few items are used.
+
+use std::borrow::Cow;
+
+use imap::Parser;
+
+/// Lists within lists. An envelope in a FETCH has four levels.
+const MAX_DEPTH: usize = 16;
+
+/// A response, or a part of it.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) enum ResponseItem {
+    /// An atom or a string.
+    Text(Vec<u8>),
+    List(Vec<Self>),
+}
+
+static MISSING: ResponseItem = ResponseItem::List(Vec::new());
+
+impl ResponseItem {
+    /// Parses a response that contains its literals, as far as that is possible.
+    pub(super) fn parse(mut line: &[u8]) -> Self {
+        Self::list(&mut line, 0)
+    }
+
+    fn list(rest: &mut &[u8], depth: usize) -> Self {
+        let mut items = Vec::new();
+        while let Some((first, after)) = rest.split_first() {
+            if b" ()".contains(first) {
+                *rest = after;
+            }
+            let mut parser = Parser::new(rest);
+            match first {
+                b' ' => {}
+                b')' => break,
+                b'(' if depth < MAX_DEPTH => items.push(Self::list(rest, depth + 1)),
+                b'(' => *rest = &[],
+                b'"' | b'{' if let Ok(text) = parser.string() => {
+                    items.push(Self::Text(text.into_owned()));
+                    *rest = parser.rest();
+                }
+                _ => {
+                    let length = rest.iter().take_while(|octet| !b" ()".contains(octet)).count();
+                    items.extend(rest.split_off(..length).map(|atom| Self::Text(atom.to_vec())));
+                }
+            }
+        }
+        Self::List(items)
+    }
+
+    pub(super) fn items(&self) -> &[Self] {
+        match self {
+            Self::Text(_) => &[],
+            Self::List(items) => items,
+        }
+    }
+
+    /// An item of a list; an empty list if it is missing.
+    pub(super) fn at(&self, place: usize) -> &Self {
+        self.items().get(place).unwrap_or(&MISSING)
+    }
+
+    /// The value of an item of `* 1 FETCH (…)`; an empty list if it is missing.
+    pub(super) fn fetched(&self, name: &str) -> &Self {
+        let mut pairs = self.at(3).items().as_chunks().0.iter();
+        let found = pairs.find(|[key, _]| key.is(name) && self.at(2).is("FETCH"));
+        found.map_or(&MISSING, |[_, value]| value)
+    }
+
+    pub(super) fn octets(&self) -> &[u8] {
+        match self {
+            Self::Text(text) => text,
+            Self::List(_) => &[],
+        }
+    }
+
+    pub(super) fn text(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(self.octets())
+    }
+
+    /// A number, also at the end of a response code.
+    pub(super) fn number(&self) -> Option<u32> {
+        self.text().trim_end_matches(']').parse().ok()
+    }
+
+    pub(super) fn is(&self, word: &str) -> bool {
+        self.octets().eq_ignore_ascii_case(word.as_bytes())
+    }
+
+    pub(super) fn has(&self, word: &str) -> bool {
+        self.items().iter().any(|item| item.is(word))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_not_taken_for_names() {
+        let response = ResponseItem::parse(b"* 1 fetch (X {3}\r\nUID FLAGS (UID 5) Y \"\\\") UID 6\" uid 7");
+        assert_eq!(response.fetched("UID").number(), Some(7));
+        assert_eq!(response.fetched("Y").text(), "\") UID 6");
+    }
+
+    #[test]
+    fn nesting_is_bounded() {
+        let response = ResponseItem::parse(&vec![b'('; 1 << 20]);
+        let levels = std::iter::successors(Some(&response), |list| list.items().first());
+        assert_eq!(levels.count(), MAX_DEPTH + 1);
+    }
+}
