@@ -1,8 +1,7 @@
-//! A mailbox actor: holds the lock of a POP3 session, caches the listing, and notifies subscribers of changes.
+//! A mailbox actor: holds the lock of a POP3 session and caches its listing.
 //!
 //! Supervised by `/tenants/<tenant>/mailboxes`, which starts it when the mailbox is used; it ends after a minute without use. If it
 //! dies, the lock is lost: another session may open the mailbox, and both may delete the same messages at QUIT, which does no harm.
-//! Subscribers see that their channel is closed, and subscribe again.
 
 pub mod upload;
 
@@ -22,13 +21,12 @@ use runtime::node::Node;
 use store::{
     key::mailbox::MailboxKey,
     read::{ReadError, mailbox},
-    record::mailbox::{MailboxState, ModSeq},
+    record::mailbox::ModSeq,
     store::Store,
 };
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Timer};
-use tokio::sync::watch;
 
-/// The actor ends after this time without use, if the mailbox is not locked and has no subscribers.
+/// The actor ends after this time without use, if the mailbox is not locked.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Messages that are read from the store at once.
@@ -49,13 +47,6 @@ pub enum Msg {
         /// As given to `Open`.
         lease: Weak<Lease>,
     },
-    /// Subscribe to changes.
-    Subscribe {
-        /// Where the channel goes. It has the highest MODSEQ; intermediate values may be skipped.
-        reply: Reply<watch::Receiver<ModSeq>>,
-    },
-    /// The mailbox was changed. Only sent to running actors.
-    Changed(MailboxState),
     /// The mailbox was deleted. The session that has it open is ended.
     Deleted,
     /// Changes may have been missed. Only sent to running actors.
@@ -133,7 +124,6 @@ pub struct State {
     mailbox: MailboxKey,
     node: Node,
     lock: Weak<Lease>,
-    highest_modseq: watch::Sender<ModSeq>,
     /// The listing at a MODSEQ.
     listing: Option<(ModSeq, Arc<Maildrop>)>,
     /// Whether it was used since the last idle check.
@@ -157,7 +147,6 @@ impl Actor for MailboxActor {
             mailbox,
             node: args.node,
             lock: Weak::new(),
-            highest_modseq: watch::Sender::new(ModSeq::default()),
             listing: None,
             is_used: true,
             timer: ctx.after(IDLE_LIMIT, Msg::CheckIdle),
@@ -168,8 +157,6 @@ impl Actor for MailboxActor {
         match msg {
             Msg::Open { lease, reply } => reply.send(state.open(lease).await?),
             Msg::Release { lease } => state.release(&lease),
-            Msg::Subscribe { reply } => reply.send(state.subscribe()),
-            Msg::Changed(changed) => state.changed(&changed),
             Msg::Deleted => state.deleted(),
             Msg::Missed => state.missed().await?,
             Msg::CheckIdle => state.check_idle(ctx),
@@ -178,17 +165,13 @@ impl Actor for MailboxActor {
     }
 
     fn inspect(state: &State) -> Inspection {
-        Inspection::default()
-            .with("locked", state.is_locked())
-            .with("subscribers", state.highest_modseq.receiver_count())
-            .with(
-                "listed",
-                state
-                    .listing
-                    .as_ref()
-                    .map_or(0, |(_, maildrop)| maildrop.messages.len()),
-            )
-            .with("modseq", state.highest_modseq.borrow().get())
+        Inspection::default().with("locked", state.is_locked()).with(
+            "listed",
+            state
+                .listing
+                .as_ref()
+                .map_or(0, |(_, maildrop)| maildrop.messages.len()),
+        )
     }
 }
 
@@ -218,19 +201,6 @@ impl State {
         }
     }
 
-    fn subscribe(&mut self) -> watch::Receiver<ModSeq> {
-        self.is_used = true;
-        self.highest_modseq.subscribe()
-    }
-
-    fn changed(&mut self, changed: &MailboxState) {
-        self.highest_modseq.send_if_modified(|highest| {
-            let is_higher = changed.highest_modseq > *highest;
-            *highest = changed.highest_modseq.max(*highest);
-            is_higher
-        });
-    }
-
     fn deleted(&mut self) {
         self.listing = None;
         if let Some(lease) = self.lock.upgrade() {
@@ -238,7 +208,7 @@ impl State {
         }
     }
 
-    /// Reads the state of the mailbox instead of the changes.
+    /// Checks whether the mailbox still exists.
     async fn missed(&mut self) -> Result<(), ActorError> {
         let mailbox = self.mailbox;
         match self
@@ -246,7 +216,7 @@ impl State {
             .read(move |store| mailbox::state(&store.snapshot(), mailbox))
             .await?
         {
-            Ok(Some(state)) => self.changed(&state),
+            Ok(Some(_)) => {}
             Ok(None) => self.deleted(),
             Err(why) => tracing::error!(target: "angarium::mailbox", %why, "cannot read the mailbox"),
         }
@@ -254,10 +224,7 @@ impl State {
     }
 
     fn check_idle(&mut self, ctx: &Context<Msg>) {
-        if !self.is_locked()
-            && self.highest_modseq.receiver_count() == 0
-            && !std::mem::take(&mut self.is_used)
-        {
+        if !self.is_locked() && !std::mem::take(&mut self.is_used) {
             return ctx.passivate();
         }
         self.timer = ctx.after(IDLE_LIMIT, Msg::CheckIdle);
@@ -405,20 +372,8 @@ mod tests {
         let (sender, mut woken) = tokio::sync::mpsc::unbounded_channel();
         let lease = Arc::new(Lease::waking(move || sender.send(()).unwrap()));
         assert_eq!(open(&mailbox, &lease).await, Ok(0));
-        let mut newest = mailbox
-            .call(LIMIT, |reply| Msg::Subscribe { reply })
-            .await
-            .unwrap();
         let MailboxKey { tenant, account, .. } = fixture.inbox;
         let snapshot = fixture.store.snapshot();
-        let state = mailbox::state(&snapshot, fixture.inbox).unwrap().unwrap();
-        mailbox.cast(Msg::Missed).unwrap();
-        newest
-            .wait_for(|newest| *newest == state.highest_modseq)
-            .await
-            .unwrap();
-        assert!(state.highest_modseq > ModSeq::default() && !lease.is_revoked());
-
         let mailboxes = mailbox::names(&snapshot, tenant, account).unwrap().into_iter();
         let delete = DeleteAccount {
             tenant,
@@ -435,36 +390,5 @@ mod tests {
         mailbox.cast(Msg::Missed).unwrap();
         woken.recv().await.unwrap();
         assert!(lease.is_revoked());
-    }
-
-    #[tokio::test]
-    async fn subscribers_see_only_higher_modseqs() {
-        let fixture = Fixture::new().await;
-        let mailbox = start(&fixture, name(fixture.inbox));
-        let mut newest = mailbox
-            .call(LIMIT, |reply| Msg::Subscribe { reply })
-            .await
-            .unwrap();
-        let state = mailbox::state(&fixture.store.snapshot(), fixture.inbox)
-            .unwrap()
-            .unwrap();
-        let at = |modseq| {
-            Msg::Changed(MailboxState {
-                highest_modseq: ModSeq::new(modseq),
-                ..state
-            })
-        };
-        for modseq in [5, 9, 7] {
-            mailbox.cast(at(modseq)).unwrap();
-        }
-        newest.wait_for(|newest| *newest == ModSeq::new(9)).await.unwrap();
-        // After this call the last change has been handled.
-        drop(
-            mailbox
-                .call(LIMIT, |reply| Msg::Subscribe { reply })
-                .await
-                .unwrap(),
-        );
-        assert!(!newest.has_changed().unwrap());
     }
 }

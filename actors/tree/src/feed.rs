@@ -219,24 +219,19 @@ impl State {
     fn mailbox_changed(&self, changed: &MailboxChange) {
         self.args.watchers.wake(changed.mailbox.id());
         self.args.watchers.wake(changed.state.owner.id());
+        if changed.what != MailboxEvent::Deleted {
+            return;
+        }
         let Some(tenant) = self.args.tenants.known(changed.tenant) else {
             return;
         };
-        if tenant.mailboxes.count() == 0 {
-            return;
-        }
         let key = MailboxKey {
             tenant: changed.tenant,
             account: changed.state.owner,
             mailbox: changed.mailbox,
         };
         if let Some(mailbox) = tenant.mailboxes.running(&mailbox::name(key)) {
-            let _ = mailbox.cast(match changed.what {
-                MailboxEvent::Deleted => mailbox::Msg::Deleted,
-                MailboxEvent::Appended { .. } | MailboxEvent::FlagsChanged(_) | MailboxEvent::Expunged(_) => {
-                    mailbox::Msg::Changed(changed.state)
-                }
-            });
+            let _ = mailbox.cast(mailbox::Msg::Deleted);
         }
     }
 
