@@ -1,6 +1,6 @@
 //! Plays `tests/transcripts` over sockets, except those with timeouts, crashes or extensions that the program does not offer.
 
-use std::{collections::BTreeMap, fs, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs, mem::replace, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
 use config::{ByteSize, Config, PlaintextAuth, Protocol, TlsMode};
@@ -61,6 +61,7 @@ async fn play(name: &str, transcript: &Transcript, mut client: Client, node: &No
     let mut sending = Vec::new();
     // A line that did not match the pattern before it.
     let mut unexpected = None;
+    let (mut current, mut others) = ("first", BTreeMap::new());
     for (number, step) in &transcript.steps {
         let at = format!("{name}:{number}");
         if let Step::Send(octets) = step {
@@ -89,12 +90,34 @@ async fn play(name: &str, transcript: &Transcript, mut client: Client, node: &No
             Step::Do(directive) => match &*directive.words() {
                 ["close"] => client.closed().await.context(at)?,
                 ["tls"] => client = client.secure(&node.trust()?).await?,
+                ["client", name] => {
+                    let next = match others.remove(name) {
+                        Some(next) => next,
+                        None => imap_login(node, name.trim_end_matches(char::is_numeric)).await?,
+                    };
+                    others.insert(replace(&mut current, name), replace(&mut client, next));
+                }
+                ["deliver", to] => drop(
+                    node.smtp()
+                        .await?
+                        .deliver(to, str::from_utf8(&directive.text)?)
+                        .await?,
+                ),
                 ["accepted" | "removed", ..] => {}
                 other => panic!("{at}: {other:?}"),
             },
         }
     }
     client.send(sending).await
+}
+
+async fn imap_login(node: &Node, name: &str) -> Result<Client> {
+    let mut client = node.connect("imap").await?;
+    client.expect("* OK").await?;
+    client
+        .ask(&format!("a LOGIN {name}@{DOMAIN} {PASSWORD}"), "a OK")
+        .await?;
+    Ok(client)
 }
 
 /// Sets a limit, also one lower than an operator may.
@@ -229,6 +252,18 @@ async fn pop3() -> Result<()> {
         for (found, text) in found.with_context(|| name.clone())?.iter().zip(mailbox) {
             assert!(found.starts_with(text), "{name}: {}", found.escape_ascii());
         }
+        node.stop().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn imap() -> Result<()> {
+    for (name, transcript) in transcripts("transcripts/imap")? {
+        let node = Node::new(&[]).await?;
+        play(&name, &transcript, node.connect("imap").await?, &node)
+            .await
+            .context(name)?;
         node.stop().await?;
     }
     Ok(())

@@ -73,12 +73,21 @@ impl Transcript {
     }
 }
 
-/// Whether a line matches a pattern, in which `*` stands for any text.
+/// Whether a line matches a pattern, in which `*` stands for any text, except as the tag of an IMAP reply.
 pub(crate) fn matches(pattern: &str, line: &str) -> bool {
+    match pattern.strip_prefix("* ") {
+        Some(pattern) => line
+            .strip_prefix("* ")
+            .is_some_and(|line| matches_wildcards(pattern, line)),
+        None => matches_wildcards(pattern, line),
+    }
+}
+
+fn matches_wildcards(pattern: &str, line: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == line,
         Some((start, rest)) => line.strip_prefix(start).is_some_and(|line| {
-            (0..=line.len()).any(|at| line.is_char_boundary(at) && matches(rest, &line[at..]))
+            (0..=line.len()).any(|at| line.is_char_boundary(at) && matches_wildcards(rest, &line[at..]))
         }),
     }
 }
