@@ -1,7 +1,7 @@
 //! IMAP where a transcript is not enough: crashes, large replies, quotas, time limits, and other parts of the server.
 
 use anyhow::Result;
-use testkit::{Home, Imap, Node, PASSWORD, eventually};
+use testkit::{Home, Imap, Node, PASSWORD};
 
 /// The path of the session actor of a client.
 async fn session(node: &Node, imap: &mut Imap) -> Result<String> {
@@ -33,11 +33,13 @@ async fn a_message_continues_at_the_same_octet_after_a_crash() -> Result<()> {
     imap.append("INBOX", format!("\r\n{text}")).await?;
     imap.ok("SELECT INBOX").await?;
     let path = session(&node, &mut imap).await?;
-    imap.send("t FETCH 1 (BODY.PEEK[TEXT] BINARY.PEEK[1]<262000.600000>)\r\n").await?;
+    imap.send("t FETCH 1 (BODY.PEEK[TEXT] BINARY.PEEK[1]<262000.600000>)\r\n")
+        .await?;
     imap.socket().peek(&mut [0]).await?;
     node.kill(&path).await?;
     let part = &text[262_000..862_000];
-    let expected = format!("* 1 FETCH (BODY[TEXT] {{20000000}}\r\n{text} BINARY[1]<262000> {{600000}}\r\n{part})\r\n");
+    let expected =
+        format!("* 1 FETCH (BODY[TEXT] {{20000000}}\r\n{text} BINARY[1]<262000> {{600000}}\r\n{part})\r\n");
     assert!(imap.reply().await?.data == [expected.into_bytes()]);
     imap.ok("NOOP").await?;
     node.stop().await
@@ -49,10 +51,8 @@ async fn a_crash_costs_one_command() -> Result<()> {
     let node = Node::new(&["auth.failure_delay=15s"]).await?;
     let mut imap = Imap::connect(node.of("imap")?).await?;
     let path = session(&node, &mut imap).await?;
-    let busy = |wanted: bool| Ok(node.row(&path).is_some_and(|row| (row.depth > 0) == wanted));
-    eventually("the session waits for a command", async || busy(false)).await?;
     imap.send("t LOGIN alice@example.org guess\r\n").await?;
-    eventually("the session is busy", async || busy(true)).await?;
+    node.first_login_begun().await?;
     node.kill(&path).await?;
     assert!(imap.reply().await?.status.starts_with("NO [SERVERBUG]"));
     imap.ok(&format!("LOGIN alice@example.org {PASSWORD}")).await?;
@@ -86,10 +86,22 @@ async fn a_copy_over_the_quota_is_undone_but_a_move_works() -> Result<()> {
     let (mut imap, mut shell) = (node.imap("alice").await?, node.shell().await?);
     fill(&mut imap, 10).await?;
     expect(&mut imap, "GETQUOTAROOT INBOX", "* QUOTAROOT INBOX\r\nOK").await?;
-    shell.run("account limit alice@example.org --messages 2000 --size 1MiB").await?;
+    shell
+        .run("account limit alice@example.org --messages 2000 --size 1MiB")
+        .await?;
     expect(&mut imap, "COPY 1:* Archive", "NO [OVERQUOTA]").await?;
-    expect(&mut imap, "STATUS Archive (MESSAGES UIDNEXT)", "(MESSAGES 0 UIDNEXT 513)").await?;
-    expect(&mut imap, "GETQUOTAROOT INBOX", "* QUOTA \"\" (STORAGE 17 1024 MESSAGE 1024 2000)").await?;
+    expect(
+        &mut imap,
+        "STATUS Archive (MESSAGES UIDNEXT)",
+        "(MESSAGES 0 UIDNEXT 513)",
+    )
+    .await?;
+    expect(
+        &mut imap,
+        "GETQUOTAROOT INBOX",
+        "* QUOTA \"\" (STORAGE 17 1024 MESSAGE 1024 2000)",
+    )
+    .await?;
     shell.run("account limit alice@example.org --messages 10").await?;
     expect(&mut imap, "GETQUOTA \"\"", "MESSAGE 1024 10)").await?;
     expect(&mut imap, "SETQUOTA \"\" ()", "NO [NOPERM]").await?;
@@ -116,9 +128,24 @@ async fn a_client_resynchronises_after_a_restart_of_the_server() -> Result<()> {
     let mut imap = node.imap("alice").await?;
     imap.ok("ENABLE QRESYNC").await?;
     let changes = "* VANISHED (EARLIER) 1,4\r\n* 1 FETCH (UID 2 FLAGS ($Work) MODSEQ (6))\r\nOK";
-    expect(&mut imap, &format!("SELECT INBOX (QRESYNC ({validity} {modseq}))"), changes).await?;
-    expect(&mut imap, &format!("SELECT INBOX (QRESYNC ({validity} {modseq} 3:9 (1 1)))"), "(EARLIER) 4\r\nOK").await?;
-    expect(&mut imap, &format!("SELECT INBOX (QRESYNC (7 {modseq}))"), "mailbox id\r\nOK").await?;
+    expect(
+        &mut imap,
+        &format!("SELECT INBOX (QRESYNC ({validity} {modseq}))"),
+        changes,
+    )
+    .await?;
+    expect(
+        &mut imap,
+        &format!("SELECT INBOX (QRESYNC ({validity} {modseq} 3:9 (1 1)))"),
+        "(EARLIER) 4\r\nOK",
+    )
+    .await?;
+    expect(
+        &mut imap,
+        &format!("SELECT INBOX (QRESYNC (7 {modseq}))"),
+        "mailbox id\r\nOK",
+    )
+    .await?;
     expect(&mut imap, "MOVE 1 Trash", "* VANISHED 2\r\nOK [HIGHESTMODSEQ ").await?;
     node.stop().await
 }
@@ -133,7 +160,10 @@ async fn an_idle_session_sees_pop3_and_ends_with_a_suspension() -> Result<()> {
     pop3.ask("DELE 2", "+OK").await?;
     pop3.ask("QUIT", "+OK").await?;
     assert_eq!(imap.read().await?, b"* 2 EXPUNGE\r\n");
-    node.shell().await?.run("account suspend alice@example.org --reason test").await?;
+    node.shell()
+        .await?
+        .run("account suspend alice@example.org --reason test")
+        .await?;
     assert!(imap.read().await?.starts_with(b"* BYE "));
     node.stop().await
 }
@@ -143,10 +173,16 @@ async fn idle_is_kept_alive_and_log_ins_need_tls_and_have_a_time_limit() -> Resu
     let node = Node::new(&["imap.keepalive=1s"]).await?;
     let mut idle = node.imap("alice").await?;
     idle.ok("IDLE").await?;
-    node.reload(&["listeners.imap.plaintext_auth=never", "imap.max_errors=1"]).await?;
+    node.reload(&["listeners.imap.plaintext_auth=never", "imap.max_errors=1"])
+        .await?;
     let mut clear = Imap::connect(node.of("imap")?).await?;
     expect(&mut clear, "CAPABILITY", " STARTTLS LOGINDISABLED\r\n").await?;
-    expect(&mut clear, "LOGIN alice@example.org secret", "NO [PRIVACYREQUIRED]").await?;
+    expect(
+        &mut clear,
+        "LOGIN alice@example.org secret",
+        "NO [PRIVACYREQUIRED]",
+    )
+    .await?;
     expect(&mut clear, "AUTHENTICATE PLAIN", "NO [PRIVACYREQUIRED]").await?;
     expect(&mut clear, "NONSENSE", "* BYE too many").await?;
     node.reload(&["imap.login_timeout=1s"]).await?;
@@ -163,10 +199,22 @@ async fn a_mailbox_cannot_be_shared_with_another_tenant() -> Result<()> {
     program.run("tenant add acme").await?;
     program.run("domain add tenant.example --tenant acme").await?;
     for account in ["alice@example.org", "bob@tenant.example"] {
-        program.run_with(&format!("account add {account}"), PASSWORD).await?;
+        program
+            .run_with(&format!("account add {account}"), PASSWORD)
+            .await?;
     }
     let server = program.serve().await?;
     let mut imap = server.imap("alice").await?;
-    expect(&mut imap, "SETACL INBOX bob@tenant.example lr", "NO [CANNOT] no user has this address").await?;
-    expect(&mut imap, "SELECT \"Other Users/bob@tenant.example/INBOX\"", "NO [NONEXISTENT]").await
+    expect(
+        &mut imap,
+        "SETACL INBOX bob@tenant.example lr",
+        "NO [CANNOT] no user has this address",
+    )
+    .await?;
+    expect(
+        &mut imap,
+        "SELECT \"Other Users/bob@tenant.example/INBOX\"",
+        "NO [NONEXISTENT]",
+    )
+    .await
 }

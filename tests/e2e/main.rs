@@ -16,6 +16,7 @@ mod config;
 mod forwarding;
 mod hostile;
 mod http;
+mod imap;
 mod limits;
 mod log;
 mod login;

@@ -22,11 +22,8 @@ async fn a_crash_during_a_log_in_costs_one_error() -> Result<()> {
     let mut client = node.pop3().await?;
     let path = session(&node, "pop3", &client).await?;
     client.ask("USER alice@example.org", "+OK").await?;
-    // The reply may arrive before the actor has ended the command.
-    let busy = |wanted: bool| Ok(node.row(&path).is_some_and(|row| (row.depth > 0) == wanted));
-    eventually("the session waits for a command", async || busy(false)).await?;
     client.send("PASS guess\r\n").await?;
-    eventually("the session is busy", async || busy(true)).await?;
+    node.first_login_begun().await?;
     node.kill(&path).await?;
     client.expect("-ERR [SYS/TEMP]").await?;
     client.ask("USER alice@example.org", "+OK").await?;

@@ -51,9 +51,9 @@ impl Transcript {
             let (kind, rest) = line.split_at(2);
             let rest = rest.strip_prefix(' ').unwrap_or(rest);
             let octets = match &kind[1..] {
+                _ if kind.starts_with('S') => Vec::new(),
                 ":" => [unescape(rest), b"\r\n".to_vec()].concat(),
                 "|" => unescape(rest),
-                "*" if kind == "S*" => Vec::new(),
                 "*" => {
                     let (count, text) = rest.split_once(' ').expect("a number and a text");
                     unescape(text).repeat(count.parse().expect("a number"))

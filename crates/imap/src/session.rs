@@ -35,7 +35,7 @@ pub struct ImapSettings {
     pub max_line: usize,
     /// Octets of a message in APPEND.
     pub max_message: u64,
-    /// Malformed commands in a row after which the session is closed.
+    /// Malformed commands in a row after which a session without a log-in is closed.
     pub max_errors: u32,
     /// Failed log-ins after which the session is closed.
     pub max_failed_logins: u32,

@@ -194,7 +194,7 @@ fn complete(cx: &mut CommandContext<'_>, completion: Completion) {
     cx.backend.discard_uploads();
     let session = &mut *cx.session;
     session.errors = if matches!(completion, Err(ImapError::Bad(_))) {
-        session.errors + 1
+        session.errors.saturating_add(1)
     } else {
         0
     };
@@ -205,7 +205,7 @@ fn complete(cx: &mut CommandContext<'_>, completion: Completion) {
         });
     }
     session.completion = Some(completion);
-    if session.errors >= session.settings.max_errors {
+    if session.user.is_none() && session.errors >= session.settings.max_errors {
         cx.bye("too many malformed commands");
     } else if session.failed_logins >= session.settings.max_failed_logins {
         cx.bye("too many failed log-ins");

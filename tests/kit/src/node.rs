@@ -248,6 +248,13 @@ impl Node {
             .with_context(|| format!("{path} was killed and is not back within {RECOVERY:?}"))
     }
 
+    /// Waits until the authenticator has got its first request. The session that sent it is then within its turn; one that only
+    /// has the command in its mailbox would run it after a restart as if nothing had happened.
+    pub async fn first_login_begun(&self) -> anyhow::Result<()> {
+        let has_request = || self.row("/authenticator").is_some_and(|row| row.handled > 0);
+        eventually("a log-in has begun", async || Ok(has_request())).await
+    }
+
     /// The first row of the tree that is neither up nor idle.
     #[must_use]
     pub fn missing(&self) -> Option<Row> {

@@ -2,6 +2,7 @@
 
 use message::mailbox::Rights;
 
+use super::expunge;
 use crate::{
     backend::{CopiedUids, CopyRequest},
     context::{COMPLETED, CommandContext, Completion},
@@ -48,7 +49,7 @@ pub(super) async fn copy(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_
     let code = format!("[COPYUID {uid_validity} {originals} {copies}]");
     if is_move {
         put!(cx.out, "* OK ", code, " moved\r\n");
-        return COMPLETED;
+        return expunge::completion(cx);
     }
     Ok(format!("{code} completed").into())
 }

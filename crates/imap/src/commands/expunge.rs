@@ -17,6 +17,11 @@ pub(super) async fn expunge(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) 
     require(cx.rights()?, Rights::EXPUNGE)?;
     let uids = set.map(|set| cx.messages(&set)).transpose()?;
     remove_deleted(cx, uids).await?;
+    completion(cx)
+}
+
+/// The end of a command that has removed messages. RFC 7162 §3.2.7, RFC 6851 §4.4
+pub(super) fn completion(cx: &mut CommandContext<'_>) -> Completion {
     match cx.session.enabled.qresync {
         true => Ok(format!("[HIGHESTMODSEQ {}] completed", cx.view()?.counters.modseq).into()),
         false => COMPLETED,
