@@ -1,5 +1,5 @@
-//! The table of commands. Each file has the grammar of a command, the states that allow it, and its effect; its tests are the
-//! transcript of the same name in `tests/transcripts/imap`. A command changes nothing before it is parsed completely.
+//! The table of commands. Each file has the grammar of a command, the states that allow it, and its effect; its tests are
+//! in `tests/transcripts/imap`. A command changes nothing before it is parsed completely.
 
 mod acl;
 pub(crate) mod append;
