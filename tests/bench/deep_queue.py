@@ -22,6 +22,8 @@ DOMAINS = int(sys.argv[3]) if len(sys.argv) > 3 else 10_000
 SESSIONS, PER_SESSION, REST = 20, 100, 30
 USER = "user@bench.test"
 SETTINGS = ['routes."*".host=127.0.0.1', 'routes."*".port=1', 'routes."*".tls=none', "log.level=warn", *sys.argv[4:]]
+LIMITS = ["messages_per_account", "recipients_per_account", "recipients_per_tenant", "sent_per_account", "sent_per_tenant"]
+SETTINGS += [f"limits.{name}=0" for name in LIMITS]
 WORDS = [base64.b32encode(random.randbytes(5)).decode() for _ in range(200)]
 TEXT = f"From: {USER}\r\nSubject: test\r\n\r\n" + "".join(" ".join(random.choices(WORDS, k=8)) + "\r\n" for _ in range(55))
 
