@@ -1,7 +1,6 @@
 //! FETCH replies, written in steps: a step can end after any item, and within a literal. RFC 9051 §7.5.2
 
 pub(crate) mod content;
-mod decoder;
 pub(crate) mod item;
 
 use std::sync::Arc;
@@ -224,7 +223,7 @@ fn write_section(
         let fields = fields
             .get_mut(wanted.start as usize..wanted.end as usize)
             .unwrap_or_default();
-        decoder::replace_nul(fields);
+        content::replace_nul(fields);
         put!(*out, "{", fields.len(), "}\r\n", fields);
         return Ok(None);
     }

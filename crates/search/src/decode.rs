@@ -1,14 +1,9 @@
 //! Decoding of header values and bodies. Like a mail program, it shows as much of malformed input as it can.
 
-use std::borrow::Cow;
-
-use mail_parser::{
-    decoders::{
-        base64::base64_decode, charsets::map::charset_decoder, quoted_printable::quoted_printable_decode_char,
-    },
-    parsers::MessageStream,
-};
+use mail_parser::{decoders::charsets::map::charset_decoder, parsers::MessageStream};
 use message::structure::Encoding;
+
+use crate::transfer::TransferDecoder;
 
 /// Text in a named character set; `None` if the name is unknown.
 pub fn charset(name: &[u8], octets: &[u8]) -> Option<String> {
@@ -58,8 +53,11 @@ fn encoded_word(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     let (encoding, data) = (pieces.next()?, pieces.next()?);
     let behind = pieces.next()?.strip_prefix(b"=")?;
     let octets = match encoding {
-        b"b" | b"B" => base64(data),
-        b"q" | b"Q" => quoted_printable(data, b' '),
+        b"b" | b"B" => body(&Encoding::Base64, data),
+        b"q" | b"Q" => {
+            let words: Vec<_> = data.split(|octet| *octet == b'_').collect();
+            body(&Encoding::QuotedPrintable, &words.join(&b"=20"[..]))
+        }
         _ => return None,
     };
     let decode = charset_decoder(name).filter(|_| !is_utf8(name));
@@ -68,40 +66,10 @@ fn encoded_word(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
 }
 
 /// A body without its transfer encoding.
-pub(crate) fn body<'a>(encoding: &Encoding, body: &'a [u8]) -> Cow<'a, [u8]> {
-    match encoding {
-        Encoding::Base64 => base64(body).into(),
-        Encoding::QuotedPrintable => quoted_printable(body, b'_').into(),
-        _ => body.into(),
-    }
-}
-
-fn base64(encoded: &[u8]) -> Vec<u8> {
-    let is_valid = |octet: &u8| octet.is_ascii_alphanumeric() || matches!(octet, b'+' | b'/' | b'=');
-    let valid: Vec<u8> = encoded.iter().copied().filter(is_valid).chain(*b"=").collect();
-    base64_decode(&valid).unwrap_or_default()
-}
-
-/// `underscore` is what `_` stands for.
-fn quoted_printable(mut rest: &[u8], underscore: u8) -> Vec<u8> {
-    let mut decoded = Vec::with_capacity(rest.len());
-    while let Some((&octet, behind)) = rest.split_first() {
-        rest = behind;
-        if octet != b'=' {
-            decoded.push(if octet == b'_' { underscore } else { octet });
-        } else if let [high, low, behind @ ..] = rest
-            && let Some(octet) = quoted_printable_decode_char(*high, *low)
-        {
-            decoded.push(octet);
-            rest = behind;
-        } else {
-            let padding = rest.iter().take_while(|octet| b" \t\r".contains(octet));
-            match rest.split_at(padding.count()).1 {
-                [b'\n', behind @ ..] | behind @ [] => rest = behind,
-                _ => decoded.push(b'='),
-            }
-        }
-    }
+pub(crate) fn body(encoding: &Encoding, body: &[u8]) -> Vec<u8> {
+    let mut decoded = Vec::with_capacity(body.len());
+    let mut decoder = TransferDecoder::new(encoding).unwrap_or(TransferDecoder::Binary);
+    decoder.decode(body, true, &mut decoded);
     decoded
 }
 

@@ -7,6 +7,7 @@ pub mod block;
 pub mod decode;
 mod html;
 mod text;
+pub mod transfer;
 
 pub use block::{Block, BlockMatches, Document, id_check};
 pub use text::{PREVIEW_SOURCE_OCTETS, Scope, Text, TextKey, fold, preview};

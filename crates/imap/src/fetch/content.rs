@@ -4,8 +4,8 @@ use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use message::{Structure, structure::Encoding};
+use search::transfer::TransferDecoder;
 
-use super::decoder::TransferDecoder;
 use crate::{
     backend::{Backend, MailboxRef, MessageContent},
     failure::{ImapError, Result, no},
@@ -132,7 +132,8 @@ impl OpenMessage {
 pub(super) struct SectionReader {
     /// What is left of it in the message.
     rest: Range<u64>,
-    decoder: TransferDecoder,
+    /// Without one, only NUL is replaced.
+    decoder: Option<TransferDecoder>,
     /// What is wanted of the octets that are still to be decoded.
     wanted: Range<u64>,
 }
@@ -141,7 +142,7 @@ impl SectionReader {
     pub(super) const fn raw(range: Range<u64>) -> Self {
         Self {
             rest: range,
-            decoder: TransferDecoder::Text,
+            decoder: None,
             wanted: 0..u64::MAX,
         }
     }
@@ -155,17 +156,14 @@ impl SectionReader {
         wanted: Range<u64>,
     ) -> Result<Self> {
         let header = Structure::of(&message.header(backend, part, SectionText::Mime)?);
-        let decoder = match header.parts.first().map(|part| &part.encoding) {
-            Some(Encoding::Base64) => TransferDecoder::Base64 { bits: 0, count: 0 },
-            Some(Encoding::QuotedPrintable) => TransferDecoder::QuotedPrintable(Vec::new()),
-            None | Some(Encoding::SevenBit | Encoding::EightBit | Encoding::Binary) => {
-                TransferDecoder::Binary
-            }
-            Some(_) => return Err(no("[UNKNOWN-CTE] the part has an unknown transfer encoding")),
-        };
+        let encoding = header
+            .parts
+            .first()
+            .map_or(&Encoding::Binary, |part| &part.encoding);
+        let unknown = no("[UNKNOWN-CTE] the part has an unknown transfer encoding");
         Ok(Self {
             rest,
-            decoder,
+            decoder: Some(TransferDecoder::new(encoding).ok_or(unknown)?),
             wanted,
         })
     }
@@ -179,7 +177,12 @@ impl SectionReader {
     ) -> Result<bool> {
         let start = out.len();
         let octets = message.read(backend, &mut self.rest)?.unwrap_or_default();
-        self.decoder.decode(&octets, self.rest.is_empty(), out);
+        if let Some(decoder) = &mut self.decoder {
+            decoder.decode(&octets, self.rest.is_empty(), out);
+        } else {
+            out.extend_from_slice(&octets);
+            replace_nul(out.split_at_mut(start).1);
+        }
         let decoded = (out.len() - start) as u64;
         out.truncate(start + self.wanted.end.min(decoded) as usize);
         out.drain(start..start + self.wanted.start.min(decoded) as usize);
@@ -199,5 +202,15 @@ impl SectionReader {
                 return Ok((size, has_nul));
             }
         }
+    }
+}
+
+/// An ordinary literal must not contain NUL. Like Dovecot we send 0x80, so that all sizes hold.
+pub(super) fn replace_nul(octets: &mut [u8]) {
+    if memchr::memchr(0, octets).is_some() {
+        octets
+            .iter_mut()
+            .filter(|octet| **octet == 0)
+            .for_each(|octet| *octet = 0x80);
     }
 }

@@ -1,40 +1,37 @@
 //! Removes a transfer encoding from a text that comes in chunks. Malformed input is decoded as far as possible. RFC 2045 §6
 
+use message::structure::Encoding;
+
 /// Spaces at the end of a quoted-printable line that are removed.
 const MAX_PADDING: usize = 1000;
 
+/// The state between two chunks.
 #[derive(Clone, Debug)]
-pub(super) enum TransferDecoder {
-    /// Only replaces NUL.
-    Text,
+pub enum TransferDecoder {
     /// Changes nothing.
     Binary,
-    /// With the bits that do not fill an octet yet.
-    Base64 { bits: u16, count: u8 },
+    /// With the bits that do not fill an octet yet, and their number.
+    Base64(u16, u8),
     /// With the octets whose meaning depends on the next ones.
     QuotedPrintable(Vec<u8>),
 }
 
-/// An ordinary literal must not contain NUL. Like Dovecot we send 0x80, so that all sizes hold.
-pub(super) fn replace_nul(octets: &mut [u8]) {
-    if memchr::memchr(0, octets).is_some() {
-        octets
-            .iter_mut()
-            .filter(|octet| **octet == 0)
-            .for_each(|octet| *octet = 0x80);
-    }
-}
-
 impl TransferDecoder {
-    pub(super) fn decode(&mut self, chunk: &[u8], is_last: bool, out: &mut Vec<u8>) {
+    /// `None` if the encoding is unknown.
+    pub const fn new(encoding: &Encoding) -> Option<Self> {
+        match encoding {
+            Encoding::SevenBit | Encoding::EightBit | Encoding::Binary => Some(Self::Binary),
+            Encoding::Base64 => Some(Self::Base64(0, 0)),
+            Encoding::QuotedPrintable => Some(Self::QuotedPrintable(Vec::new())),
+            Encoding::Other(_) => None,
+        }
+    }
+
+    /// Appends what can be decoded so far.
+    pub fn decode(&mut self, chunk: &[u8], is_last: bool, out: &mut Vec<u8>) {
         match self {
-            Self::Text => {
-                let start = out.len();
-                out.extend_from_slice(chunk);
-                replace_nul(out.split_at_mut(start).1);
-            }
             Self::Binary => out.extend_from_slice(chunk),
-            Self::Base64 { bits, count } => {
+            Self::Base64(bits, count) => {
                 out.extend(chunk.iter().filter_map(|octet| base64(*octet, bits, count)))
             }
             Self::QuotedPrintable(held) => {
@@ -99,7 +96,7 @@ mod tests {
     #[test]
     fn chunks_may_end_anywhere() {
         let (base64, quoted) = (
-            TransferDecoder::Base64 { bits: 0, count: 0 },
+            TransferDecoder::Base64(0, 0),
             TransferDecoder::QuotedPrintable(Vec::new()),
         );
         for (decoder, encoded, expected) in [
