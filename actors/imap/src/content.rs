@@ -13,27 +13,34 @@ pub(crate) struct StoredMessage {
     /// The first chunk. All others but the last have the same size.
     first: Bytes,
     reader: BlobReader,
+    store: Store,
+    place: (MailboxKey, Uid),
 }
 
 impl StoredMessage {
     pub(crate) fn open(store: &Store, key: MailboxKey, uid: Uid) -> Result<Self> {
-        let find = || {
-            mailbox::content(&store.snapshot(), key, uid)
-                .map_err(unavailable)?
-                .ok_or(ImapError::Expunged)
-        };
-        let content = find()?;
-        let reader = store.blob_reader(key.tenant, &content.blob);
-        // It may have been expunged just now.
-        let first = reader
-            .chunk(0)
-            .or_else(|why| find().and_then(|_| Err(unavailable(why))))?;
-        Ok(Self {
+        let content = find(store, (key, uid))?;
+        let mut message = Self {
             prefix: content.prefix,
-            first,
-            reader,
-        })
+            first: Bytes::new(),
+            reader: store.blob_reader(key.tenant, &content.blob),
+            store: store.clone(),
+            place: (key, uid),
+        };
+        message.first = message.chunk(0)?;
+        Ok(message)
     }
+
+    fn chunk(&self, number: u32) -> Result<Bytes> {
+        // It may have been expunged just now.
+        let explain = |why| find(&self.store, self.place).and_then(|_| Err(unavailable(why)));
+        self.reader.chunk(number).or_else(explain)
+    }
+}
+
+fn find(store: &Store, (key, uid): (MailboxKey, Uid)) -> Result<mailbox::Content> {
+    let content = mailbox::content(&store.snapshot(), key, uid);
+    content.map_err(unavailable)?.ok_or(ImapError::Expunged)
 }
 
 impl MessageContent for StoredMessage {
@@ -44,7 +51,7 @@ impl MessageContent for StoredMessage {
         let size = self.first.len().max(1);
         let chunk = match offset / size {
             0 => self.first.clone(),
-            number => self.reader.chunk(number as u32).map_err(unavailable)?,
+            number => self.chunk(number as u32)?,
         };
         if offset % size >= chunk.len() {
             return Err(unavailable(format_args!(
@@ -53,5 +60,28 @@ impl MessageContent for StoredMessage {
             )));
         }
         Ok(chunk.slice(offset % size..))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commits::Commits;
+
+    #[tokio::test]
+    async fn a_message_that_is_expunged_while_it_is_read_is_no_storage_error() -> Result<()> {
+        let fixture = fixture::Fixture::new().await;
+        let (inbox, now) = (fixture.inbox, fixture.clock.timestamp());
+        let mut commits = Commits::new(fixture.node.clone(), Default::default(), false);
+        commits.begin_upload(inbox.tenant, 300_000, Default::default(), now)?;
+        commits.upload(&b"x\r\n".repeat(100_000)).await?;
+        let (_, uid) = commits.append(inbox, 1, None).await?;
+        let message = StoredMessage::open(&fixture.store, inbox, Uid::new(uid))?;
+        assert_eq!(message.read(299_997)?, "x\r\n");
+        commits
+            .expunge(inbox, &[uid].into_iter().collect(), false)
+            .await?;
+        assert_eq!(message.read(299_997), Err(ImapError::Expunged));
+        Ok(())
     }
 }

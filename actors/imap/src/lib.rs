@@ -222,6 +222,7 @@ impl Actor for ImapSession {
         let activity = match session.user() {
             None => "waits for a log-in",
             Some(_) if session.is_idle() => "waits in IDLE",
+            Some(_) if session.is_searching() => "searches",
             Some(_) if session.is_appending() => "receives a message",
             Some(_) => "waits for a command",
         };
@@ -249,8 +250,10 @@ impl State {
         let may_block = session.user().is_some();
         let turn = async move {
             let input = match (&input, ending) {
+                (_, Some(reason)) if !matches!(input, Input::Continue) || session.is_searching() => {
+                    ImapInput::End(reason)
+                }
                 (Input::Continue, _) => ImapInput::Continue,
-                (_, Some(reason)) => ImapInput::End(reason),
                 (Input::Start, _) => ImapInput::Connected(sasl::security(tls.as_deref())),
                 (Input::Secured(tls), _) => ImapInput::Secured(sasl::security(Some(tls))),
                 (Input::Bytes(octets), _) => ImapInput::Received(octets),

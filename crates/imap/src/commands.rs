@@ -47,12 +47,12 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
         ("IDLE", false) => idle::idle(cx, args),
         ("SELECT", false) => select::select(cx, args, false),
         ("EXAMINE", false) => select::select(cx, args, true),
+        ("SEARCH", _) => search::search(cx, args),
         _ if cx.session.has_crashed => Err(ImapError::Crashed),
 
         ("FETCH", _) => fetch::fetch(cx, args).await,
         ("STORE", _) => store::store(cx, args).await,
         ("EXPUNGE", _) => expunge::expunge(cx, args).await,
-        ("SEARCH", _) => search::search(cx, args),
         ("SORT", _) => sort::sort(cx, args),
         ("THREAD", _) => thread::thread(cx, args),
         (_, true) => Err(bad("unknown UID command")),

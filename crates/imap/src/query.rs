@@ -30,6 +30,8 @@ use crate::{
 
 /// The work of a turn. The unit is a key that is tested or an octet that is decoded: about 10 ns.
 const TURN_WORK: usize = 1 << 20;
+/// Turns after which something is sent. It keeps the client waiting, and ends the work if the client has gone.
+const PROGRESS_TURNS: u32 = 256;
 /// The work of reading a record of the store.
 const READ_WORK: usize = 1000;
 
@@ -41,6 +43,7 @@ pub(crate) struct Query {
     by_uid: bool,
     /// The last UID that was examined.
     done: u32,
+    turns: u32,
     /// The UIDs that match.
     found: NumberSet,
     results: Results,
@@ -98,6 +101,7 @@ pub(crate) fn begin(
         matcher: Matcher::new(cx.session.selected()?.mailbox, criteria),
         by_uid: cx.by_uid,
         done: 0,
+        turns: 0,
         found: NumberSet::default(),
         results,
     };
@@ -116,6 +120,10 @@ pub(crate) fn step(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<
     let (first, last) = query.matcher.criteria.bounds;
     for row in view.range(first.max(query.done.saturating_add(1))..=last) {
         if work >= TURN_WORK {
+            query.turns += 1;
+            if query.turns % PROGRESS_TURNS == 0 {
+                put!(cx.out, "* OK still searching\r\n");
+            }
             return Ok(false);
         }
         match query.examine(row, selected, cx.backend) {

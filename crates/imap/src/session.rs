@@ -243,6 +243,11 @@ impl Session {
         self.reader.is_in_literal()
     }
 
+    /// Whether a search is running, which can be [ended](crate::ImapInput::End) between two turns.
+    pub fn is_searching(&self) -> bool {
+        matches!(self.replies.front(), Some(QueuedReply::Query(_)))
+    }
+
     /// Whether the client waits in IDLE.
     pub const fn is_idle(&self) -> bool {
         matches!(self.expecting, Expecting::Done)

@@ -82,7 +82,10 @@ impl Session {
             ImapInput::Changed => changed(&mut cx),
             ImapInput::Timeout if now < cx.session.expires => put!(cx.out, "* OK still here\r\n"),
             ImapInput::Timeout => cx.bye("inactive for too long"),
-            ImapInput::End(reason) => cx.bye(reason),
+            ImapInput::End(reason) => {
+                cx.session.completion = None;
+                cx.bye(reason);
+            }
         }
         // Before the mailbox is read, so that no change is missed.
         cx.backend.watch(cx.session.watched());

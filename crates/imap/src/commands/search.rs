@@ -34,7 +34,10 @@ pub(super) fn search(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
         true => Results::Extended(options),
         false => Results::Numbers,
     };
-    let completion = query::begin(cx, args, charset.as_deref().unwrap_or(b"UTF-8"), results);
+    let completion = match cx.session.has_crashed {
+        true => Err(ImapError::Crashed),
+        false => query::begin(cx, args, charset.as_deref().unwrap_or(b"UTF-8"), results),
+    };
     // A search that ends with NO, now or in a later turn, saves nothing. RFC 5182 §2.1
     if options.save && !matches!(completion, Err(ImapError::Bad(_))) {
         cx.session.selected()?.saved = Arc::default();
