@@ -24,6 +24,7 @@ mod outbound;
 mod proxy;
 mod queue;
 mod reload;
+mod search;
 mod sendmail;
 mod service;
 mod sessions;
