@@ -19,8 +19,6 @@ use crate::Owner;
 /// The name of a block while it is written.
 pub(crate) const UNFINISHED: &str = "new";
 
-type BlockFile<'a> = StoredBlock<&'a dyn Fn(Range<usize>) -> Option<Vec<u8>>>;
-
 #[derive(Clone)]
 pub(crate) struct IndexFiles(Arc<Path>);
 
@@ -46,7 +44,7 @@ impl IndexFiles {
         &self,
         owner: Owner,
         block: u32,
-        read: impl FnOnce(BlockFile<'_>) -> Option<T>,
+        read: impl FnOnce(StoredBlock<'_>) -> Option<T>,
     ) -> Option<T> {
         let path = self.directory(owner).join(block.to_string());
         let file = File::open(&path).ok()?;
@@ -56,7 +54,7 @@ impl IndexFiles {
             file.read_exact_at(&mut octets, range.start as u64).ok()?;
             Some(octets)
         };
-        let result = BlockFile::open(&octets).and_then(read);
+        let result = StoredBlock::open(octets).and_then(read);
         if result.is_none() {
             tracing::info!(target: "angarium::store", file = %path.display(), "deleting a damaged or outdated block of the search index");
             crate::report(self.remove(owner, block));

@@ -246,17 +246,19 @@ fn checksum(number: usize, section: &[u8]) -> [u8; 4] {
     hasher.finalize().to_le_bytes()
 }
 
+type ReadRange<'r> = dyn Fn(Range<usize>) -> Option<Vec<u8>> + 'r;
+
 /// An encoded block, of which only the needed sections are read. All functions return `None` if it is damaged.
-pub struct StoredBlock<R> {
-    read: R,
+pub struct StoredBlock<'r> {
+    read: Box<ReadRange<'r>>,
     /// Where the first section begins, and where each ends.
     offsets: Vec<usize>,
     sections: [OnceCell<Option<Vec<u8>>>; SECTIONS],
 }
 
-impl<R: Fn(Range<usize>) -> Option<Vec<u8>>> StoredBlock<R> {
+impl<'r> StoredBlock<'r> {
     /// The block whose octets `read` returns.
-    pub fn open(read: R) -> Option<Self> {
+    pub fn open(read: impl Fn(Range<usize>) -> Option<Vec<u8>> + 'r) -> Option<Self> {
         let ends = read(0..4 * SECTIONS)?;
         let ends = ends
             .as_chunks()
@@ -265,7 +267,7 @@ impl<R: Fn(Range<usize>) -> Option<Vec<u8>>> StoredBlock<R> {
             .map(|end| u32::from_le_bytes(*end) as usize);
         Some(Self {
             offsets: [4 * SECTIONS].into_iter().chain(ends).collect(),
-            read,
+            read: Box::new(read),
             sections: Default::default(),
         })
     }

@@ -1,5 +1,3 @@
-use std::ops::Range;
-
 use proptest::{collection::vec, prelude::*, sample::select};
 
 use crate::{
@@ -104,9 +102,7 @@ fn document(id: u32, message: usize) -> Document {
     Document::new(id, [message as u8 / 2; 3], message as u32 % 2)
 }
 
-type Section = Option<Vec<u8>>;
-
-fn open(encoded: &[u8]) -> Option<StoredBlock<impl Fn(Range<usize>) -> Section>> {
+fn open(encoded: &[u8]) -> Option<StoredBlock<'_>> {
     StoredBlock::open(|range| encoded.get(range).map(<[u8]>::to_vec))
 }
 
