@@ -1,6 +1,14 @@
 //! Users send mail to other servers. A smart host is the other server, so that no DNS is needed.
 
+use std::time::Duration;
+
 use anyhow::Result;
+use message::{CommandId, DomainName};
+use runtime::clock::Clock;
+use store::{
+    command::{Command, DEFAULT_TENANT, PauseDomain, Proposal},
+    record::spool::Pause,
+};
 use testkit::{Client, MailServer, Node, PASSWORD, eventually, message_id};
 
 const ALICE: &str = "alice@example.org";
@@ -446,5 +454,38 @@ async fn routes_lead_to_other_software_or_refuse_mail() -> Result<()> {
         text.starts_with("Return-Path: <a@client.example>\n") && text.ends_with("\n\nToday?\n"),
         "{text}"
     );
+    node.stop().await
+}
+
+#[tokio::test]
+async fn mail_for_a_paused_domain_takes_no_place_among_the_queues() -> Result<()> {
+    let (node, mut other) = servers(|_| None).await?;
+    let (mut alice, mut shell) = (node.submission(ALICE, PASSWORD).await?, node.shell().await?);
+    // This starts the scheduler.
+    alice.send_message(ALICE, &[FRIEND], TEXT).await?;
+    other.next().await?;
+    let since = Clock::system().timestamp();
+    let pause = Command::PauseDomain(PauseDomain {
+        tenant: DEFAULT_TENANT,
+        domain: DomainName::parse(b"a.test")?,
+        pause: Some(Pause {
+            since,
+            until: since + Duration::from_secs(3600),
+            why: Default::default(),
+            failures: 1,
+        }),
+    });
+    node.server
+        .store
+        .propose(Proposal::new(CommandId::from_bytes([1; 16]), since, pause))
+        .await?;
+    alice
+        .send_message(ALICE, &["friend@a.test", FRIEND], TEXT)
+        .await?;
+    other.next().await?;
+    let queue = node.row("/tenants/default/queues/remote/a.test");
+    assert!(queue.is_none(), "{queue:?}");
+    shell.run("queue retry --domain a.test").await?;
+    assert_eq!(other.next().await?.envelope[1], "RCPT TO:<friend@a.test>");
     node.stop().await
 }

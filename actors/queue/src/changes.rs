@@ -125,7 +125,10 @@ impl Action {
     /// What it does, and why there may be nothing to do.
     fn describe(&self, mail: &str) -> (String, &'static str) {
         match self {
-            Self::Hold => (format!("hold {mail}"), "nothing to hold: it is held already"),
+            Self::Hold => (
+                format!("hold {mail}"),
+                "nothing to hold: there is no such mail, or it is held already",
+            ),
             Self::Release => (
                 format!("release {mail}"),
                 "nothing to release: it is due or being delivered",

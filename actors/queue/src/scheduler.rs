@@ -1,9 +1,10 @@
 //! The scheduler: starts a queue for each domain on other servers that has due mail, in turn.
 //!
-//! Supervised by `/tenants/<tenant>/queues` (permanent). It keeps no list of domains: it reads them in the due index at its start
+//! Supervised by `/tenants/<tenant>/queues` (permanent). It reads the domains in the due index at its start
 //! and then at an interval, so nothing is lost when it dies. Notifications only make that faster.
 
 use std::{
+    collections::HashMap,
     fmt::Display,
     sync::{
         Arc, PoisonError,
@@ -33,6 +34,9 @@ use crate::{
 /// Queues of domains that run at once.
 pub const MAX_QUEUES: usize = 256;
 
+/// Paused domains that are remembered. New mail for others starts a queue that finds the pause and ends.
+const MAX_PAUSES: usize = 16_384;
+
 /// The due index is read at least this often.
 const READ_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -50,6 +54,8 @@ const READ_SHARE: u32 = 20;
 pub enum Msg {
     /// A domain has mail at this time. May be lost.
     Due(DomainName, Timestamp),
+    /// A domain is paused until this time, which is past if the pause has ended.
+    Paused(DomainName, Timestamp),
     /// Notifications were lost.
     Missed,
     /// Sent by its timer: read the due index.
@@ -61,6 +67,7 @@ pub enum Msg {
 /// Domains with due mail.
 pub struct DueDomains {
     due: Vec<DomainPlace>,
+    paused: Vec<(DomainName, Timestamp)>,
     /// Whether any domain has mail, due now or later.
     has_any: bool,
     /// Whether the list ends because it is long.
@@ -93,6 +100,8 @@ pub struct State {
     partition: Partition,
     /// The last domain whose queue was started, so that all have their turn.
     last: Option<DomainPlace>,
+    /// Until when domains are paused. Their queues would take the places of those that can send.
+    pauses: HashMap<DomainName, Timestamp>,
     is_reading: bool,
     /// Notifications have come since the due index was read.
     is_notified: bool,
@@ -118,6 +127,7 @@ impl Actor for Scheduler {
             partition: Partition::of_message(args.node.ids.id()),
             args,
             last: None,
+            pauses: HashMap::new(),
             is_reading: false,
             is_notified: false,
             next_read: now,
@@ -129,16 +139,17 @@ impl Actor for Scheduler {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
-            Msg::Due(domain, due) => {
-                state.is_notified = true;
-                state.args.has_mail.store(true, Relaxed);
-                if due > state.args.node.clock.timestamp() {
-                    state.read_at(ctx, due);
-                } else if !state.start(&(state.partition, domain), due) || state.is_crowded() {
-                    state.read_after(ctx, CROWDED_INTERVAL);
+            Msg::Due(domain, due) => state.due(ctx, domain, due),
+            Msg::Paused(domain, until) => {
+                if state.pauses.remove(&domain).is_some() || state.pauses.len() < MAX_PAUSES {
+                    state.pauses.insert(domain.clone(), until);
                 }
+                // After the pause, everything is due that was before.
+                let is_over = until <= state.args.node.clock.timestamp();
+                state.due(ctx, domain, if is_over { Timestamp::EPOCH } else { until });
             }
             Msg::Missed => {
+                state.pauses.clear();
                 for queue in state.args.queues.all_running() {
                     let _ = queue.cast(remote::Msg::Wake(None));
                 }
@@ -158,6 +169,17 @@ impl Actor for Scheduler {
 }
 
 impl State {
+    fn due(&mut self, ctx: &Context<Msg>, domain: DomainName, due: Timestamp) {
+        self.is_notified = true;
+        self.args.has_mail.store(true, Relaxed);
+        let earliest = self.pauses.get(&domain).map_or(due, |until| due.max(*until));
+        if earliest > self.args.node.clock.timestamp() {
+            self.read_at(ctx, earliest);
+        } else if !self.start(&(self.partition, domain), due) || self.is_crowded() {
+            self.read_after(ctx, CROWDED_INTERVAL);
+        }
+    }
+
     /// Starts the queue of a domain, or tells it that more is due from a time on; `false` if too many run.
     fn start(&self, (partition, domain): &DomainPlace, since: Timestamp) -> bool {
         let destination = Destination::Remote(domain.clone());
@@ -189,6 +211,7 @@ impl State {
         (self.is_reading, self.is_notified) = (true, false);
         let (node, tenant, last) = (self.args.node.clone(), self.args.tenant, self.last.clone());
         let (now, me, queues) = (node.clock.timestamp(), ctx.address(), self.args.queues.clone());
+        self.pauses.retain(|_, until| *until > now);
         while self.reader.try_join_next().is_some() {}
         self.reader.spawn(async move {
             let is_running = move |domain: &DomainName| queues.running(domain.as_str()).is_some();
@@ -209,7 +232,16 @@ impl State {
         let is_from_start = self.last.is_none();
         let has_mail = found.has_any || self.is_notified || !is_from_start;
         self.args.has_mail.store(has_mail, Relaxed);
+        for (domain, until) in found
+            .paused
+            .into_iter()
+            .take(MAX_PAUSES.saturating_sub(self.pauses.len()))
+        {
+            // A notification is newer than what was read.
+            self.pauses.entry(domain).or_insert(until);
+        }
         for place in found.due {
+            self.pauses.remove(&place.1);
             if !self.start(&place, Timestamp::EPOCH) {
                 return self.read_after(ctx, CROWDED_INTERVAL);
             }
@@ -248,6 +280,7 @@ fn unreadable(why: &dyn Display) -> DueDomains {
     tracing::error!(target: "angarium::queue", %why, "cannot read which domains have mail");
     DueDomains {
         due: Vec::new(),
+        paused: Vec::new(),
         has_any: true,
         has_more: false,
         took: Duration::ZERO,
@@ -263,17 +296,16 @@ fn due_domains(
     is_running: &dyn Fn(&DomainName) -> bool,
 ) -> Result<DueDomains, StoreError> {
     let (started, view) = (Instant::now(), store.snapshot());
-    let (mut due, mut has_any) = (Vec::new(), false);
+    let (mut due, mut paused, mut has_any) = (Vec::new(), Vec::new(), false);
     while due.len() < MAX_QUEUES {
         let Some(place) = domain_after(&view, tenant, last.as_ref())? else {
             break;
         };
         has_any = true;
-        let is_paused =
-            || Ok::<_, StoreError>(pause(&view, tenant, &place.1)?.is_some_and(|pause| pause.holds(now)));
         let queue = Destination::Remote(place.1.clone());
-        if !is_running(&place.1) && !is_paused()? && !read_due(store, tenant, &queue, now, 1)?.rows.is_empty()
-        {
+        if let Some(pause) = pause(&view, tenant, &place.1)?.filter(|pause| pause.holds(now)) {
+            paused.extend((paused.len() < MAX_PAUSES).then(|| (place.1.clone(), pause.until)));
+        } else if !is_running(&place.1) && !read_due(store, tenant, &queue, now, 1)?.rows.is_empty() {
             due.push(place.clone());
         }
         last = Some(place);
@@ -281,6 +313,7 @@ fn due_domains(
     Ok(DueDomains {
         has_more: due.len() >= MAX_QUEUES,
         due,
+        paused,
         has_any,
         took: started.elapsed(),
     })
@@ -339,6 +372,7 @@ mod tests {
         };
         let all = find(None);
         assert_eq!(names(&all), ["a.test", "b.test"]);
+        assert_eq!(all.paused, [(domain("paused.test"), now + hour)]);
         let rest = find(Some(all.due[0].clone()));
         assert_eq!(names(&rest), ["b.test"]);
         assert!(rest.has_any && find(Some(all.due[1].clone())).has_any);

@@ -167,17 +167,16 @@ impl State {
                     ..
                 } => match destination {
                     Destination::Local => self.notify_queue(*tenant, local::Msg::Deferred(*due)),
-                    Destination::Remote(domain) => self.notify_scheduler(*tenant, domain, *due),
+                    Destination::Remote(domain) => {
+                        self.notify_scheduler(*tenant, scheduler::Msg::Due(domain.clone(), *due))
+                    }
                 },
                 Change::Paused {
                     tenant,
                     domain,
                     until,
                 } => {
-                    // After the pause, everything is due that was before.
-                    let is_over = *until <= args.node.clock.timestamp();
-                    let due = if is_over { Timestamp::EPOCH } else { *until };
-                    self.notify_scheduler(*tenant, domain, due);
+                    self.notify_scheduler(*tenant, scheduler::Msg::Paused(domain.clone(), *until));
                 }
                 Change::Mailbox(changed) => self.mailbox_changed(changed),
                 Change::MailboxList { account, .. } => args.watchers.wake(account.id()),
@@ -193,7 +192,7 @@ impl State {
             }
         }
         for ((tenant, domain), due) in due {
-            self.notify_scheduler(tenant, domain, due);
+            self.notify_scheduler(tenant, scheduler::Msg::Due(domain.clone(), due));
         }
         for (tenant, messages) in accepted {
             self.notify_queue(tenant, local::Msg::Accepted(messages));
@@ -207,10 +206,9 @@ impl State {
         queue.start();
     }
 
-    /// Tells the scheduler of a tenant that a domain has mail at a time, or starts it: then it reads the store.
-    fn notify_scheduler(&self, tenant: TenantId, domain: &DomainName, due: Timestamp) {
+    /// Notifies the scheduler of a tenant, or starts it: then it reads the store.
+    fn notify_scheduler(&self, tenant: TenantId, msg: scheduler::Msg) {
         let tenant = self.args.tenants.tenant(tenant);
-        let msg = scheduler::Msg::Due(domain.clone(), due);
         if tenant.scheduler.cast(msg).is_err() {
             tenant.queue.start();
         }
