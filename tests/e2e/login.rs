@@ -204,6 +204,21 @@ fn access_tokens_of_the_provider_are_accepted() -> Result<()> {
                 client.command("QUIT").await?;
             }
         }
+        let mut client = node.connect("imap").await?;
+        assert!(
+            client
+                .expect("* OK")
+                .await?
+                .contains("AUTH=OAUTHBEARER AUTH=XOAUTH2")
+        );
+        let [wrong, right] = [BOB, ALICE].map(|user| encode(&format!("user={user}\x01auth={valid}\x01\x01")));
+        client
+            .ask(&format!("a AUTHENTICATE XOAUTH2 {wrong}"), &format!("+ {error}"))
+            .await?;
+        client.ask("", "a NO [AUTHENTICATIONFAILED]").await?;
+        client
+            .ask(&format!("b AUTHENTICATE XOAUTH2 {right}"), "b OK")
+            .await?;
         assert!(requests.lock().unwrap()[0].starts_with("GET /realm/.well-known/openid-configuration "));
         node.stop().await
     })

@@ -61,6 +61,7 @@ pub(crate) async fn run<P: Protocol>(
         compression: None,
         unread: Bytes::new(),
         has_received: false,
+        is_unanswered: false,
         output: OutputQueue::default(),
         deadline: DeadlineTimer::new(clock),
         disconnect_check: DeadlineTimer::new(clock),
@@ -83,6 +84,8 @@ struct IoTask<P: Protocol> {
     compression: Option<Box<Compression>>,
     unread: Bytes,
     has_received: bool,
+    /// Nothing was sent since the last input.
+    is_unanswered: bool,
     output: OutputQueue,
     /// Until when the client must send something, or read our output.
     deadline: DeadlineTimer,
@@ -134,6 +137,9 @@ impl<P: Protocol> IoTask<P> {
 
     /// Waits for input, a shutdown, the deadline, or a wake-up.
     async fn wait(&mut self) -> io::Result<Step> {
+        if P::QUICK_ACK && std::mem::take(&mut self.is_unanswered) {
+            self.stream.acknowledge();
+        }
         let read = async {
             match &mut self.compression {
                 Some(compression) => Box::pin(compression.read(&mut self.stream, &self.unread)).await,
@@ -158,6 +164,7 @@ impl<P: Protocol> IoTask<P> {
 
     /// Closes the connection if the client begins with a PROXY header: a trusted proxy's was removed before.
     fn received(&mut self) -> Step {
+        self.is_unanswered = true;
         let is_first = !std::mem::replace(&mut self.has_received, true);
         if !is_first || !proxy::is_signature(&self.unread) {
             return Step::Read;
@@ -284,6 +291,7 @@ impl<P: Protocol> IoTask<P> {
         if self.output.len() == 0 {
             return Ok(());
         }
+        self.is_unanswered = false;
         if let Some(compression) = &mut self.compression {
             compression.deflate(&mut self.output)?;
         }

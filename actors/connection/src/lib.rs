@@ -57,6 +57,9 @@ pub trait Protocol: Sized + 'static {
     const OPEN: &'static Gauge;
     /// Whether sessions are idle for long, so that TCP must detect clients that are gone.
     const KEEPALIVE: bool = false;
+    /// Whether input without a reply is acknowledged at once. A client that writes a command in pieces otherwise waits 40 ms
+    /// for the delayed ACK before it sends the next one (Nagle's algorithm).
+    const QUICK_ACK: bool = false;
 }
 
 /// A copy of the protocol state after a turn.

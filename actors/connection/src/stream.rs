@@ -81,12 +81,26 @@ impl Stream {
         }))
     }
 
+    fn socket(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Plain(socket) => Some(socket),
+            Self::Tls(stream) => Some(stream.get_ref().0),
+            Self::Closed => None,
+        }
+    }
+
+    /// Sends a delayed ACK now. If that fails, it is sent later.
+    pub(crate) fn acknowledge(&self) {
+        #[cfg(target_os = "linux")]
+        if let Some(socket) = self.socket() {
+            drop(SockRef::from(socket).set_tcp_quickack(true));
+        }
+    }
+
     /// Whether the client has closed its end, even if there is unread input before that.
     pub(crate) async fn is_disconnected(&self) -> bool {
-        let socket = match self {
-            Self::Plain(socket) => socket,
-            Self::Tls(stream) => stream.get_ref().0,
-            Self::Closed => return true,
+        let Some(socket) = self.socket() else {
+            return true;
         };
         tokio::select! {
             biased;

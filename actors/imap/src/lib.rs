@@ -52,6 +52,7 @@ impl Protocol for Imap {
     const OPENED: &'static telemetry::metric::Counter = &telemetry::IMAP_CONNECTIONS_OPENED;
     const OPEN: &'static telemetry::metric::Gauge = &telemetry::IMAP_CONNECTIONS_OPEN;
     const KEEPALIVE: bool = true;
+    const QUICK_ACK: bool = true;
 }
 
 /// The settings for clients of a listener, or for its clients on this machine.

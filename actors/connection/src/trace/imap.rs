@@ -10,7 +10,16 @@ const COMMANDS: &str = "APPEND CAPABILITY CHECK CLOSE COMPRESS COPY CREATE DELET
     GETACL GETMETADATA GETQUOTA GETQUOTAROOT ID IDLE LIST LISTRIGHTS LOGOUT LSUB MOVE MYRIGHTS NAMESPACE NOOP NOTIFY RENAME \
     REPLACE SEARCH SELECT SETACL SETQUOTA SORT STARTTLS STATUS STORE SUBSCRIBE THREAD UID UNSELECT UNSUBSCRIBE XLIST";
 /// A FETCH reply is cut after the first of these. Metadata may be secret, too.
-const PRIVATE: [&str; 6] = ["BODY", "BINARY", "RFC822", "ENVELOPE", "PREVIEW", "METADATA"];
+const PRIVATE: [&str; 8] = [
+    "BODY",
+    "BINARY",
+    "RFC822 ",
+    "RFC822.HEADER",
+    "RFC822.TEXT",
+    "ENVELOPE",
+    "PREVIEW",
+    "METADATA",
+];
 
 /// The first line of a command without passwords. The rest are literals and the arguments between them.
 pub(super) fn command(input: &[u8]) -> String {

@@ -82,7 +82,9 @@ fn before_message(
         .is_at(" \"")
         .then(|| date::parse_date_time(&args.space()?.text()?).ok_or(bad("invalid date")));
     let date = date.transpose()?;
-    appending.is_utf8 = args.space()?.accept("UTF8 (");
+    // IMAPClient for Python sends two spaces between messages.
+    args.space()?.accept(" ");
+    appending.is_utf8 = args.accept("UTF8 (");
     appending.is_binary = args.accept("~");
     let (size, is_synchronizing) = args.literal_size()?;
     if !args.rest().is_empty() {
