@@ -37,6 +37,7 @@ bind = "127.0.0.1:$((P + 3))"
 [listeners.imaps]
 bind = "127.0.0.1:$((P + 4))"
 [auth]
+default_domain = "bench.test"
 remember = "${REMEMBER:-5m}"
 [log]
 level = "warn"
