@@ -123,7 +123,7 @@ section! {
         /// The interval of "* OK" during IDLE. It keeps connections through NAT open, and detects clients that are gone.
         keepalive: Duration = 2 * MINUTE, Duration::from_secs(1)..=DAY;
 
-        /// Consecutive commands with errors after which a session is closed.
+        /// Malformed commands in a row after which a client that has not logged in is disconnected.
         max_errors: u32 = 20, 1..=100_000;
 
         /// Failed log-ins after which a session is closed.

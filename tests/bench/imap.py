@@ -1,6 +1,6 @@
 """Measures an IMAP server with the accounts of angarium.sh: imap.py HOST:PORT WHAT.
 
-  list [COUNT]          lists and searches a mailbox of 10,000 messages of 4 KiB
+  list [COUNT]          lists and searches a mailbox of 10,000 messages of 4 KiB; run it again when the index is built
   notify [COUNT]        the time from sending an APPEND until an idle session has its EXISTS
   idle PID [COUNT]      the memory of 10,000 sessions in IDLE; use a server that was just started
   idle-tls PID [COUNT]  the same with STARTTLS

@@ -20,13 +20,13 @@ use crate::{
 };
 
 /// A turn ends when it has written this much. The last item or chunk may exceed it.
-pub(crate) const TURN_OCTETS: usize = 128 << 10;
+pub(crate) const TURN_OCTETS: usize = 256 << 10;
 
 /// A turn also ends when it has read this much without sending it, as BINARY.SIZE does.
 const TURN_READ_OCTETS: u64 = 4 << 20;
 
 /// Messages whose summaries are read together.
-const BATCH: usize = 64;
+const BATCH: usize = 128;
 
 /// The FETCH replies for a set of messages, and how far they are written.
 #[derive(Clone, Debug)]
@@ -71,6 +71,9 @@ impl FetchReplies {
             .flat_map(|range| view.range(range));
         let is_listing = self.items.iter().any(FetchItem::is_in_summary);
         let mut octets_read = 0;
+        if uids.len() as usize > BATCH {
+            out.reserve(TURN_OCTETS + TURN_OCTETS / 8);
+        }
         loop {
             let batch: Vec<&MessageRow> = rows.by_ref().take(BATCH).collect();
             let uids: Vec<u32> = batch.iter().filter(|_| is_listing).map(|row| row.uid).collect();
@@ -79,6 +82,7 @@ impl FetchReplies {
                 .summaries(self.mailbox, &uids)
                 .unwrap_or_default()
                 .into_iter();
+            let start = out.len();
             for row in &batch {
                 if out.len() >= TURN_OCTETS || octets_read >= TURN_READ_OCTETS {
                     return Ok(false);
@@ -95,8 +99,9 @@ impl FetchReplies {
                 }
                 octets_read += reply.message.octets_read;
             }
-            if batch.len() < BATCH {
-                return Ok(true);
+            // The summaries of a batch that does not fit would be read twice.
+            if batch.len() < BATCH || 2 * out.len() - start > TURN_OCTETS {
+                return Ok(batch.len() < BATCH);
             }
         }
     }
