@@ -3,6 +3,7 @@
 //! Long ones end when their client goes away. There is no job that continues them: the same command does the rest.
 
 mod export;
+mod exporter;
 mod import;
 mod inspect;
 mod maildir;

@@ -21,7 +21,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::{
-    export::{Exporter, file_levels, level_of_file, write_line},
+    exporter::{Exporter, file_levels, level_of_file, write_line},
     import::{self, Folder, Importer, MAX_FOLDERS, MAX_MESSAGE, MAX_MESSAGES, too_many},
     report::TransferReport,
 };

@@ -21,7 +21,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::{
-    export::{Exporter, MARKER, file_levels, level_of_file, write_line},
+    exporter::{Exporter, MARKER, file_levels, level_of_file, write_line},
     import::{self, Folder, Importer, MAX_FOLDERS, MAX_MESSAGE, too_many},
     maildir::{LINK, entries, file_name, flags_of, letters_of},
     report::TransferReport,
