@@ -37,6 +37,8 @@ struct ProposedCommands {
     /// Counts the starts of the actor. The turn of a killed one may still be running on the thread pool; it proposes nothing more.
     generation: u32,
     ids: VecDeque<CommandId>,
+    /// The messages of a COPY or MOVE. A repeated turn would not find all that were moved.
+    copying: Option<NumberSet>,
 }
 
 impl TurnJournal {
@@ -74,7 +76,14 @@ impl Commits {
 
     pub(crate) fn end_turn(&mut self) {
         self.lost = None;
-        self.journal.lock().ids = VecDeque::new();
+        let mut proposed = self.journal.lock();
+        (proposed.ids, proposed.copying) = (VecDeque::new(), None);
+    }
+
+    /// The journal, unless the actor of this turn was killed.
+    fn proposed(&self) -> Result<MutexGuard<'_, ProposedCommands>> {
+        let proposed = Some(self.journal.lock()).filter(|proposed| proposed.generation == self.generation);
+        proposed.ok_or(ImapError::Crashed)
     }
 
     /// Commits a command that reads this many messages. In a repeated turn, looks up what became of it instead.
@@ -89,10 +98,7 @@ impl Commits {
             store.read_ahead(&proposal);
         }
         let answer = {
-            let mut proposed = self.journal.lock();
-            if proposed.generation != self.generation {
-                return Err(ImapError::Crashed);
-            }
+            let mut proposed = self.proposed()?;
             proposed.ids.push_back(proposal.id);
             store.propose(proposal)
         };
@@ -168,7 +174,12 @@ impl Commits {
     /// A move that fails leaves each message in one of the two mailboxes (RFC 6851 §3.3); a copy is undone.
     pub(crate) async fn copy(&mut self, copy: CopyMessages, uids: &NumberSet) -> Result<CopiedUids> {
         let mut copied = CopiedUids::default();
-        let result = self.copy_batches(&copy, uids, &mut copied).await;
+        let uids = self
+            .proposed()?
+            .copying
+            .get_or_insert_with(|| uids.clone())
+            .clone();
+        let result = self.copy_batches(&copy, &uids, &mut copied).await;
         if result.is_err() && !copy.remove {
             self.lost = None;
             self.expunge(copy.to, &copied.copies, false).await?;

@@ -43,6 +43,8 @@ pub(super) fn replace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Com
         .transpose()?;
     require(cx.rights()?, REMOVING)?;
     let uid = cx.messages(&SequenceSet::Ranges(vec![[number; 2]]))?.last();
+    // After a crash, this command itself may have removed the message.
+    let uid = uid.or(number.filter(|_| cx.by_uid && cx.session.has_crashed));
     begin(cx, args, Some((mailbox, uid.ok_or(no("no such message"))?)))
 }
 
