@@ -112,6 +112,12 @@ impl Load {
         self.spawn(Work::Read(account), tolerance);
     }
 
+    /// Adds an IMAP session that appends messages to the INBOX of an account, and reads them.
+    pub(crate) fn imap_user(&mut self, account: usize, tolerance: Tolerance, rng: &mut StdRng) {
+        let rng = Box::new(StdRng::seed_from_u64(rng.random()));
+        self.spawn(Work::Imap(account, rng), tolerance);
+    }
+
     /// Adds sessions that inspect the server through its administration socket.
     pub(crate) fn operators(&mut self, count: usize, tolerance: Tolerance) {
         (0..count).for_each(|_| self.spawn(Work::Operate, tolerance));
@@ -140,6 +146,7 @@ impl Load {
 enum Work {
     Send(Range<usize>, Box<StdRng>),
     Read(usize),
+    Imap(usize, Box<StdRng>),
     Operate,
 }
 
@@ -156,6 +163,7 @@ impl Session {
             let (name, ended) = match &mut work {
                 Work::Send(to, rng) => ("a sender", self.send_mail(server, to, rng).await),
                 Work::Read(account) => ("a reader", self.read_mail(server, *account).await),
+                Work::Imap(account, rng) => ("an IMAP user", self.use_imap(server, *account, rng).await),
                 Work::Operate => ("an operator", self.operate().await),
             };
             let Err(why) = ended else {
@@ -270,6 +278,41 @@ impl Session {
             pause(PAUSE).await;
         }
         pop3.quit().await
+    }
+
+    async fn use_imap(&self, server: Addresses, account: usize, rng: &mut StdRng) -> anyhow::Result<()> {
+        let Environment { history, many, .. } = &self.environment;
+        let login = server.imap(&format!("a{account}")).await;
+        let mut imap = login.map_err(|why| match format!("{why:#}") {
+            text if text.contains("[AUTHENTICATIONFAILED]") => Violation(text).into(),
+            _ => why,
+        })?;
+        imap.ok("SELECT INBOX").await?;
+        for _ in (0..SESSION).take_while(|_| self.goes_on()) {
+            let TestMessage { number, octets } =
+                history.add(account, |number| TestMessage::random(number, rng));
+            imap.ok(&format!("APPEND INBOX {{{}}}", octets.len())).await?;
+            imap.send([&octets[..], b"\r\n"].concat()).await?;
+            let reply = imap.reply().await?;
+            history.set(
+                number,
+                if reply.is_ok() {
+                    Outcome::Accepted
+                } else {
+                    Outcome::Refused
+                },
+            );
+            let code = reply.code("APPENDUID").context(reply.status)?;
+            let uid = code.rsplit(' ').next().unwrap_or_default();
+            let fetched = imap.ok(&format!("UID FETCH {uid} BODY[]")).await?.text();
+            if !fetched.contains(str::from_utf8(&octets)?) {
+                return Err(Violation(format!("UID {uid} is not message {number}")).into());
+            }
+            imap.ok("IDLE").await?;
+            pause(if history.sent() > *many { LONG_PAUSE } else { PAUSE }).await;
+            imap.finish("DONE").await?;
+        }
+        imap.ok("LOGOUT").await.map(drop)
     }
 
     async fn operate(&self) -> anyhow::Result<()> {

@@ -10,9 +10,12 @@ mod kill_after_remote_250;
 mod kill_any_class_under_load;
 mod kill_local_queue_after_accept;
 mod kill_mailbox_during_append;
+mod kill_mailbox_while_idle;
+mod kill_process_during_expunge;
 mod kill_process_under_load;
 mod kill_process_with_deep_queue;
 mod kill_queue_mid_delivery;
+mod kill_session_during_append;
 mod kill_session_during_data;
 mod poison_message_among_10000;
 mod reload_storm_under_load;
@@ -56,6 +59,9 @@ scenarios! {
     compaction_under_load: "compacts the store again and again while mail comes in",
     kill_local_queue_after_accept: "kills the local queue when a message has just been accepted",
     kill_mailbox_during_append: "kills mailboxes and deliveries while messages are appended and read",
+    kill_mailbox_while_idle: "kills the feed, the mailbox actor and IMAP sessions in IDLE while the mailbox changes",
+    kill_session_during_append: "kills an IMAP session during APPEND, REPLACE, COPY and MOVE",
+    kill_process_during_expunge: "kills the process during EXPUNGE",
     kill_process_under_load: "kills the process twenty times while 16 sessions send",
     kill_queue_mid_delivery: "kills the queue of another domain while it sends",
     kill_after_remote_250: "kills the queue of another domain when the server there has just accepted a message",

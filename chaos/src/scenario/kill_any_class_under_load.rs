@@ -25,6 +25,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut load = run.load();
     load.senders(6, 0..4, Tolerance::Anything, &mut run.rng);
     (0..4).for_each(|account| load.reader(account, Tolerance::Anything));
+    (0..2).for_each(|account| load.imap_user(account, Tolerance::Anything, &mut run.rng));
     load.operators(2, Tolerance::Anything);
     let mut kills = Kills::default();
     let end = run.end();
