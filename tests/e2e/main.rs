@@ -17,6 +17,7 @@ mod forwarding;
 mod hostile;
 mod http;
 mod imap;
+mod imap_model;
 mod limits;
 mod log;
 mod login;

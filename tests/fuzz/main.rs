@@ -22,6 +22,8 @@ mod data;
 #[cfg(test)]
 mod headers;
 #[cfg(test)]
+mod imap;
+#[cfg(test)]
 mod pop3;
 #[cfg(test)]
 #[path = "../../crates/pop3/tests/transcripts/peer.rs"]
