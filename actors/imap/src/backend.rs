@@ -324,6 +324,9 @@ impl Backend for StoreBackend {
     }
 
     fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>> {
+        if uids.is_empty() {
+            return Ok(Vec::new());
+        }
         let (snapshot, key) = (self.snapshot(), self.key(mailbox)?);
         // One scan is faster than single reads, as far as it finds the messages that are wanted.
         let scanned = match *uids {

@@ -2,7 +2,14 @@
 
 use bytes::Bytes;
 use imap::{ImapError, Result, backend::MessageContent};
-use store::{blob::BlobReader, key::mailbox::MailboxKey, read::mailbox, record::mailbox::Uid, store::Store};
+use message::BlobId;
+use store::{
+    key::mailbox::MailboxKey,
+    read::{mailbox, record},
+    record::mailbox::{MailboxMessage, MessageSummary, Uid},
+    store::Store,
+    view::View,
+};
 
 use crate::errors::unavailable;
 
@@ -12,35 +19,44 @@ pub(crate) struct StoredMessage {
     prefix: Bytes,
     /// The first chunk. All others but the last have the same size.
     first: Bytes,
-    reader: BlobReader,
+    blob: BlobId,
     store: Store,
     place: (MailboxKey, Uid),
 }
 
 impl StoredMessage {
     pub(crate) fn open(store: &Store, key: MailboxKey, uid: Uid) -> Result<Self> {
-        let content = find(store, (key, uid))?;
+        let snapshot = store.snapshot();
+        let row = find(&snapshot, (key, uid))?;
         let mut message = Self {
-            prefix: content.prefix,
+            prefix: Bytes::new(),
             first: Bytes::new(),
-            reader: store.blob_reader(key.tenant, &content.blob),
+            blob: row.blob(),
             store: store.clone(),
             place: (key, uid),
         };
         message.first = message.chunk(0)?;
+        if (message.first.len() as u64) < row.size {
+            let summary: Option<MessageSummary> =
+                record(&snapshot, &key.summary(uid)).map_err(unavailable)?;
+            message.prefix = summary.map(|summary| summary.prefix).unwrap_or_default();
+        }
         Ok(message)
     }
 
     fn chunk(&self, number: u32) -> Result<Bytes> {
         // It may have been expunged just now.
-        let explain = |why| find(&self.store, self.place).and_then(|_| Err(unavailable(why)));
-        self.reader.chunk(number).or_else(explain)
+        let explain = |why| find(&self.store.snapshot(), self.place).and_then(|_| Err(unavailable(why)));
+        self.store
+            .blob_chunk(self.place.0.tenant, self.blob, number)
+            .or_else(explain)
     }
 }
 
-fn find(store: &Store, (key, uid): (MailboxKey, Uid)) -> Result<mailbox::Content> {
-    let content = mailbox::content(&store.snapshot(), key, uid);
-    content.map_err(unavailable)?.ok_or(ImapError::Expunged)
+fn find(snapshot: &View, (key, uid): (MailboxKey, Uid)) -> Result<MailboxMessage> {
+    mailbox::message(snapshot, key, uid)
+        .map_err(unavailable)?
+        .ok_or(ImapError::Expunged)
 }
 
 impl MessageContent for StoredMessage {
@@ -56,7 +72,7 @@ impl MessageContent for StoredMessage {
         if offset % size >= chunk.len() {
             return Err(unavailable(format_args!(
                 "blob {} is shorter than its message",
-                self.reader.blob().id
+                self.blob
             )));
         }
         Ok(chunk.slice(offset % size..))

@@ -16,7 +16,7 @@ use tokio::sync::broadcast;
 use crate::{
     apply::{Outcome, Writes, apply},
     backup::{self, BackupError, Progress, Taken},
-    blob::{BlobReader, BlobRef, BlobWriter},
+    blob::{BlobError, BlobReader, BlobRef, BlobWriter},
     command::Proposal,
     committer::Committer,
     disk::Lock,
@@ -225,6 +225,14 @@ impl Store {
     #[must_use]
     pub fn blob_reader(&self, tenant: TenantId, blob: &BlobRef) -> BlobReader {
         BlobReader::new(Arc::clone(&self.inner.core), tenant, blob.clone())
+    }
+
+    /// Reads one chunk of a blob. A caller that knows the size of the message need not look up the blob first. Blocks.
+    ///
+    /// # Errors
+    /// [`BlobError`]
+    pub fn blob_chunk(&self, tenant: TenantId, id: BlobId, number: u32) -> Result<bytes::Bytes, BlobError> {
+        self.inner.core.chunk(tenant, id, number)
     }
 
     /// Deletes the chunks of a blob whose command was rejected. Does nothing if a command refers to it.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use message::id::TenantId;
+use message::id::{BlobId, TenantId};
 
 use super::{BlobError, BlobRef, chunk};
 use crate::{key::blob, store::Core};
@@ -33,12 +33,10 @@ impl BlobReader {
     /// [`BlobError`]
     pub fn chunk(&self, number: u32) -> Result<Bytes, BlobError> {
         let (id, chunk) = (self.blob.id, number);
-        let stored = match number < self.blob.chunks {
-            true => self.core.engine.get(&blob::chunk(self.tenant, id, number))?,
-            false => None,
-        };
-        let stored = stored.ok_or(BlobError::Missing { id, chunk })?;
-        chunk::decode(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })
+        match number < self.blob.chunks {
+            true => self.core.chunk(self.tenant, id, chunk),
+            false => Err(BlobError::Missing { id, chunk }),
+        }
     }
 
     /// The whole message, if it has at most `limit` octets. Its checksum is verified.
@@ -72,5 +70,13 @@ impl BlobReader {
             });
         }
         Ok(whole)
+    }
+}
+
+impl Core {
+    pub(crate) fn chunk(&self, tenant: TenantId, id: BlobId, chunk: u32) -> Result<Bytes, BlobError> {
+        let stored = self.engine.get(&blob::chunk(tenant, id, chunk))?;
+        let stored = stored.ok_or(BlobError::Missing { id, chunk })?;
+        chunk::decode(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })
     }
 }
