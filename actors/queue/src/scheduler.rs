@@ -210,12 +210,11 @@ impl State {
         }
         (self.is_reading, self.is_notified) = (true, false);
         let (node, tenant, last) = (self.args.node.clone(), self.args.tenant, self.last.clone());
-        let (now, me, queues) = (node.clock.timestamp(), ctx.address(), self.args.queues.clone());
+        let (now, me) = (node.clock.timestamp(), ctx.address());
         self.pauses.retain(|_, until| *until > now);
         while self.reader.try_join_next().is_some() {}
         self.reader.spawn(async move {
-            let is_running = move |domain: &DomainName| queues.running(domain.as_str()).is_some();
-            let read = move |store: &Store| due_domains(store, tenant, last, now, &is_running);
+            let read = move |store: &Store| due_domains(store, tenant, last, now);
             let found = match node.read(read).await {
                 Ok(Ok(found)) => found,
                 Ok(Err(why)) => unreadable(&why),
@@ -287,13 +286,14 @@ fn unreadable(why: &dyn Display) -> DueDomains {
     }
 }
 
-/// Finds domains with due mail after a place, except those whose queue is running. Blocks.
+/// Finds domains with due mail after a place. Blocks.
+///
+/// Running queues are among them: one that was started for a new message does not know of older ones.
 fn due_domains(
     store: &Store,
     tenant: TenantId,
     mut last: Option<DomainPlace>,
     now: Timestamp,
-    is_running: &dyn Fn(&DomainName) -> bool,
 ) -> Result<DueDomains, StoreError> {
     let (started, view) = (Instant::now(), store.snapshot());
     let (mut due, mut paused, mut has_any) = (Vec::new(), Vec::new(), false);
@@ -305,7 +305,7 @@ fn due_domains(
         let queue = Destination::Remote(place.1.clone());
         if let Some(pause) = pause(&view, tenant, &place.1)?.filter(|pause| pause.holds(now)) {
             paused.extend((paused.len() < MAX_PAUSES).then(|| (place.1.clone(), pause.until)));
-        } else if !is_running(&place.1) && !read_due(store, tenant, &queue, now, 1)?.rows.is_empty() {
+        } else if !read_due(store, tenant, &queue, now, 1)?.rows.is_empty() {
             due.push(place.clone());
         }
         last = Some(place);
@@ -335,7 +335,7 @@ mod tests {
         let fixture = Fixture::new().await;
         let now = fixture.clock.timestamp();
         let hour = Duration::from_secs(3600);
-        let find = |last| due_domains(&fixture.store, DEFAULT_TENANT, last, now, &|_| false).unwrap();
+        let find = |last| due_domains(&fixture.store, DEFAULT_TENANT, last, now).unwrap();
         assert!(!find(None).has_any);
         let domain = |name: &str| DomainName::parse(name.as_bytes()).unwrap();
         // Twice for one of them.
@@ -376,7 +376,7 @@ mod tests {
         let rest = find(Some(all.due[0].clone()));
         assert_eq!(names(&rest), ["b.test"]);
         assert!(rest.has_any && find(Some(all.due[1].clone())).has_any);
-        let all = due_domains(&fixture.store, DEFAULT_TENANT, None, now + hour, &|_| false).unwrap();
+        let all = due_domains(&fixture.store, DEFAULT_TENANT, None, now + hour).unwrap();
         assert_eq!(names(&all), ["a.test", "b.test", "later.test", "paused.test"]);
     }
 }
