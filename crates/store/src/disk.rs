@@ -169,8 +169,9 @@ fn write_differences(cached: &File, stored: &File) -> io::Result<()> {
         let (octets, rest) = cache.split_at_mut(BLOCK.min((length - at) as usize));
         cached.read_exact_at(octets, at)?;
         rest.fill(0);
-        let read = stored.read_at(disk, at)?;
-        if disk.get(..read) != Some(octets) {
+        // On ext4, the read can fail where a write has failed.
+        let read = stored.read_at(disk, at).ok();
+        if read.and_then(|read| disk.get(..read)) != Some(octets) {
             tracing::warn!(
                 at,
                 "data of an earlier process is not on the disk: writing it again"
