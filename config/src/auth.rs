@@ -45,7 +45,7 @@ section! {
 
         /// Waiting log-ins of one IP address; a network (/24 in IPv4, /48 in IPv6) has four times as many. Addresses with
         /// earlier successful log-ins have places of their own.
-        max_waiting_per_address: u32 = 32, 1..=65_536;
+        max_waiting_per_address: u32 = 40, 1..=65_536;
 
         /// How long a verified password is cached, as a keyed hash in memory. "0s" disables the cache.
         remember: Duration = Duration::from_secs(300), Duration::ZERO..=Duration::from_secs(86_400);
