@@ -21,8 +21,8 @@ pub trait Actor: Sized + Send + Sync + 'static {
     /// A start that takes longer has failed.
     const START_LIMIT: Duration = START_LIMIT;
 
-    /// Its messages. The type derives `RactorMessage`.
-    type Msg: ractor::Message;
+    /// Its messages.
+    type Msg: Send + 'static;
 
     /// What `pre_start` needs. It is made from the current settings at every start.
     type Args: Send + 'static;

@@ -6,7 +6,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ractor::Message;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
@@ -17,7 +16,7 @@ use crate::pool::start_on_demand;
 use crate::slot::Slot;
 
 /// The address of an actor that accepts `M`. Cheap to clone.
-pub struct Address<M: Message> {
+pub struct Address<M> {
     slot: Arc<Slot>,
     accepts: PhantomData<fn(M)>,
 }
@@ -41,7 +40,7 @@ pub struct Unavailable;
 /// Used instead of a duration that overflows the clock.
 pub(crate) const A_YEAR: Duration = Duration::from_secs(86_400 * 365);
 
-impl<M: Message> Address<M> {
+impl<M: Send + 'static> Address<M> {
     pub(crate) fn new(slot: Arc<Slot>) -> Self {
         Self {
             slot,
@@ -114,58 +113,41 @@ impl<M: Message> Address<M> {
         };
         sending.call(deadline, msg).await
     }
+}
 
-    /// Waits until an actor can receive the message.
-    async fn send_later(&self, mut message: SentMessage<M>, deadline: Instant) -> Result<u64, CallError> {
-        loop {
-            let mut changed = pin!(self.slot.changed.notified());
-            // Before the phase is read, so that no change is missed in between.
-            changed.as_mut().enable();
-            if !start_on_demand(&self.slot) {
-                return Err(CallError::Unavailable);
-            }
-            message = match self.slot.send(message) {
-                Ok(sequence) => return Ok(sequence),
-                Err(None) => return Err(CallError::Unavailable),
-                Err(Some(message)) => message,
-            };
-            if timeout_at(deadline, changed).await.is_err() {
-                return Err(CallError::Unavailable);
-            }
+impl<M> Clone for Address<M> {
+    fn clone(&self) -> Self {
+        Self {
+            slot: Arc::clone(&self.slot),
+            accepts: PhantomData,
         }
     }
 }
 
-impl<M: Message> Clone for Address<M> {
-    fn clone(&self) -> Self {
-        Self::new(Arc::clone(&self.slot))
-    }
-}
-
-impl<M: Message> PartialEq for Address<M> {
+impl<M> PartialEq for Address<M> {
     /// Whether both point to the same place in the tree.
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.slot, &other.slot)
     }
 }
 
-impl<M: Message> Eq for Address<M> {}
+impl<M> Eq for Address<M> {}
 
-impl<M: Message> fmt::Debug for Address<M> {
+impl<M> fmt::Debug for Address<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Address").field(&self.path()).finish()
+        f.debug_tuple("Address").field(&self.slot.path()).finish()
     }
 }
 
 /// An address with the subject of the next message.
 #[derive(Debug)]
 #[must_use = "nothing is sent until `cast` or `call`"]
-pub struct Sending<'a, M: Message> {
+pub struct Sending<'a, M> {
     address: &'a Address<M>,
     subject: Option<Subject>,
 }
 
-impl<M: Message> Sending<'_, M> {
+impl<M: Send + 'static> Sending<'_, M> {
     /// As [`Address::cast`].
     ///
     /// # Errors
@@ -194,13 +176,33 @@ impl<M: Message> Sending<'_, M> {
             Ok(sequence) => sequence,
             Err(None) => return Err(CallError::Unavailable),
             // Boxed: the rare path must not enlarge the future of every caller.
-            Err(Some(message)) => Box::pin(self.address.send_later(message, deadline)).await?,
+            Err(Some(message)) => Box::pin(send_later(slot, message, deadline)).await?,
         };
         match timeout_at(deadline, answer).await {
             Ok(Ok(answer)) => Ok(answer),
             // The actor ended before it began with the message.
             Ok(Err(_dropped)) if !slot.may_have_begun(sequence) => Err(CallError::Unavailable),
             Ok(Err(_)) | Err(_) => Err(CallError::Unknown),
+        }
+    }
+}
+
+/// Waits until an actor can receive the message.
+async fn send_later(slot: &Arc<Slot>, mut message: SentMessage, deadline: Instant) -> Result<u64, CallError> {
+    loop {
+        let mut changed = pin!(slot.changed.notified());
+        // Before the phase is read, so that no change is missed in between.
+        changed.as_mut().enable();
+        if !start_on_demand(slot) {
+            return Err(CallError::Unavailable);
+        }
+        message = match slot.send(message) {
+            Ok(sequence) => return Ok(sequence),
+            Err(None) => return Err(CallError::Unavailable),
+            Err(Some(message)) => message,
+        };
+        if timeout_at(deadline, changed).await.is_err() {
+            return Err(CallError::Unavailable);
         }
     }
 }

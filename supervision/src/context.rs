@@ -5,7 +5,6 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ractor::{ActorCell, Message};
 use tokio::task::AbortHandle;
 
 use crate::address::Address;
@@ -17,16 +16,16 @@ use crate::settings::Settings;
 use crate::slot::{Below, Phase};
 
 /// Passed to all functions of an actor.
-pub struct Context<M: Message> {
+pub struct Context<M> {
     mailbox: Arc<Mailbox>,
     run: Arc<Run>,
     accepts: PhantomData<fn(M)>,
 }
 
-impl<M: Message> Context<M> {
-    pub(crate) fn new(run: Arc<Run>, cell: ActorCell) -> Self {
+impl<M: Send + 'static> Context<M> {
+    pub(crate) fn new(run: Arc<Run>, mailbox: Arc<Mailbox>) -> Self {
         Self {
-            mailbox: run.attach::<M>(cell),
+            mailbox,
             run,
             accepts: PhantomData,
         }
@@ -112,39 +111,25 @@ impl<M: Message> Context<M> {
 
     /// Sends a message to this actor after a delay, unless the timer is dropped before.
     pub fn after(&self, delay: Duration, msg: M) -> Timer {
-        let mailbox = Arc::clone(&self.mailbox);
-        let task = tokio::spawn(async move {
-            tokio::time::sleep(delay).await;
-            let _ = mailbox.send(SentMessage::new(msg, NanoInstant::now(), None));
-        });
-        Timer(task.abort_handle())
+        let message = SentMessage::new(msg, NanoInstant::NEVER, None);
+        Timer::start(Arc::clone(&self.mailbox), delay, message)
     }
 
     pub(crate) fn run(&self) -> &Arc<Run> {
         &self.run
     }
-
-    pub(crate) fn mailbox(&self) -> &Arc<Mailbox> {
-        &self.mailbox
-    }
 }
 
-impl<M: Message> Drop for Context<M> {
+impl<M> Drop for Context<M> {
     fn drop(&mut self) {
-        if let Some(mailbox) = self.run.slot.vacate() {
-            let read = mailbox.read(NanoInstant::NEVER);
-            self.run.tree.totals(self.run.slot.class, |totals| {
-                totals.handled += read.handled;
-                totals.busy += read.busy;
-            });
-        }
+        self.run.vacate();
     }
 }
 
-impl<M: Message> fmt::Debug for Context<M> {
+impl<M> fmt::Debug for Context<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Context")
-            .field("path", &self.path())
+            .field("path", &self.run.slot.path())
             .finish_non_exhaustive()
     }
 }
@@ -153,6 +138,17 @@ impl<M: Message> fmt::Debug for Context<M> {
 #[derive(Debug)]
 #[must_use = "dropping the timer cancels the message"]
 pub struct Timer(AbortHandle);
+
+impl Timer {
+    fn start(mailbox: Arc<Mailbox>, delay: Duration, mut message: SentMessage) -> Self {
+        let task = tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            message.at = NanoInstant::now();
+            let _ = mailbox.send(message);
+        });
+        Self(task.abort_handle())
+    }
+}
 
 impl Drop for Timer {
     fn drop(&mut self) {

@@ -1,13 +1,14 @@
 //! The mailbox of a running actor, with the counters that the tree shows. They are atomics, so that the actor is not
 //! asked.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use ractor::{ActorCell, Message, MessagingErr};
+use ractor::{ActorCell, MessagingErr};
 use ractor_cluster_derive::RactorMessage;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -17,14 +18,17 @@ use crate::crash::Subject;
 
 /// The content of a mailbox.
 #[derive(RactorMessage)]
-pub(crate) enum Envelope<M: Send + 'static> {
-    Message(SentMessage<M>),
+pub(crate) enum Envelope {
+    Message(SentMessage),
     Control(Control),
 }
 
+/// A message of any class of actors. [`crate::Address`] ensures that it has the type that the receiver expects.
+pub(crate) type AnyMessage = Box<dyn Any + Send>;
+
 /// A message with its time and subject.
-pub(crate) struct SentMessage<M> {
-    pub(crate) msg: M,
+pub(crate) struct SentMessage {
+    pub(crate) msg: AnyMessage,
     pub(crate) at: NanoInstant,
     /// Assigned by the mailbox.
     pub(crate) sequence: u64,
@@ -44,7 +48,6 @@ pub(crate) enum Control {
 
 pub(crate) struct Mailbox {
     cell: ActorCell,
-    control: fn(&ActorCell, Control) -> bool,
     /// The sequence number before the first message.
     first: u64,
     /// The sequence number of the last message.
@@ -83,10 +86,10 @@ pub(crate) struct MailboxCounters {
     pub(crate) subject: Option<Subject>,
 }
 
-impl<M> SentMessage<M> {
-    pub(crate) fn new(msg: M, at: NanoInstant, subject: Option<Subject>) -> Self {
+impl SentMessage {
+    pub(crate) fn new(msg: impl Any + Send, at: NanoInstant, subject: Option<Subject>) -> Self {
         Self {
-            msg,
+            msg: Box::new(msg),
             at,
             sequence: 0,
             subject,
@@ -95,11 +98,10 @@ impl<M> SentMessage<M> {
 }
 
 impl Mailbox {
-    /// The mailbox of an actor that accepts `M`. Sequence numbers continue those of the previous run.
-    pub(crate) fn new<M: Message>(cell: ActorCell, first: u64) -> Self {
+    /// Sequence numbers continue those of the previous run.
+    pub(crate) fn new(cell: ActorCell, first: u64) -> Self {
         Self {
             cell,
-            control: |cell, control| cell.send_message(Envelope::<M>::Control(control)).is_ok(),
             first,
             sent: AtomicU64::new(first),
             handled: AtomicU64::new(first),
@@ -113,10 +115,7 @@ impl Mailbox {
     }
 
     /// Adds a message and returns its sequence number. If the actor is ending, the message is returned.
-    pub(crate) fn send<M: Message>(
-        &self,
-        mut message: SentMessage<M>,
-    ) -> Result<u64, Option<SentMessage<M>>> {
+    pub(crate) fn send(&self, mut message: SentMessage) -> Result<u64, Option<SentMessage>> {
         let before = self.sent.fetch_add(1, Relaxed);
         if before == self.handled.load(Relaxed) {
             self.oldest.store(message.at.0, Relaxed);
@@ -136,7 +135,7 @@ impl Mailbox {
     }
 
     pub(crate) fn control(&self, control: Control) -> bool {
-        (self.control)(&self.cell, control)
+        self.cell.send_message(Envelope::Control(control)).is_ok()
     }
 
     /// Ends the actor when it has handled the messages in the mailbox.
@@ -174,7 +173,7 @@ impl Mailbox {
     }
 
     /// The actor begins to handle a message.
-    pub(crate) fn begin<M>(&self, message: &SentMessage<M>) {
+    pub(crate) fn begin(&self, message: &SentMessage) {
         self.oldest.store(message.at.0, Relaxed);
         if message.sequence > self.begun.load(Relaxed) {
             self.begun.store(message.sequence, Relaxed);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use ractor::{ActorCell, Message};
+use ractor::ActorCell;
 use tokio::time::Instant;
 
 use crate::crash::{CrashKind, CrashReport, Subject, cut};
@@ -105,8 +105,8 @@ impl Run {
     }
 
     /// Makes the mailbox. From now on the actor can be killed.
-    pub(crate) fn attach<M: Message>(&self, cell: ActorCell) -> Arc<Mailbox> {
-        let mailbox = Arc::new(Mailbox::new::<M>(cell, self.slot.sequence()));
+    pub(crate) fn attach(&self, cell: ActorCell) -> Arc<Mailbox> {
+        let mailbox = Arc::new(Mailbox::new(cell, self.slot.sequence()));
         let mut state = self.state();
         state.mailbox = Some(Arc::clone(&mailbox));
         if state.end.is_some() {
@@ -125,6 +125,17 @@ impl Run {
         state.end.get_or_insert(end);
         if let Some(mailbox) = &state.mailbox {
             mailbox.kill();
+        }
+    }
+
+    /// The state of the actor was dropped. Its counters are added to those of its class.
+    pub(crate) fn vacate(&self) {
+        if let Some(mailbox) = self.slot.vacate() {
+            let read = mailbox.read(NanoInstant::NEVER);
+            self.tree.totals(self.slot.class, |totals| {
+                totals.handled += read.handled;
+                totals.busy += read.busy;
+            });
         }
     }
 

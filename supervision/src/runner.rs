@@ -1,23 +1,24 @@
-//! Runs an [`Actor`] as an actor of ractor: counts messages, catches panics, and holds the run until the state was
-//! dropped.
+//! Runs an [`Actor`] as an actor of ractor: counts messages, catches panics, and holds the run until the state was dropped.
+//!
+//! ractor sees one type, [`Runner`], for all classes. A type for each class would add about 45 KiB of code for each.
 
 use std::any::Any;
 use std::convert::Infallible;
-use std::future::poll_fn;
-use std::marker::PhantomData;
+use std::future::{poll_fn, ready};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use ractor::{ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use crate::actor::{Actor, ActorError, Drained};
+use crate::actor::{Actor, ActorError, Drained, Inspection};
 use crate::context::Context;
 use crate::crash::{CrashKind, Subject};
-use crate::mailbox::{Control, Envelope, NanoInstant, SentMessage};
+use crate::mailbox::{AnyMessage, Control, Envelope, Mailbox, NanoInstant, SentMessage};
 use crate::run::{End, Run, Spawn};
 use crate::settings::Settings;
 use crate::slot::{Below, Phase};
@@ -36,12 +37,24 @@ pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &
         Ok(args) => args,
         Err(panic) => return run.end(start_failed(panic)),
     };
-    let startup = Startup {
-        run: Arc::clone(&run),
+    let start: Start = Box::new(|run, mailbox| {
+        Box::pin(async move {
+            let ctx = Context::new(run, mailbox);
+            let state = A::pre_start(&ctx, args).await?;
+            Ok(Box::new(Instance::<A> { state, ctx }) as Box<dyn AnyActor>)
+        })
+    });
+    spawn_runner(Startup {
+        start,
+        limit: A::START_LIMIT,
         settings,
-        args,
-    };
-    if let Err(why) = ActorRuntime::spawn_instant(None, Runner::<A>(PhantomData), startup) {
+        run,
+    });
+}
+
+fn spawn_runner(startup: Startup) {
+    let run = Arc::clone(&startup.run);
+    if let Err(why) = ActorRuntime::spawn_instant(None, Runner, startup) {
         run.end(start_failed(why.to_string()));
     }
 }
@@ -57,105 +70,135 @@ fn start_failed(text: String) -> End {
 /// Children that get new settings before other tasks may run.
 const CONFIGURED_AT_ONCE: usize = 256;
 
-struct Runner<A>(PhantomData<fn() -> A>);
+/// A call of a function of an [`Actor`]. It is on the heap, so an idle actor needs no memory for it.
+type Callback<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send + 'a>>;
 
-struct Startup<A: Actor> {
-    run: Arc<Run>,
-    settings: Settings,
-    args: A::Args,
+/// Calls [`Actor::pre_start`].
+type Start = Box<dyn FnOnce(Arc<Run>, Arc<Mailbox>) -> Callback<'static, Box<dyn AnyActor>> + Send>;
+
+/// The functions of [`Actor`] for a started actor of any class.
+trait AnyActor: Send {
+    fn handle(&mut self, msg: AnyMessage) -> Callback<'_>;
+    fn configure<'a>(&'a mut self, settings: &'a Settings) -> Callback<'a>;
+    fn drain(&mut self, deadline: Instant) -> Callback<'_, Drained>;
+    fn inspect(&self) -> Inspection;
 }
 
-/// A running actor.
-struct RunningActor<A: Actor> {
+struct Instance<A: Actor> {
     state: A::State,
+    /// The last field, because dropping it vacates the slot.
+    ctx: Context<A::Msg>,
+}
+
+impl<A: Actor> AnyActor for Instance<A> {
+    fn handle(&mut self, msg: AnyMessage) -> Callback<'_> {
+        match msg.downcast() {
+            Ok(msg) => Box::pin(A::handle(&self.ctx, *msg, &mut self.state)),
+            Err(_) => Box::pin(ready(Err(ActorError::because("a message of the wrong type")))),
+        }
+    }
+
+    fn configure<'a>(&'a mut self, settings: &'a Settings) -> Callback<'a> {
+        Box::pin(A::configure(&self.ctx, settings, &mut self.state))
+    }
+
+    fn drain(&mut self, deadline: Instant) -> Callback<'_, Drained> {
+        Box::pin(A::drain(&self.ctx, deadline, &mut self.state))
+    }
+
+    fn inspect(&self) -> Inspection {
+        A::inspect(&self.state)
+    }
+}
+
+type RactorResult<T = ()> = Result<T, ActorProcessingErr>;
+
+struct Runner;
+
+struct Startup {
+    start: Start,
+    limit: Duration,
+    settings: Settings,
+    run: Arc<Run>,
+}
+
+struct RunningActor {
+    instance: Box<dyn AnyActor>,
     /// The last settings that it has handled.
     settings: Settings,
     /// When the last message was handled.
     last: NanoInstant,
-    /// The last field, because it holds the run.
-    ctx: Context<A::Msg>,
+    mailbox: Arc<Mailbox>,
+    /// The last field, because the actor may be restarted when it is dropped.
+    run: Arc<Run>,
 }
 
-impl<A: Actor> ractor::Actor for Runner<A> {
-    type Msg = Envelope<A::Msg>;
-    type State = RunningActor<A>;
-    type Arguments = Startup<A>;
+impl ractor::Actor for Runner {
+    type Msg = Envelope;
+    type State = RunningActor;
+    type Arguments = Startup;
 
-    async fn pre_start(
-        &self,
-        actor: ActorRef<Self::Msg>,
-        startup: Startup<A>,
-    ) -> Result<RunningActor<A>, ActorProcessingErr> {
-        let Startup { run, settings, args } = startup;
-        let ctx = Context::new(run, actor.get_cell());
-        let started = {
-            let mut start = Box::pin(A::pre_start(&ctx, args));
-            timeout(A::START_LIMIT, catching(start.as_mut())).await
-        };
-        let why = match started {
-            Ok(Ok(Ok(state))) => {
+    async fn pre_start(&self, actor: ActorRef<Envelope>, startup: Startup) -> RactorResult<RunningActor> {
+        let run = startup.run;
+        let mailbox = run.attach(actor.get_cell());
+        let mut start = (startup.start)(Arc::clone(&run), Arc::clone(&mailbox));
+        let why = match timeout(startup.limit, catching(start.as_mut())).await {
+            Ok(Ok(Ok(instance))) => {
                 return Ok(RunningActor {
-                    state,
-                    settings,
+                    instance,
+                    settings: startup.settings,
                     last: NanoInstant::now(),
-                    ctx,
+                    mailbox,
+                    run,
                 });
             }
             Ok(Ok(Err(ActorError(why)))) => why,
             Ok(Err(panic)) => format!("panicked: {panic}"),
-            Err(_elapsed) => format!("not started within {:?}", A::START_LIMIT),
+            Err(_elapsed) => format!("not started within {:?}", startup.limit),
         };
-        ctx.run().end(start_failed(why.clone()));
+        run.end(start_failed(why.clone()));
         Err(why.into())
     }
 
-    async fn post_start(
-        &self,
-        _: ActorRef<Self::Msg>,
-        actor: &mut RunningActor<A>,
-    ) -> Result<(), ActorProcessingErr> {
-        let run = actor.ctx.run();
-        run.slot.publish(actor.ctx.mailbox());
+    async fn post_start(&self, _: ActorRef<Envelope>, actor: &mut RunningActor) -> RactorResult {
+        let run = &actor.run;
+        run.slot.publish(&actor.mailbox);
         if !matches!(run.slot.below, Below::Group(_)) {
             run.started();
         }
         // The settings may have changed before the actor could be told.
-        Box::pin(actor.configure(None)).await
+        actor.configure(None).await
     }
 
-    /// Boxed, because otherwise the task of each idle actor would contain the future of the handler twice.
+    /// Boxed, because otherwise the task of each idle actor would contain this future twice.
     fn handle(
         &self,
-        _: ActorRef<Self::Msg>,
-        envelope: Envelope<A::Msg>,
-        actor: &mut RunningActor<A>,
-    ) -> impl Future<Output = Result<(), ActorProcessingErr>> + Send {
+        _: ActorRef<Envelope>,
+        envelope: Envelope,
+        actor: &mut RunningActor,
+    ) -> impl Future<Output = RactorResult> + Send {
         Box::pin(actor.receive(envelope))
     }
 
     /// The links of ractor are not used. Its default would stop the actor.
     async fn handle_supervisor_evt(
         &self,
-        _: ActorRef<Self::Msg>,
+        _: ActorRef<Envelope>,
         _: SupervisionEvent,
-        _: &mut RunningActor<A>,
-    ) -> Result<(), ActorProcessingErr> {
+        _: &mut RunningActor,
+    ) -> RactorResult {
         Ok(())
     }
 
-    async fn post_stop(
-        &self,
-        _: ActorRef<Self::Msg>,
-        actor: &mut RunningActor<A>,
-    ) -> Result<(), ActorProcessingErr> {
-        actor.ctx.run().end(End::Stopped);
+    async fn post_stop(&self, _: ActorRef<Envelope>, actor: &mut RunningActor) -> RactorResult {
+        actor.run.end(End::Stopped);
         Ok(())
     }
 }
 
-impl<A: Actor> RunningActor<A> {
-    async fn receive(&mut self, envelope: Envelope<A::Msg>) -> Result<(), ActorProcessingErr> {
-        while let Some(mut controls) = self.ctx.mailbox().suspended() {
+impl RunningActor {
+    async fn receive(&mut self, envelope: Envelope) -> RactorResult {
+        while let Some(mut controls) = self.mailbox.suspended() {
             while let Some(control) = controls.recv().await {
                 Box::pin(self.control(control)).await?;
             }
@@ -169,8 +212,8 @@ impl<A: Actor> RunningActor<A> {
         }
     }
 
-    async fn message(&mut self, message: SentMessage<A::Msg>) -> Result<(), ActorProcessingErr> {
-        let mailbox = self.ctx.mailbox();
+    async fn message(&mut self, message: SentMessage) -> RactorResult {
+        let mailbox = &self.mailbox;
         // A message that was waiting begins when the last one ended. This saves reading the clock.
         let begun = if message.at <= self.last {
             self.last
@@ -179,24 +222,24 @@ impl<A: Actor> RunningActor<A> {
         };
         mailbox.begin(&message);
         let SentMessage { msg, subject, .. } = message;
-        let outcome = catching(pin!(A::handle(&self.ctx, msg, &mut self.state))).await;
+        let outcome = catching(self.instance.handle(msg).as_mut()).await;
         self.last = NanoInstant::now();
         mailbox.finish(self.last.nanos_since(begun), subject.is_some());
         self.outcome(outcome, subject)
     }
 
-    async fn control(&mut self, control: Control) -> Result<(), ActorProcessingErr> {
+    async fn control(&mut self, control: Control) -> RactorResult {
         let outcome = match control {
             Control::Configure(done) => return self.configure(Some(done)).await,
             Control::Drain(deadline) => {
-                let drained = catching(pin!(A::drain(&self.ctx, deadline, &mut self.state))).await;
+                let drained = catching(self.instance.drain(deadline).as_mut()).await;
                 if drained == Ok(Ok(Drained::Now)) {
-                    self.ctx.stop();
+                    self.mailbox.stop();
                 }
                 drained.map(|drained| drained.map(|_| ()))
             }
             Control::Inspect(reply) => {
-                let _ = reply.send(A::inspect(&self.state));
+                let _ = reply.send(self.instance.inspect());
                 Ok(Ok(()))
             }
             Control::Suspend => Ok(Ok(())),
@@ -205,15 +248,15 @@ impl<A: Actor> RunningActor<A> {
     }
 
     /// Handles the current settings, then tells the children.
-    async fn configure(&mut self, done: Option<mpsc::Sender<Infallible>>) -> Result<(), ActorProcessingErr> {
-        let settings = self.ctx.settings();
+    async fn configure(&mut self, done: Option<mpsc::Sender<Infallible>>) -> RactorResult {
+        let settings = self.run.tree.settings();
         if !settings.is(&self.settings) {
             self.settings = settings;
-            let configured = catching(pin!(A::configure(&self.ctx, &self.settings, &mut self.state))).await;
+            let configured = catching(self.instance.configure(&self.settings).as_mut()).await;
             self.outcome(configured, None)?;
         }
         let Some(done) = done else { return Ok(()) };
-        for slots in self.ctx.run().slot.children().chunks(CONFIGURED_AT_ONCE) {
+        for slots in self.run.slot.children().chunks(CONFIGURED_AT_ONCE) {
             // Children that are starting read them themselves; those that are ending do not need them.
             for slot in slots.iter().filter(|slot| slot.phase() == Phase::Up) {
                 slot.control(Control::Configure(done.clone()));
@@ -227,13 +270,13 @@ impl<A: Actor> RunningActor<A> {
         &self,
         outcome: Result<Result<(), ActorError>, String>,
         subject: Option<Subject>,
-    ) -> Result<(), ActorProcessingErr> {
+    ) -> RactorResult {
         let (kind, text) = match outcome {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(ActorError(text))) => (CrashKind::Error, text),
             Err(panic) => (CrashKind::Panic, panic),
         };
-        self.ctx.run().end(End::Crashed {
+        self.run.end(End::Crashed {
             kind,
             text: text.clone(),
             subject,

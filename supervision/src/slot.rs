@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::SystemTime;
 
 use arc_swap::{ArcSwapOption, Guard};
-use ractor::Message;
 use serde::Serialize;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
@@ -168,7 +167,7 @@ impl Slot {
     }
 
     /// Sends a message. It is returned if the actor is not running.
-    pub(crate) fn send<M: Message>(&self, message: SentMessage<M>) -> Result<u64, Option<SentMessage<M>>> {
+    pub(crate) fn send(&self, message: SentMessage) -> Result<u64, Option<SentMessage>> {
         match self.mailbox().as_deref() {
             Some(mailbox) => mailbox.send(message),
             None => Err(Some(message)),

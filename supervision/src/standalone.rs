@@ -3,7 +3,6 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use ractor::Message;
 use tokio::sync::mpsc;
 
 use crate::actor::{Actor, ActorError};
@@ -26,7 +25,7 @@ impl<M> Inbox<M> {
     }
 }
 
-impl<M: Message> Address<M> {
+impl<M: Send + 'static> Address<M> {
     /// An address and the inbox that gets its messages. Needs a tokio runtime.
     #[must_use]
     pub fn detached() -> (Self, Inbox<M>) {
@@ -58,7 +57,7 @@ pub fn alone<A: Actor>(settings: Settings, args: A::Args) -> Address<A::Msg> {
 
 struct Forwarder<M>(PhantomData<fn() -> M>);
 
-impl<M: Message> Actor for Forwarder<M> {
+impl<M: Send + 'static> Actor for Forwarder<M> {
     const CLASS: &'static str = "forwarder";
     type Msg = M;
     type Args = mpsc::UnboundedSender<M>;
