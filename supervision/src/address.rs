@@ -222,20 +222,6 @@ impl<R> Reply<R> {
     pub fn send(self, answer: R) {
         let _ = self.0.send(answer);
     }
-
-    /// Sends the answer, or returns it if the caller no longer waits.
-    ///
-    /// # Errors
-    /// The answer.
-    pub fn deliver(self, answer: R) -> Result<(), R> {
-        self.0.send(answer)
-    }
-
-    /// The channel of the reply.
-    #[must_use]
-    pub fn into_sender(self) -> oneshot::Sender<R> {
-        self.0
-    }
 }
 
 impl<R> fmt::Debug for Reply<R> {

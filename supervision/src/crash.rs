@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use tokio::sync::Notify;
 
 /// Crash reports that are kept for the whole tree.
@@ -47,12 +47,6 @@ impl fmt::Debug for Subject {
     }
 }
 
-impl Serialize for Subject {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
 /// The kind of a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -68,7 +62,7 @@ pub enum CrashKind {
 }
 
 /// A crash.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct CrashReport {
     /// The path of the actor.
     pub path: String,
@@ -81,10 +75,8 @@ pub struct CrashReport {
     /// The subject of the message that it was handling.
     pub subject: Option<Subject>,
     /// How long the actor had been running.
-    #[serde(rename = "alive_ms", serialize_with = "as_millis")]
     pub alive: Duration,
-    /// The time; serialised as milliseconds since 1970.
-    #[serde(rename = "at_ms", serialize_with = "as_unix_millis")]
+    /// The time.
     pub at: SystemTime,
 }
 
@@ -187,15 +179,6 @@ pub(crate) fn cut(mut text: String) -> String {
     text
 }
 
-fn as_millis<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u64(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
-}
-
-pub(crate) fn as_unix_millis<S: Serializer>(at: &SystemTime, serializer: S) -> Result<S::Ok, S::Error> {
-    let since = at.duration_since(SystemTime::UNIX_EPOCH);
-    as_millis(&since.unwrap_or_default(), serializer)
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -255,12 +238,8 @@ mod tests {
     }
 
     #[test]
-    fn is_shown_as_text_and_json() {
+    fn is_shown_with_its_kind() {
         let report = report(CrashKind::Start, None);
         assert_eq!(report.to_string(), "failed start: boom");
-        assert_eq!(
-            serde_json::to_string(&*report).unwrap(),
-            r#"{"path":"/store/sweeper","class":"store_sweeper","kind":"start","text":"boom","subject":null,"alive_ms":1500,"at_ms":2000}"#
-        );
     }
 }

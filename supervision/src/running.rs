@@ -5,12 +5,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use serde::{Serialize, Serializer};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::actor::Inspection;
-use crate::crash::{CrashReport, Subject, as_unix_millis};
+use crate::crash::{CrashReport, Subject};
 use crate::mailbox::{Control, MailboxCounters, NanoInstant, SentMessage};
 use crate::pool::Pool;
 use crate::run::End;
@@ -47,7 +46,7 @@ pub enum ControlError {
 }
 
 /// A place in the tree with its actor.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Row {
     /// Its path.
     pub path: String,
@@ -57,8 +56,7 @@ pub struct Row {
     pub phase: Phase,
     /// Whether the actor is suspended.
     pub suspended: bool,
-    /// When the actor was last started; serialised as milliseconds since 1970.
-    #[serde(rename = "started_ms", serialize_with = "maybe_unix_millis")]
+    /// When the actor was last started.
     pub started: Option<SystemTime>,
     /// The number of restarts.
     pub restarts: u32,
@@ -69,13 +67,10 @@ pub struct Row {
     /// Messages in the mailbox, including the current one.
     pub depth: u64,
     /// The age of the oldest of them.
-    #[serde(rename = "oldest_us", serialize_with = "maybe_micros")]
     pub oldest: Option<Duration>,
     /// The mean time to handle a message.
-    #[serde(rename = "mean_us", serialize_with = "micros")]
     pub mean: Duration,
     /// The longest time to handle a message.
-    #[serde(rename = "longest_us", serialize_with = "micros")]
     pub longest: Duration,
     /// The subject of the current message.
     pub subject: Option<Subject>,
@@ -433,23 +428,5 @@ fn row(slot: &Slot, above: &str) -> Row {
             .unwrap_or_default(),
         longest,
         subject,
-    }
-}
-
-fn micros<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_u64(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
-}
-
-fn maybe_micros<S: Serializer>(duration: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
-    match duration {
-        Some(duration) => micros(duration, serializer),
-        None => serializer.serialize_none(),
-    }
-}
-
-fn maybe_unix_millis<S: Serializer>(at: &Option<SystemTime>, serializer: S) -> Result<S::Ok, S::Error> {
-    match at {
-        Some(at) => as_unix_millis(at, serializer),
-        None => serializer.serialize_none(),
     }
 }

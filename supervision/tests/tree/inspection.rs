@@ -59,12 +59,6 @@ async fn the_tree_has_a_row_for_each_actor_down_to_a_depth() {
     );
     assert_eq!((seen.depth, seen.oldest, seen.failure.is_none()), (0, None, true));
     assert_eq!((seen.mean, seen.longest), (seconds(1), seconds(2)));
-    let json = serde_json::to_value(row(&running, "/inner/a")).unwrap();
-    assert_eq!(
-        (&json["path"], &json["phase"]),
-        (&"/inner/a".into(), &"up".into())
-    );
-    assert_eq!(json["longest_us"], 2_000_000);
 }
 
 #[tokio::test(start_paused = true)]
