@@ -3,13 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::Serialize;
-use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use crate::context::Context;
-use crate::run::START_LIMIT;
+use crate::inspection::Inspection;
 use crate::settings::Settings;
+
+/// How long `pre_start` may take. It must not wait for other hosts.
+pub const START_LIMIT: Duration = Duration::from_secs(10);
 
 /// A class of actors. The type itself has no data: `pre_start` makes the state from the arguments.
 ///
@@ -86,23 +87,4 @@ pub enum Drained {
     Now,
     /// The actor calls [`Context::stop`] when it is done.
     Later,
-}
-
-/// The state of an actor for administrators: named values in order.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Inspection(Map<String, Value>);
-
-impl Inspection {
-    /// Adds a value.
-    #[must_use]
-    pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
-        self.0.insert(name.to_owned(), value.into());
-        self
-    }
-
-    /// The value of this name.
-    #[must_use]
-    pub fn value(&self, name: &str) -> Option<&Value> {
-        self.0.get(name)
-    }
 }

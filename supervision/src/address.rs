@@ -9,10 +9,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::actor::Inspection;
 use crate::crash::Subject;
+use crate::inspection::Inspection;
 use crate::mailbox::{Control, NanoInstant, SentMessage};
-use crate::pool::start_on_demand;
 use crate::slot::Slot;
 
 /// The address of an actor that accepts `M`. Cheap to clone.
@@ -94,7 +93,7 @@ impl<M: Send + 'static> Address<M> {
     /// Starts the actor if it is an idle on-demand child or in an idle branch, and again if it is just ending. Does not wait
     /// for it.
     pub fn start(&self) {
-        start_on_demand(&self.slot);
+        self.slot.start_on_demand();
     }
 
     /// Sends a message and waits for the reply, for `deadline` at most. It starts an on-demand child and waits for a
@@ -193,7 +192,7 @@ async fn send_later(slot: &Arc<Slot>, mut message: SentMessage, deadline: Instan
         let mut changed = pin!(slot.changed.notified());
         // Before the phase is read, so that no change is missed in between.
         changed.as_mut().enable();
-        if !start_on_demand(slot) {
+        if !slot.start_on_demand() {
             return Err(CallError::Unavailable);
         }
         message = match slot.send(message) {

@@ -10,7 +10,6 @@ use tokio::task::AbortHandle;
 use crate::address::Address;
 use crate::crash::{CrashKind, CrashReport, Subject};
 use crate::mailbox::{Mailbox, NanoInstant, SentMessage};
-use crate::pool::start_on_demand;
 use crate::run::Run;
 use crate::settings::Settings;
 use crate::slot::{Below, Phase};
@@ -100,7 +99,7 @@ impl<M: Send + 'static> Context<M> {
                     slot.mailbox().iter().for_each(|mailbox| mailbox.stop());
                     // The branch does not wait until this actor has handled what is in its mailbox.
                     if !Arc::ptr_eq(&slot, &self.run.slot) && self.mailbox.depth() > 1 {
-                        start_on_demand(&slot);
+                        slot.start_on_demand();
                     }
                 }
                 return;

@@ -1,11 +1,18 @@
-//! OTP supervision for ractor: actors, addresses that survive restarts, and supervisors.
+//! OTP supervision for ractor: actors, addresses that survive restarts, and supervisors. It knows nothing of mail.
 //!
-//! It knows nothing of mail. `docs/supervision.md` describes the rules.
+//! Implement [`Actor`], make it a child with [`permanent`] or [`child`], add that to a [`Supervisor`], and [`start`] the root.
+//! Messages go to an [`Address`]. Children that come and go, such as connections, belong to a [`Dynamic`]. [`Running`] shows,
+//! reconfigures and shuts down the tree. `docs/supervision.md` describes the rules.
+//!
+//! Inside, a `slot` is the place of an actor in the tree, and a `run` is one execution in it, with its `mailbox`. The `runner`
+//! executes the actor on ractor. When a run ends, its `supervisor` or `pool` decides whether another begins.
 
 mod actor;
 mod address;
 mod context;
 mod crash;
+mod end;
+mod inspection;
 mod mailbox;
 mod pool;
 mod restart;
@@ -19,19 +26,19 @@ mod strategy;
 mod supervisor;
 mod tree;
 
-pub use actor::{Actor, ActorError, Drained, Inspection};
+pub use actor::{Actor, ActorError, Drained, START_LIMIT};
 pub use address::{Address, CallError, Reply, Sending, Unavailable};
 pub use context::{Context, Timer};
 pub use crash::{CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, Subject};
+pub use inspection::Inspection;
 pub use pool::{Branches, Dynamic, Reservation, STOP_LIMIT, StartError};
 pub use restart::{Intensity, Restart};
-pub use run::START_LIMIT;
 pub use runner::catching;
-pub use running::{ClassSummary, ControlError, INSPECT_LIMIT, Row, Running, start};
+pub use running::{ControlError, INSPECT_LIMIT, Row, Running, start};
 pub use serde_json::Value;
 pub use settings::Settings;
 pub use slot::Phase;
 pub use standalone::{Inbox, alone};
 pub use strategy::Strategy;
-pub use supervisor::{Child, DRAIN_GRACE, REMOVAL_DEADLINE, Supervisor, child};
-pub use tree::Collapsed;
+pub use supervisor::{Child, DRAIN_GRACE, REMOVAL_DEADLINE, Supervisor, child, permanent};
+pub use tree::{ClassSummary, Collapsed};

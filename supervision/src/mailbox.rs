@@ -13,8 +13,8 @@ use ractor_cluster_derive::RactorMessage;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::actor::Inspection;
 use crate::crash::Subject;
+use crate::inspection::Inspection;
 
 /// The content of a mailbox.
 #[derive(RactorMessage)]

@@ -1,24 +1,39 @@
 //! A run is one execution of an actor: from its start until its state was dropped and all actors below it have ended.
 //! They all hold a reference to it. When the last one is dropped, the supervisor is told and may restart the actor.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use ractor::ActorCell;
 use tokio::time::Instant;
 
 use crate::crash::{CrashKind, CrashReport, Subject, cut};
+use crate::end::{End, KillSwitch};
 use crate::mailbox::{Mailbox, NanoInstant, SentMessage};
 use crate::slot::{Phase, Slot};
-use crate::supervisor::Event;
 use crate::tree::Tree;
-
-/// How long `pre_start` may take. It must not wait for other hosts.
-pub const START_LIMIT: Duration = Duration::from_secs(10);
 
 /// Makes the arguments of an actor and spawns it.
 pub(crate) type Spawn = Arc<dyn Fn(Arc<Run>) + Send + Sync>;
+
+/// The messages of supervisors.
+pub(crate) enum Event {
+    /// A child has started.
+    Started(Arc<Slot>),
+    /// A child and all below it have ended, with a report if it has crashed.
+    Ended(Arc<Slot>, Option<Arc<CrashReport>>),
+    /// The backoff of a child has passed.
+    Retry(Arc<Slot>),
+    /// A child has not ended by its deadline.
+    Overdue(Arc<Slot>),
+    /// The deadline of a shutdown has passed.
+    AllOverdue,
+    /// The companion of a child has ended.
+    CompanionEnded(Arc<Slot>),
+    /// An administrator restarts a child.
+    Restart(Arc<Slot>),
+}
 
 pub(crate) struct Run {
     pub(crate) slot: Arc<Slot>,
@@ -26,37 +41,9 @@ pub(crate) struct Run {
     began: Instant,
     /// No child is started any more.
     closed: AtomicBool,
-    state: Mutex<RunState>,
+    kill_switch: Arc<KillSwitch>,
     /// The last field, because the supervisor may end when it is dropped.
     parent: Option<Arc<Run>>,
-}
-
-#[derive(Default)]
-struct RunState {
-    mailbox: Option<Arc<Mailbox>>,
-    /// The first reason.
-    end: Option<End>,
-}
-
-/// Why a run ended.
-pub(crate) enum End {
-    /// It stopped by itself, or its supervisor has stopped it.
-    Stopped,
-    Crashed {
-        kind: CrashKind,
-        text: String,
-        subject: Option<Subject>,
-    },
-}
-
-impl End {
-    pub(crate) fn killed(why: &str) -> Self {
-        Self::Crashed {
-            kind: CrashKind::Killed,
-            text: why.to_owned(),
-            subject: None,
-        }
-    }
 }
 
 impl Run {
@@ -83,12 +70,12 @@ impl Run {
             tree,
             began: Instant::now(),
             closed: AtomicBool::new(false),
-            state: Mutex::default(),
+            kill_switch: Arc::default(),
             parent,
         });
         // Closing the parent or the slot also kills the run in the slot. So either that finds this run, or it is
         // noticed here.
-        slot.begin(&run);
+        slot.begin(&run.kill_switch);
         let is_closed = run
             .parent
             .as_ref()
@@ -107,7 +94,7 @@ impl Run {
     /// Makes the mailbox. From now on the actor can be killed.
     pub(crate) fn attach(&self, cell: ActorCell) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::new(cell, self.slot.sequence()));
-        let mut state = self.state();
+        let mut state = self.kill_switch.state();
         state.mailbox = Some(Arc::clone(&mailbox));
         if state.end.is_some() {
             mailbox.kill();
@@ -117,15 +104,7 @@ impl Run {
 
     /// Sets the reason of the end, unless there is one.
     pub(crate) fn end(&self, end: End) {
-        self.state().end.get_or_insert(end);
-    }
-
-    pub(crate) fn kill(&self, end: End) {
-        let mut state = self.state();
-        state.end.get_or_insert(end);
-        if let Some(mailbox) = &state.mailbox {
-            mailbox.kill();
-        }
+        self.kill_switch.state().end.get_or_insert(end);
     }
 
     /// The state of the actor was dropped. Its counters are added to those of its class.
@@ -154,14 +133,10 @@ impl Run {
 
     /// Sends an event to this run of a supervisor.
     pub(crate) fn tell(&self, event: Event) {
-        let mailbox = self.state().mailbox.clone();
+        let mailbox = self.kill_switch.state().mailbox.clone();
         if let Some(mailbox) = mailbox {
             let _ = mailbox.send(SentMessage::new(event, NanoInstant::now(), None));
         }
-    }
-
-    fn state(&self) -> MutexGuard<'_, RunState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reports a crash.
@@ -199,7 +174,7 @@ impl Run {
 impl Drop for Run {
     fn drop(&mut self) {
         self.slot.vacate();
-        let end = self.state().end.take();
+        let end = self.kill_switch.state().end.take();
         let crash = match end.unwrap_or_else(|| End::killed("killed")) {
             End::Stopped => None,
             End::Crashed { kind, text, subject } => Some(self.crashed(kind, text, subject)),

@@ -15,11 +15,13 @@ use ractor::{ActorProcessingErr, ActorRef, ActorRuntime, SupervisionEvent};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use crate::actor::{Actor, ActorError, Drained, Inspection};
+use crate::actor::{Actor, ActorError, Drained};
 use crate::context::Context;
 use crate::crash::{CrashKind, Subject};
+use crate::end::End;
+use crate::inspection::Inspection;
 use crate::mailbox::{AnyMessage, Control, Envelope, Mailbox, NanoInstant, SentMessage};
-use crate::run::{End, Run, Spawn};
+use crate::run::{Run, Spawn};
 use crate::settings::Settings;
 use crate::slot::{Below, Phase};
 

@@ -8,15 +8,15 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::actor::Inspection;
 use crate::crash::{CrashReport, Subject};
+use crate::end::End;
+use crate::inspection::Inspection;
 use crate::mailbox::{Control, MailboxCounters, NanoInstant, SentMessage};
-use crate::pool::Pool;
-use crate::run::End;
+use crate::run::Event;
 use crate::settings::Settings;
-use crate::slot::{Below, Phase, Slot};
-use crate::supervisor::{Child, DRAIN_GRACE, Event, Supervisor};
-use crate::tree::{Collapsed, Progress, Tree};
+use crate::slot::{Below, DynamicChildren, Phase, Slot};
+use crate::supervisor::{Child, DRAIN_GRACE, Supervisor};
+use crate::tree::{ClassSummary, Collapsed, Progress, Tree};
 
 /// How long [`Running::inspect`] waits for an actor, including the messages in its mailbox.
 pub const INSPECT_LIMIT: Duration = Duration::from_secs(2);
@@ -74,35 +74,6 @@ pub struct Row {
     pub longest: Duration,
     /// The subject of the current message.
     pub subject: Option<Subject>,
-}
-
-/// The sums of all actors of a class.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ClassSummary {
-    /// The class.
-    pub class: &'static str,
-    /// Running actors.
-    pub running: u64,
-    /// Parked children.
-    pub parked: u64,
-    /// Suspended actors.
-    pub suspended: u64,
-    /// Messages in their mailboxes.
-    pub depth: u64,
-    /// The age of the oldest of these.
-    pub oldest: Duration,
-    /// Starts since the start of the tree.
-    pub started: u64,
-    /// Crashes, including kills.
-    pub crashed: u64,
-    /// Restarts.
-    pub restarted: u64,
-    /// Messages handled.
-    pub handled: u64,
-    /// Time spent handling them.
-    pub busy: Duration,
-    /// The longest time that a running actor took for one.
-    pub longest: Duration,
 }
 
 /// Starts a tree and waits until all static children have started.
@@ -281,14 +252,18 @@ impl Running {
     /// # Errors
     /// [`ControlError::NotFound`], also for other children.
     pub fn expel(&self, path: &str) -> Result<(), ControlError> {
-        self.in_pool(path, Pool::expel)
+        self.in_pool(path, |pool, slot| pool.expel(slot))
     }
 
-    fn in_pool<T>(&self, path: &str, act: impl FnOnce(&Pool, &Arc<Slot>) -> T) -> Result<T, ControlError> {
+    fn in_pool<T>(
+        &self,
+        path: &str,
+        act: impl FnOnce(&dyn DynamicChildren, &Arc<Slot>) -> T,
+    ) -> Result<T, ControlError> {
         let slot = self.find(path)?;
         let parent = slot.parent().ok_or(ControlError::NotFound)?;
         match &parent.below {
-            Below::Pool(pool) => Ok(act(pool, &slot)),
+            Below::Pool(pool) => Ok(act(&**pool, &slot)),
             _ => Err(ControlError::NotFound),
         }
     }
@@ -364,11 +339,7 @@ fn find(root: &Arc<Slot>, path: &str) -> Option<Arc<Slot>> {
                 Some(child) => (child, ""),
                 None => (pool.child(name)?, below),
             },
-            Below::Group(group) => {
-                let children = group.children();
-                let child = children.iter().find(|child| *child.slot.name == *name)?;
-                (Arc::clone(&child.slot), below)
-            }
+            Below::Group(children) => (children().into_iter().find(|child| *child.name == *name)?, below),
         };
     }
     Some(slot)

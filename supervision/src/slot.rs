@@ -9,10 +9,11 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
 use crate::crash::CrashReport;
+use crate::end::{End, KillSwitch};
 use crate::mailbox::{Control, Mailbox, SentMessage};
-use crate::pool::Pool;
-use crate::run::{End, Run};
-use crate::supervisor::Group;
+
+/// Bytes that are enough for the path of a connection.
+const USUAL_PATH: usize = 64;
 
 /// The state of a place in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,8 +62,28 @@ impl Phase {
 /// What is below a slot.
 pub(crate) enum Below {
     Nothing,
-    Group(Arc<Group>),
-    Pool(Arc<Pool>),
+    /// The children of a static supervisor, in the order of their start.
+    Group(Box<dyn Fn() -> Vec<Arc<Slot>> + Send + Sync>),
+    Pool(Arc<dyn DynamicChildren>),
+}
+
+/// The children of a dynamic supervisor.
+pub(crate) trait DynamicChildren: Send + Sync {
+    fn children(&self) -> Vec<Arc<Slot>>;
+
+    fn child(&self, key: &str) -> Option<Arc<Slot>>;
+
+    /// Starts an idle child, now or when its last run has ended; `false` if that is not possible.
+    fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool;
+
+    /// Ends a child and its companion at once.
+    fn expel(&self, slot: &Arc<Slot>);
+
+    /// No child is started any more.
+    fn close(&self);
+
+    /// How many shutdowns happen one after the other in a child. They are all alike.
+    fn shutdown_steps(&self) -> u32;
 }
 
 pub(crate) struct Slot {
@@ -82,7 +103,7 @@ pub(crate) struct Slot {
 /// What changes only when the actor starts, ends or is suspended.
 #[derive(Default)]
 pub(crate) struct SlotState {
-    run: Weak<Run>,
+    run: Weak<KillSwitch>,
     pub(crate) started: Option<SystemTime>,
     pub(crate) restarts: u32,
     pub(crate) crash: Option<Arc<CrashReport>>,
@@ -122,9 +143,27 @@ impl Slot {
     }
 
     pub(crate) fn path(&self) -> String {
-        match self.parent() {
-            None => format!("/{}", self.name),
-            Some(parent) => format!("{}/{}", parent.path().trim_end_matches('/'), self.name),
+        let mut path = self
+            .parent()
+            .map_or_else(|| String::with_capacity(USUAL_PATH), |parent| parent.path());
+        if !path.ends_with('/') {
+            path.push('/');
+        }
+        path + &self.name
+    }
+
+    /// Starts the actor if it is an idle on-demand child or in an idle branch; `false` if it cannot be reached.
+    pub(crate) fn start_on_demand(self: &Arc<Self>) -> bool {
+        let parent = self.parent();
+        if !parent.as_ref().is_none_or(Self::start_on_demand) {
+            return false;
+        }
+        match (self.phase(), parent.as_ref().map(|parent| &parent.below)) {
+            (Phase::Parked | Phase::Closed, _) => false,
+            (Phase::Idle | Phase::Passivating | Phase::Waiting, Some(Below::Pool(pool))) => {
+                Arc::clone(pool).start_idle(self)
+            }
+            _ => true,
         }
     }
 
@@ -235,7 +274,7 @@ impl Slot {
     }
 
     /// A run begins.
-    pub(crate) fn begin(&self, run: &Arc<Run>) {
+    pub(crate) fn begin(&self, run: &Arc<KillSwitch>) {
         let mut state = self.state();
         state.run = Arc::downgrade(run);
         state.started = Some(SystemTime::now());
@@ -286,10 +325,7 @@ impl Slot {
         match &self.below {
             Below::Nothing => Vec::new(),
             Below::Pool(pool) => pool.children(),
-            Below::Group(group) => {
-                let children = group.children();
-                children.iter().map(|child| Arc::clone(&child.slot)).collect()
-            }
+            Below::Group(children) => children(),
         }
     }
 

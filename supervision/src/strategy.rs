@@ -31,25 +31,25 @@ pub(crate) enum Stage {
 }
 
 impl Strategy {
-    /// The positions of the children that are restarted with the one at `place`, including itself.
-    pub(crate) fn affected(self, place: usize, children: usize) -> Range<usize> {
+    /// The positions of the children that are restarted with the one at `index`, including itself.
+    pub(crate) fn affected(self, index: usize, children: usize) -> Range<usize> {
         match self {
-            Self::OneForOne => place..place.saturating_add(1).min(children),
+            Self::OneForOne => index..index.saturating_add(1).min(children),
             Self::OneForAll => 0..children,
-            Self::RestForOne => place..children,
+            Self::RestForOne => index..children,
         }
     }
 
-    /// Whether the child at `place` may be started now. At the `first` start of the supervisor children are always
+    /// Whether the child at `index` may be started now. At the `first` start of the supervisor children are always
     /// started one after the other, because later ones depend on earlier ones.
-    pub(crate) fn may_start(self, first: bool, place: usize, stages: &[Stage]) -> bool {
-        if stages.get(place) != Some(&Stage::Due) {
+    pub(crate) fn may_start(self, first: bool, index: usize, stages: &[Stage]) -> bool {
+        if stages.get(index) != Some(&Stage::Due) {
             return false;
         }
         if self == Self::OneForOne && !first {
             return true;
         }
-        let (before, from) = stages.split_at(place.min(stages.len()));
+        let (before, from) = stages.split_at(index.min(stages.len()));
         let is_past = |stage: &Stage| matches!(stage, Stage::Up | Stage::Done);
         before.iter().all(is_past) && !from.contains(&Stage::Restarting)
     }

@@ -2,19 +2,48 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::crash::{CrashReport, Crashes};
-use crate::running::ClassSummary;
 use crate::settings::Settings;
 
 /// The tree has ended without a shutdown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Collapsed(pub String);
+
+/// The sums of all actors of a class.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClassSummary {
+    /// The class.
+    pub class: &'static str,
+    /// Running actors.
+    pub running: u64,
+    /// Parked children.
+    pub parked: u64,
+    /// Suspended actors.
+    pub suspended: u64,
+    /// Messages in their mailboxes.
+    pub depth: u64,
+    /// The age of the oldest of these.
+    pub oldest: Duration,
+    /// Starts since the start of the tree.
+    pub started: u64,
+    /// Crashes, including kills.
+    pub crashed: u64,
+    /// Restarts.
+    pub restarted: u64,
+    /// Messages handled.
+    pub handled: u64,
+    /// Time spent handling them.
+    pub busy: Duration,
+    /// The longest time that a running actor took for one.
+    pub longest: Duration,
+}
 
 /// The progress of a tree.
 #[derive(Clone, Debug)]

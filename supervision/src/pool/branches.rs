@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{Pool, PoolChild};
+use crate::end::End;
 use crate::restart::{Intensity, Restart};
-use crate::run::End;
 use crate::slot::{Phase, Slot};
 use crate::supervisor::{Child, Supervisor};
 

@@ -1,0 +1,259 @@
+//! The actor of a dynamic supervisor: restarts, parks and shuts down its children.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Pool, PoolChild, PoolStatus};
+use crate::actor::{Actor, ActorError, Drained};
+use crate::context::{Context, Timer};
+use crate::end::End;
+use crate::inspection::Inspection;
+use crate::restart::{Restart, log_restart};
+use crate::run::{Event, Run};
+use crate::slot::{DynamicChildren as _, Phase, Slot};
+use crate::supervisor::DRAIN_GRACE;
+
+/// How long an actor may take for its current message after its companion has ended.
+pub const STOP_LIMIT: Duration = Duration::from_secs(10);
+
+/// When it ends, children are killed and companions aborted. Only on-demand children
+/// are started again, by the next call.
+pub(super) struct PoolActor;
+
+pub(super) struct PoolState {
+    run: Arc<Run>,
+    pool: Arc<Pool>,
+    /// The deadline of a shutdown.
+    deadline: Option<Timer>,
+}
+
+impl Actor for PoolActor {
+    const CLASS: &'static str = "dynamic_supervisor";
+    type Msg = Event;
+    type Args = Arc<Pool>;
+    type State = PoolState;
+
+    async fn pre_start(ctx: &Context<Event>, pool: Arc<Pool>) -> Result<PoolState, ActorError> {
+        let run = Arc::clone(ctx.run());
+        let mut table = pool.table();
+        table.status = PoolStatus::Open(Arc::clone(&run));
+        // After a restart there are only on-demand children.
+        table
+            .children
+            .values()
+            .for_each(|child| child.slot.set_phase(Phase::Idle));
+        drop(table);
+        let deadline = None;
+        Ok(PoolState { run, pool, deadline })
+    }
+
+    async fn handle(ctx: &Context<Event>, event: Event, state: &mut PoolState) -> Result<(), ActorError> {
+        match event {
+            Event::Ended(slot, crash) => state.ended(ctx, &slot, crash.is_some()),
+            Event::Retry(slot) => state.restart(&slot),
+            Event::Restart(slot) => state.restart_now(&slot),
+            Event::CompanionEnded(slot) => state.companion_ended(ctx, &slot),
+            Event::Overdue(slot) => {
+                slot.kill(End::killed("killed: still busy after its companion has ended"))
+            }
+            Event::AllOverdue => state.kill_all(),
+            Event::Started(_) => {}
+        }
+        let table = state.pool.table();
+        if matches!(table.status, PoolStatus::Draining) && table.children.is_empty() {
+            ctx.stop();
+        }
+        Ok(())
+    }
+
+    async fn drain(
+        ctx: &Context<Event>,
+        deadline: Instant,
+        state: &mut PoolState,
+    ) -> Result<Drained, ActorError> {
+        let mut table = state.pool.table();
+        table.status = PoolStatus::Draining;
+        table.children.retain(|_, child| {
+            child.timer = None;
+            if child.is_running && !child.slot.drain(deadline) {
+                child.slot.kill(End::Stopped);
+            }
+            let stays = child.is_running || child.companion.is_some();
+            if !stays {
+                child.slot.set_phase(Phase::Closed);
+            }
+            stays
+        });
+        if table.children.is_empty() {
+            return Ok(Drained::Now);
+        }
+        drop(table);
+        // The children of a branch may need more time one after the other.
+        let grace = DRAIN_GRACE.saturating_mul(state.pool.shutdown_steps() - 1);
+        let left = deadline.saturating_duration_since(Instant::now()) + grace;
+        state.deadline = Some(ctx.after(left, Event::AllOverdue));
+        Ok(Drained::Later)
+    }
+
+    fn inspect(state: &PoolState) -> Inspection {
+        let pool = &state.pool;
+        let table = pool.table();
+        Inspection::default()
+            .with("running", pool.taken.load(Relaxed))
+            .with("known", table.children.len())
+            .with("limit", pool.limit.load(Relaxed))
+            .with("draining", matches!(table.status, PoolStatus::Draining))
+    }
+}
+
+impl PoolState {
+    fn ended(&self, ctx: &Context<Event>, slot: &Arc<Slot>, crashed: bool) {
+        let on_demand = self.pool.on_demand;
+        let mut table = self.pool.table();
+        let is_open = matches!(table.status, PoolStatus::Open(_));
+        let Some(child) = table.current(slot) else {
+            return;
+        };
+        child.is_running = false;
+        child.timer = None;
+        let is_needed = std::mem::take(&mut child.is_needed);
+        // The phase is closed after the companion has ended.
+        if !is_open || slot.phase() == Phase::Closed {
+            return table.ended(slot, false);
+        }
+        if std::mem::take(&mut child.is_restarting) {
+            drop(table);
+            return self.restart(slot);
+        }
+        // Crashes of on-demand children count for the intensity, although only the next call restarts them.
+        let counts = self.pool.restart.applies(crashed) || (on_demand && crashed);
+        if !counts {
+            table.ended(slot, on_demand);
+            drop(table);
+            if on_demand && is_needed {
+                Arc::clone(&self.pool).start_idle(slot);
+            }
+            return;
+        }
+        let restarts = child.restarts.get_or_insert_default();
+        match restarts.count(self.pool.intensity, Instant::now()) {
+            None => {
+                tracing::error!(path = slot.path(), "parked after too many crashes");
+                slot.set_phase(Phase::Parked);
+                if child.companion.is_none() {
+                    child.counted = None;
+                }
+            }
+            Some(_) if self.pool.restart == Restart::Temporary => table.ended(slot, true),
+            Some(count) => {
+                let wait = log_restart(count, slot);
+                if wait.is_zero() {
+                    drop(table);
+                    return self.restart(slot);
+                }
+                child.timer = Some(ctx.after(wait, Event::Retry(Arc::clone(slot))));
+            }
+        }
+    }
+
+    /// Restarts a child, unless it is running, was removed, or the supervisor is shutting down.
+    fn restart(&self, slot: &Arc<Slot>) {
+        let spawn = {
+            let mut table = self.pool.table();
+            let is_open = matches!(table.status, PoolStatus::Open(_));
+            let Some(child) = table.current(slot).filter(|child| is_open && !child.is_running) else {
+                return;
+            };
+            child.is_running = true;
+            child.timer = None;
+            Arc::clone(&child.spawn)
+        };
+        self.run.count_restart(slot);
+        self.run.start_child(slot, &spawn);
+    }
+
+    /// An administrator restarts a child, without backoff, also if it is parked.
+    fn restart_now(&self, slot: &Arc<Slot>) {
+        let mut table = self.pool.table();
+        let Some(child) = table.current(slot) else {
+            return;
+        };
+        if child.is_running {
+            child.is_restarting = true;
+            drop(table);
+            return slot.kill(End::Stopped);
+        }
+        if !matches!(slot.phase(), Phase::Parked | Phase::Waiting) {
+            return;
+        }
+        if child.counted.is_none() {
+            child.counted = self.pool.count().ok();
+        }
+        if child.counted.is_none() {
+            return tracing::warn!(path = slot.path(), "not restarted: too many children");
+        }
+        child.restarts = None;
+        drop(table);
+        self.restart(slot);
+    }
+
+    /// The child is stopped and removed.
+    fn companion_ended(&self, ctx: &Context<Event>, slot: &Arc<Slot>) {
+        let mut table = self.pool.table();
+        let Some(child) = table.current(slot) else {
+            return;
+        };
+        child.companion = None;
+        if !child.is_running {
+            return table.ended(slot, false);
+        }
+        // It is not restarted, even if it crashes.
+        slot.set_phase(Phase::Closed);
+        if slot.stop_now() {
+            child.timer = Some(ctx.after(STOP_LIMIT, Event::Overdue(Arc::clone(slot))));
+        }
+    }
+
+    fn kill_all(&self) {
+        let left = self.pool.children();
+        // No crash reports, because there may be so many that they would replace all others.
+        tracing::warn!(
+            path = self.run.slot.path(),
+            children = left.len(),
+            "killed: not drained by the deadline"
+        );
+        left.iter().for_each(|slot| self.pool.expel(slot));
+    }
+}
+
+impl Drop for PoolState {
+    fn drop(&mut self) {
+        self.run.close();
+        let mut table = self.pool.table();
+        let returns = matches!(table.status, PoolStatus::Open(_));
+        table.status = if returns {
+            PoolStatus::Down
+        } else {
+            PoolStatus::Closed
+        };
+        let children = std::mem::take(&mut table.children);
+        for child in children.values() {
+            if returns && self.pool.on_demand {
+                child.slot.set_phase(Phase::Waiting);
+                table.insert(PoolChild::new(&child.slot, &child.spawn));
+            } else {
+                child.slot.set_phase(Phase::Closed);
+            }
+        }
+        drop(table);
+        for child in children.into_values() {
+            if let Some(companion) = &child.companion {
+                companion.abort();
+            }
+            child.slot.kill(End::Stopped);
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! The handle through which dynamic children are started and addressed.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tokio::task::AbortHandle;
+
+use super::{CountedChild, Pool, PoolChild, PoolStatus, StartError};
+use crate::actor::Actor;
+use crate::address::Address;
+use crate::restart::{Intensity, Restart};
+use crate::run::{Event, Run, Spawn};
+use crate::runner::{catching, spawner};
+use crate::settings::Settings;
+use crate::slot::{Below, Phase, Slot};
+use crate::supervisor::Child;
+
+/// A dynamic supervisor: any number of children of one class, up to a limit. Cheap to clone.
+pub struct Dynamic<A: Actor> {
+    slot: Arc<Slot>,
+    pool: Arc<Pool>,
+    /// Starts the child of any key, if children are started on demand.
+    on_demand: Option<Spawn>,
+    actor: PhantomData<fn() -> A>,
+}
+
+impl<A: Actor> Dynamic<A> {
+    /// A supervisor whose children are started by [`Dynamic::start`] and [`Reservation::start_with`].
+    #[must_use]
+    pub fn new(name: &str, limit: usize, restart: Restart, intensity: Intensity) -> Self {
+        Self::with(name, limit, restart, intensity, None)
+    }
+
+    /// A supervisor whose children are started by the first call to [`Dynamic::address`], and again after they have
+    /// crashed or ended with [`Context::passivate`].
+    #[must_use]
+    pub fn on_demand(
+        name: &str,
+        limit: usize,
+        intensity: Intensity,
+        make_args: impl Fn(&Settings, &str) -> A::Args + Send + Sync + 'static,
+    ) -> Self {
+        Self::with(
+            name,
+            limit,
+            Restart::Temporary,
+            intensity,
+            Some(spawner::<A>(make_args)),
+        )
+    }
+
+    fn with(
+        name: &str,
+        limit: usize,
+        restart: Restart,
+        intensity: Intensity,
+        on_demand: Option<Spawn>,
+    ) -> Self {
+        let pool = Pool::new(limit, restart, intensity, on_demand.is_some());
+        Self {
+            slot: pool.slot(name),
+            pool,
+            on_demand,
+            actor: PhantomData,
+        }
+    }
+
+    /// Starts a child, without waiting for its `pre_start`. `make_args` is called at every start. The key is the last
+    /// part of its path.
+    ///
+    /// # Errors
+    /// [`StartError`]; then no child was started.
+    pub fn start(
+        &self,
+        key: impl Into<Arc<str>>,
+        make_args: impl Fn(&Settings) -> A::Args + Send + Sync + 'static,
+    ) -> Result<Address<A::Msg>, StartError> {
+        let slot = self.new_slot(key.into(), Phase::Starting);
+        self.reserve()?
+            .admit(&slot, spawner::<A>(move |settings, _| make_args(settings)), None)?;
+        Ok(Address::new(slot))
+    }
+
+    /// Reserves room under the limit before the child is started.
+    ///
+    /// # Errors
+    /// [`StartError::LimitReached`], [`StartError::Draining`] or [`StartError::Down`].
+    pub fn reserve(&self) -> Result<Reservation<A>, StartError> {
+        self.pool.table().status.open()?;
+        Ok(Reservation {
+            dynamic: self.clone(),
+            counted: self.pool.count()?,
+        })
+    }
+
+    /// The address of the child of a key. An on-demand child need not be running. For other children that do not exist,
+    /// calls return [`crate::CallError::Unavailable`].
+    #[must_use]
+    pub fn address(&self, key: &str) -> Address<A::Msg> {
+        let mut table = self.pool.table();
+        if let Some(child) = table.children.get(key) {
+            return Address::new(Arc::clone(&child.slot));
+        }
+        let on_demand = self.on_demand.as_ref();
+        let Some(spawn) = on_demand.filter(|_| !matches!(table.status, PoolStatus::Closed)) else {
+            return Address::new(self.new_slot(Arc::from(key), Phase::Closed));
+        };
+        let slot = self.new_slot(Arc::from(key), Phase::Idle);
+        table.sweep();
+        table.insert(PoolChild::new(&slot, spawn));
+        Address::new(slot)
+    }
+
+    /// The address of the child of a key if it is running or being restarted.
+    #[must_use]
+    pub fn running(&self, key: &str) -> Option<Address<A::Msg>> {
+        let table = self.pool.table();
+        let child = table.children.get(key).filter(|child| child.counted.is_some())?;
+        Some(Address::new(Arc::clone(&child.slot)))
+    }
+
+    /// The addresses of all children that are running or being restarted.
+    #[must_use]
+    pub fn all_running(&self) -> Vec<Address<A::Msg>> {
+        let table = self.pool.table();
+        let children = table.children.values().filter(|child| child.counted.is_some());
+        children
+            .map(|child| Address::new(Arc::clone(&child.slot)))
+            .collect()
+    }
+
+    /// Children that are running or being restarted, and reservations.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.pool.taken.load(Relaxed)
+    }
+
+    /// Changes the limit. Running children above it continue.
+    pub fn set_limit(&self, limit: usize) {
+        self.pool.limit.store(limit, Relaxed);
+    }
+
+    fn new_slot(&self, key: Arc<str>, phase: Phase) -> Arc<Slot> {
+        let slot = Slot::new(key, A::CLASS, Below::Nothing, phase);
+        slot.set_parent(&self.slot);
+        slot
+    }
+}
+
+/// Room under the limit of a [`Dynamic`]. Dropping it releases the room.
+#[must_use = "dropping the reservation releases it"]
+pub struct Reservation<A: Actor> {
+    dynamic: Dynamic<A>,
+    counted: CountedChild,
+}
+
+impl<A: Actor> Reservation<A> {
+    /// Starts a child with a companion: a task that continues while the child is restarted. For a connection, the task
+    /// owns the socket and the child is the session.
+    ///
+    /// When the companion ends, the child is stopped and removed. When the child is not restarted any more, calls to it
+    /// return [`crate::CallError::Unavailable`] at once, and the companion should end. It is aborted when the
+    /// supervisor ends, or at the deadline of a shutdown.
+    ///
+    /// # Errors
+    /// [`StartError`]; then the companion was not started.
+    pub fn start_with<F>(
+        self,
+        key: impl Into<Arc<str>>,
+        make_args: impl Fn(&Settings) -> A::Args + Send + Sync + 'static,
+        companion: impl FnOnce(Address<A::Msg>) -> F,
+    ) -> Result<Address<A::Msg>, StartError>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let slot = self.dynamic.new_slot(key.into(), Phase::Starting);
+        let address = Address::new(Arc::clone(&slot));
+        let companion = Box::pin(companion(address.clone()));
+        self.admit(
+            &slot,
+            spawner::<A>(move |settings, _| make_args(settings)),
+            Some(companion),
+        )?;
+        Ok(address)
+    }
+
+    fn admit(self, slot: &Arc<Slot>, spawn: Spawn, companion: Option<Companion>) -> Result<(), StartError> {
+        let run = {
+            let mut table = self.dynamic.pool.table();
+            let run = Arc::clone(table.status.open()?);
+            if let Some(child) = table.children.get(&slot.name) {
+                return Err(match child.slot.phase() {
+                    Phase::Parked => StartError::Parked,
+                    _ => StartError::Exists,
+                });
+            }
+            table.insert(PoolChild {
+                counted: Some(self.counted),
+                is_running: true,
+                companion: companion.map(|companion| spawn_companion(companion, slot, &run)),
+                ..PoolChild::new(slot, &spawn)
+            });
+            run
+        };
+        run.start_child(slot, &spawn);
+        Ok(())
+    }
+}
+
+type Companion = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Starts a companion. It holds the run of the supervisor, which is not restarted before the companion has ended.
+fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> AbortHandle {
+    let guard = CompanionGuard(Arc::clone(run), Arc::clone(slot));
+    // One value, so that the companion is dropped before the guard, even if the task is aborted.
+    let pair = (companion, guard);
+    let _entered = run.tree.runtime.enter();
+    let task = tokio::spawn(async move {
+        let mut pair = pair;
+        if let Err(panic) = catching(pair.0.as_mut()).await {
+            tracing::error!(path = pair.1.1.path(), "the companion task panicked: {panic}");
+        }
+    });
+    task.abort_handle()
+}
+
+/// Tells the supervisor when the companion has ended.
+struct CompanionGuard(Arc<Run>, Arc<Slot>);
+
+impl Drop for CompanionGuard {
+    fn drop(&mut self) {
+        self.0.tell(Event::CompanionEnded(Arc::clone(&self.1)));
+    }
+}
+
+impl<A: Actor> From<&Dynamic<A>> for Child {
+    fn from(dynamic: &Dynamic<A>) -> Self {
+        dynamic.pool.child_in(&dynamic.slot)
+    }
+}
+
+impl<A: Actor> Clone for Dynamic<A> {
+    fn clone(&self) -> Self {
+        Self {
+            slot: Arc::clone(&self.slot),
+            pool: Arc::clone(&self.pool),
+            on_demand: self.on_demand.clone(),
+            actor: PhantomData,
+        }
+    }
+}
+
+impl<A: Actor> fmt::Debug for Dynamic<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dynamic")
+            .field("class", &A::CLASS)
+            .field("count", &self.count())
+            .finish_non_exhaustive()
+    }
+}
+
+impl<A: Actor> fmt::Debug for Reservation<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reservation").finish_non_exhaustive()
+    }
+}
