@@ -1,19 +1,22 @@
 //! Checks settings against each other.
 
+mod routes;
+
 use std::{net::SocketAddr, time::Duration};
 
 use crate::{
-    byte_size::ByteSize,
-    draft::{ConfigError, Draft, path},
-    duration::parse_duration,
-    endpoint::Host,
-    listener::{Listener, PlaintextAuth, Protocol, TlsMode},
-    outbound::{Route, RouteKind, TlsRequired},
+    draft::{ConfigError, Draft},
     profile::Profile,
-    scanners::ScannerProtocol,
-    section::Section as _,
+    sections::{
+        listener::{Listener, PlaintextAuth, Protocol, TlsMode},
+        scanners::ScannerProtocol,
+        web::AcmeChallenge,
+    },
     source::Origin,
-    web::AcmeChallenge,
+    values::{
+        byte_size::ByteSize,
+        duration::{DAY, SECOND, parse_duration},
+    },
 };
 
 /// The port of SMTP between servers (RFC 5321 §4.5.4.2).
@@ -317,104 +320,6 @@ impl Checks<'_> {
         }
     }
 
-    fn routes(&mut self) {
-        use RouteKind::{Discard, Lmtp, Maildir, Mx, Reject, SmartHost};
-        const TO_SERVER: &[RouteKind] = &[SmartHost, Lmtp];
-        for (name, route) in &self.draft.config.routes {
-            let key = |key: &str| path(&["routes", name.as_ref(), key]);
-            let [kind, host, place] = ["kind", "host", "path"].map(key);
-            let mut is_misplaced = false;
-            for (setting, kinds) in [
-                ("host", TO_SERVER),
-                ("port", TO_SERVER),
-                ("path", &[Lmtp, Maildir]),
-                ("tls", &[Mx, SmartHost, Lmtp]),
-                ("implicit_tls", TO_SERVER),
-                ("user", TO_SERVER),
-                ("password", TO_SERVER),
-                ("token_url", TO_SERVER),
-                ("client_id", TO_SERVER),
-                ("client_secret", TO_SERVER),
-                ("refresh_token", TO_SERVER),
-                ("scope", TO_SERVER),
-                ("text", &[Reject]),
-                ("sources", &[Mx, SmartHost, Lmtp]),
-            ] {
-                let is_set = route.get(setting) != Route::default().get(setting);
-                let setting = key(setting);
-                if is_set && !kinds.contains(&route.kind) {
-                    let kinds: Vec<_> = kinds.iter().map(|kind| format!("{:?}", kind.word())).collect();
-                    let message = format!("is only for kind = {}", kinds.join(" or "));
-                    self.error(&[&setting, &kind], message);
-                    is_misplaced = true;
-                }
-            }
-            match route.kind {
-                _ if is_misplaced => {}
-                SmartHost if route.host.is_none() => {
-                    let message = "required: the name or IP address of the smart host";
-                    self.error(&[&host, &kind], message);
-                }
-                Lmtp if route.host.is_some() == route.path.is_some() => {
-                    let message =
-                        "required: the name or IP address of the LMTP server, or else path, its Unix socket";
-                    self.error(&[&host, &place, &kind], message);
-                }
-                Lmtp if route.host.is_some() && route.port == Route::default().port => {
-                    self.error(&[&key("port"), &host], "required: the port of the LMTP server");
-                }
-                Maildir if !route.path.as_ref().is_some_and(|path| path.is_absolute()) => {
-                    let message =
-                        "required: the absolute path of the Maildir, such as \"/srv/mail/{domain}/{user}\"";
-                    self.error(&[&place, &kind], message);
-                }
-                Discard if name.domain().is_none() => {
-                    self.error(&[&kind], "only mail to a domain can be discarded");
-                }
-                SmartHost | Lmtp => self.login(route, key),
-                Mx | Maildir | Reject | Discard => {}
-            }
-        }
-    }
-
-    /// How to log in to a smart host.
-    fn login(&mut self, route: &Route, key: impl Fn(&str) -> String) {
-        let [user, password, token_url] = ["user", "password", "token_url"].map(&key);
-        let (has_password, has_token) = (route.password.is_some(), route.token_url.is_some());
-        match &route.user {
-            None if has_password || has_token => {
-                self.error(&[&user, &password, &token_url], "required: the user name");
-            }
-            None => {}
-            Some(_) if has_password && has_token => {
-                self.error(
-                    &[&password, &token_url],
-                    "there is token_url, too: only one of them can be used",
-                );
-            }
-            Some(_) if !has_password && !has_token => {
-                self.error(&[&password, &user], "required: where the password is");
-            }
-            Some(_) if has_token && route.client_id.is_none() => {
-                self.error(
-                    &[&key("client_id"), &token_url],
-                    "required: the id of the application",
-                );
-            }
-            Some(_) if has_token && route.client_secret.is_none() && route.refresh_token.is_none() => {
-                let message = "required: the refresh token, or else client_secret";
-                self.error(&[&key("refresh_token"), &token_url], message);
-            }
-            Some(_) if route.tls == Some(TlsRequired::None) => {
-                let is_local = route.host.as_ref().is_none_or(Host::is_loopback);
-                if !is_local {
-                    self.error(&[&key("tls"), &user], "the password would be sent without TLS");
-                }
-            }
-            Some(_) => {}
-        }
-    }
-
     /// Values that must not be greater than others.
     fn limits(&mut self) {
         for (small, large) in [
@@ -435,8 +340,7 @@ impl Checks<'_> {
             }
         }
         let retry = &self.draft.config.queue.retry;
-        let is_valid =
-            |wait: &Duration| (Duration::from_secs(1)..=Duration::from_secs(86_400)).contains(wait);
+        let is_valid = |wait: &Duration| (SECOND..=DAY).contains(wait);
         if retry.is_empty() || !retry.iter().all(is_valid) {
             self.error(&["queue.retry"], "at least one wait, and each from 1s to 1d");
         }

@@ -1,30 +1,27 @@
-//! All sections, and how they are read from their sources.
+//! [`Config`]: all sections together.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::collections::BTreeMap;
 
 use message::DomainName;
 
 use crate::{
-    auth::{Auth, OAuth},
-    check::check,
-    difference::Explained,
-    draft::{ConfigError, Draft},
-    inbound::{DnsList, Inbound},
-    limits::Limits,
-    listener::{Certificate, Listener, Tls, TlsMode},
-    log::Log,
-    oidc::Oidc,
-    outbound::{MailSource, Outbound, Route, RouteName},
-    profile::Profile,
-    protocols::{Imap, Pop3, Smtp},
-    scanners::Scanner,
     section::Sections,
-    server::{Http, Server, Shell, Statsd},
-    source::Source,
-    store::{Queue, Store},
-    tenants::{Tenants, Tier},
-    web::{Acme, Web},
-    webhooks::Webhooks,
+    sections::{
+        auth::{Auth, OAuth},
+        inbound::{DnsList, Inbound},
+        limits::Limits,
+        listener::{Certificate, Listener, Tls, TlsMode},
+        log::Log,
+        oidc::Oidc,
+        outbound::{MailSource, Outbound, Route, RouteName},
+        protocols::{Imap, Pop3, Smtp},
+        scanners::Scanner,
+        server::{Http, Server, Shell, Statsd},
+        store::{Queue, Store},
+        tenants::{Tenants, Tier},
+        web::{Acme, Web},
+        webhooks::Webhooks,
+    },
 };
 
 /// Defines the sections, in the order of the sample.
@@ -109,12 +106,6 @@ sections! {
 }
 
 impl Config {
-    /// The settings of a profile. Production needs more than these.
-    #[must_use]
-    pub fn of(profile: Profile) -> Self {
-        Draft::of(profile).config
-    }
-
     /// The domain of addresses without one: that of log-ins, or the host name.
     #[must_use]
     pub fn default_domain(&self) -> &DomainName {
@@ -168,7 +159,7 @@ impl Config {
     }
 
     /// Removes listeners that are not opened, and TLS where it is disabled.
-    fn resolve(&mut self) {
+    pub(crate) fn resolve(&mut self) {
         let (has_tls, has_auth) = (self.tls.enabled, self.auth.enabled);
         self.listeners
             .retain(|_, listener| listener.is_opened(has_tls, has_auth));
@@ -178,67 +169,4 @@ impl Config {
                 .for_each(|listener| listener.tls = TlsMode::None);
         }
     }
-}
-
-/// A configuration, and where each of its values comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Sourced {
-    /// The configuration.
-    pub config: Config,
-    /// All values in the order of the sample, also those of listeners that are not opened.
-    pub values: Vec<Explained>,
-}
-
-/// Reads a configuration. Later sources override earlier ones, and all of them the profile. The profile is that of
-/// `server.profile`, or else `fallback`.
-///
-/// # Errors
-/// All errors of all sources.
-pub fn parse(sources: &[Source], fallback: Profile) -> Result<Config, Vec<ConfigError>> {
-    parse_sourced(sources, fallback).map(|sourced| sourced.config)
-}
-
-/// Reads a configuration as [`parse`] does, and keeps where each value comes from.
-///
-/// # Errors
-/// As [`parse`].
-pub fn parse_sourced(sources: &[Source], fallback: Profile) -> Result<Sourced, Vec<ConfigError>> {
-    let mut draft = read(sources, fallback);
-    check(&mut draft);
-    let errors = draft.take_errors();
-    if !errors.is_empty() {
-        return Err(errors);
-    }
-    let values = Explained::all(&draft);
-    draft.config.resolve();
-    Ok(Sourced {
-        config: draft.config,
-        values,
-    })
-}
-
-/// The data directory, even if the configuration has errors: a running server is found by it.
-#[must_use]
-pub fn data_directory(sources: &[Source], fallback: Profile) -> PathBuf {
-    read(sources, fallback).config.server.data
-}
-
-fn read(sources: &[Source], fallback: Profile) -> Draft {
-    let apply = |mut draft: Draft| {
-        sources.iter().for_each(|source| draft.apply(source));
-        draft
-    };
-    // The profile must be known before its settings can be overridden.
-    let first = apply(Draft::default());
-    let profile = match first.origins.contains_key("server.profile") {
-        true => first.config.server.profile,
-        false => fallback,
-    };
-    let mut draft = apply(Draft::of(profile));
-    for (name, listener) in &mut draft.config.listeners {
-        if !draft.origins.contains_key(&format!("listeners.{name}.tls")) {
-            listener.tls = listener.protocol.default_tls();
-        }
-    }
-    draft
 }

@@ -3,11 +3,20 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    config::Sourced,
+    config::Config,
     draft::{Draft, path},
     section::Scope,
     source::{Origin, Source},
 };
+
+/// A configuration, and where each of its values comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sourced {
+    /// The configuration.
+    pub config: Config,
+    /// All values in the order of the sample, also those of listeners that are not opened.
+    pub values: Vec<Explained>,
+}
 
 /// A setting with its value and where that comes from. No setting is a secret: passwords and keys are in files or in the
 /// store.
@@ -92,7 +101,7 @@ pub fn difference(old: &Sourced, new: &Sourced) -> Vec<Difference> {
 impl Sourced {
     /// This configuration with the settings of a running server that only a restart changes.
     #[must_use]
-    pub fn taken_up_from(self, running: &Self) -> Self {
+    pub fn with_restart_settings_of(self, running: &Self) -> Self {
         let Self { config, mut values } = self;
         let mut draft = Draft {
             config,

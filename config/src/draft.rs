@@ -91,12 +91,12 @@ impl Draft {
             }
         };
         let (document, errors) = DeTable::parse_recoverable(text);
-        let mut places = Places::new(&source.origin, text);
+        let mut lines = LineIndex::new(&source.origin, text);
         for error in errors {
             let at = error.span().map_or(0, |span| span.start);
-            if places.broken.insert(places.line(at)) {
+            if lines.broken.insert(lines.line(at)) {
                 self.is_incomplete = true;
-                self.error(places.origin(at), "", error.message().replace('\n', ", "));
+                self.error(lines.origin(at), "", error.message().replace('\n', ", "));
             }
         }
         for (name, value) in document.get_ref() {
@@ -106,14 +106,14 @@ impl Draft {
                 self.config.section(section).map(|it| it.is_map()),
             );
             match (is_map, value.get_ref()) {
-                (None, _) => self.unknown(places.origin(at), &[section]),
-                (Some(false), DeValue::Table(settings)) => self.set_all(&places, section, "", settings),
+                (None, _) => self.unknown(lines.origin(at), &[section]),
+                (Some(false), DeValue::Table(settings)) => self.set_all(&lines, section, "", settings),
                 (Some(true), DeValue::Table(tables)) => {
                     for (name, value) in tables {
-                        self.open(&places, section, name, value);
+                        self.open(&lines, section, name, value);
                     }
                 }
-                _ => self.not_a_table(&places, &[section], value),
+                _ => self.not_a_table(&lines, &[section], value),
             }
         }
     }
@@ -121,14 +121,14 @@ impl Draft {
     /// A table of a section that is a map.
     fn open(
         &mut self,
-        places: &Places<'_>,
+        lines: &LineIndex<'_>,
         section: &str,
         name: &Spanned<impl AsRef<str>>,
         value: &Spanned<DeValue<'_>>,
     ) {
         let (at, name) = (name.span().start, name.get_ref().as_ref());
         let DeValue::Table(settings) = value.get_ref() else {
-            return self.not_a_table(places, &[section, name], value);
+            return self.not_a_table(lines, &[section, name], value);
         };
         let table = path(&[section, name]);
         match self
@@ -136,20 +136,20 @@ impl Draft {
             .section_mut(section)
             .map(|sections| sections.open(name).err())
         {
-            Some(Some(expected)) => self.error(places.origin(at), &table, format!("expected {expected}")),
+            Some(Some(expected)) => self.error(lines.origin(at), &table, format!("expected {expected}")),
             _ => {
-                self.origins.entry(table).or_insert_with(|| places.origin(at));
+                self.origins.entry(table).or_insert_with(|| lines.origin(at));
             }
         }
-        self.set_all(places, section, name, settings);
+        self.set_all(lines, section, name, settings);
     }
 
-    fn set_all(&mut self, places: &Places<'_>, section: &str, name: &str, settings: &DeTable<'_>) {
+    fn set_all(&mut self, lines: &LineIndex<'_>, section: &str, name: &str, settings: &DeTable<'_>) {
         for (key, value) in settings {
             let at = key.span().start;
             let key = key.get_ref().as_ref();
             let path = path(&[section, name, key]);
-            if places.broken.contains(&places.line(value.span().start)) {
+            if lines.broken.contains(&lines.line(value.span().start)) {
                 self.wrong.insert(path);
                 continue;
             }
@@ -159,12 +159,12 @@ impl Draft {
                 sections.open(name).unwrap_or(blank.as_mut()).set(key, value)
             });
             match result {
-                Some(Ok(())) => self.set(path, places.origin(value.span().start)),
+                Some(Ok(())) => self.set(path, lines.origin(value.span().start)),
                 Some(Err(Invalid { at, message })) => {
-                    self.error(places.origin(at), &path, message);
+                    self.error(lines.origin(at), &path, message);
                     self.wrong.insert(path);
                 }
-                None => self.unknown(places.origin(at), &[section, name, key]),
+                None => self.unknown(lines.origin(at), &[section, name, key]),
             }
         }
     }
@@ -216,10 +216,10 @@ impl Draft {
         }
     }
 
-    fn not_a_table(&mut self, places: &Places<'_>, names: &[&str], value: &Spanned<DeValue<'_>>) {
+    fn not_a_table(&mut self, lines: &LineIndex<'_>, names: &[&str], value: &Spanned<DeValue<'_>>) {
         let path = path(names);
         let invalid = Invalid::new(value, &format!("a table such as [{path}]"));
-        self.error(places.origin(invalid.at), &path, invalid.message);
+        self.error(lines.origin(invalid.at), &path, invalid.message);
     }
 
     fn unknown(&mut self, origin: Origin, names: &[&str]) {
@@ -288,7 +288,7 @@ impl Draft {
 }
 
 /// Finds the line of an offset in a text.
-struct Places<'o> {
+struct LineIndex<'o> {
     origin: &'o Origin,
     /// Where each line starts.
     starts: Vec<usize>,
@@ -296,7 +296,7 @@ struct Places<'o> {
     broken: BTreeSet<usize>,
 }
 
-impl<'o> Places<'o> {
+impl<'o> LineIndex<'o> {
     fn new(origin: &'o Origin, text: &str) -> Self {
         let ends = text.match_indices('\n').map(|(at, _)| at + 1);
         Self {

@@ -19,62 +19,50 @@
 //! ```
 //!
 //! A setting is one field in the definition of its section, such as [`Smtp`], with its default, limits and documentation.
+//! The definitions are in `sections`, the types of their values in `values`. `read` applies each `source` to a `draft` that
+//! starts from a `profile`, and `check` compares the settings with each other. `sample` writes `angarium.toml` from the same
+//! definitions; `difference` compares two configurations for a reload.
 
-mod auth;
-mod byte_size;
 mod check;
 mod config;
 mod difference;
 mod draft;
-mod duration;
-mod endpoint;
-mod inbound;
-mod limits;
-mod listener;
-mod log;
-mod network;
-mod oidc;
-mod outbound;
 mod profile;
-mod protocols;
+mod read;
 mod sample;
-mod scanners;
-mod secret;
 mod section;
-mod server;
+mod sections;
 mod setting;
 mod source;
-mod store;
-mod tenants;
-mod web;
-mod webhooks;
-mod window;
+mod values;
 
-pub use auth::{Auth, OAuth};
-pub use byte_size::ByteSize;
-pub use config::{Config, Sourced, data_directory, parse, parse_sourced};
-pub use difference::{Difference, Explained, difference};
+pub use config::Config;
+pub use difference::{Difference, Explained, Sourced, difference};
 pub use draft::ConfigError;
-pub use duration::{parse_duration, print_duration};
-pub use endpoint::{Endpoint, Host};
-pub use inbound::{DnsList, Inbound, InboundAction};
-pub use limits::Limits;
-pub use listener::{Certificate, Listener, PlaintextAuth, Protocol, Tls, TlsMode, TlsVersion};
-pub use log::{Log, LogFormat, LogLevel, LogTarget};
-pub use network::Network;
-pub use oidc::{GroupRole, Oidc};
-pub use outbound::{HttpsUrl, IpVersion, MailSource, Outbound, Route, RouteKind, RouteName, TlsRequired};
 pub use profile::Profile;
-pub use protocols::{EarlyTalkers, Imap, Pop3, Smtp};
+pub use read::{data_directory, parse, parse_sourced};
 pub use sample::{SAMPLE, sample};
-pub use scanners::{OnScanFailure, Scanner, ScannerAddress, ScannerProtocol};
-pub use secret::Secret;
 pub use section::Scope;
-pub use server::{Http, MetricPrefix, Server, Shell, Statsd};
+pub use sections::auth::{Auth, OAuth};
+pub use sections::inbound::{DnsList, Inbound, InboundAction};
+pub use sections::limits::Limits;
+pub use sections::listener::{Certificate, Listener, PlaintextAuth, Protocol, Tls, TlsMode, TlsVersion};
+pub use sections::log::{Log, LogFormat, LogLevel, LogTarget};
+pub use sections::oidc::{GroupRole, Oidc};
+pub use sections::outbound::{IpVersion, MailSource, Outbound, Route, RouteKind, RouteName, TlsRequired};
+pub use sections::protocols::{EarlyTalkers, Imap, Pop3, Smtp};
+pub use sections::scanners::{OnScanFailure, Scanner, ScannerAddress, ScannerProtocol};
+pub use sections::server::{Http, MetricPrefix, Server, Shell, Statsd};
+pub use sections::store::{Queue, Store};
+pub use sections::tenants::{Feature, Tenants, Tier};
+pub use sections::web::{Acme, AcmeChallenge, MtaStsMode, Web};
+pub use sections::webhooks::Webhooks;
 pub use setting::InvalidSetting;
 pub use source::{CONFIG_FILE, MAX_FILE, Origin, Source, environment};
-pub use store::{Queue, Store};
-pub use tenants::{Feature, Tenants, Tier};
-pub use web::{Acme, AcmeChallenge, MtaStsMode, Web};
-pub use webhooks::{WebhookUrl, Webhooks};
-pub use window::Window;
+pub use values::byte_size::ByteSize;
+pub use values::duration::{parse_duration, print_duration};
+pub use values::endpoint::{Endpoint, Host};
+pub use values::network::Network;
+pub use values::secret::Secret;
+pub use values::url::{HttpsUrl, WebhookUrl};
+pub use values::window::Window;

@@ -5,16 +5,10 @@ use std::{
     ops::RangeInclusive,
     path::PathBuf,
     str::FromStr,
-    time::Duration,
 };
 
 use message::{DomainName, NodeId};
 use toml::{Spanned, de::DeValue};
-
-use crate::{
-    ByteSize, Endpoint, Host, HttpsUrl, LogTarget, MailSource, MetricPrefix, Network, Window,
-    oidc::GroupRole, parse_duration, print_duration,
-};
 
 /// The longest text of a setting, in bytes (Linux: PATH_MAX).
 const MAX_TEXT: usize = 4096;
@@ -56,7 +50,14 @@ impl Invalid {
         }
     }
 
-    fn of<T: Setting>(value: &Spanned<DeValue<'_>>) -> Self {
+    pub(crate) fn without_value<T: Setting>(value: &Spanned<DeValue<'_>>) -> Self {
+        Self {
+            at: value.span().start,
+            message: format!("expected {} such as {}", T::NOUN, T::EXAMPLE),
+        }
+    }
+
+    pub(crate) fn of<T: Setting>(value: &Spanned<DeValue<'_>>) -> Self {
         match T::EXAMPLE {
             "" => Self::new(value, T::NOUN),
             example => Self::new(value, &format!("{} such as {example}", T::NOUN)),
@@ -157,49 +158,43 @@ impl Setting for bool {
     }
 }
 
-/// Types that are text in TOML: their noun, an example, and how the text is read and written.
-macro_rules! texts {
-    ($($type:ty: $noun:literal, $example:literal, $parse:expr, $print:expr;)+) => {$(
+/// Makes a type a setting that is a string in TOML: with its noun, an example, the function that reads the text, and the one
+/// that writes it if that is not `to_string`. With `confidential`, an error does not repeat the value.
+macro_rules! text_setting {
+    (confidential $type:ty: $noun:literal, $example:literal, $parse:expr) => {
+        text_setting!($type: $noun, $example, $parse, ToString::to_string, without_value);
+    };
+    ($type:ty: $noun:literal, $example:literal, $parse:expr) => {
+        text_setting!($type: $noun, $example, $parse, ToString::to_string, of);
+    };
+    ($type:ty: $noun:literal, $example:literal, $parse:expr, $print:expr) => {
+        text_setting!($type: $noun, $example, $parse, $print, of);
+    };
+    ($type:ty: $noun:literal, $example:literal, $parse:expr, $print:expr, $error:ident) => {
         impl $crate::setting::Setting for $type {
             const NOUN: &'static str = $noun;
             const EXAMPLE: &'static str = $example;
 
-            fn read(value: &Spanned<DeValue<'_>>) -> Result<Self, Invalid> {
-                let parse: fn(&str) -> Option<Self> = $parse;
-                text(value.get_ref()).and_then(parse).ok_or_else(|| Invalid::of::<Self>(value))
+            fn read(value: &toml::Spanned<toml::de::DeValue<'_>>) -> Result<Self, $crate::setting::Invalid> {
+                let read = $crate::setting::text(value.get_ref()).and_then($parse);
+                read.ok_or_else(|| $crate::setting::Invalid::$error::<Self>(value))
             }
 
             fn print(&self) -> Option<String> {
                 let print: fn(&Self) -> String = $print;
-                Some(quoted(&print(self)))
+                Some($crate::setting::quoted(&print(self)))
             }
         }
-    )+};
+    };
 }
 
-texts! {
-    String: "text", "\"name\"", from_str, Self::clone;
-    PathBuf: "a path", "\"/path/to/file\"", from_str, |path| path.display().to_string();
-    IpAddr: "an IP address", "\"127.0.0.1\" or \"::1\"", from_str, ToString::to_string;
-    SocketAddr: "an IP address and port", "\"127.0.0.1:2525\" or \"[::1]:2525\"", from_str, ToString::to_string;
-    Duration: "a duration", "\"5m\" or \"30s\"", parse_duration, |duration| print_duration(*duration);
-    // SMTP_MAX_MESSAGE_SIZE is usually a number of bytes.
-    ByteSize: "a size", "\"50MiB\" or \"50MB\"", |text| from_str(text).or_else(|| from_str(text).map(Self::bytes)),
-        ToString::to_string;
-    DomainName: "a domain", "\"example.org\"", |text| Self::parse_utf8(text).ok(), ToString::to_string;
-    Network: "a network", "\"192.0.2.0/24\" or \"2001:db8::/32\"", from_str, ToString::to_string;
-    Endpoint: "a host and port", "\"127.0.0.1:8125\"", Self::new, ToString::to_string;
-    crate::ScannerAddress: "a host and port, or a path", "\"127.0.0.1:11333\" or \"/run/clamav/clamd.ctl\"", Self::new, ToString::to_string;
-    Host: "a host name or IP address", "\"smtp.example.org\"", Self::new, |host| host.as_str().to_owned();
-    HttpsUrl: "an address", "\"https://host.example.org\"", Self::new, ToString::to_string;
-    MailSource: "a host name and addresses", "\"mail.example.org 192.0.2.1 2001:db8::1\"", Self::new, ToString::to_string;
-    GroupRole: "a group and its role", "\"admins=operator\" or \"support=help-desk acme\"", Self::new, ToString::to_string;
-    Window: "a time of day in UTC", "\"02:00-05:00\"", from_str, ToString::to_string;
-    MetricPrefix: "at most 64 of a-z, 0-9, _ and -, in parts with dots between them,", "\"mail.angarium\"", Self::new, |it| it.as_str().to_owned();
-    LogTarget: "a log target and its level (\"info\" or less for libraries)", "\"angarium::smtp=debug\"", from_str, ToString::to_string;
-}
+text_setting!(String: "text", "\"name\"", from_str);
+text_setting!(PathBuf: "a path", "\"/path/to/file\"", from_str, |path| path.display().to_string());
+text_setting!(IpAddr: "an IP address", "\"127.0.0.1\" or \"::1\"", from_str);
+text_setting!(SocketAddr: "an IP address and port", "\"127.0.0.1:2525\" or \"[::1]:2525\"", from_str);
+text_setting!(DomainName: "a domain", "\"example.org\"", |text| Self::parse_utf8(text).ok());
 
-fn from_str<T: FromStr>(text: &str) -> Option<T> {
+pub(crate) fn from_str<T: FromStr>(text: &str) -> Option<T> {
     text.parse().ok()
 }
 
@@ -283,6 +278,9 @@ macro_rules! choices {
         }
 
         impl $name {
+            /// All values.
+            pub const ALL: [Self; [$($word),+].len()] = [$(Self::$variant),+];
+
             /// The word in the configuration.
             #[must_use]
             pub const fn word(self) -> &'static str {
@@ -323,4 +321,4 @@ macro_rules! first {
     };
 }
 
-pub(crate) use {choices, first};
+pub(crate) use {choices, first, text_setting};

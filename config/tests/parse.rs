@@ -537,7 +537,7 @@ fn a_running_server_keeps_what_needs_a_restart() {
         (side(&node.old).as_deref(), side(&node.new).as_deref()),
         (Some("a.toml:3:8"), Some("a.toml:3:8"))
     );
-    let used = new.taken_up_from(&old);
+    let used = new.with_restart_settings_of(&old);
     let left: Vec<String> = difference(&old, &used).into_iter().map(|it| it.key).collect();
     assert_eq!(left, ["server.max_connections", "store.max_group"]);
     assert_eq!(used.config.server.data, old.config.server.data);

@@ -195,7 +195,10 @@ impl Args {
             if in_use.reload > Some(reload) {
                 return Err(vec!["a later reload was faster".to_owned()]);
             }
-            let sourced = next.sourced.clone().taken_up_from(&in_use.loaded.sourced);
+            let sourced = next
+                .sourced
+                .clone()
+                .with_restart_settings_of(&in_use.loaded.sourced);
             let config = Arc::new(sourced.config.clone());
             let (mut switches, mut errors) = (Vec::new(), Vec::new());
             for subscriber in &*args.subscribers {

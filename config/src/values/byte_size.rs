@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use crate::setting::InvalidSetting;
+use crate::setting::{InvalidSetting, from_str, text_setting};
 
 /// A size in bytes: `"50MiB"`, `"50MB"` or `"512B"`. A number without a unit is an error.
 ///
@@ -23,6 +23,9 @@ const UNITS: [(&str, u64); 9] = [
     ("kB", 1_000),
     ("B", 1),
 ];
+
+// SMTP_MAX_MESSAGE_SIZE is usually a number of bytes.
+text_setting!(ByteSize: "a size", "\"50MiB\" or \"50MB\"", |text| from_str(text).or_else(|| from_str(text).map(Self::bytes)));
 
 impl ByteSize {
     /// A size in bytes.

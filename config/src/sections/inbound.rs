@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use message::DomainName;
 
-use crate::{limits::loopback, network::Network, section::section, setting::choices};
-
-const SECOND: Duration = Duration::from_secs(1);
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+use crate::{
+    section::section,
+    setting::choices,
+    values::{
+        duration::{DAY, HOUR, MINUTE, SECOND},
+        network::{Network, loopback},
+    },
+};
 
 choices! {
     /// What happens to mail that fails a check, from the mildest to the strictest.
@@ -45,7 +49,7 @@ section! {
 
         /// The time limit for all lookups about a client and its sender, and again for those about a message (RFC 7208
         /// §4.6.4: at least 20 seconds).
-        dns_timeout: Duration = 20 * SECOND, SECOND..=120 * SECOND;
+        dns_timeout: Duration = 20 * SECOND, SECOND..=2 * MINUTE;
 
         /// Whether a message gets 451 4.4.3 if DMARC has no result because DNS fails. With false it is delivered, although it
         /// may be forged.
@@ -68,7 +72,7 @@ section! {
         greylisting: bool = false;
 
         /// How long a greylisted sender must wait.
-        greylisting_delay: Duration = 60 * SECOND, SECOND..=3_600 * SECOND;
+        greylisting_delay: Duration = MINUTE, SECOND..=HOUR;
 
         /// How long mail stays in quarantine. Then it is deleted; its sender is not told. Keep it below store.trail_retention,
         /// so that the trail still tells why.
@@ -89,6 +93,6 @@ section! {
         codes: Vec<Network> = Vec::new();
 
         /// The time limit for a lookup.
-        timeout: Duration = 3 * SECOND, Duration::from_millis(100)..=120 * SECOND;
+        timeout: Duration = 3 * SECOND, Duration::from_millis(100)..=2 * MINUTE;
     }
 }

@@ -2,7 +2,15 @@
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
-use crate::{inbound::InboundAction, network::Network, section::section, setting::choices};
+use crate::{
+    section::section,
+    sections::inbound::InboundAction,
+    setting::choices,
+    values::{
+        duration::{MINUTE, SECOND},
+        network::Network,
+    },
+};
 
 choices! {
     /// The protocol of a listener.
@@ -163,7 +171,7 @@ section! {
         min_version: TlsVersion = TlsVersion::Tls12;
 
         /// The time limit for a TLS handshake.
-        handshake_timeout: Duration = Duration::from_secs(30), Duration::from_secs(1)..=Duration::from_secs(300);
+        handshake_timeout: Duration = 30 * SECOND, SECOND..=5 * MINUTE;
     }
 }
 

@@ -4,7 +4,11 @@ use std::{fmt, path::PathBuf};
 
 use message::DomainName;
 
-use crate::{outbound::HttpsUrl, secret::Secret, section::section};
+use crate::{
+    section::section,
+    setting::text_setting,
+    values::{secret::Secret, url::HttpsUrl},
+};
 
 section! {
     /// Log-ins of administrators to the web console through an OpenID provider. Register
@@ -46,6 +50,8 @@ pub struct GroupRole {
     /// The domains of a domain administrator.
     pub domains: Vec<DomainName>,
 }
+
+text_setting!(GroupRole: "a group and its role", "\"admins=operator\" or \"support=help-desk acme\"", Self::new);
 
 impl GroupRole {
     pub(crate) fn new(text: &str) -> Option<Self> {

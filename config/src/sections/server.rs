@@ -4,7 +4,15 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use message::{DomainName, NodeId};
 
-use crate::{endpoint::Endpoint, profile::Profile, section::section};
+use crate::{
+    profile::Profile,
+    section::section,
+    setting::text_setting,
+    values::{
+        duration::{HOUR, MINUTE, SECOND},
+        endpoint::Endpoint,
+    },
+};
 
 section! {
     /// The server as a whole.
@@ -28,7 +36,7 @@ section! {
         sendmail: Option<PathBuf> = None => Restart;
 
         /// How long a stopping server waits for open sessions and deliveries before it ends them.
-        drain_deadline: Duration = Duration::from_secs(10), Duration::ZERO..=Duration::from_secs(3600);
+        drain_deadline: Duration = 10 * SECOND, Duration::ZERO..=HOUR;
 
         /// Open connections of all listeners; further clients get 421. An idle connection needs about 10 KiB of memory.
         max_connections: u32 = 32_768, 1..=1_000_000;
@@ -46,6 +54,8 @@ const MAX_PREFIX: usize = 64;
 /// The start of all names of metrics: parts of `a-z`, `0-9`, `_` and `-` with dots between them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MetricPrefix(String);
+
+text_setting!(MetricPrefix: "at most 64 of a-z, 0-9, _ and -, in parts with dots between them,", "\"mail.angarium\"", Self::new, |it| it.0.clone());
 
 impl MetricPrefix {
     /// Checks a prefix.
@@ -74,7 +84,7 @@ section! {
 
         /// How often counters and gauges are sent, and gauges are updated, also for /metrics. Use the flushInterval of the
         /// daemon.
-        interval: Duration = Duration::from_secs(10), Duration::from_secs(1)..=Duration::from_secs(3_600);
+        interval: Duration = 10 * SECOND, SECOND..=HOUR;
     }
 }
 
@@ -89,10 +99,10 @@ section! {
         max_connections: u32 = 64, 1..=1_024;
 
         /// The time limit for a connection, which has one request.
-        timeout: Duration = Duration::from_secs(10), Duration::from_secs(1)..=Duration::from_secs(60);
+        timeout: Duration = 10 * SECOND, SECOND..=MINUTE;
 
         /// How long /readyz waits for the store to commit before it answers 503.
-        ready_timeout: Duration = Duration::from_secs(2), Duration::from_millis(100)..=Duration::from_secs(30);
+        ready_timeout: Duration = 2 * SECOND, Duration::from_millis(100)..=30 * SECOND;
     }
 }
 

@@ -1,37 +1,11 @@
-//! Webhooks.
+//! URLs.
 
-use std::{fmt, net::Ipv6Addr, time::Duration};
+use std::{fmt, net::Ipv6Addr};
 
-use toml::{Spanned, de::DeValue};
-
-use crate::{
-    endpoint::Host,
-    network::Network,
-    secret::Secret,
-    section::section,
-    setting::{Invalid, Setting, quoted, text},
-};
+use crate::{setting::text_setting, values::endpoint::Host};
 
 /// The longest URL.
 const MAX_URL: usize = 2048;
-
-section! {
-    /// Webhooks: events are sent to web servers. More are added with `webhook add`; see docs/events.md.
-    pub struct Webhooks: Shared {
-        /// Gets the event message.received for the incoming mail of all tenants. It may have http and a private address.
-        url: Option<WebhookUrl> = None;
-
-        /// Signs the requests to this URL: whsec_ and 24 to 64 bytes in base64. Without it the secret is random, and
-        /// `webhook rotate config` shows a new one.
-        secret: Option<Secret> = None;
-
-        /// Private networks in which all webhooks may be, also those of tenants.
-        allowed_networks: Vec<Network> = Vec::new();
-
-        /// The waits between attempts. After the last attempt, the event is held in the queue.
-        retry: Vec<Duration> = [5, 300, 1_800, 7_200, 18_000, 36_000, 50_400, 72_000, 86_400].map(Duration::from_secs).to_vec();
-    }
-}
 
 /// The URL of a webhook.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +21,8 @@ pub struct WebhookUrl {
     /// Path and query. They may contain a secret.
     pub path: String,
 }
+
+text_setting!(confidential WebhookUrl: "a URL", "\"https://hooks.example.org/mail\"", Self::new);
 
 impl WebhookUrl {
     /// Reads a URL with http or https, and without user and fragment.
@@ -87,19 +63,40 @@ impl fmt::Display for WebhookUrl {
     }
 }
 
-impl Setting for WebhookUrl {
-    const NOUN: &'static str = "a URL";
-    const EXAMPLE: &'static str = "\"https://hooks.example.org/mail\"";
+/// A URL with https, and with a host name or an IPv4 address.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct HttpsUrl {
+    /// The name of the web server.
+    pub host: String,
+    /// The port, usually 443.
+    pub port: u16,
+    /// The rest, which begins with `/`.
+    pub path: String,
+}
 
-    /// An error does not repeat the value: it may contain a secret.
-    fn read(value: &Spanned<DeValue<'_>>) -> Result<Self, Invalid> {
-        text(value.get_ref()).and_then(Self::new).ok_or_else(|| Invalid {
-            at: value.span().start,
-            message: format!("expected {} such as {}", Self::NOUN, Self::EXAMPLE),
-        })
+text_setting!(HttpsUrl: "an address", "\"https://host.example.org\"", Self::new);
+
+impl HttpsUrl {
+    /// Reads an address that begins with `https://`.
+    #[must_use]
+    pub fn new(text: &str) -> Option<Self> {
+        let url = WebhookUrl::new(text).filter(|url| url.has_tls && !url.host.contains(':'))?;
+        let WebhookUrl { host, port, path, .. } = url;
+        Some(Self { host, port, path })
     }
 
-    fn print(&self) -> Option<String> {
-        Some(quoted(&self.to_string()))
+    /// The host, with the port if it is not the usual one.
+    #[must_use]
+    pub fn authority(&self) -> String {
+        match self.port {
+            443 => self.host.clone(),
+            port => format!("{}:{port}", self.host),
+        }
+    }
+}
+
+impl fmt::Display for HttpsUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "https://{}{}", self.authority(), self.path)
     }
 }

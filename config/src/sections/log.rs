@@ -3,9 +3,9 @@
 use std::{fmt, path::PathBuf, str::FromStr};
 
 use crate::{
-    byte_size::ByteSize,
     section::section,
-    setting::{InvalidSetting, choices},
+    setting::{InvalidSetting, choices, from_str, text_setting},
+    values::byte_size::ByteSize,
 };
 
 /// The longest log target, in bytes.
@@ -44,6 +44,8 @@ pub struct LogTarget {
     level: LogLevel,
 }
 
+text_setting!(LogTarget: "a log target and its level (\"info\" or less for libraries)", "\"angarium::smtp=debug\"", from_str);
+
 impl LogTarget {
     /// The first parts of the server's own targets. Libraries log at "info" or less: at "debug" they log what they
     /// transport, such as messages.
@@ -71,14 +73,7 @@ impl FromStr for LogTarget {
 
     fn from_str(text: &str) -> Result<Self, InvalidSetting> {
         let (target, level) = text.split_once('=').ok_or(INVALID)?;
-        let levels = [
-            LogLevel::Error,
-            LogLevel::Warn,
-            LogLevel::Info,
-            LogLevel::Debug,
-            LogLevel::Trace,
-        ];
-        let level = levels
+        let level = LogLevel::ALL
             .into_iter()
             .find(|known| known.word() == level)
             .ok_or(INVALID)?;

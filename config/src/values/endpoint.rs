@@ -5,6 +5,8 @@ use std::{
     net::{IpAddr, SocketAddr},
 };
 
+use crate::setting::text_setting;
+
 /// The longest host name (RFC 1035 §2.3.4).
 const MAX_NAME: usize = 253;
 
@@ -21,6 +23,8 @@ pub enum Endpoint {
         port: u16,
     },
 }
+
+text_setting!(Endpoint: "a host and port", "\"127.0.0.1:8125\"", Self::new);
 
 impl Endpoint {
     /// Reads `127.0.0.1:8125`, `[::1]:8125` or `statsd.example.org:8125`.
@@ -56,6 +60,8 @@ impl fmt::Display for Endpoint {
 /// A host name or an IP address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host(String);
+
+text_setting!(Host: "a host name or IP address", "\"smtp.example.org\"", Self::new, |host| host.0.clone());
 
 impl Host {
     /// Checks a name or an address.

@@ -2,7 +2,7 @@
 
 use message::DomainName;
 
-use crate::{byte_size::ByteSize, section::section, setting::choices};
+use crate::{section::section, setting::choices, values::byte_size::ByteSize};
 
 section! {
     /// Organisations that share this server.
@@ -29,17 +29,6 @@ choices! {
     }
 }
 
-impl Feature {
-    /// All features.
-    pub const ALL: [Self; 5] = [
-        Self::Api,
-        Self::Webhooks,
-        Self::OwnDomains,
-        Self::VirusFilter,
-        Self::SpamFilter,
-    ];
-}
-
 section! {
     /// Tiers: named sets of limits and features for "angarium tenant add --tier". You can change these four and add others.
     /// 0 means no limit.
@@ -63,12 +52,3 @@ section! {
         features: Vec<Feature> = Vec::new();
     }
 }
-
-/// The tiers of all profiles.
-pub(crate) const TIERS: &str = r#"
-[tiers]
-free = { accounts = 5, domains = 1, size = "1GiB", sent = 100, deliveries = 4, features = "spam-filter" }
-starter = { accounts = 25, domains = 3, size = "10GiB", sent = 1000, deliveries = 8, features = "api, virus-filter, spam-filter" }
-professional = { accounts = 100, domains = 10, size = "100GiB", sent = 10000, deliveries = 16, features = "api, webhooks, own-domains, virus-filter, spam-filter" }
-enterprise = { features = "api, webhooks, own-domains, virus-filter, spam-filter" }
-"#;

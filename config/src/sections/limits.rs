@@ -2,22 +2,19 @@
 
 use std::time::Duration;
 
-use crate::{byte_size::ByteSize, network::Network, section::section};
+use crate::{
+    section::section,
+    values::{
+        byte_size::ByteSize,
+        duration::{DAY, HOUR, MINUTE, SECOND},
+        network::{Network, loopback},
+    },
+};
 
-const HOUR: Duration = Duration::from_secs(60 * 60);
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The longest ban.
-const MAX_BAN: Duration = Duration::from_secs(3_650 * 24 * 60 * 60);
+const MAX_BAN: Duration = Duration::from_hours(3_650 * 24);
 /// The highest rate limit.
 const MAX_COUNT: u32 = 1_000_000_000;
-
-pub(crate) fn loopback() -> Vec<Network> {
-    let networks = ["127.0.0.0/8", "::1"];
-    networks
-        .iter()
-        .filter_map(|network| network.parse().ok())
-        .collect()
-}
 
 section! {
     /// Rate limits and automatic bans. The defaults do not affect usual mail servers. 0 means no limit.
@@ -43,7 +40,7 @@ section! {
         max_connections_per_network: u32 = 1_024, 0..=1_000_000;
 
         /// The period for counting new connections.
-        connection_window: Duration = Duration::from_secs(60), Duration::from_secs(1)..=HOUR;
+        connection_window: Duration = MINUTE, SECOND..=HOUR;
 
         /// New connections of an IP address in connection_window. Further ones get 421 4.7.0.
         connections_per_address: u32 = 1_200, 0..=MAX_COUNT;
@@ -55,7 +52,7 @@ section! {
         connections_per_listener: u32 = 0, 0..=MAX_COUNT;
 
         /// The period for counting messages and recipients.
-        message_window: Duration = HOUR, Duration::from_secs(1)..=7 * DAY;
+        message_window: Duration = HOUR, SECOND..=7 * DAY;
 
         /// Messages from an IP address in message_window. Further ones get 450 4.7.1.
         messages_per_address: u32 = 20_000, 0..=MAX_COUNT;
@@ -96,7 +93,7 @@ section! {
 
         /// The period for counting offences. The following settings say how many offences of a kind lead to a ban; half of
         /// one kind and half of another do, too. 0 ignores a kind.
-        offence_window: Duration = Duration::from_secs(600), Duration::from_secs(1)..=DAY;
+        offence_window: Duration = 10 * MINUTE, SECOND..=DAY;
 
         /// Failed log-ins.
         auth_failures: u32 = 50, 0..=10_000;
@@ -114,16 +111,16 @@ section! {
         early_talkers: u32 = 50, 0..=10_000;
 
         /// The duration of the first ban. Each further ban is twice as long.
-        ban_first: Duration = HOUR, Duration::from_secs(60)..=MAX_BAN;
+        ban_first: Duration = HOUR, MINUTE..=MAX_BAN;
 
         /// The longest automatic ban.
-        ban_longest: Duration = 7 * DAY, Duration::from_secs(60)..=MAX_BAN;
+        ban_longest: Duration = 7 * DAY, MINUTE..=MAX_BAN;
 
         /// How long a ban is remembered after its end, so that the next one is longer.
         ban_memory: Duration = 30 * DAY, Duration::ZERO..=MAX_BAN;
 
         /// How long an IP address is not banned automatically after a successful log-in: other devices of the user may
         /// have an old password.
-        login_grace: Duration = DAY, Duration::from_secs(60)..=365 * DAY;
+        login_grace: Duration = DAY, MINUTE..=365 * DAY;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use crate::setting::InvalidSetting;
+use crate::setting::{InvalidSetting, from_str, text_setting};
 
 const MINUTES_OF_HOUR: u16 = 60;
 const MINUTES_OF_DAY: u16 = 24 * MINUTES_OF_HOUR;
@@ -13,6 +13,8 @@ pub struct Window {
     from: u16,
     until: u16,
 }
+
+text_setting!(Window: "a time of day in UTC", "\"02:00-05:00\"", from_str);
 
 impl Window {
     pub(crate) const fn hours(from: u16, until: u16) -> Self {

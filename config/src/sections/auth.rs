@@ -4,7 +4,14 @@ use std::time::Duration;
 
 use message::DomainName;
 
-use crate::{byte_size::ByteSize, outbound::HttpsUrl, section::section};
+use crate::{
+    section::section,
+    values::{
+        byte_size::ByteSize,
+        duration::{DAY, HOUR, MINUTE, SECOND},
+        url::HttpsUrl,
+    },
+};
 
 section! {
     /// Passwords and log-ins.
@@ -48,25 +55,25 @@ section! {
         max_waiting_per_address: u32 = 40, 1..=65_536;
 
         /// How long a verified password is cached, as a keyed hash in memory. "0s" disables the cache.
-        remember: Duration = Duration::from_secs(300), Duration::ZERO..=Duration::from_secs(86_400);
+        remember: Duration = 5 * MINUTE, Duration::ZERO..=DAY;
 
         /// The delay of the answer to a wrong password.
-        failure_delay: Duration = Duration::from_secs(1), Duration::ZERO..=Duration::from_secs(15);
+        failure_delay: Duration = SECOND, Duration::ZERO..=15 * SECOND;
 
         /// Failed log-ins of an IP address, or to an account, that have no consequences; a network has eight times as many.
         /// Each further one doubles the pause for the address, and the delay for log-ins to the account.
         free_failures: u32 = 5, 0..=1000;
 
         /// The time after which one failed log-in is forgotten.
-        failure_memory: Duration = Duration::from_secs(300), Duration::from_secs(1)..=Duration::from_secs(86_400);
+        failure_memory: Duration = 5 * MINUTE, SECOND..=DAY;
 
         /// The longest pause between log-ins of an IP address with many failures. Log-ins that would wait for more than ten
         /// seconds are refused temporarily.
-        address_pause: Duration = Duration::from_secs(60), Duration::ZERO..=Duration::from_secs(3600);
+        address_pause: Duration = MINUTE, Duration::ZERO..=HOUR;
 
         /// The longest delay for log-ins to an account with many failures. It does not apply to IP addresses with earlier
         /// successful log-ins to that account.
-        account_delay: Duration = Duration::from_secs(5), Duration::ZERO..=Duration::from_secs(15);
+        account_delay: Duration = 5 * SECOND, Duration::ZERO..=15 * SECOND;
     }
 }
 

@@ -4,9 +4,16 @@ use std::{path::PathBuf, time::Duration};
 
 use message::DomainName;
 
-use crate::{HttpsUrl, Network, Secret, limits::loopback, section::section, setting::choices};
-
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+use crate::{
+    section::section,
+    setting::choices,
+    values::{
+        duration::{DAY, HOUR, MINUTE, SECOND},
+        network::{Network, loopback},
+        secret::Secret,
+        url::HttpsUrl,
+    },
+};
 
 choices! {
     /// What other mail servers do when they cannot verify this one (RFC 8461 §5).
@@ -35,7 +42,7 @@ section! {
         proxies: Vec<Network> = Vec::new();
 
         /// The longest wait for a client: for the header of its next request, and for each 16 KiB that it sends or reads.
-        timeout: Duration = Duration::from_secs(60), Duration::from_secs(1)..=Duration::from_secs(3_600);
+        timeout: Duration = MINUTE, SECOND..=HOUR;
 
         /// REST requests a second with one token. Further ones get 429.
         token_rate: u32 = 10_000, 1..=1_000_000;
@@ -124,7 +131,7 @@ section! {
         dns_subdomain: Option<String> = None;
 
         /// How long a new TXT record needs to reach all name servers of its zone.
-        dns_delay: Duration = Duration::from_secs(60), Duration::ZERO..=Duration::from_secs(3_600);
+        dns_delay: Duration = MINUTE, Duration::ZERO..=HOUR;
 
         /// How long the TLSA record of a new key must be published before the key is used: at least twice its TTL.
         tlsa_delay: Duration = 2 * DAY, Duration::ZERO..=30 * DAY;

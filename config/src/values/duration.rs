@@ -2,6 +2,13 @@
 
 use std::time::Duration;
 
+use crate::setting::text_setting;
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+pub(crate) const MINUTE: Duration = Duration::from_mins(1);
+pub(crate) const HOUR: Duration = Duration::from_hours(1);
+pub(crate) const DAY: Duration = Duration::from_hours(24);
+
 /// From the largest to the smallest, in milliseconds.
 const UNITS: [(&str, u64); 5] = [
     ("d", 86_400_000),
@@ -10,6 +17,8 @@ const UNITS: [(&str, u64); 5] = [
     ("s", 1_000),
     ("ms", 1),
 ];
+
+text_setting!(Duration: "a duration", "\"5m\" or \"30s\"", parse_duration, |duration| print_duration(*duration));
 
 /// Reads whole numbers with units, the largest unit first.
 #[must_use]

@@ -2,9 +2,7 @@
 
 use std::{fmt, path::PathBuf};
 
-use toml::{Spanned, de::DeValue};
-
-use crate::setting::{Invalid, Setting, quoted, text};
+use crate::setting::text_setting;
 
 /// Where a secret is.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -14,6 +12,8 @@ pub enum Secret {
     /// In an environment variable of the server, written `env:NAME`.
     Variable(String),
 }
+
+text_setting!(confidential Secret: "a reference to a secret", "\"file:/path/to/file\" or \"env:NAME\"", Self::new);
 
 impl Secret {
     /// Parses a reference.
@@ -34,22 +34,5 @@ impl fmt::Display for Secret {
             Self::File(path) => write!(f, "file:{}", path.display()),
             Self::Variable(name) => write!(f, "env:{name}"),
         }
-    }
-}
-
-impl Setting for Secret {
-    const NOUN: &'static str = "a reference to a secret";
-    const EXAMPLE: &'static str = "\"file:/path/to/file\" or \"env:NAME\"";
-
-    /// An error does not repeat the value: it may be the password.
-    fn read(value: &Spanned<DeValue<'_>>) -> Result<Self, Invalid> {
-        text(value.get_ref()).and_then(Self::new).ok_or_else(|| Invalid {
-            at: value.span().start,
-            message: format!("expected {} such as {}", Self::NOUN, Self::EXAMPLE),
-        })
-    }
-
-    fn print(&self) -> Option<String> {
-        Some(quoted(&self.to_string()))
     }
 }

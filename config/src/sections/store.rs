@@ -2,11 +2,17 @@
 
 use std::time::Duration;
 
-use crate::{byte_size::ByteSize, section::section, window::Window};
+use crate::{
+    section::section,
+    values::{
+        byte_size::ByteSize,
+        duration::{DAY, HOUR, MINUTE},
+        window::Window,
+    },
+};
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// The longest retention.
-const MAX_RETENTION: Duration = Duration::from_secs(3_650 * 24 * 60 * 60);
+const MAX_RETENTION: Duration = Duration::from_hours(3_650 * 24);
 
 section! {
     /// The store: mail, accounts and the queue.
@@ -44,16 +50,16 @@ section! {
         readers: u32 = 8, 1..=1_024;
 
         /// How long the events of a message are kept for "angarium trace", and to recognise repeated deliveries.
-        trail_retention: Duration = 14 * DAY, Duration::from_secs(3_600)..=MAX_RETENTION => Shared;
+        trail_retention: Duration = 14 * DAY, HOUR..=MAX_RETENTION => Shared;
 
         /// How long the audit log is kept.
-        audit_retention: Duration = 400 * DAY, Duration::from_secs(3_600)..=MAX_RETENTION => Shared;
+        audit_retention: Duration = 400 * DAY, HOUR..=MAX_RETENTION => Shared;
 
         /// How long results of commands are kept, to recognise repeated commands.
-        command_retention: Duration = DAY, Duration::from_secs(3_600)..=MAX_RETENTION => Shared;
+        command_retention: Duration = DAY, HOUR..=MAX_RETENTION => Shared;
 
         /// How long ids of expunged messages are kept, so that IMAP clients can resynchronise quickly (RFC 7162).
-        expunged_retention: Duration = 30 * DAY, Duration::from_secs(3_600)..=MAX_RETENTION => Shared;
+        expunged_retention: Duration = 30 * DAY, HOUR..=MAX_RETENTION => Shared;
 
         /// The time of day in UTC at which disk space of deleted mail is reclaimed. "23:00-01:00" is over midnight,
         /// "00:00-00:00" the whole day.
@@ -82,6 +88,6 @@ section! {
 
         /// The waits between attempts, each from "1s" to "1d". The last one is repeated until the message expires
         /// (outbound.expire).
-        retry: Vec<Duration> = [1, 5, 15, 60, 240].map(|minutes| Duration::from_secs(60 * minutes)).to_vec();
+        retry: Vec<Duration> = [1, 5, 15, 60, 240].map(|minutes| minutes * MINUTE).to_vec();
     }
 }

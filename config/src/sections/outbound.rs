@@ -11,14 +11,17 @@ use std::{
 use message::DomainName;
 
 use crate::{
-    endpoint::Host,
-    secret::Secret,
     section::{Name, section},
-    setting::choices,
+    setting::{choices, text_setting},
+    values::{
+        duration::{DAY, HOUR, MINUTE},
+        endpoint::Host,
+        secret::Secret,
+        url::HttpsUrl,
+    },
 };
 
-const HOUR: Duration = Duration::from_secs(60 * 60);
-const MAX_EXPIRE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const MAX_EXPIRE: Duration = Duration::from_hours(30 * 24);
 
 choices! {
     /// A version of the Internet Protocol.
@@ -83,11 +86,11 @@ section! {
         warm_up: u32 = 0, 0..=1_000_000;
 
         /// The time after which the sender is told that a message is delayed. It is still tried then.
-        warn_after: Duration = 4 * HOUR, Duration::from_secs(60)..=MAX_EXPIRE;
+        warn_after: Duration = 4 * HOUR, MINUTE..=MAX_EXPIRE;
 
         /// The time after which a message that could not be delivered is returned to its sender (RFC 5321 §4.5.4.1: at least
         /// 4 to 5 days).
-        expire: Duration = 5 * 24 * HOUR, Duration::from_secs(60)..=MAX_EXPIRE;
+        expire: Duration = 5 * DAY, MINUTE..=MAX_EXPIRE;
     }
 }
 
@@ -216,6 +219,8 @@ pub struct MailSource {
     pub addresses: Vec<IpAddr>,
 }
 
+text_setting!(MailSource: "a host name and addresses", "\"mail.example.org 192.0.2.1 2001:db8::1\"", Self::new);
+
 impl MailSource {
     /// Reads a name and addresses with spaces between them.
     pub(crate) fn new(text: &str) -> Option<Self> {
@@ -238,51 +243,6 @@ impl fmt::Display for MailSource {
         self.addresses
             .iter()
             .try_for_each(|address| write!(f, " {address}"))
-    }
-}
-
-/// The address of something on a web server.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct HttpsUrl {
-    /// The name of the web server.
-    pub host: String,
-    /// The port, usually 443.
-    pub port: u16,
-    /// The rest, which begins with `/`.
-    pub path: String,
-}
-
-impl HttpsUrl {
-    /// Reads an address that begins with `https://`.
-    #[must_use]
-    pub fn new(text: &str) -> Option<Self> {
-        let text = text.strip_prefix("https://")?;
-        let (authority, path) = text.split_at(text.find('/').unwrap_or(text.len()));
-        let (host, port) = authority.split_once(':').unwrap_or((authority, "443"));
-        let is_valid = path
-            .bytes()
-            .all(|octet| octet.is_ascii_graphic() && octet != b'#');
-        Host::new(host).filter(|_| is_valid)?;
-        Some(Self {
-            host: host.to_owned(),
-            port: port.parse().ok().filter(|port| *port != 0)?,
-            path: if path.is_empty() { "/" } else { path }.to_owned(),
-        })
-    }
-
-    /// The host, with the port if it is not the usual one.
-    #[must_use]
-    pub fn authority(&self) -> String {
-        match self.port {
-            443 => self.host.clone(),
-            port => format!("{}:{port}", self.host),
-        }
-    }
-}
-
-impl fmt::Display for HttpsUrl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "https://{}{}", self.authority(), self.path)
     }
 }
 

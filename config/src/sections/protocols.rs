@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use crate::{byte_size::ByteSize, section::section, setting::choices};
-
-const MINUTE: Duration = Duration::from_secs(60);
-/// The longest timeout.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+use crate::{
+    section::section,
+    setting::choices,
+    values::{
+        byte_size::ByteSize,
+        duration::{DAY, MINUTE, SECOND},
+    },
+};
 
 choices! {
     /// The reply to clients that send data before the greeting.
@@ -61,22 +64,22 @@ section! {
         max_header_fields: u32 = 2_000, 200..=100_000;
 
         /// How long clients of "smtp" listeners wait for the greeting. Spammers often do not wait; see early_talkers.
-        greeting_delay: Duration = Duration::ZERO, Duration::ZERO..=Duration::from_secs(60);
+        greeting_delay: Duration = Duration::ZERO, Duration::ZERO..=MINUTE;
 
         /// The reply to clients that send data before the greeting: "reject" (554 5.5.1) or "defer" (421 4.7.0).
         early_talkers: EarlyTalkers = EarlyTalkers::Reject;
 
         /// The longest wait for a command (RFC 5321 §4.5.3.2.7: at least 5 minutes).
-        command_timeout: Duration = 5 * MINUTE, Duration::from_secs(1)..=DAY;
+        command_timeout: Duration = 5 * MINUTE, SECOND..=DAY;
 
         /// The longest wait for the next part of a message (RFC 5321 §4.5.3.2.5: 3 minutes).
-        data_block_timeout: Duration = 3 * MINUTE, Duration::from_secs(1)..=DAY;
+        data_block_timeout: Duration = 3 * MINUTE, SECOND..=DAY;
 
         /// The time limit for receiving a message.
-        data_timeout: Duration = 60 * MINUTE, Duration::from_secs(1)..=DAY;
+        data_timeout: Duration = 60 * MINUTE, SECOND..=DAY;
 
         /// The time limit for a session. A message in transfer is still received.
-        session_timeout: Duration = 240 * MINUTE, Duration::from_secs(1)..=DAY;
+        session_timeout: Duration = 240 * MINUTE, SECOND..=DAY;
     }
 }
 
@@ -88,7 +91,7 @@ section! {
         idle_timeout: Duration = 10 * MINUTE, 10 * MINUTE..=DAY;
 
         /// The time limit for the log-in.
-        login_timeout: Duration = 3 * MINUTE, Duration::from_secs(1)..=DAY;
+        login_timeout: Duration = 3 * MINUTE, SECOND..=DAY;
 
         /// The time limit for a session.
         session_timeout: Duration = DAY, 10 * MINUTE..=DAY;
@@ -115,13 +118,13 @@ section! {
         max_line_size: ByteSize = ByteSize::kib(64), ByteSize::kib(8)..=ByteSize::mib(1);
 
         /// The time limit for the log-in.
-        login_timeout: Duration = 3 * MINUTE, Duration::from_secs(1)..=DAY;
+        login_timeout: Duration = 3 * MINUTE, SECOND..=DAY;
 
         /// The longest wait for a command after the log-in (RFC 9051 §5.4: at least 30 minutes).
         idle_timeout: Duration = 60 * MINUTE, 30 * MINUTE..=DAY;
 
         /// The interval of "* OK" during IDLE. It keeps connections through NAT open, and detects clients that are gone.
-        keepalive: Duration = 2 * MINUTE, Duration::from_secs(1)..=DAY;
+        keepalive: Duration = 2 * MINUTE, SECOND..=DAY;
 
         /// Malformed commands in a row after which a client that has not logged in is disconnected.
         max_errors: u32 = 20, 1..=100_000;

@@ -4,7 +4,7 @@ use std::{fmt, net::IpAddr, str::FromStr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use crate::setting::InvalidSetting;
+use crate::setting::{InvalidSetting, from_str, text_setting};
 
 /// The prefix of IPv4 addresses that are written as IPv6 (RFC 4291 §2.5.5.2).
 const MAPPED_BITS: u8 = 96;
@@ -12,6 +12,8 @@ const MAPPED_BITS: u8 = 96;
 /// A network. An IPv4 network is the same as the one that is mapped into IPv6 (`::ffff:192.0.2.0/120`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Network(IpNet);
+
+text_setting!(Network: "a network", "\"192.0.2.0/24\" or \"2001:db8::/32\"", from_str);
 
 impl Network {
     /// Whether an address is in the network.
@@ -69,6 +71,15 @@ impl fmt::Display for Network {
         }
         write!(f, "{}", self.0)
     }
+}
+
+/// The networks of this machine.
+pub(crate) fn loopback() -> Vec<Network> {
+    let networks = ["127.0.0.0/8", "::1"];
+    networks
+        .iter()
+        .filter_map(|network| network.parse().ok())
+        .collect()
 }
 
 #[cfg(test)]

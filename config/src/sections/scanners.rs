@@ -3,7 +3,14 @@
 use std::{fmt, path::PathBuf, time::Duration};
 
 use crate::{
-    byte_size::ByteSize, endpoint::Endpoint, inbound::InboundAction, section::section, setting::choices,
+    section::section,
+    sections::inbound::InboundAction,
+    setting::{choices, text_setting},
+    values::{
+        byte_size::ByteSize,
+        duration::{MINUTE, SECOND},
+        endpoint::Endpoint,
+    },
 };
 
 section! {
@@ -24,7 +31,7 @@ section! {
         on_failure: OnScanFailure = OnScanFailure::Defer;
 
         /// The time limit for a scan, and for the wait for a free connection before it.
-        timeout: Duration = Duration::from_secs(30), Duration::from_secs(1)..=Duration::from_secs(240);
+        timeout: Duration = 30 * SECOND, SECOND..=4 * MINUTE;
 
         /// Scans at the same time.
         max_connections: u32 = 8, 1..=1_024;
@@ -69,6 +76,8 @@ pub enum ScannerAddress {
     /// A Unix socket.
     Unix(PathBuf),
 }
+
+text_setting!(ScannerAddress: "a host and port, or a path", "\"127.0.0.1:11333\" or \"/run/clamav/clamd.ctl\"", Self::new);
 
 impl ScannerAddress {
     pub(crate) fn new(text: &str) -> Option<Self> {

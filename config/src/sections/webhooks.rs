@@ -1,0 +1,26 @@
+//! The section `webhooks`.
+
+use std::time::Duration;
+
+use crate::{
+    section::section,
+    values::{network::Network, secret::Secret, url::WebhookUrl},
+};
+
+section! {
+    /// Webhooks: events are sent to web servers. More are added with `webhook add`; see docs/events.md.
+    pub struct Webhooks: Shared {
+        /// Gets the event message.received for the incoming mail of all tenants. It may have http and a private address.
+        url: Option<WebhookUrl> = None;
+
+        /// Signs the requests to this URL: whsec_ and 24 to 64 bytes in base64. Without it the secret is random, and
+        /// `webhook rotate config` shows a new one.
+        secret: Option<Secret> = None;
+
+        /// Private networks in which all webhooks may be, also those of tenants.
+        allowed_networks: Vec<Network> = Vec::new();
+
+        /// The waits between attempts. After the last attempt, the event is held in the queue.
+        retry: Vec<Duration> = [5, 300, 1_800, 7_200, 18_000, 36_000, 50_400, 72_000, 86_400].map(Duration::from_secs).to_vec();
+    }
+}
