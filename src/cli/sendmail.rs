@@ -200,7 +200,7 @@ impl Options {
         } = &structure.envelope;
         let mut recipients = self.recipients.clone();
         if self.from_header {
-            recipients.extend([to, cc, bcc].into_iter().flatten().filter_map(mailbox));
+            recipients.extend([to, cc, bcc].into_iter().flatten().filter_map(ImapAddress::text));
         }
         if recipients.is_empty() {
             let why = "there are no recipients: name them, or use -t if they are in To, Cc or Bcc";
@@ -259,15 +259,6 @@ impl Options {
 fn user() -> String {
     let user = nix::unistd::User::from_uid(nix::unistd::getuid()).ok().flatten();
     user.map_or_else(String::new, |user| user.name)
-}
-
-/// An address of a header, without a domain if it has none.
-fn mailbox(address: &ImapAddress) -> Option<String> {
-    match address {
-        ImapAddress::Mailbox { mailbox, host, .. } if host.as_bytes().is_empty() => Some(mailbox.to_string()),
-        ImapAddress::Mailbox { mailbox, host, .. } => Some(format!("{mailbox}@{host}")),
-        ImapAddress::GroupStart(_) | ImapAddress::GroupEnd => None,
-    }
 }
 
 fn qualified(address: &str, domain: &str) -> String {

@@ -5,7 +5,7 @@
 
 use std::{
     fmt::{self, Write as _},
-    time::{SystemTime, UNIX_EPOCH},
+    time::SystemTime,
 };
 
 use message::time::Timestamp;
@@ -110,8 +110,7 @@ impl LogFields {
     }
 
     fn line(&self, time: SystemTime, level: Level, target: &str) -> String {
-        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let time = Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
+        let time = Timestamp::from(time);
         let Self { fields, journal, .. } = self;
         let mut text = String::with_capacity(self.text.len());
         escape(&mut text, &self.text, self.format == Format::Json);
@@ -236,7 +235,10 @@ mod tests {
 
     impl<S: Subscriber> Layer<S> for Keep {
         fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-            self.1.lock().unwrap().push_str(&line(self.0, UNIX_EPOCH, event));
+            self.1
+                .lock()
+                .unwrap()
+                .push_str(&line(self.0, SystemTime::UNIX_EPOCH, event));
         }
     }
 

@@ -2,11 +2,13 @@
 
 use base64ct::{Base64, Encoding as _};
 use mail_builder::{
-    encoders::base64::base64_encode_mime,
     headers::{Header as _, content_type::ContentType, raw::Raw, text::Text},
     mime::MimePart,
 };
-use message::EmailAddress;
+use message::{
+    EmailAddress,
+    compose::{base64_lines, encoded_words},
+};
 use operations::{Problem, Server, Spec, command::TEXT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use runtime::admin::{AdminContext, Arg, Call, Operation};
@@ -26,8 +28,6 @@ const MAX_NAME: usize = 255;
 const MAX_WORD: usize = 900;
 /// Columns of a line after which a header field is folded.
 const FOLD_AT: usize = 78;
-/// Octets in an encoded word, whose line has at most 76 characters. RFC 2047 §2
-const ENCODED_WORD: usize = 42;
 /// Octets of a header field.
 const MAX_FIELD: usize = 4096;
 /// Header fields that are made from other fields of the request, as all that begin with `content-` are.
@@ -224,9 +224,7 @@ impl Attachment {
                 "8bit"
             })
         } else {
-            let mut encoded = Vec::new();
-            base64_encode_mime(&content, &mut encoded, false)?;
-            MimePart::new(content_type, encoded).transfer_encoding("base64")
+            MimePart::new(content_type, base64_lines(&content).into_bytes()).transfer_encoding("base64")
         };
         let name = file_name(line(&self.name, MAX_NAME, "attachments")?);
         let part = part.header("Content-Disposition", Raw::new(format!("{disposition}; {name}")));
@@ -239,17 +237,12 @@ impl Attachment {
 }
 
 /// A name before an address. mail-builder leaves quotation marks in names that it encodes, by which they could end early.
-fn display_name(mut name: &str) -> String {
-    if !name.is_empty() && name.is_ascii() && !name.contains(['"', '\\']) {
-        return format!("\"{name}\" ");
+fn display_name(name: &str) -> String {
+    match name {
+        "" => String::new(),
+        _ if name.is_ascii() && !name.contains(['"', '\\']) => format!("\"{name}\" "),
+        _ => encoded_words(name) + "\r\n ",
     }
-    let mut words = String::new();
-    while !name.is_empty() {
-        let (word, rest) = name.split_at(name.floor_char_boundary(ENCODED_WORD));
-        words += &format!("=?utf-8?b?{}?=\r\n ", Base64::encode_string(word.as_bytes()));
-        name = rest;
-    }
-    words
 }
 
 /// The parameter with the name of a file, for the same reason. RFC 2231 §4

@@ -65,11 +65,7 @@ impl MailOverview {
 
 /// The addresses of a header field, also those in groups. They need not be valid.
 pub(crate) fn addresses(list: &[ImapAddress]) -> impl Iterator<Item = String> {
-    list.iter().filter_map(|address| match address {
-        ImapAddress::Mailbox { mailbox, host, .. } if *host == "" => Some(mailbox.to_string()),
-        ImapAddress::Mailbox { mailbox, host, .. } => Some(format!("{mailbox}@{host}")),
-        ImapAddress::GroupStart(_) | ImapAddress::GroupEnd => None,
-    })
+    list.iter().filter_map(ImapAddress::text)
 }
 
 pub(crate) fn flag_names(flags: &Flags) -> Vec<String> {

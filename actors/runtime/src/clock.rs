@@ -4,7 +4,7 @@
 
 use std::{
     sync::atomic::{AtomicI64, Ordering},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime},
 };
 
 use message::time::{Tick, Timestamp};
@@ -48,18 +48,22 @@ impl Clock {
     /// The current time, for deadlines.
     #[must_use]
     pub fn tick(&self) -> Tick {
-        Tick::from_micros(micros(self.start.elapsed()))
+        Tick::ZERO + self.start.elapsed()
     }
 
     /// The current time, to be stored or shown.
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
-        let millis = match self.wall {
+        let system = || Timestamp::from(SystemTime::now());
+        match self.wall {
             Wall::System => system(),
-            Wall::SetBy(millis) => system().saturating_add_signed(millis.load(Ordering::Relaxed)),
-            Wall::Following(at) => at.as_millis().saturating_add(millis(self.start.elapsed())),
-        };
-        Timestamp::from_millis(millis)
+            Wall::SetBy(offset) => Timestamp::from_millis(
+                system()
+                    .as_millis()
+                    .saturating_add_signed(offset.load(Ordering::Relaxed)),
+            ),
+            Wall::Following(at) => at + self.start.elapsed(),
+        }
     }
 
     /// A deadline in the clock of tokio; none for [`Tick::MAX`].
@@ -79,19 +83,6 @@ enum Wall {
     System,
     Following(Timestamp),
     SetBy(&'static AtomicI64),
-}
-
-/// Milliseconds since 1970; zero if the system clock is set to an earlier time.
-fn system() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, millis)
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

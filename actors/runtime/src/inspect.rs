@@ -64,7 +64,7 @@ impl From<Row> for ActorRow {
             reason: None,
             path: row.path,
             class: row.class,
-            since: row.started.map(|at| unix(at).into()),
+            since: row.started.map(|at| Timestamp::from(at).into()),
             restarts: row.restarts,
             depth: row.depth,
             oldest: row.oldest.map(Into::into),
@@ -111,11 +111,6 @@ pub fn phase(row: &Row) -> &'static str {
         Phase::Parked => "parked",
         Phase::Closed => "closed",
     }
-}
-
-fn unix(at: std::time::SystemTime) -> Timestamp {
-    let since = at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    Timestamp::from_millis(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }
 
 /// The path leads nowhere.
@@ -281,8 +276,8 @@ pub struct CrashRow {
 /// behind a dash.
 fn crashes(running: &Running) -> Vec<CrashRow> {
     let (mut rows, mut before, mut count) = (Vec::new(), Timestamp::EPOCH, 0_u32);
-    for card in running.crash_reports() {
-        let at = unix(card.at);
+    for report in running.crash_reports() {
+        let at = Timestamp::from(report.at);
         count = if at == before { count + 1 } else { 1 };
         before = at;
         let millis = at.as_millis();
@@ -292,17 +287,17 @@ fn crashes(running: &Running) -> Vec<CrashRow> {
                 more => format!("{millis}-{more}"),
             },
             at: at.into(),
-            path: card.path.to_string(),
-            kind: match card.kind {
+            path: report.path.to_string(),
+            kind: match report.kind {
                 CrashKind::Error => "error",
                 CrashKind::Panic => "panic",
                 CrashKind::Start => "failed start",
                 CrashKind::Killed => "killed",
             },
-            error: card.text.to_string(),
-            subject: card.subject.map(|subject| subject.to_string()),
-            class: card.class,
-            uptime: card.alive.into(),
+            error: report.text.to_string(),
+            subject: report.subject.map(|subject| subject.to_string()),
+            class: report.class,
+            uptime: report.alive.into(),
         });
     }
     rows.reverse();

@@ -108,7 +108,7 @@ fn text(tenant: &str, meter: &Meter) -> String {
         other => (other.word(), "no more can be added"),
     };
     let [used, limit] = [meter.used, meter.limit].map(|amount| match meter.resource {
-        Resource::Size => format!("{:.1} MiB", amount as f64 / f64::from(1 << 20)),
+        Resource::Size => operations::text::size(amount),
         _ => amount.to_string(),
     });
     format!(

@@ -48,25 +48,13 @@ const BATCH: (usize, u64) = (100, 2 << 20);
 /// The pause before a command is proposed again that the store did not take.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
 
-/// Special uses: the attribute (RFC 6154), and the usual names where there are no attributes.
-pub(crate) const SPECIAL_USES: [(SpecialUse, &str, &[&str]); 5] = [
-    (SpecialUse::Archive, "\\Archive", &["Archive"]),
-    (SpecialUse::Drafts, "\\Drafts", &["Drafts"]),
-    (
-        SpecialUse::Junk,
-        "\\Junk",
-        &["Junk", "Spam", "Junk Email", "Junk E-mail"],
-    ),
-    (
-        SpecialUse::Sent,
-        "\\Sent",
-        &["Sent", "Sent Items", "Sent Messages"],
-    ),
-    (
-        SpecialUse::Trash,
-        "\\Trash",
-        &["Trash", "Deleted Items", "Deleted Messages"],
-    ),
+/// Special uses, and the usual names of their folders where there are no attributes (RFC 6154).
+pub(crate) const SPECIAL_USES: [(SpecialUse, &[&str]); 5] = [
+    (SpecialUse::Archive, &["Archive"]),
+    (SpecialUse::Drafts, &["Drafts"]),
+    (SpecialUse::Junk, &["Junk", "Spam", "Junk Email", "Junk E-mail"]),
+    (SpecialUse::Sent, &["Sent", "Sent Items", "Sent Messages"]),
+    (SpecialUse::Trash, &["Trash", "Deleted Items", "Deleted Messages"]),
 ];
 
 /// The accounts for which an import or export runs. Two would not know of each other's messages.
@@ -150,9 +138,7 @@ impl Folder {
     /// A subscribed folder, whose special use follows from its name.
     pub(crate) fn new(name: String, levels: Vec<String>) -> Self {
         let has_name = |usual: &&str| matches!(&levels[..], [only] if only.eq_ignore_ascii_case(usual));
-        let special = SPECIAL_USES
-            .iter()
-            .find(|(_, _, names)| names.iter().any(has_name));
+        let special = SPECIAL_USES.iter().find(|(_, names)| names.iter().any(has_name));
         Self {
             name,
             special_use: special.map(|special| special.0),

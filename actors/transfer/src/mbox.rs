@@ -309,13 +309,7 @@ pub(crate) fn export(root: &Path, exporter: &mut Exporter<'_>) -> io::Result<()>
 }
 
 fn write_message(file: &mut impl Write, text: &[u8], flags: &Flags, date: Timestamp) -> io::Result<()> {
-    let date = date.rfc5322();
-    let mut words = date.split(' ');
-    let [weekday, day, month, year, time] = [(); 5].map(|()| words.next().unwrap_or_default());
-    writeln!(
-        file,
-        "From MAILER-DAEMON {weekday:.3} {month} {day} {time} {year}"
-    )?;
+    writeln!(file, "From MAILER-DAEMON {}", date.mbox())?;
     let keywords: Vec<_> = flags.keywords().iter().map(Keyword::as_str).collect();
     for (name, value) in [
         ("Status", letters_of(flags.system, &STATUS) + "O"),

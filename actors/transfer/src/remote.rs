@@ -43,15 +43,6 @@ const PAUSE_STEP: Duration = Duration::from_secs(1);
 /// How often a command is sent, if the connection is lost each time.
 const ATTEMPTS: u32 = 2;
 
-const FLAGS: [(&str, SystemFlags); 6] = [
-    ("\\Answered", SystemFlags::ANSWERED),
-    ("\\Deleted", SystemFlags::DELETED),
-    ("\\Draft", SystemFlags::DRAFT),
-    ("\\Flagged", SystemFlags::FLAGGED),
-    ("\\Recent", SystemFlags::NONE),
-    ("\\Seen", SystemFlags::SEEN),
-];
-
 /// Import an account of another IMAP server; a repetition adds what is missing
 #[derive(Deserialize, JsonSchema)]
 pub struct ImportImap {
@@ -367,8 +358,9 @@ impl FolderCopier<'_> {
     fn flags(&mut self, response: &ResponseItem) -> Flags {
         let (mut system, mut keywords) = (SystemFlags::NONE, Vec::new());
         for flag in response.fetched("FLAGS").items() {
-            match FLAGS.iter().find(|(name, _)| flag.is(name)) {
-                Some((_, known)) => system = system.with(*known),
+            match SystemFlags::parse(&flag.text()) {
+                Some(known) => system = system.with(known),
+                None if flag.is("\\Recent") => {}
                 None => keywords.push(flag.text()),
             }
         }

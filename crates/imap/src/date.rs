@@ -1,11 +1,7 @@
 //! Dates as IMAP writes them: `17-Jul-1996 02:44:25 -0700`. RFC 9051 §9
 
-use message::Timestamp;
-use time::{Date, Month, OffsetDateTime};
-
-const MONTHS: [&str; 12] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
+use message::time::{MONTHS, Timestamp};
+use time::{Date, Month};
 
 /// Parses a `date`, and returns the seconds from 1970 to its beginning in UTC.
 pub fn parse_date(text: &str) -> Option<i64> {
@@ -28,14 +24,6 @@ pub fn parse_date_time(text: &str) -> Option<Timestamp> {
     let offset = (offset / 100 * 3600 + offset % 100 * 60) * if zone.starts_with('-') { -1 } else { 1 };
     let seconds = parse_date(date)? + i64::from(time - offset);
     Some(Timestamp::from_secs(seconds.max(0) as u64))
-}
-
-/// A `date-time` in UTC, with its quotes.
-pub fn format(at: Timestamp) -> String {
-    let at = OffsetDateTime::UNIX_EPOCH.saturating_add(time::Duration::seconds(at.as_secs() as i64));
-    let ((year, month, day), (hour, minute, second)) = (at.to_calendar_date(), at.to_hms());
-    let month = MONTHS.get(month as usize - 1).unwrap_or(&"");
-    format!("\"{day:02}-{month}-{year} {hour:02}:{minute:02}:{second:02} +0000\"")
 }
 
 fn split(text: &str, separator: char) -> Option<[&str; 3]> {
@@ -71,7 +59,11 @@ mod tests {
             ("01-Feb-2020 24:00:00 +0000", None),
             ("01-Feb-2020 00:00:00 GMT", None),
         ] {
-            assert_eq!(parse_date_time(text).map(format).as_deref(), expected, "{text}");
+            assert_eq!(
+                parse_date_time(text).map(Timestamp::imap).as_deref(),
+                expected,
+                "{text}"
+            );
         }
     }
 }

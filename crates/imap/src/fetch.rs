@@ -11,7 +11,6 @@ use self::{
 };
 use crate::{
     backend::{Backend, MailboxRef},
-    date,
     failure::{ImapError, Result},
     flags,
     numbers::NumberSet,
@@ -184,8 +183,8 @@ impl FetchReplies {
             }
             FetchItem::ModSeq => put!(*out, "MODSEQ (", row.modseq, ")"),
             FetchItem::Size => put!(*out, "RFC822.SIZE ", row.size),
-            FetchItem::InternalDate => put!(*out, "INTERNALDATE ", date::format(row.internal_date)),
-            FetchItem::SaveDate => put!(*out, "SAVEDATE ", date::format(details()?.saved)),
+            FetchItem::InternalDate => put!(*out, "INTERNALDATE ", row.internal_date.imap()),
+            FetchItem::SaveDate => put!(*out, "SAVEDATE ", details()?.saved.imap()),
             FetchItem::EmailId => put!(*out, "EMAILID (M", details()?.id.to_string(), ")"),
             FetchItem::ThreadId => put!(*out, "THREADID (T", details()?.thread.get(), ")"),
             FetchItem::Preview => {

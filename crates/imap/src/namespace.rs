@@ -15,20 +15,8 @@ use crate::{
 /// The first level of the names of shared mailboxes.
 pub const OTHER_USERS: &str = "Other Users";
 
-/// RFC 6154 §2
-const SPECIAL_USES: [(&str, SpecialUse); 5] = [
-    ("\\Archive", SpecialUse::Archive),
-    ("\\Drafts", SpecialUse::Drafts),
-    ("\\Junk", SpecialUse::Junk),
-    ("\\Sent", SpecialUse::Sent),
-    ("\\Trash", SpecialUse::Trash),
-];
-
 pub(crate) fn parse_special_use(attribute: &str) -> Result<SpecialUse> {
-    let known = SPECIAL_USES
-        .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(attribute));
-    Ok(known.ok_or(no("[USEATTR] this special use is not supported"))?.1)
+    SpecialUse::parse(attribute).ok_or(no("[USEATTR] this special use is not supported"))
 }
 
 /// The names of the parents of a mailbox, from the top.
@@ -152,10 +140,7 @@ impl Namespace<'_> {
 
     fn visible(self, info: MailboxInfo) -> Result<VisibleMailbox> {
         let (name, special_use) = if info.mailbox.owner == self.user {
-            let special = SPECIAL_USES
-                .iter()
-                .find(|(_, special)| info.special_use == Some(*special));
-            (info.name.to_string(), special.map(|(attribute, _)| *attribute))
+            (info.name.to_string(), info.special_use.map(SpecialUse::attribute))
         } else {
             let owner = self
                 .backend

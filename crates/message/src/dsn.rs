@@ -7,24 +7,17 @@ mod text;
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
-use base64ct::{Base64, Encoding as _};
-
-use crate::address::{DomainName, EmailAddress, is_unfit};
+use crate::address::{DomainName, EmailAddress};
+use crate::compose::{append_part, field, is_seven_bit};
 use crate::envelope::{MailOptions, Notify, OriginalRecipient, RecipientOptions, Return, xtext};
-use crate::field::{FoldedField, append_header, split_field, split_header};
+use crate::field::{append_header, split_field, split_header};
 use crate::id::MessageId;
 use crate::time::Timestamp;
 
 /// Octets of the original's header that are returned.
 const MAX_RETURNED: usize = 32 * 1024;
-/// Characters of a reply or reason that are reported.
-const MAX_DIAGNOSIS: usize = 500;
 /// Octets of a Message-ID that is repeated. Real ones have less than 200.
 const MAX_MESSAGE_ID: usize = 500;
-/// Octets of a line, CRLF excluded. RFC 5322 §2.1.1
-const MAX_LINE: usize = 998;
-/// Characters of a line in base64. RFC 2045 §6.8
-const BASE64_LINE: usize = 76;
 
 /// What happened to a message for one recipient. RFC 3464 §2.3.3
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -271,22 +264,6 @@ impl RecipientReport<'_> {
     }
 }
 
-/// A field whose value becomes printable ASCII.
-pub(crate) fn field(name: &str, value: &str) -> String {
-    let mut field = FoldedField::begin(name);
-    let value = printable(value).replace(|character: char| !character.is_ascii(), "?");
-    value.trim().split(' ').for_each(|word| field.word(word));
-    field.end()
-}
-
-/// The first [`MAX_DIAGNOSIS`] characters of a text from outside, without those that could change how it is displayed.
-fn printable(text: &str) -> String {
-    let characters = text.chars().take(MAX_DIAGNOSIS);
-    characters
-        .map(|character| if is_unfit(character) { '?' } else { character })
-        .collect()
-}
-
 /// Original-Recipient: ORCPT decoded, but still in ASCII. RFC 3464 §2.3.1, RFC 6533 §3
 fn original_address(original: &OriginalRecipient) -> Option<String> {
     let original = original.to_string();
@@ -331,7 +308,7 @@ fn returned_header(message: &[u8]) -> Vec<u8> {
 }
 
 /// The Message-ID of a message that begins with `header`, with its angle brackets.
-pub(crate) fn message_id(header: &[u8]) -> Option<&str> {
+fn message_id(header: &[u8]) -> Option<&str> {
     let mut fields = split_header(header)
         .take_while(|field| *field != b"\r\n")
         .filter_map(split_field);
@@ -339,28 +316,6 @@ pub(crate) fn message_id(header: &[u8]) -> Option<&str> {
     let id = std::str::from_utf8(id).ok()?.trim();
     let is_id = id.starts_with('<') && id.ends_with('>') && id.bytes().all(|octet| octet.is_ascii_graphic());
     (is_id && id.len() <= MAX_MESSAGE_ID).then_some(id)
-}
-
-/// Whether content needs no encoding. RFC 2045 §2.7
-fn is_seven_bit(content: &[u8]) -> bool {
-    let mut lines = content.split(|octet| *octet == b'\n');
-    content.is_ascii() && !content.contains(&0) && lines.all(|line| line.len() <= MAX_LINE + 1)
-}
-
-pub(crate) fn append_part(boundary: &str, media: &str, content: &[u8], out: &mut Vec<u8>) {
-    out.extend_from_slice(format!("--{boundary}\r\nContent-Type: {media}\r\n").as_bytes());
-    if is_seven_bit(content) {
-        out.extend_from_slice(b"\r\n");
-        out.extend_from_slice(content);
-    } else {
-        out.extend_from_slice(b"Content-Transfer-Encoding: base64\r\n\r\n");
-        for line in Base64::encode_string(content).as_bytes().chunks(BASE64_LINE) {
-            out.extend_from_slice(line);
-            out.extend_from_slice(b"\r\n");
-        }
-    }
-    // Belongs to the delimiter that follows. RFC 2046 §5.1.1
-    out.extend_from_slice(b"\r\n");
 }
 
 #[cfg(test)]

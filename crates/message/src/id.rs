@@ -198,34 +198,44 @@ macro_rules! id_newtypes {
     )+};
 }
 
-macro_rules! number_newtypes {
+macro_rules! numbers {
     ($($(#[$doc:meta])* $name:ident($number:ty);)+) => {$(
         $(#[$doc])*
         #[derive(
-            Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+            Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
         )]
         #[serde(transparent)]
         pub struct $name($number);
 
         impl $name {
-            /// The id with this number.
+            /// From a plain number.
+            #[must_use]
             pub const fn new(number: $number) -> Self {
                 Self(number)
             }
 
-            /// The number.
+            /// The plain number.
+            #[must_use]
             pub const fn get(self) -> $number {
                 self.0
             }
+
+            /// The next number; `None` after the last one.
+            #[must_use]
+            pub fn next(self) -> Option<Self> {
+                self.0.checked_add(1).map(Self)
+            }
         }
 
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 self.0.fmt(f)
             }
         }
     )+};
 }
+
+pub(crate) use numbers;
 
 id_newtypes! {
     /// A message, whatever the number of its recipients and mailboxes.
@@ -244,7 +254,7 @@ id_newtypes! {
     ConnectionId;
 }
 
-number_newtypes! {
+numbers! {
     /// A tenant: an organisation with its own domains, accounts and limits.
     TenantId(u32);
     /// A node of the cluster; alone, a server is node 0.

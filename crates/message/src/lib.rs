@@ -3,9 +3,17 @@
 //!
 //! Pure code: it reads no clock, no random numbers and no socket. Parsers accept any octets, are bounded by named
 //! constants, and neither panic nor recurse.
+//!
+//! - In an SMTP session: [`mod@line`] finds commands, [`address`] and [`envelope`] parse their arguments.
+//! - While a message streams in: [`header`] enforces limits, [`submission`] completes it, [`received`] adds the trace field.
+//! - Reading a message: [`field`] splits a header, [`structure`] follows the MIME parts, [`complaint`] reads abuse reports.
+//! - Sending: [`conversion`] changes encodings, [`srs`] rewrites return paths; [`dsn`] and [`report`] write messages with
+//!   [`compose`].
+//! - In the store: [`id`], [`time`], and the names, flags and rights in [`mailbox`].
 
 pub mod address;
 pub mod complaint;
+pub mod compose;
 pub mod conversion;
 pub mod dsn;
 pub mod envelope;

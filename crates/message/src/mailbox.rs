@@ -6,49 +6,14 @@ mod rights;
 
 use serde::{Deserialize, Serialize};
 
+use crate::id::numbers;
+
 pub use flags::{
     FlagChange, Flags, Keyword, KeywordError, Keywords, MAX_KEYWORD_OCTETS, MAX_KEYWORDS,
     MAX_MAILBOX_KEYWORDS, StoredFlags, SystemFlags,
 };
 pub use name::{MAX_MAILBOX_DEPTH, MAX_MAILBOX_NAME_OCTETS, MailboxName, NameError, SEPARATOR};
 pub use rights::Rights;
-
-macro_rules! numbers {
-    ($($(#[$doc:meta])* $name:ident($number:ty);)+) => {$(
-        $(#[$doc])*
-        #[derive(
-            Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize,
-        )]
-        #[serde(transparent)]
-        pub struct $name($number);
-
-        impl $name {
-            /// From a plain number.
-            #[must_use]
-            pub const fn new(number: $number) -> Self {
-                Self(number)
-            }
-
-            /// The plain number.
-            #[must_use]
-            pub const fn get(self) -> $number {
-                self.0
-            }
-
-            /// The next number; `None` after the last one.
-            #[must_use]
-            pub fn next(self) -> Option<Self> {
-                self.0.checked_add(1).map(Self)
-            }
-        }
-
-        impl std::fmt::Display for $name {
-            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                self.0.fmt(f)
-            }
-        }
-    )+};
-}
 
 numbers! {
     /// The number of a message in a mailbox, from 1, never used twice. RFC 9051 §2.3.1.1
@@ -74,4 +39,24 @@ pub enum SpecialUse {
     Sent,
     /// `\Trash`
     Trash,
+}
+
+impl SpecialUse {
+    /// The attribute, with its backslash.
+    pub const fn attribute(self) -> &'static str {
+        match self {
+            Self::Archive => "\\Archive",
+            Self::Drafts => "\\Drafts",
+            Self::Junk => "\\Junk",
+            Self::Sent => "\\Sent",
+            Self::Trash => "\\Trash",
+        }
+    }
+
+    /// The use with this attribute, in any case.
+    pub fn parse(attribute: &str) -> Option<Self> {
+        [Self::Archive, Self::Drafts, Self::Junk, Self::Sent, Self::Trash]
+            .into_iter()
+            .find(|known| known.attribute().eq_ignore_ascii_case(attribute))
+    }
 }

@@ -1,10 +1,9 @@
 //! Composes the mail with a report to a domain about TLS (RFC 8460 §5.3) or DMARC (RFC 9990).
 
-use crate::{
-    DomainName, EmailAddress, Timestamp,
-    dsn::{append_part, field},
-    id::MessageId,
-};
+use crate::address::{DomainName, EmailAddress};
+use crate::compose::{append_part, field};
+use crate::id::MessageId;
+use crate::time::Timestamp;
 
 /// What a report is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 //! (mail-parser is not used, because it needs the whole message in memory and decodes header values.)
 
 mod addresses;
+pub(crate) mod budget;
 pub(crate) mod delimiter;
 mod envelope;
 pub(crate) mod header;
@@ -14,6 +15,7 @@ mod raw_text;
 mod scanner;
 mod tokens;
 
+pub use addresses::address_list;
 pub use envelope::{ImapAddress, ImapEnvelope};
 pub use part::{Disposition, Encoding, MediaType, MimePart, Parameter, PartKind};
 pub use raw_text::RawText;

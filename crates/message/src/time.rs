@@ -2,11 +2,17 @@
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+
+/// The names of the months in the dates of messages, IMAP and mbox.
+pub const MONTHS: [&str; 12] = [
+    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+];
+const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 
 /// A point on the monotonic clock of this process, in microseconds since an arbitrary start.
 ///
@@ -118,16 +124,42 @@ impl Timestamp {
 
     /// As a date-time of RFC 5322 §3.3: `Mon, 23 Nov 2026 20:15:52 +0000`.
     pub fn rfc5322(self) -> String {
+        let (weekday, day, month, year, time) = self.parts();
+        format!("{weekday}, {day:02} {month} {year} {time} +0000")
+    }
+
+    /// As a date-time of IMAP (RFC 9051 §9), with its quotes: `"23-Nov-2026 20:15:52 +0000"`.
+    pub fn imap(self) -> String {
+        let (_, day, month, year, time) = self.parts();
+        format!("\"{day:02}-{month}-{year} {time} +0000\"")
+    }
+
+    /// As in the separator line of mbox (RFC 4155): `Mon Nov 23 20:15:52 2026`.
+    pub fn mbox(self) -> String {
+        let (weekday, day, month, year, time) = self.parts();
+        format!("{weekday} {month} {day:02} {time} {year}")
+    }
+
+    /// Weekday, day, month, year and time of day.
+    fn parts(self) -> (&'static str, u8, &'static str, i32, impl fmt::Display) {
         let t = self.utc();
-        let (weekday, month) = (t.weekday().to_string(), t.month().to_string());
-        let (day, year) = (t.day(), t.year());
-        let (hour, minute, second) = t.to_hms();
-        format!("{weekday:.3}, {day:02} {month:.3} {year:04} {hour:02}:{minute:02}:{second:02} +0000")
+        let ((year, month, day), (hour, minute, second)) = (t.to_calendar_date(), t.to_hms());
+        let weekday = WEEKDAYS.get(usize::from(t.weekday().number_days_from_monday()));
+        let month = MONTHS.get(month as usize - 1);
+        let time = fmt::from_fn(move |f| write!(f, "{hour:02}:{minute:02}:{second:02}"));
+        (weekday.unwrap_or(&""), day, month.unwrap_or(&""), year, time)
     }
 
     fn utc(self) -> OffsetDateTime {
         let nanos = i128::from(self.0.min(LAST_MILLISECOND)) * 1_000_000;
         OffsetDateTime::from_unix_timestamp_nanos(nanos).unwrap_or(OffsetDateTime::UNIX_EPOCH)
+    }
+}
+
+/// Times before 1970 become 1970.
+impl From<SystemTime> for Timestamp {
+    fn from(time: SystemTime) -> Self {
+        Self::EPOCH + time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
     }
 }
 
@@ -202,6 +234,7 @@ mod tests {
             "9999-12-31T23:59:59.999Z"
         );
         assert_eq!(Timestamp::from_millis(1_999).rfc3339(), "1970-01-01T00:00:01Z");
+        assert_eq!(Timestamp::EPOCH.mbox(), "Thu Jan 01 00:00:00 1970");
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! The texts of replies, notifications and added header fields. No value can add a line to a header.
 
-use base64ct::{Base64, Encoding as _};
-use message::EmailAddress;
+use message::{
+    EmailAddress,
+    compose::{base64_lines, encoded_words},
+};
 
 use crate::{
     Checked, Delivery,
@@ -13,8 +15,6 @@ use crate::{
 const MAX_VALUE_OCTETS: usize = 4096;
 /// Octets of a value or a line that is not encoded: with a name it must stay below 998. RFC 5322 §2.1.1
 const MAX_PLAIN_OCTETS: usize = 800;
-/// Octets in an encoded word, so that its line has at most 76 characters. RFC 2047 §2
-const WORD_OCTETS: usize = 39;
 /// Identifiers that a reply takes from References.
 const MAX_REFERENCES: usize = 20;
 /// Octets of a header that is returned with a rejection.
@@ -25,17 +25,11 @@ pub(crate) fn field(name: &str, value: &str) -> String {
     format!("{name}: {}\r\n", encoded(&one_line(value, MAX_VALUE_OCTETS)))
 }
 
-fn encoded(mut text: &str) -> String {
+fn encoded(text: &str) -> String {
     if text.is_ascii() && text.len() <= MAX_PLAIN_OCTETS {
         return text.to_owned();
     }
-    let mut words = Vec::new();
-    while !text.is_empty() {
-        let (word, rest) = text.split_at(text.floor_char_boundary(WORD_OCTETS));
-        words.push(format!("=?utf-8?B?{}?=", Base64::encode_string(word.as_bytes())));
-        text = rest;
-    }
-    words.join("\r\n ")
+    encoded_words(text)
 }
 
 /// The fields that all composed messages have. `written` is the author as the script has it, perhaps with a name.
@@ -88,10 +82,9 @@ pub(crate) fn text_entity(subtype: &str, text: &str) -> String {
     if text.is_ascii() && !text.contains('\0') && text.lines().all(|line| line.len() <= MAX_PLAIN_OCTETS) {
         return format!("{kind}\r\n{text}");
     }
-    let lines = Vec::from_iter(text.as_bytes().chunks(57).map(Base64::encode_string));
     format!(
-        "{kind}Content-Transfer-Encoding: base64\r\n\r\n{}\r\n",
-        lines.join("\r\n")
+        "{kind}Content-Transfer-Encoding: base64\r\n\r\n{}",
+        base64_lines(text.as_bytes())
     )
 }
 

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use message::{
-    EmailAddress, Structure,
+    EmailAddress,
     field::{split_field, split_header},
-    structure::ImapAddress,
+    structure::{ImapAddress, address_list},
 };
 use search::decode::header_value;
 
@@ -52,17 +52,10 @@ impl<'d> Field<'d> {
 
     /// The addresses in it, without names and quotes. A malformed one may have no `@`.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let list = Structure::of(&[b"To:", &*self.unfolded(), b"\r\n\r\n"].concat())
-            .envelope
-            .to;
-        let text = |address| match address {
-            ImapAddress::Mailbox { mailbox, host, .. } => {
-                let whole = [mailbox.as_bytes(), host.as_bytes()].join(&b'@');
-                Some(String::from_utf8_lossy(&whole).trim_end_matches('@').to_owned())
-            }
-            ImapAddress::GroupStart(_) | ImapAddress::GroupEnd => None,
-        };
-        list.into_iter().filter_map(text).collect()
+        address_list(&self.unfolded())
+            .iter()
+            .filter_map(ImapAddress::text)
+            .collect()
     }
 }
 

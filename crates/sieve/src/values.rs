@@ -3,7 +3,7 @@
 
 use message::{
     EmailAddress, Timestamp,
-    mailbox::{Flags, Keyword, SpecialUse, SystemFlags},
+    mailbox::{Flags, Keyword, SystemFlags},
 };
 use percent_encoding::percent_decode_str;
 
@@ -168,28 +168,12 @@ pub(crate) fn address(text: &str) -> Checked<EmailAddress> {
         .map_err(|_| format!("{text:?} is not an email address"))
 }
 
-pub(crate) fn special_use(attribute: &str) -> Option<SpecialUse> {
-    Some(match &*attribute.to_ascii_lowercase() {
-        "\\archive" => SpecialUse::Archive,
-        "\\drafts" => SpecialUse::Drafts,
-        "\\junk" => SpecialUse::Junk,
-        "\\sent" => SpecialUse::Sent,
-        "\\trash" => SpecialUse::Trash,
-        _ => return None,
-    })
-}
-
 /// A flag that a message can have.
 pub(crate) fn flag(name: &str) -> Option<Flags> {
-    let system = match &*name.to_ascii_lowercase() {
-        "\\seen" => SystemFlags::SEEN,
-        "\\answered" => SystemFlags::ANSWERED,
-        "\\flagged" => SystemFlags::FLAGGED,
-        "\\deleted" => SystemFlags::DELETED,
-        "\\draft" => SystemFlags::DRAFT,
-        _ => return Some(Flags::new(SystemFlags::NONE, [Keyword::new(name).ok()?])),
-    };
-    Some(Flags::new(system, []))
+    Some(match SystemFlags::parse(name) {
+        Some(system) => Flags::new(system, []),
+        None => Flags::new(SystemFlags::NONE, [Keyword::new(name).ok()?]),
+    })
 }
 
 /// A `mailto` URI. Other header fields in it are ignored. RFC 6068, RFC 5436

@@ -66,7 +66,7 @@ pub(super) async fn list(client: &mut ImapClient, report: &mut TransferReport) -
         };
         let special = SPECIAL_USES
             .iter()
-            .find(|(_, attribute, _)| attributes.has(attribute));
+            .find(|(special, _)| attributes.has(special.attribute()));
         declared.extend(special.map(|special| (encoded.to_vec(), special.0)));
         let is_virtual = ["\\All", "\\Flagged", "\\Important"]
             .iter()

@@ -1,11 +1,6 @@
 //! Base64 in lines of 76 characters. RFC 2045 §6.8
 
-use base64ct::Encoding as _;
-
-/// Octets of the part in one line.
-const OCTETS: usize = 57;
-/// Characters of a full line.
-const LINE: usize = 76;
+use crate::compose::{BASE64_LINE_OCTETS, base64_lines};
 
 /// Encodes a part that is pushed in pieces.
 #[derive(Debug, Default)]
@@ -17,25 +12,14 @@ pub(super) struct Base64 {
 }
 
 impl Base64 {
-    pub(super) fn push(&mut self, mut octets: &[u8], out: &mut Vec<u8>) {
+    pub(super) fn push(&mut self, octets: &[u8], out: &mut Vec<u8>) {
         if octets.is_empty() {
             return;
         }
         self.keep_line_end(out);
-        if !self.begun.is_empty() {
-            let room = OCTETS.saturating_sub(self.begun.len());
-            let (fills, rest) = octets.split_at_checked(room).unwrap_or((octets, &[]));
-            self.begun.extend_from_slice(fills);
-            octets = rest;
-            if self.begun.len() < OCTETS {
-                return;
-            }
-            line(&self.begun, out);
-            self.begun.clear();
-        }
-        let lines = octets.chunks_exact(OCTETS);
-        self.begun.extend_from_slice(lines.remainder());
-        lines.for_each(|octets| line(octets, out));
+        self.begun.extend_from_slice(octets);
+        let full_lines = self.begun.len() - self.begun.len() % BASE64_LINE_OCTETS;
+        out.extend_from_slice(base64_lines(self.begun.drain(..full_lines).as_slice()).as_bytes());
     }
 
     /// A CRLF of the part, or of the delimiter after it.
@@ -53,17 +37,7 @@ impl Base64 {
 
     /// Writes the last line.
     pub(super) fn end(&mut self, out: &mut Vec<u8>) {
-        if !self.begun.is_empty() {
-            line(&self.begun, out);
-            self.begun.clear();
-        }
+        out.extend_from_slice(base64_lines(&self.begun).as_bytes());
+        self.begun.clear();
     }
-}
-
-fn line(octets: &[u8], out: &mut Vec<u8>) {
-    let mut encoded = [0; LINE];
-    // At most OCTETS, which fit.
-    let encoded = base64ct::Base64::encode(octets, &mut encoded).unwrap_or_default();
-    out.extend_from_slice(encoded.as_bytes());
-    out.extend_from_slice(b"\r\n");
 }

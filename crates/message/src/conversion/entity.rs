@@ -1,8 +1,9 @@
 //! The header of an entity, passed on with the Content-Transfer-Encoding that its body will have.
 
 use super::{ConversionFault, ConversionTarget, write_line};
+use crate::structure::budget::Budget;
 use crate::structure::delimiter::Boundary;
-use crate::structure::header::{Budget, HeaderLine, HeaderParser};
+use crate::structure::header::{HeaderLine, HeaderParser};
 use crate::structure::{Encoding, MimePart};
 
 /// What follows a header.

@@ -1,3 +1,5 @@
+use base64ct::{Base64, Encoding as _};
+
 use super::*;
 use crate::envelope::{EnvelopeId, Occasions};
 use crate::structure::{Encoding, Structure};
@@ -101,7 +103,7 @@ impl Case {
         assert!(
             report
                 .split("\r\n")
-                .all(|line| line.len() <= MAX_LINE && !line.contains(['\r', '\n']))
+                .all(|line| line.len() <= 998 && !line.contains(['\r', '\n']))
         );
         let structure = Structure::of(report.as_bytes());
         let parts = structure.children(0).map(|(_, part)| {

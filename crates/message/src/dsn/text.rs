@@ -1,6 +1,7 @@
 //! The part of a report that people read: what happened, and what they can do.
 
-use super::{DeliveryAction, DeliveryReport, Diagnosis, EnhancedCode, RecipientReport, printable};
+use super::{DeliveryAction, DeliveryReport, Diagnosis, EnhancedCode, RecipientReport};
+use crate::compose::printable;
 
 /// The subject of a report about several recipients: that of the worst case.
 pub(super) const fn subject(worst: DeliveryAction) -> &'static str {

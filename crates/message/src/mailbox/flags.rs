@@ -81,6 +81,23 @@ impl SystemFlags {
     /// `\Draft`
     pub const DRAFT: Self = Self(16);
 
+    /// The flags with their names in IMAP and Sieve.
+    const NAMED: [(&'static str, Self); 5] = [
+        ("\\Answered", Self::ANSWERED),
+        ("\\Flagged", Self::FLAGGED),
+        ("\\Deleted", Self::DELETED),
+        ("\\Seen", Self::SEEN),
+        ("\\Draft", Self::DRAFT),
+    ];
+
+    /// The flag with this name, in any case.
+    pub fn parse(name: &str) -> Option<Self> {
+        let known = Self::NAMED
+            .iter()
+            .find(|(known, _)| known.eq_ignore_ascii_case(name));
+        known.map(|(_, flag)| *flag)
+    }
+
     /// The union.
     #[must_use]
     pub const fn with(self, more: Self) -> Self {

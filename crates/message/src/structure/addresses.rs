@@ -1,10 +1,21 @@
 //! A lenient parser for address lists in headers (RFC 5322 §3.4), as IMAP reports them: with groups, and nothing decoded or
 //! refused.
 
-use super::MAX_ADDRESSES;
+use super::budget::Budget;
 use super::envelope::ImapAddress;
-use super::header::Budget;
 use super::tokens::{Cursor, is_blank};
+use super::{MAX_ADDRESSES, MAX_FIELD};
+
+/// The addresses in the unfolded value of a field such as To.
+pub fn address_list(value: &[u8]) -> Vec<ImapAddress> {
+    let mut list = Vec::new();
+    append(
+        value.get(..MAX_FIELD).unwrap_or(value),
+        &mut list,
+        &mut Budget::new(),
+    );
+    list
+}
 
 /// Parses the list in `value` and appends it to `list`.
 pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut Budget) {
@@ -21,7 +32,7 @@ pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut Bud
                 cursor.next();
                 words.gap = true;
             }
-            b'(' => words.note(cursor.skip_comment()),
+            b'(' => words.set_comment(cursor.skip_comment()),
             b'"' => words.quoted(&mut cursor),
             b'<' => {
                 reader.angle(&mut cursor, words.take());
@@ -98,7 +109,7 @@ impl ListReader<'_> {
         while let Some(octet) = cursor.peek() {
             match octet {
                 b',' | b';' | b'<' | b'>' | b'"' => break,
-                b'(' => words.note(cursor.skip_comment()),
+                b'(' => words.set_comment(cursor.skip_comment()),
                 _ if is_blank(octet) => {
                     cursor.next();
                     gap = !host.is_empty();
@@ -118,7 +129,7 @@ impl ListReader<'_> {
         }
         cursor.skip_to(|octet| is_separator(octet) || octet == b'(');
         if cursor.peek() == Some(b'(') {
-            words.note(cursor.skip_comment());
+            words.set_comment(cursor.skip_comment());
         }
         let (name, local) = words.split_local();
         self.push(name, local, &host);
@@ -210,7 +221,7 @@ impl NameWords {
         cursor.quoted(&mut self.text);
     }
 
-    fn note(&mut self, comment: &[u8]) {
+    fn set_comment(&mut self, comment: &[u8]) {
         self.gap = true;
         self.comment.clear();
         let mut comment = comment.iter();

@@ -44,3 +44,14 @@ pub enum ImapAddress {
     /// The end of a group.
     GroupEnd,
 }
+
+impl ImapAddress {
+    /// `local@domain`, or the local part if there is no domain. It need not be valid. `None` for the marks of a group.
+    pub fn text(&self) -> Option<String> {
+        match self {
+            Self::Mailbox { mailbox, host, .. } if *host == "" => Some(mailbox.to_string()),
+            Self::Mailbox { mailbox, host, .. } => Some(format!("{mailbox}@{host}")),
+            Self::GroupStart(_) | Self::GroupEnd => None,
+        }
+    }
+}

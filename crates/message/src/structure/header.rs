@@ -1,9 +1,9 @@
 //! The header of an entity: gathers the fields that a structure contains and interprets them.
 
+use super::budget::Budget;
 use super::part::{MediaType, MimePart, Parameter};
-use super::raw_text::trim;
-use super::tokens::is_blank;
-use super::{ImapEnvelope, MAX_FIELD, MAX_HEADER, MAX_KEPT, MAX_TEXT, RawText};
+use super::raw_text::trim_end;
+use super::{ImapEnvelope, MAX_FIELD, MAX_HEADER};
 use super::{addresses, parameters};
 
 /// The header of one entity while it is read.
@@ -165,54 +165,6 @@ pub(crate) enum HeaderLine {
     Body,
 }
 
-/// Limits what a structure keeps of a message.
-#[derive(Debug, Clone)]
-pub(crate) struct Budget {
-    /// Octets that may still be kept.
-    left: usize,
-    /// Whether something was cut or left out because of a limit.
-    pub(crate) is_exceeded: bool,
-}
-
-impl Budget {
-    /// Octets that one value costs in addition to its own.
-    const OVERHEAD: usize = 4;
-
-    pub(crate) const fn new() -> Self {
-        Self {
-            left: MAX_KEPT,
-            is_exceeded: false,
-        }
-    }
-
-    /// Keeps at most [`MAX_TEXT`] octets of a value without the white space around it; `None` once the budget is spent.
-    pub(super) fn keep(&mut self, value: &[u8]) -> Option<RawText> {
-        self.keep_exactly(trim(value))
-    }
-
-    /// The same for a quoted value, whose white space belongs to it.
-    pub(super) fn keep_exactly(&mut self, value: &[u8]) -> Option<RawText> {
-        let kept = value.get(..MAX_TEXT).unwrap_or(value);
-        self.is_exceeded |= kept.len() < value.len();
-        self.spend(kept.len()).then(|| RawText::new(kept))
-    }
-
-    /// Takes octets from the budget. Once there was not enough, nothing is left.
-    pub(super) fn spend(&mut self, octets: usize) -> bool {
-        let left = self.left.checked_sub(octets + Self::OVERHEAD);
-        self.is_exceeded |= left.is_none();
-        self.left = left.unwrap_or(0);
-        left.is_some()
-    }
-
-    /// Keeps the value of a field unless the field came before.
-    fn keep_first(&mut self, place: &mut Option<RawText>, value: &[u8]) {
-        if place.is_none() {
-            *place = self.keep(value);
-        }
-    }
-}
-
 /// The fields that a structure contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Field {
@@ -261,12 +213,8 @@ impl Field {
     ];
 
     /// The field of this name, which white space may follow (RFC 5322 §4.5).
-    fn named(mut name: &[u8], of_message: bool) -> Option<Self> {
-        while let [before @ .., last] = name
-            && is_blank(*last)
-        {
-            name = before;
-        }
+    fn named(name: &[u8], of_message: bool) -> Option<Self> {
+        let name = trim_end(name);
         let of_message = if of_message {
             Self::OF_MESSAGE.as_slice()
         } else {

@@ -1,6 +1,6 @@
 //! Parsers for Content-Type, Content-Disposition, Content-Transfer-Encoding and Content-Language.
 
-use super::header::Budget;
+use super::budget::Budget;
 use super::part::{Disposition, Encoding, MediaType, Parameter};
 use super::tokens::{Cursor, is_blank, is_token};
 use super::{MAX_PARAMETERS, RawText};

@@ -4,8 +4,9 @@ use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 
+use super::budget::Budget;
 use super::delimiter::{Boundary, Delimiter, MAX_DELIMITER_LINE, MarkedLine, may_begin};
-use super::header::{Budget, HeaderLine, HeaderParser};
+use super::header::{HeaderLine, HeaderParser};
 use super::part::{MimePart, PartKind};
 use super::{ImapEnvelope, MAX_DEPTH, MAX_FIELD, MAX_PARTS, Structure};
 

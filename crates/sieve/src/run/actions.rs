@@ -13,7 +13,7 @@ use crate::{
     language::Command,
     matching::find,
     parser::{Arguments, Node},
-    values::{flag, is_among, special_use},
+    values::{flag, is_among},
 };
 
 /// Mailboxes into which one message is filed.
@@ -93,7 +93,7 @@ impl Run<'_> {
         self.steps.add(LOOKUP_STEPS)?;
         let (name, special_use) = (
             arguments.text("mailbox"),
-            arguments.get("specialuse").and_then(special_use),
+            arguments.get("specialuse").and_then(SpecialUse::parse),
         );
         let mailbox = match special_use.and_then(|_| self.mailboxes_for(special_use).next()) {
             Some(mailbox) => mailbox,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use message::mailbox::MailboxName;
+use message::mailbox::SpecialUse;
 
 use super::{
     LOOKUP_STEPS, NODE_STEPS, Run, at_most,
@@ -17,7 +18,7 @@ use crate::{
     language::Test,
     matching::find,
     parser::{Arguments, Node},
-    values::{Mailto, special_use},
+    values::Mailto,
 };
 
 /// How long `duplicate` remembers a message by default.
@@ -221,7 +222,7 @@ impl<'r> Run<'r> {
         let is_wanted = |name| wanted.as_ref().is_none_or(|wanted| wanted.as_ref() == Ok(&name));
         Ok(attributes
             .iter()
-            .all(|attribute| self.mailboxes_for(special_use(attribute)).any(is_wanted)))
+            .all(|attribute| self.mailboxes_for(SpecialUse::parse(attribute)).any(is_wanted)))
     }
 
     /// RFC 7352 §3

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::super::header::Budget;
+use super::super::budget::Budget;
 use super::*;
 
 /// `name|mailbox|host`, `-` for no name; `{name` and `}` for a group.
