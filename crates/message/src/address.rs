@@ -87,7 +87,10 @@ impl EmailAddress {
     /// The key of this address in the directory: local part in NFC and lower case, `@`, domain. Addresses with the same
     /// key are the same mailbox. The key is not quoted and does not parse back.
     pub fn lookup_key(&self) -> String {
-        format!("{}@{}", self.local.folded(), self.domain)
+        match &self.domain {
+            Domain::Name(name) => [&self.local.folded(), "@", name.as_str()].concat(),
+            literal => format!("{}@{literal}", self.local.folded()),
+        }
     }
 
     /// Whether it can be used only where SMTPUTF8 was agreed on. RFC 6531

@@ -4,6 +4,8 @@ use memchr::memmem;
 
 /// Columns that a composed line should not exceed, CRLF excluded. RFC 5322 §2.1.1
 const FOLD_AT: usize = 78;
+/// Octets that are enough for most composed fields, such as Received.
+const USUAL_FIELD: usize = 256;
 /// Columns of a tab when folding.
 const TAB_COLUMNS: usize = 8;
 
@@ -50,7 +52,7 @@ impl FoldedField {
     /// A field without a value; `name` with its colon.
     pub fn begin(name: &str) -> Self {
         Self {
-            text: name.to_owned(),
+            text: String::with_capacity(USUAL_FIELD) + name,
             column: name.len(),
         }
     }

@@ -69,13 +69,11 @@ impl Id {
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digits = (0..ID_TEXT_LENGTH)
-            .rev()
-            .map(|position| (self.value() >> (5 * position)) & 31);
-        let text: String = digits
-            .filter_map(|digit| ALPHABET.get(digit as usize).copied().map(char::from))
-            .collect();
-        f.pad(&text)
+        let text: [u8; ID_TEXT_LENGTH] = std::array::from_fn(|index| {
+            let digit = (self.value() >> (5 * (ID_TEXT_LENGTH - 1 - index))) & 31;
+            ALPHABET.get(digit as usize).copied().unwrap_or_default()
+        });
+        f.pad(str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 

@@ -9,6 +9,9 @@ pub struct RawText(Box<[u8]>);
 impl RawText {
     /// Keeps `value` without the octets that it must not have.
     pub fn new(value: &[u8]) -> Self {
+        if memchr::memchr3(b'\r', b'\n', 0, value).is_none() {
+            return Self(value.into());
+        }
         let octets = value.iter().copied();
         Self(
             octets
