@@ -267,6 +267,18 @@ fn messages_for_old_servers_become_ascii() {
     }
 }
 
+#[test]
+fn a_soft_line_break_makes_no_delimiter() {
+    for length in 70..80 {
+        let line = "x".repeat(length) + "--b";
+        let message = format!(
+            "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n{line}\r\n\r\nä\r\n--b--\r\n"
+        );
+        let (converted, _) = convert_to(ConversionTarget::SevenBit, message.as_bytes(), 9).unwrap();
+        assert_eq!(contents(&converted).len(), 1, "{length}");
+    }
+}
+
 /// A part, and the contents of the leaves in it.
 type Tree = (Vec<u8>, Vec<Vec<u8>>);
 
