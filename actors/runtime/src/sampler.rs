@@ -5,6 +5,7 @@
 mod classes;
 mod percentile;
 mod process;
+mod spool;
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -12,21 +13,13 @@ use std::{
 };
 
 use config::Config;
-use message::time::Timestamp;
 use ractor_cluster_derive::RactorMessage;
-use store::{
-    engine::StoreError,
-    read::spool::{due_rows, messages, partitions_with_messages, tenants},
-    record::spool::Destination,
-    statistics::Statistics,
-    store::Store,
-};
+use store::statistics::Statistics;
 use supervision::{Actor, ActorError, Context, Settings, Timer};
 use telemetry::{
-    PROCESS_CLOCK_UPTIME, QUEUE_SPOOL_DUE, QUEUE_SPOOL_HELD, QUEUE_SPOOL_MESSAGES, QUEUE_SPOOL_OLDEST,
-    STORE_COMMANDS_COMMITTED, STORE_COMMANDS_REJECTED, STORE_COMMANDS_REPEATED, STORE_DISK_FREE,
-    STORE_DISK_GARBAGE, STORE_DISK_USED, STORE_GROUPS_P50, STORE_GROUPS_P99, STORE_JOURNALS_SIZE,
-    STORE_MERGES_MADE, STORE_MERGES_MILLISECONDS, STORE_QUEUE_SIZE, STORE_QUEUE_WAITING,
+    PROCESS_CLOCK_UPTIME, STORE_COMMANDS_COMMITTED, STORE_COMMANDS_REJECTED, STORE_COMMANDS_REPEATED,
+    STORE_DISK_FREE, STORE_DISK_GARBAGE, STORE_DISK_USED, STORE_GROUPS_P50, STORE_GROUPS_P99,
+    STORE_JOURNALS_SIZE, STORE_MERGES_MADE, STORE_MERGES_MILLISECONDS, STORE_QUEUE_SIZE, STORE_QUEUE_WAITING,
     STORE_RECORDS_DAMAGED, STORE_SYNCS_LONGEST, STORE_SYNCS_MADE, STORE_SYNCS_P50, STORE_SYNCS_P99,
     STORE_WRITES_SIZE,
 };
@@ -38,10 +31,7 @@ use self::{
 };
 use crate::admin::AdminContext;
 
-/// Messages and recipients in the spool that are counted at most.
-const MAX_COUNTED: usize = 10_000;
-
-/// Messages to the sampler, from its own timers.
+/// Messages to the sampler, from its own timer.
 #[derive(RactorMessage)]
 pub enum Msg {
     /// Take a sample.
@@ -87,10 +77,8 @@ impl Actor for Sampler {
         })
     }
 
-    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        match msg {
-            Msg::Sample => state.sample(ctx),
-        }
+    async fn handle(ctx: &Context<Msg>, Msg::Sample: Msg, state: &mut State) -> Result<(), ActorError> {
+        state.sample(ctx);
         Ok(())
     }
 
@@ -134,7 +122,7 @@ impl State {
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .record(summaries);
-                count_spool(&context.store, context.clock.timestamp())
+                spool::count_spool(&context.store, context.clock.timestamp())
             });
             match read.await {
                 Ok(Ok(spool)) => spool.record(),
@@ -167,52 +155,4 @@ fn record(before: &Statistics, now: &Statistics) {
     let syncs = grown(&before.sync_times, &now.sync_times);
     STORE_SYNCS_P50.set_time(Duration::from_micros(percentile(&syncs, 0.5)));
     STORE_SYNCS_P99.set_time(Duration::from_micros(percentile(&syncs, 0.99)));
-}
-
-/// The contents of the spool.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct SpoolCounts {
-    messages: usize,
-    due: usize,
-    held: usize,
-    oldest: Duration,
-}
-
-impl SpoolCounts {
-    fn record(&self) {
-        QUEUE_SPOOL_MESSAGES.set(self.messages as u64);
-        QUEUE_SPOOL_DUE.set(self.due as u64);
-        QUEUE_SPOOL_HELD.set(self.held as u64);
-        QUEUE_SPOOL_OLDEST.set_time(self.oldest);
-    }
-}
-
-/// Counts the messages and recipients in the spool. Blocks.
-fn count_spool(store: &Store, now: Timestamp) -> Result<SpoolCounts, StoreError> {
-    let snapshot = store.snapshot();
-    let mut spool = SpoolCounts::default();
-    let (mut pending, mut indexed) = (0, 0);
-    let ever = Timestamp::from_millis(u64::MAX);
-    for tenant in tenants(&snapshot)? {
-        for partition in partitions_with_messages(&snapshot, tenant)? {
-            let room = MAX_COUNTED - spool.messages;
-            if room == 0 {
-                break;
-            }
-            for (_, message) in messages(&snapshot, tenant, partition, None, room)?.rows {
-                spool.messages += 1;
-                pending += usize::from(message.pending);
-                spool.oldest = spool.oldest.max(now.since(message.arrived));
-            }
-        }
-        let room = MAX_COUNTED - indexed;
-        let due = due_rows(&snapshot, tenant, &Destination::Local, ever, room)?.rows;
-        spool.due += due.iter().filter(|row| row.due <= now).count();
-        indexed += due.len();
-    }
-    // Pending recipients that are not in the due index are held.
-    if indexed < MAX_COUNTED && spool.messages < MAX_COUNTED {
-        spool.held = pending.saturating_sub(indexed);
-    }
-    Ok(spool)
 }
