@@ -113,7 +113,7 @@ pub fn phase(row: &Row) -> &'static str {
     }
 }
 
-/// The path leads nowhere.
+/// The error for a path without an actor.
 #[must_use]
 pub fn nothing_at(path: &str) -> Problem {
     Problem::not_found(format!("there is no actor {path}; tree lists them"))

@@ -1,5 +1,9 @@
-//! What all areas of a running server share: clock, ids, the thread pool for blocking reads, the context and trait of
-//! administration operations, and reloading of the configuration.
+//! What all areas of a running server share.
+//!
+//! - [`node`] is what nearly every actor is given: the store, the [`clock`], the [`id_generator`] and the [`blocking_pool`].
+//! - [`admin`] has the trait and the context of administration operations. Those that concern the server as a whole are in
+//!   [`status`], [`inspect`], [`sessions`] and [`log_levels`].
+//! - Two actors: [`reload`] replaces the configuration, [`sampler`] measures gauges.
 
 pub mod admin;
 pub mod blocking_pool;

@@ -24,7 +24,7 @@ pub struct Loaded {
     pub sourced: Sourced,
     /// The hash of each file that a setting names: a renewed certificate has the same name.
     pub contents: BTreeMap<String, [u8; 32]>,
-    /// What works and is probably not meant.
+    /// Warnings about valid settings that are probably mistakes.
     pub warnings: Vec<String>,
 }
 
@@ -51,7 +51,7 @@ pub struct ConfigChanges {
     pub settings: Vec<Difference>,
     /// Settings that name the same file as before, which has other content.
     pub files: Vec<String>,
-    /// What works in the new one and is probably not meant.
+    /// Warnings about the new configuration.
     pub warnings: Vec<String>,
 }
 

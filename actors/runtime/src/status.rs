@@ -68,7 +68,7 @@ impl Operation for Status {
             (actors, parked, restarts, messages, tree.classes())
         };
         let (actors, parked, restarts, actor_messages, classes) = tokio::task::spawn_blocking(counts).await?;
-        let sessions = classes.iter().filter(|tally| tally.class.ends_with("_session"));
+        let sessions = classes.iter().filter(|sums| sums.class.ends_with("_session"));
         Ok(ServerStatus {
             version: env!("CARGO_PKG_VERSION"),
             hostname: config.server.hostname.to_string(),
@@ -77,7 +77,7 @@ impl Operation for Status {
             uptime: context.clock.timestamp().since(context.started).into(),
             data: config.server.data.display().to_string(),
             listeners: config.listeners.len(),
-            sessions: sessions.map(|tally| tally.running + tally.parked).sum(),
+            sessions: sessions.map(|sums| sums.running + sums.parked).sum(),
             actors,
             parked,
             restarts,
@@ -151,30 +151,33 @@ impl Operation for Top {
         let time = self.every.map_or(Duration::from_secs(1), |every| every.0);
         let time = time.clamp(Duration::from_millis(100), Duration::from_secs(60));
         let per_second = |count: u64| (count as f64 / time.as_secs_f64()).round() as u64;
-        let look = |running: &Running| {
+        let sample = |running: &Running| {
             let running = running.clone();
             tokio::task::spawn_blocking(move || (running.classes(), busiest(&running)))
         };
         let commands = context.store.statistics().sequence;
-        let (classes, actors) = look(&running).await?;
+        let (classes, actors) = sample(&running).await?;
         tokio::time::sleep(time).await;
         let statistics = context.store.statistics();
-        let handled: HashMap<&str, u64> = classes.iter().map(|tally| (tally.class, tally.handled)).collect();
+        let handled: HashMap<&str, u64> = classes.iter().map(|sums| (sums.class, sums.handled)).collect();
         let before: HashMap<&str, &Row> = actors.iter().map(|row| (row.path.as_str(), row)).collect();
-        let (classes, actors) = look(&running).await?;
+        let (classes, actors) = sample(&running).await?;
 
         let mut classes: Vec<ClassRow> = classes
             .iter()
-            .map(|tally| ClassRow {
-                class: tally.class,
-                running: tally.running,
-                depth: tally.depth,
-                per_second: per_second(tally.handled - handled.get(tally.class).unwrap_or(&0)),
-                parked: tally.parked,
-                crashed: tally.crashed,
-                suspended: tally.suspended,
-                oldest: tally.oldest.into(),
-                longest: tally.longest.into(),
+            .map(|sums| ClassRow {
+                class: sums.class,
+                running: sums.running,
+                depth: sums.depth,
+                per_second: per_second(
+                    sums.handled
+                        .saturating_sub(*handled.get(sums.class).unwrap_or(&0)),
+                ),
+                parked: sums.parked,
+                crashed: sums.crashed,
+                suspended: sums.suspended,
+                oldest: sums.oldest.into(),
+                longest: sums.longest.into(),
             })
             .collect();
         classes.sort_by_key(|class| Reverse((class.per_second, class.depth)));
@@ -213,7 +216,7 @@ impl Operation for Top {
 const BUSIEST: usize = 10;
 
 /// The actors that have worked the longest, and those with the longest queues: more than are shown, so that those of two
-/// looks are mostly the same.
+/// samples are mostly the same.
 fn busiest(running: &Running) -> Vec<Row> {
     /// Rows that are held while they are chosen.
     const HELD: usize = 2000;

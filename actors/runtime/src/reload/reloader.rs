@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use message::id::ReceiptId;
 use operations::Problem;
 use ractor_cluster_derive::RactorMessage;
 use store::{
@@ -28,7 +27,7 @@ use super::{ConfigChanges, ConfigSubscriber, Loaded, Loader, ReloadOutcome, Relo
 use crate::admin::AdminContext;
 
 /// How long a caller may wait: for reloads before its own, and for slow sources.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+const CALL_LIMIT: Duration = Duration::from_secs(300);
 
 /// How long a reload waits until every actor has taken the new settings. A busy actor takes them later.
 const CONFIGURE_LIMIT: Duration = Duration::from_secs(10);
@@ -67,7 +66,7 @@ pub struct ReloadRequest {
 /// When the reloader is not running, or does not finish in time.
 pub async fn request(reloader: &Address<Msg>, request: ReloadRequest) -> Result<Reloaded, Problem> {
     let message = |reply| Msg::Reload { request, reply };
-    match reloader.call(PATIENCE, message).await {
+    match reloader.call(CALL_LIMIT, message).await {
         Ok(reloaded) => Ok(reloaded),
         Err(CallError::Unavailable) => Err(Problem::failed("the reloader is not running; try again")),
         Err(CallError::Unknown) => Err(Problem::failed(
@@ -131,26 +130,11 @@ impl Actor for Reloader {
             id: args.context.ids.id(),
             at: args.context.clock.timestamp(),
             changes: ConfigChanges::default(),
-            outcome: ReloadOutcome::Planned,
+            outcome: ReloadOutcome::Done,
             took: Duration::ZERO,
         };
-        let mut configured = None;
-        reloaded.outcome = match args.load().await {
-            Err(errors) => ReloadOutcome::Invalid(errors),
-            Ok(next) => {
-                reloaded.changes = ConfigChanges::between(&args.in_use().loaded, &next);
-                match request.is_plan {
-                    true => ReloadOutcome::Planned,
-                    false => match args.switch(began, next).await {
-                        Err(errors) => ReloadOutcome::Refused(errors),
-                        Ok(all) => {
-                            configured = Some(all);
-                            ReloadOutcome::Done
-                        }
-                    },
-                }
-            }
-        };
+        let configured = args.reload(began, request.is_plan, &mut reloaded.changes).await;
+        let configured = configured.map_err(|outcome| reloaded.outcome = outcome).ok();
         while state.replies.try_join_next().is_some() {}
         state.replies.spawn(async move {
             if let Some(configured) = configured
@@ -173,6 +157,21 @@ impl Actor for Reloader {
 impl Args {
     fn in_use(&self) -> MutexGuard<'_, InUse> {
         self.in_use.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Loads the configuration, notes its changes and switches to it. An error says why the old one stays.
+    async fn reload(
+        &self,
+        began: Instant,
+        is_plan: bool,
+        changes: &mut ConfigChanges,
+    ) -> Result<impl Future<Output = ()> + Send + use<>, ReloadOutcome> {
+        let next = self.load().await.map_err(ReloadOutcome::Invalid)?;
+        *changes = ConfigChanges::between(&self.in_use().loaded, &next);
+        if is_plan {
+            return Err(ReloadOutcome::Planned);
+        }
+        self.switch(began, next).await.map_err(ReloadOutcome::Refused)
     }
 
     async fn load(&self) -> Result<Loaded, Vec<String>> {
@@ -254,7 +253,7 @@ impl Args {
 }
 
 fn log(reloaded: &Reloaded, request: &ReloadRequest) {
-    let (id, who): (ReceiptId, &str) = (reloaded.id, &request.who);
+    let (id, who) = (reloaded.id, request.who.as_str());
     for line in reloaded.changes.lines() {
         tracing::info!(target: "angarium::reload", receipt = %id, "{line}");
     }

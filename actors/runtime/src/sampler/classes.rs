@@ -16,19 +16,15 @@ pub(super) struct ClassMetrics(BTreeMap<&'static str, ClassSummary>);
 impl ClassMetrics {
     /// Records the summaries of all known classes, also of those without actors.
     pub(super) fn record(&mut self, summaries: Vec<ClassSummary>) {
-        let mut summaries: BTreeMap<_, _> = summaries
-            .into_iter()
-            .map(|summary| (summary.class, summary))
-            .collect();
         for class in CLASSES {
-            let now = summaries.remove(class).unwrap_or_default();
-            record(class, self.0.get(class), &now);
-            self.0.insert(class, now);
+            let now = summaries.iter().find(|summary| summary.class == *class);
+            let now = now.copied().unwrap_or_default();
+            record(class, &self.0.insert(class, now).unwrap_or_default(), &now);
         }
     }
 }
 
-fn record(class: &'static str, before: Option<&ClassSummary>, now: &ClassSummary) {
+fn record(class: &'static str, before: &ClassSummary, now: &ClassSummary) {
     ACTORS_RUNNING.set(class, now.running);
     ACTORS_PARKED.set(class, now.parked);
     ACTORS_SUSPENDED.set(class, now.suspended);
@@ -37,13 +33,8 @@ fn record(class: &'static str, before: Option<&ClassSummary>, now: &ClassSummary
     ACTORS_CRASHED.reached(class, now.crashed);
     ACTORS_RESTARTED.reached(class, now.restarted);
     ACTORS_HANDLED.reached(class, now.handled);
-    let (handled, busy) = match before {
-        Some(before) => (
-            now.handled.saturating_sub(before.handled),
-            now.busy.saturating_sub(before.busy),
-        ),
-        None => (now.handled, now.busy),
-    };
+    let handled = now.handled.saturating_sub(before.handled);
+    let busy = now.busy.saturating_sub(before.busy);
     ACTORS_OLDEST.set_time(class, now.oldest);
     let handled = u32::try_from(handled).unwrap_or(u32::MAX);
     ACTORS_HANDLING_MEAN.set_time(class, busy.checked_div(handled).unwrap_or_default());

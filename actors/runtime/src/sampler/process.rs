@@ -1,6 +1,6 @@
 //! Metrics of this process from /proc. On systems without it nothing is recorded.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use telemetry::{
     PROCESS_CPU_MILLISECONDS, PROCESS_DESCRIPTORS_LIMIT, PROCESS_DESCRIPTORS_OPEN, PROCESS_MEMORY_RESIDENT,
@@ -12,59 +12,30 @@ const TICKS_PER_SECOND: u64 = 100;
 
 /// Reads and records the metrics. Blocks: listing the descriptors of many connections takes some milliseconds.
 pub(super) fn sample() {
-    let proc = Path::new("/proc/self");
-    if let Some(status) = fs::read_to_string(proc.join("status"))
-        .ok()
-        .as_deref()
-        .map(ProcessStatus::parse)
-    {
-        status
-            .resident
-            .iter()
-            .for_each(|octets| PROCESS_MEMORY_RESIDENT.set(*octets));
-        status
-            .threads
-            .iter()
-            .for_each(|count| PROCESS_THREADS_RUNNING.set(*count));
+    let read = |name| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
+    let status = read("status");
+    if let Some(kibibytes) = number_after("VmRSS:", &status) {
+        PROCESS_MEMORY_RESIDENT.set(kibibytes.saturating_mul(1_024));
     }
-    if let Some(ticks) = fs::read_to_string(proc.join("stat"))
-        .ok()
-        .as_deref()
-        .and_then(ticks)
-    {
+    if let Some(threads) = number_after("Threads:", &status) {
+        PROCESS_THREADS_RUNNING.set(threads);
+    }
+    if let Some(ticks) = ticks(&read("stat")) {
         PROCESS_CPU_MILLISECONDS.reached(ticks.saturating_mul(1_000 / TICKS_PER_SECOND));
     }
-    if let Ok(open) = fs::read_dir(proc.join("fd")) {
+    if let Ok(open) = fs::read_dir("/proc/self/fd") {
         // One of them is for reading this directory.
         PROCESS_DESCRIPTORS_OPEN.set(open.count().saturating_sub(1) as u64);
     }
-    if let Some(limit) = fs::read_to_string(proc.join("limits"))
-        .ok()
-        .as_deref()
-        .and_then(limit)
-    {
-        PROCESS_DESCRIPTORS_LIMIT.set(limit);
+    if let Some(soft_limit) = number_after("Max open files", &read("limits")) {
+        PROCESS_DESCRIPTORS_LIMIT.set(soft_limit);
     }
 }
 
-/// Values from /proc/self/status.
-#[derive(Debug, PartialEq, Eq)]
-struct ProcessStatus {
-    resident: Option<u64>,
-    threads: Option<u64>,
-}
-
-impl ProcessStatus {
-    fn parse(text: &str) -> Self {
-        let field = |name: &str| {
-            let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-            line.split_whitespace().next()?.parse::<u64>().ok()
-        };
-        Self {
-            resident: field("VmRSS:").map(|kibibytes| kibibytes.saturating_mul(1_024)),
-            threads: field("Threads:"),
-        }
-    }
+/// The first number of the line that begins with `name`.
+fn number_after(name: &str, text: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
+    line.split_whitespace().next()?.parse().ok()
 }
 
 /// Processor time in user and kernel mode, from /proc/self/stat.
@@ -75,43 +46,27 @@ fn ticks(text: &str) -> Option<u64> {
     Some(times.next()?.ok()?.saturating_add(times.next()?.ok()?))
 }
 
-/// The soft limit of open descriptors, from /proc/self/limits.
-fn limit(text: &str) -> Option<u64> {
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("Max open files"))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn values_are_parsed() {
-        let status = ProcessStatus::parse("Name:\ta b\nVmRSS:\t   12345 kB\nThreads:\t7\n");
-        let expected = ProcessStatus {
-            resident: Some(12_345 * 1_024),
-            threads: Some(7),
-        };
-        assert_eq!(status, expected);
+        let status = "Name:\ta b\nVmRSS:\t   12345 kB\nThreads:\t7\n";
+        assert_eq!(number_after("VmRSS:", status), Some(12_345));
+        assert_eq!(number_after("Threads:", status), Some(7));
         let stat = "42 (a) b (c)) S 1 42 42 0 -1 4194304 100 0 0 0 250 50 0 0 20 0 7 0 1000 1 1";
         assert_eq!(ticks(stat), Some(300));
         let limits = "Limit                     Soft Limit           Hard Limit           Units     \n\
                       Max open files            1024                 524288               files     \n";
-        assert_eq!(limit(limits), Some(1_024));
+        assert_eq!(number_after("Max open files", limits), Some(1_024));
     }
 
     #[test]
     fn malformed_text_has_no_values() {
         for text in ["", ")", "1 (a) S 1", "Max open files unlimited", "\u{fffd}"] {
             assert_eq!(ticks(text), None);
-            assert_eq!(limit(text), None);
-            let nothing = ProcessStatus {
-                resident: None,
-                threads: None,
-            };
-            assert_eq!(ProcessStatus::parse(text), nothing);
+            assert_eq!(number_after("Max open files", text), None);
         }
     }
 }
