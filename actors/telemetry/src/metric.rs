@@ -8,14 +8,12 @@ use std::{
     time::Duration,
 };
 
-use store::record::reason::ReasonKind;
-
-use crate::names::{CLASSES, STATSD_VALUES_DROPPED, TABLE};
+use crate::label::{Label, MAX_LABEL_VALUES};
 
 /// A row of the table of metrics.
 #[derive(Debug)]
 pub struct Metric {
-    /// Three parts, such as `smtp.messages.accepted`. `<class>` and `<reason>` stand for each value of a [`Label`].
+    /// Three parts, such as `smtp.messages.accepted`. `<class>` and `<reason>` stand for each value of a label.
     pub name: &'static str,
     /// What it is measured in.
     pub unit: Unit,
@@ -127,7 +125,7 @@ impl Counter {
         total.saturating_sub(self.sent.swap(total, Relaxed))
     }
 
-    fn forget_growth(&self) {
+    pub(crate) fn forget_growth(&self) {
         self.sent.store(self.total(), Relaxed);
     }
 }
@@ -186,48 +184,6 @@ impl GaugeShare {
 impl Drop for GaugeShare {
     fn drop(&mut self) {
         self.set(0);
-    }
-}
-
-/// The values of a label of which a metric may have at most so many.
-const MAX_LABEL_VALUES: usize = 40;
-
-const _: () = assert!(CLASSES.len() <= MAX_LABEL_VALUES && ReasonKind::NAMES.len() <= MAX_LABEL_VALUES);
-
-/// What distinguishes the values of a metric. Its name stands in angle brackets in that of the metric.
-#[derive(Clone, Copy, Debug)]
-pub struct Label {
-    /// Its name.
-    pub name: &'static str,
-    /// Its values.
-    pub values: &'static [&'static str],
-}
-
-/// The labels of metrics.
-pub const LABELS: [Label; 2] = [CLASS, REASON];
-
-const CLASS: Label = Label {
-    name: "class",
-    values: CLASSES,
-};
-
-const REASON: Label = Label {
-    name: "reason",
-    values: ReasonKind::NAMES,
-};
-
-impl Label {
-    /// The label of a metric: reasons are at the end of its name, classes of actors are not.
-    pub(crate) const fn of(metric: &str) -> Self {
-        match metric.as_bytes() {
-            [.., b'>'] => REASON,
-            _ => CLASS,
-        }
-    }
-
-    /// The name of a metric for a value, in StatsD.
-    pub(crate) fn replace(&self, metric: &str, value: &str) -> String {
-        metric.replace(&format!("<{}>", self.name), value)
     }
 }
 
@@ -326,15 +282,18 @@ pub struct Histogram {
     /// How many values are in each bucket. The last bucket in use has no upper bound.
     buckets: [AtomicU64; TIMES.len() + 1],
     sum: AtomicU64,
+    /// Counts the values that do not fit into the queue for StatsD.
+    dropped: &'static Counter,
 }
 
 impl Histogram {
-    pub(crate) const fn new(name: &'static str, unit: Unit) -> Self {
+    pub(crate) const fn new(name: &'static str, unit: Unit, dropped: &'static Counter) -> Self {
         Self {
             name,
             unit,
             buckets: [const { AtomicU64::new(0) }; TIMES.len() + 1],
             sum: AtomicU64::new(0),
+            dropped,
         }
     }
 
@@ -350,7 +309,7 @@ impl Histogram {
             if values.len() < MAX_VALUES {
                 values.push((self, value));
             } else {
-                STATSD_VALUES_DROPPED.count(1);
+                self.dropped.count(1);
             }
         }
     }
@@ -380,21 +339,8 @@ impl Histogram {
 /// can be sent.
 pub(crate) const MAX_VALUES: usize = 8_192;
 
-static STATSD_ENABLED: AtomicBool = AtomicBool::new(false);
+pub(crate) static STATSD_ENABLED: AtomicBool = AtomicBool::new(false);
 static STATSD_VALUES: Mutex<Vec<(&'static Histogram, u64)>> = Mutex::new(Vec::new());
-
-/// Begins or ends to collect values for StatsD. What was recorded before is not sent.
-pub(crate) fn enable_statsd(is_enabled: bool) {
-    STATSD_ENABLED.store(is_enabled, Relaxed);
-    drop(take_values());
-    for metric in TABLE {
-        match metric.values {
-            Values::Counter(counter) => counter.forget_growth(),
-            Values::CounterFamily(counters) => counters.metrics.iter().for_each(Counter::forget_growth),
-            Values::Gauge(_) | Values::GaugeFamily(_) | Values::Histogram(_) => {}
-        }
-    }
-}
 
 /// The values of histograms since the last call.
 pub(crate) fn take_values() -> Vec<(&'static Histogram, u64)> {

@@ -1,10 +1,11 @@
 //! The table of all metrics. `docs/metrics.md` is generated from it.
 
-use crate::metric::{Counter, CounterFamily, Gauge, GaugeFamily, Histogram, Label, Metric, Unit, Values};
+use crate::label::Label;
+use crate::metric::{Counter, CounterFamily, Gauge, GaugeFamily, Histogram, Metric, Unit, Values};
 
 /// Declares a constant for each metric, and the table. The comments are the descriptions in the documentation.
 macro_rules! table {
-    (@new Histogram $name:literal $unit:ident) => { Histogram::new($name, Unit::$unit) };
+    (@new Histogram $name:literal $unit:ident) => { Histogram::new($name, Unit::$unit, &STATSD_VALUES_DROPPED) };
     (@new CounterFamily $name:literal $unit:ident) => { CounterFamily::new(Label::of($name)) };
     (@new GaugeFamily $name:literal $unit:ident) => { GaugeFamily::new(Label::of($name)) };
     (@new $kind:ident $name:literal $unit:ident) => { $kind::new() };
@@ -366,41 +367,3 @@ table! {
     /// Values of histograms dropped because they were recorded faster than they can be sent.
     STATSD_VALUES_DROPPED: Counter = "statsd.values.dropped", Count;
 }
-
-/// The classes of actors that `<class>` stands for.
-pub const CLASSES: &[&str] = &[
-    "acceptor",
-    "acme",
-    "authenticator",
-    "connection_pool",
-    "directory",
-    "dmarc_reporter",
-    "event_hub",
-    "event_stream",
-    "http_acceptor",
-    "imap_session",
-    "indexer",
-    "limits",
-    "local_delivery",
-    "local_queue",
-    "mailbox",
-    "managesieve_session",
-    "pop3_session",
-    "readiness",
-    "reloader",
-    "remote_queue",
-    "routine_checks",
-    "sampler",
-    "scanner",
-    "scheduler",
-    "sendmail",
-    "shell",
-    "smtp_session",
-    "statsd_sender",
-    "store_feed",
-    "store_maintenance",
-    "store_sweeper",
-    "tenant_keeper",
-    "tls_reporter",
-    "web_connection",
-];

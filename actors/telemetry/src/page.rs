@@ -2,10 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::{
-    metric::{LABELS, Unit},
-    names::TABLE,
-};
+use crate::{label::LABELS, metric::Unit, names::TABLE};
 
 const HEAD: &str = "\
 # Metrics

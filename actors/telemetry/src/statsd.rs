@@ -1,18 +1,13 @@
-//! StatsdSender: sends all metrics to a StatsD daemon over UDP.
+//! Sends all metrics to a StatsD daemon over UDP. Nothing waits for the daemon: what the socket does not take at once is dropped
+//! and counted.
 //!
-//! Owner:    /telemetry (static, permanent)
-//! Accepts:  Msg::Tick
-//! Owns:     the socket, and a task that resolves the host name of the daemon
-//! On death: values that were not sent are lost
-//! Limits:   config.statsd.interval, TICK, MAX_DATAGRAM, `metric::MAX_VALUES`
-//!
-//! Nothing waits for the daemon: what the socket does not take at once is dropped and counted.
+//! Supervised by `/telemetry` (permanent). If it dies, values that were not sent are lost.
 
 use std::{
     collections::HashMap,
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -27,11 +22,11 @@ use tokio::{net::lookup_host, task::JoinSet, time::Instant};
 
 use crate::{
     STATSD_LINES_DROPPED, STATSD_LINES_SENT,
-    metric::{Unit, Values, enable_statsd, take_values},
+    metric::{STATSD_ENABLED, Unit, Values, take_values},
     names::TABLE,
 };
 
-/// How often values of histograms are sent. CounterFamily and gauges are sent every `statsd.interval`.
+/// How often values of histograms are sent. Counters and gauges are sent every `statsd.interval`.
 const TICK: Duration = Duration::from_millis(100);
 
 /// How often the host name of the daemon is resolved, and how soon again after an error.
@@ -44,7 +39,7 @@ const MAX_ADDRESSES: usize = 8;
 /// Bytes of one datagram: an Ethernet frame of 1,500 less the headers of IPv6 and UDP, as StatsD recommends.
 const MAX_DATAGRAM: usize = 1_432;
 
-/// What the sender is sent by its own timer.
+/// Messages to the sender, from its own timer.
 #[derive(RactorMessage)]
 pub enum Msg {
     /// It is time to send.
@@ -81,10 +76,8 @@ impl Actor for StatsdSender {
         Ok(State::new(ctx, ctx.settings().of::<Config>()))
     }
 
-    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        match msg {
-            Msg::Tick => state.tick(ctx),
-        }
+    async fn handle(ctx: &Context<Msg>, Msg::Tick: Msg, state: &mut State) -> Result<(), ActorError> {
+        state.tick(ctx);
         Ok(())
     }
 
@@ -225,6 +218,21 @@ impl State {
     }
 }
 
+/// Starts or stops collecting values for StatsD. What was recorded before is not sent.
+fn enable_statsd(is_enabled: bool) {
+    STATSD_ENABLED.store(is_enabled, Relaxed);
+    drop(take_values());
+    for metric in TABLE {
+        match metric.values {
+            Values::Counter(counter) => counter.forget_growth(),
+            Values::CounterFamily(counters) => {
+                counters.all().for_each(|(_, counter)| counter.forget_growth())
+            }
+            Values::Gauge(_) | Values::GaugeFamily(_) | Values::Histogram(_) => {}
+        }
+    }
+}
+
 /// A StatsD daemon. The exporter makes the lines; [`Datagrams`] sends them.
 struct Daemon {
     address: SocketAddr,
@@ -348,7 +356,7 @@ impl Datagrams {
     }
 }
 
-/// The end of the exporter.
+/// Takes the lines that the exporter writes.
 struct Sink(Arc<Mutex<Datagrams>>);
 
 impl MetricSink for Sink {

@@ -1,0 +1,83 @@
+//! Labels, by which a metric has a value for each class of actors or each kind of reason.
+
+use store::record::reason::ReasonKind;
+
+/// The most values that a label may have.
+pub(crate) const MAX_LABEL_VALUES: usize = 40;
+
+const _: () = assert!(CLASSES.len() <= MAX_LABEL_VALUES && ReasonKind::NAMES.len() <= MAX_LABEL_VALUES);
+
+/// What distinguishes the values of a metric. Its name stands in angle brackets in that of the metric.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Label {
+    /// Its name.
+    pub(crate) name: &'static str,
+    /// Its values.
+    pub(crate) values: &'static [&'static str],
+}
+
+/// The labels of metrics.
+pub(crate) const LABELS: [Label; 2] = [CLASS, REASON];
+
+const CLASS: Label = Label {
+    name: "class",
+    values: CLASSES,
+};
+
+const REASON: Label = Label {
+    name: "reason",
+    values: ReasonKind::NAMES,
+};
+
+impl Label {
+    /// The label of a metric: reasons are at the end of its name, classes of actors are not.
+    pub(crate) const fn of(metric: &str) -> Self {
+        match metric.as_bytes() {
+            [.., b'>'] => REASON,
+            _ => CLASS,
+        }
+    }
+
+    /// The name of a metric for a value, in StatsD.
+    pub(crate) fn replace(&self, metric: &str, value: &str) -> String {
+        metric.replace(&format!("<{}>", self.name), value)
+    }
+}
+
+/// The classes of actors that `<class>` stands for.
+pub const CLASSES: &[&str] = &[
+    "acceptor",
+    "acme",
+    "authenticator",
+    "connection_pool",
+    "directory",
+    "dmarc_reporter",
+    "event_hub",
+    "event_stream",
+    "http_acceptor",
+    "imap_session",
+    "indexer",
+    "limits",
+    "local_delivery",
+    "local_queue",
+    "mailbox",
+    "managesieve_session",
+    "pop3_session",
+    "readiness",
+    "reloader",
+    "remote_queue",
+    "routine_checks",
+    "sampler",
+    "scanner",
+    "scheduler",
+    "sendmail",
+    "shell",
+    "smtp_session",
+    "statsd_sender",
+    "store_feed",
+    "store_maintenance",
+    "store_sweeper",
+    "tenant_keeper",
+    "tls_reporter",
+    "web_connection",
+];
