@@ -49,6 +49,13 @@ pub fn permanent<A: Actor<Args: Clone + Sync>>(name: &str, args: A::Args) -> (Ch
     child::<A>(name, Restart::Permanent, move |_| args.clone())
 }
 
+/// For a child whose address is not needed.
+impl<M> From<(Self, Address<M>)> for Child {
+    fn from((child, _): (Self, Address<M>)) -> Self {
+        child
+    }
+}
+
 impl Child {
     pub(crate) fn new(slot: &Arc<Slot>, restart: Restart, spawn: Spawn) -> Self {
         Self {

@@ -33,7 +33,7 @@ use store::{
 use supervision::{Actor, ActorError, Address, Context, CrashReport, Reply, Settings, Timer};
 use tokio::{task::JoinSet, time::timeout};
 
-use crate::tenants::Tenants;
+use crate::tenants::TenantBranches;
 
 /// How long the actor may take for a group of changes. It waits for nothing, so this is only exceeded if it is suspended.
 const HANDLE_LIMIT: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ const CONFIGURE_LIMIT: Duration = Duration::from_secs(8);
 
 /// Messages to the change feed, from its own tasks and timer.
 #[derive(RactorMessage)]
-pub enum Msg {
+pub(crate) enum Msg {
     /// A group of changes was committed.
     Committed(Arc<Vec<Committed>>, Reply<()>),
     /// Changes may have been missed: before the start, or because the feed fell behind.
@@ -59,26 +59,26 @@ pub enum Msg {
 
 /// Arguments of the change feed.
 #[derive(Clone)]
-pub struct Args {
+pub(crate) struct Args {
     /// Store, clock, ids and threads.
-    pub node: Node,
+    pub(crate) node: Node,
     /// Tells which tenants there are.
-    pub directory: Directory,
+    pub(crate) directory: Directory,
     /// Their queues are notified of accepted and deferred messages, their open mailboxes of changes.
-    pub tenants: Tenants,
+    pub(crate) tenants: TenantBranches,
     /// Notified of deleted data that can be removed.
-    pub sweeper: Address<sweeper::Msg>,
+    pub(crate) sweeper: Address<sweeper::Msg>,
     /// IMAP sessions that wait for changes of mailboxes.
-    pub watchers: Watchers,
+    pub(crate) watchers: Watchers,
     /// Notified of bans.
-    pub limits: Address<limits::actor::Msg>,
+    pub(crate) limits: Address<limits::actor::Msg>,
 }
 
 /// The change feed.
-pub struct ChangeFeed;
+pub(crate) struct ChangeFeed;
 
 /// Its state.
-pub struct State {
+pub(crate) struct State {
     args: Args,
     timer: Timer,
     /// The tasks that follow the store and the list of tenants.

@@ -36,16 +36,16 @@
 //! ├── checks                            checks DNS records, mailboxes and the queue for `today`
 //! ├── scanners/<name>                   has messages checked by another program
 //! ├── shell                             the socket of administrators
-//! ├── sendmail                          takes mail from programs of this machine, if server.sendmail is set
-//! └── listeners/<name>                  one for one
-//!     ├── connections/<id>              a session actor beside the I/O task of its connection
-//!     └── acceptor
+//! ├── listeners/<name>                  one for one
+//! │   ├── connections/<id>              a session actor beside the I/O task of its connection
+//! │   └── acceptor
+//! └── sendmail                          takes mail from programs of this machine, if server.sendmail is set
 //! ```
 
-pub mod feed;
+mod feed;
 mod listeners;
 mod sendmail;
-pub mod tenants;
+mod tenants;
 
 use std::{
     sync::{Arc, Mutex},
@@ -89,16 +89,13 @@ use shell::{
     socket::LocalSocket,
     today::routine::RoutineChecks,
 };
-use storage::{
-    maintenance::{self, Maintenance},
-    sweeper::{self, Sweeper},
-};
-use supervision::{Address, Child, Intensity, Restart, Strategy, Supervisor, child};
+use storage::{maintenance::Maintenance, sweeper::Sweeper};
+use supervision::{Address, Child, Intensity, Restart, Strategy, Supervisor, child, permanent};
 use telemetry::statsd::StatsdSender;
 use tenancy::keeper::{self, TenantKeeper};
 use tokio::{runtime::Handle, time::Instant};
 
-use self::{feed::ChangeFeed, tenants::Tenants};
+use self::{feed::ChangeFeed, tenants::TenantBranches};
 
 /// A session that crashes more often than this is parked, and its connection is closed.
 const SESSION_INTENSITY: Intensity = Intensity::new(10, Duration::from_secs(60));
@@ -126,11 +123,11 @@ pub struct ServerParts {
     pub admin: AdminContext,
     /// The log levels, if this process writes a log.
     pub log: Option<Arc<dyn LogLevels>>,
-    /// The socket of administrators, and the runtime of its thread.
+    /// The socket of administrators.
     pub shell: LocalSocket,
     /// The socket of `server.sendmail`.
     pub sendmail: Option<LocalSocket>,
-    /// See `shell`.
+    /// The runtime of the thread that serves `shell`.
     pub shell_runtime: Handle,
     /// The listening sockets for HTTP.
     pub http: http_server::HttpSockets,
@@ -150,20 +147,20 @@ pub struct ServerTree {
 #[must_use]
 pub fn tree(parts: &ServerParts) -> ServerTree {
     let directory = Directory::default();
-    let (directory_keeper, directory_address) = directory_keeper(parts, &directory);
+    let args = directory::Args {
+        node: parts.node.clone(),
+        directory: directory.clone(),
+    };
+    let (directory_keeper, directory_address) = permanent::<DirectoryKeeper>("directory", args);
     let (authenticator, authenticator_address) = authenticator(parts, &directory);
     let pool = ConnectionPool::new(parts.node.clone());
     let limits = Limits::new(&parts.config, parts.node.clock);
-    let tenants = Tenants::new(&parts.node, &directory, &pool, &limits);
+    let tenants = TenantBranches::new(&parts.node, &directory, &pool, &limits);
     let dmarc = DmarcCounter::default();
-    let tls_reporter = reporter("tls_reports", TlsReports, parts, &directory, &pool);
-    let dmarc_reporter = reporter("dmarc_reports", dmarc.clone(), parts, &directory, &pool);
-    let kept = pool.clone();
-    let (pool_keeper, _) = child::<PoolKeeper>("connections", Restart::Permanent, move |_| kept.clone());
-    let (sweeper, sweeper_address) = sweeper(parts);
+    let (sweeper, sweeper_address) = permanent::<Sweeper>("sweeper", parts.node.clone());
     let (indexer, index) = SearchIndex::new(&parts.node.store, &parts.config.server.data);
     let (reloader, reloader_address) = reloader(parts);
-    let (maintenance, maintenance_address) = maintenance(parts);
+    let (maintenance, maintenance_address) = permanent::<Maintenance>("maintenance", parts.node.clone());
     let (limits_actor, limits_address) = limits_actor(parts, &limits);
     let watchers = Watchers::default();
     let feed_args = feed::Args {
@@ -174,9 +171,8 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         limits: limits_address,
         watchers: watchers.clone(),
     };
-    let (feed, _) = child::<ChangeFeed>("feed", Restart::Permanent, move |_| feed_args.clone());
     let shared = SessionServices {
-        dmarc,
+        dmarc: dmarc.clone(),
         index: index.clone(),
         clock: parts.node.clock,
         directory: directory.clone(),
@@ -194,8 +190,8 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .with(event_streams)
         .with(checks.clone())
         .with(directory_address)
-        .with(directory)
-        .with(pool)
+        .with(directory.clone())
+        .with(pool.clone())
         .with(index)
         .with(tenants.spam_filter.clone())
         .with(web::api::Api::default())
@@ -211,7 +207,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         None => services,
     });
     let parts = &ServerParts {
-        admin,
+        admin: admin.clone(),
         ..parts.clone()
     };
     let store = Supervisor::new("store", Strategy::OneForOne)
@@ -219,6 +215,10 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .child(sweeper)
         .child(indexer)
         .child(maintenance);
+    let keeper_args = keeper::Args {
+        context: admin.clone(),
+        directory: directory.clone(),
+    };
     let root = Supervisor::root(Strategy::OneForOne)
         .intensity(5, Duration::from_secs(30))
         .child(directory_keeper)
@@ -228,15 +228,15 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .child(telemetry(parts))
         .child(reloader)
         .child(http_server::branch(&parts.admin, &parts.http))
-        .child(pool_keeper)
-        .child(tls_reporter)
-        .child(dmarc_reporter)
-        .child(certificates(parts))
+        .child(permanent::<PoolKeeper>("connections", pool.clone()))
+        .child(reporter("tls_reports", TlsReports, parts, &directory, &pool))
+        .child(reporter("dmarc_reports", dmarc, parts, &directory, &pool))
+        .child(permanent::<CertificateKeeper>("certificates", admin.clone()))
         .child(&tenants)
-        .child(feed)
+        .child(permanent::<ChangeFeed>("feed", feed_args))
         .child(web)
-        .child(tenant_keeper(parts, &shared.directory))
-        .child(routine_checks(parts, checks))
+        .child(permanent::<TenantKeeper>("tenancy", keeper_args))
+        .child(permanent::<RoutineChecks>("checks", (checks, admin.clone())))
         .child(shared.scanners.supervisor())
         // Before the listeners, so that administrators can watch the server start and drain.
         .child(shell(parts))
@@ -247,7 +247,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     };
     ServerTree {
         root,
-        admin: parts.admin.clone(),
+        admin,
         reloader: reloader_address,
     }
 }
@@ -261,7 +261,7 @@ struct SessionServices {
     directory: Directory,
     directory_keeper: Address<directory::Msg>,
     authenticator: Address<authenticator::Msg>,
-    tenants: Tenants,
+    tenants: TenantBranches,
     limits: Limits,
     views: Arc<ViewCache>,
     scanners: Scanners,
@@ -274,8 +274,8 @@ fn telemetry(parts: &ServerParts) -> Supervisor {
         context: parts.admin.clone(),
         started: Instant::now(),
     };
-    let (sampler, _) = child::<Sampler>("sampler", Restart::Permanent, move |_| args.clone());
-    let (sender, _) = child::<StatsdSender>("statsd", Restart::Permanent, |_| ());
+    let (sampler, _) = permanent::<Sampler>("sampler", args);
+    let (sender, _) = permanent::<StatsdSender>("statsd", ());
     Supervisor::new("telemetry", Strategy::OneForOne)
         .intensity(1_000, Duration::from_secs(60))
         .child(sampler)
@@ -289,15 +289,7 @@ fn reloader(parts: &ServerParts) -> (Child, Address<reloader::Msg>) {
         subscribers: parts.subscribers.clone().into(),
         context: parts.admin.clone(),
     };
-    child::<Reloader>("reloader", Restart::Permanent, move |_| args.clone())
-}
-
-fn directory_keeper(parts: &ServerParts, directory: &Directory) -> (Child, Address<directory::Msg>) {
-    let (node, directory) = (parts.node.clone(), directory.clone());
-    child::<DirectoryKeeper>("directory", Restart::Permanent, move |_| directory::Args {
-        node: node.clone(),
-        directory: directory.clone(),
-    })
+    permanent::<Reloader>("reloader", args)
 }
 
 fn authenticator(parts: &ServerParts, directory: &Directory) -> (Child, Address<authenticator::Msg>) {
@@ -305,25 +297,7 @@ fn authenticator(parts: &ServerParts, directory: &Directory) -> (Child, Address<
         clock: parts.node.clock,
         directory: directory.clone(),
     };
-    child::<Authenticator>("authenticator", Restart::Permanent, move |_| args.clone())
-}
-
-fn certificates(parts: &ServerParts) -> Child {
-    let context = parts.admin.clone();
-    child::<CertificateKeeper>("certificates", Restart::Permanent, move |_| context.clone()).0
-}
-
-fn tenant_keeper(parts: &ServerParts, directory: &Directory) -> Child {
-    let args = keeper::Args {
-        context: parts.admin.clone(),
-        directory: directory.clone(),
-    };
-    child::<TenantKeeper>("tenancy", Restart::Permanent, move |_| args.clone()).0
-}
-
-fn routine_checks(parts: &ServerParts, checks: RoutineChecks) -> Child {
-    let args = (checks, parts.admin.clone());
-    child::<RoutineChecks>("checks", Restart::Permanent, move |_| args.clone()).0
+    permanent::<Authenticator>("authenticator", args)
 }
 
 fn reporter<K: ReportKind>(
@@ -339,17 +313,7 @@ fn reporter<K: ReportKind>(
         directory: directory.clone(),
         pool: pool.clone(),
     };
-    child::<DailyReporter<K>>(name, Restart::Permanent, move |_| args.clone()).0
-}
-
-fn sweeper(parts: &ServerParts) -> (Child, Address<sweeper::Msg>) {
-    let node = parts.node.clone();
-    child::<Sweeper>("sweeper", Restart::Permanent, move |_| node.clone())
-}
-
-fn maintenance(parts: &ServerParts) -> (Child, Address<maintenance::Msg>) {
-    let node = parts.node.clone();
-    child::<Maintenance>("maintenance", Restart::Permanent, move |_| node.clone())
+    permanent::<DailyReporter<K>>(name, args).0
 }
 
 fn limits_actor(parts: &ServerParts, limits: &Limits) -> (Child, Address<actor::Msg>) {
@@ -367,5 +331,5 @@ fn shell(parts: &ServerParts) -> Child {
         context: parts.admin.clone(),
         runtime: parts.shell_runtime.clone(),
     };
-    child::<Shell>("shell", Restart::Permanent, move |_| args.clone()).0
+    permanent::<Shell>("shell", args).0
 }

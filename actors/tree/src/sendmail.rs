@@ -1,13 +1,8 @@
-//! Sendmail: takes mail from programs of this machine over a Unix socket, without a password.
+//! Takes mail from programs of this machine over a Unix socket, without a password. The system says which user has connected.
+//! That user sends as the account or alias of the same name in `auth.default_domain`.
 //!
-//! The system says which user has connected. It sends as the account or alias of its name in `auth.default_domain`.
-//!
-//! Owner:    /sendmail (static, permanent, if `server.sendmail` is set)
-//! Accepts:  Msg::Failed
-//! Calls:    the directory, the supervisor of the connections
-//! Owns:     a task that accepts connections. The socket belongs to the process
-//! On death: open connections continue; new ones wait in the kernel's backlog
-//! Limits:   MAX_CONNECTIONS, those of the account in config.limits
+//! Supervised by `/sendmail` (permanent), if `server.sendmail` is set. If it dies, open connections continue, and new ones wait
+//! in the backlog of the kernel.
 
 use std::{
     io::{self, Write as _},

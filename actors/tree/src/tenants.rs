@@ -24,7 +24,7 @@ use queue::{
 use runtime::node::Node;
 use supervision::{
     Address, Branches, Child, Dynamic, Intensity, REMOVAL_DEADLINE, Restart, Settings, Strategy, Supervisor,
-    child,
+    permanent,
 };
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ const BRANCH_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
 
 /// The branches of the tenants. Copies share them.
 #[derive(Clone)]
-pub struct Tenants {
+pub(crate) struct TenantBranches {
     branches: Branches,
     node: Node,
     directory: Directory,
@@ -49,24 +49,24 @@ pub struct Tenants {
     /// The models that their deliveries use.
     pub(crate) spam_filter: SpamFilter,
     /// Those that were used since the start.
-    known: Arc<Mutex<HashMap<TenantId, Arc<Tenant>>>>,
+    known: Arc<Mutex<HashMap<TenantId, Arc<TenantActors>>>>,
 }
 
 /// The actors of a tenant. They need not be running.
-pub struct Tenant {
+pub(crate) struct TenantActors {
     name: String,
     /// Delivers to mailboxes.
-    pub queue: Address<local::Msg>,
+    pub(crate) queue: Address<local::Msg>,
     /// Starts the queues of other domains.
-    pub scheduler: Address<scheduler::Msg>,
+    pub(crate) scheduler: Address<scheduler::Msg>,
     /// The open mailboxes.
-    pub mailboxes: Dynamic<MailboxActor>,
+    pub(crate) mailboxes: Dynamic<MailboxActor>,
 }
 
-impl Tenants {
+impl TenantBranches {
     /// No tenant is in use yet.
     #[must_use]
-    pub fn new(node: &Node, directory: &Directory, pool: &ConnectionPool, limits: &Limits) -> Self {
+    pub(crate) fn new(node: &Node, directory: &Directory, pool: &ConnectionPool, limits: &Limits) -> Self {
         Self {
             branches: Branches::new("tenants", BRANCH_INTENSITY),
             node: node.clone(),
@@ -80,7 +80,7 @@ impl Tenants {
 
     /// The actors of a tenant.
     #[must_use]
-    pub fn tenant(&self, id: TenantId) -> Arc<Tenant> {
+    pub(crate) fn tenant(&self, id: TenantId) -> Arc<TenantActors> {
         let mut known = self.lock();
         if let Some(tenant) = known.get(&id) {
             return Arc::clone(tenant);
@@ -89,7 +89,7 @@ impl Tenants {
         // The record of the tenant may be unreadable, or deleted while the queue has messages.
         let name = snapshot.tenants().get(&id);
         let name = name.map_or_else(|| id.get().to_string(), |tenant| tenant.name.clone());
-        let is_other = |tenant: &Arc<Tenant>| tenant.name != name;
+        let is_other = |tenant: &Arc<TenantActors>| tenant.name != name;
         if !known.values().all(is_other) {
             // Its tenant was deleted.
             self.branches.remove(&name, Instant::now() + REMOVAL_DEADLINE);
@@ -103,18 +103,18 @@ impl Tenants {
 
     /// The actors of a tenant, if it was used since the start.
     #[must_use]
-    pub fn known(&self, id: TenantId) -> Option<Arc<Tenant>> {
+    pub(crate) fn known(&self, id: TenantId) -> Option<Arc<TenantActors>> {
         self.lock().get(&id).cloned()
     }
 
     /// The actors of all tenants that were used since the start.
     #[must_use]
-    pub fn all_known(&self) -> Vec<Arc<Tenant>> {
+    pub(crate) fn all_known(&self) -> Vec<Arc<TenantActors>> {
         self.lock().values().cloned().collect()
     }
 
     /// Shuts down the branches of deleted tenants.
-    pub fn remove_deleted(&self) {
+    pub(crate) fn remove_deleted(&self) {
         let snapshot = self.directory.snapshot();
         self.lock().retain(|id, tenant| {
             let is_there = snapshot.tenants().contains_key(id);
@@ -126,11 +126,11 @@ impl Tenants {
         });
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<TenantId, Arc<Tenant>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<TenantId, Arc<TenantActors>>> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn branch(&self, id: TenantId, name: String) -> (Supervisor, Arc<Tenant>) {
+    fn branch(&self, id: TenantId, name: String) -> (Supervisor, Arc<TenantActors>) {
         let node = self.node.clone();
         let args = move |_: &Settings, name: &str| mailbox::Args {
             tenant: id,
@@ -148,7 +148,7 @@ impl Tenants {
         let branch = Supervisor::new(&name, Strategy::RestForOne)
             .child(&mailboxes)
             .child(queues);
-        let tenant = Tenant {
+        let tenant = TenantActors {
             name,
             queue,
             scheduler: address,
@@ -175,7 +175,7 @@ impl Tenants {
             deliveries: deliveries.clone(),
             is_branch_used: Arc::new(move || mailboxes.count() > 0 || has_remote_mail.load(Relaxed)),
         };
-        let (queue, address) = child::<LocalQueue>("queue", Restart::Permanent, move |_| args.clone());
+        let (queue, address) = permanent::<LocalQueue>("queue", args);
         // The queue starts the deliveries, and knows only those that it has started.
         let local = Supervisor::new("local", Strategy::OneForAll)
             .child(&deliveries)
@@ -209,13 +209,13 @@ impl Tenants {
             starts,
             has_mail,
         };
-        let (scheduler, address) = child::<Scheduler>("scheduler", Restart::Permanent, move |_| args.clone());
+        let (scheduler, address) = permanent::<Scheduler>("scheduler", args);
         (queues, scheduler, address)
     }
 }
 
-impl From<&Tenants> for Child {
-    fn from(tenants: &Tenants) -> Self {
+impl From<&TenantBranches> for Child {
+    fn from(tenants: &TenantBranches) -> Self {
         Self::from(&tenants.branches)
     }
 }
