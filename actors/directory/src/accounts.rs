@@ -1,6 +1,6 @@
 //! Operations on accounts, and the functions that the first start uses.
 
-use auth::{Cost, PasswordHash, ScramVerifier, Secret, VerifierError};
+use auth::{PasswordHash, ScramVerifier, Secret, VerifierError};
 use config::ByteSize;
 use message::{
     address::{Domain, DomainName, EmailAddress},
@@ -77,8 +77,7 @@ pub async fn hash(
     context
         .reads
         .run(move || {
-            let memory = u32::try_from(auth.argon2_memory.as_bytes() / 1024).unwrap_or(u32::MAX);
-            let cost = Cost::new(memory, auth.argon2_iterations, auth.argon2_parallelism)?;
+            let cost = crate::authenticator::cost(&auth)?;
             let prepared = auth::saslprep::for_hash(password.clone());
             let hash = PasswordHash::create(&prepared, rand::random(), cost)?.into();
             let iterations = auth.scram.then_some(auth.scram_iterations);

@@ -441,7 +441,7 @@ fn exchange_limits(auth: &Auth) -> PermitLimits {
     }
 }
 
-fn cost(auth: &Auth) -> Result<Cost, ActorError> {
+pub(crate) fn cost(auth: &Auth) -> Result<Cost, ActorError> {
     let memory_kib = u32::try_from(auth.argon2_memory.as_bytes() / 1024).unwrap_or(u32::MAX);
     Cost::new(memory_kib, auth.argon2_iterations, auth.argon2_parallelism).map_err(ActorError::because)
 }

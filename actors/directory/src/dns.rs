@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use config::{Config, Protocol, RouteKind, TlsMode};
+use config::{Config, Listener, Protocol, RouteKind, TlsMode};
 use dkim::SigningKey;
 use message::address::DomainName;
 use operations::{Problem, Spec};
@@ -10,7 +10,7 @@ use outbound::{DnsError, DnsSettings, Resolver};
 use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::record::directory::Domain;
+use store::record::directory::{DkimKey, Domain};
 
 use super::{discovery, find_domain};
 
@@ -176,103 +176,86 @@ impl Kind {
     }
 }
 
-/// Only for services that run.
+/// The records of a domain for the services that this server has.
 fn needed(domain: &Domain, config: &Config) -> Vec<Record> {
     let (name, host) = (&domain.name, &config.server.hostname);
-    let record = |name: String, kind, value: String, needed: &[&str]| Record {
+    let is_receiver = config.listeners.values().any(|it| it.protocol == Protocol::Smtp);
+    let mx = Record::new(
         name,
-        kind,
-        value,
-        needed: needed.iter().map(ToString::to_string).collect(),
-    };
-    let listeners = config.listeners.values();
-    let mut records = Vec::new();
-    let is_receiver = listeners
-        .clone()
-        .any(|listener| listener.protocol == Protocol::Smtp);
-    if is_receiver {
-        let value = format!("10 {host}.");
-        records.push(record(
-            name.to_string(),
-            Kind::Mx(name.clone()),
-            value,
-            &[&format!("{host}.")],
-        ));
-    }
-    let mut senders: Vec<_> = config
-        .mail_sources()
-        .into_iter()
-        .map(|source| source.name)
-        .collect();
-    senders.dedup();
-    let from_hosts: Vec<_> = senders.iter().map(|sender| format!("a:{sender}")).collect();
-    let from_hosts = from_hosts.join(" ");
-    let value = format!("v=spf1 {from_hosts} -all");
-    records.push(record(
-        name.to_string(),
-        Kind::Txt("v=spf1"),
-        value,
-        &[&from_hosts, "mx"],
-    ));
-    // Bounces have no sender: the name in EHLO is checked instead. RFC 7208 §2.4
-    for sender in senders {
-        if sender.as_str().ends_with(&format!(".{name}")) {
-            let value = "v=spf1 a -all".to_owned();
-            records.push(record(sender.to_string(), Kind::Txt("v=spf1"), value, &["a"]));
-        }
-    }
-    for key in &domain.dkim_keys {
-        // A damaged one is reported when it should sign.
-        if let Ok(private) = SigningKey::parse(&key.private_key) {
-            let (name, value) = (format!("{}._domainkey.{name}", key.selector), private.record());
-            let public = value.rsplit(' ').next().unwrap_or_default().to_owned();
-            records.push(record(name, Kind::Txt(""), value, &[&public]));
-        }
-    }
-    let version = "v=DMARC1";
-    // Reports that are delivered here are read for `dmarc reports`.
-    let value = match is_receiver {
-        true => format!("{version}; p=none; rua=mailto:postmaster@{name}"),
-        false => format!("{version}; p=none"),
-    };
-    records.push(record(
-        format!("_dmarc.{name}"),
-        Kind::Txt(version),
-        value,
-        &[version],
-    ));
-    for listener in listeners {
-        // RFC 6186, RFC 8314 §5.1, RFC 5804 §1.8
-        let service = match (listener.protocol, listener.tls) {
-            (Protocol::Submission, TlsMode::Implicit) => "submissions",
-            (Protocol::Submission, TlsMode::Starttls) => "submission",
-            (Protocol::Imap, TlsMode::Implicit) => "imaps",
-            (Protocol::Imap, TlsMode::Starttls) => "imap",
-            (Protocol::Pop3, TlsMode::Implicit) => "pop3s",
-            (Protocol::Pop3, TlsMode::Starttls) => "pop3",
-            (Protocol::ManageSieve, TlsMode::Starttls) => "sieve",
-            _ => continue,
-        };
-        let mut public = listener.bind.iter().filter(|address| !address.ip().is_loopback());
-        if let Some(address) = public.next() {
-            let place = format!("{} {host}.", address.port());
-            let name = format!("_{service}._tcp.{name}");
-            records.push(record(name, Kind::Srv, format!("0 1 {place}"), &[&place]));
-        }
-    }
-    if is_receiver {
-        // Other servers tell the postmaster when they cannot connect securely. RFC 8460 §3
-        let (version, address) = ("v=TLSRPTv1", format!("mailto:postmaster@{name}"));
-        let value = format!("{version}; rua={address}");
-        records.push(record(
-            format!("_smtp._tls.{name}"),
+        Kind::Mx(name.clone()),
+        format!("10 {host}."),
+        &[&format!("{host}.")],
+    );
+    let mut records = Vec::from_iter(is_receiver.then_some(mx));
+    records.extend(for_spf(name, config));
+    records.extend(domain.dkim_keys.iter().filter_map(|key| for_dkim(name, key)));
+    let policy = |label: &str, version, tags: &str| {
+        Record::new(
+            format!("{label}.{name}"),
             Kind::Txt(version),
-            value,
+            format!("{version}{tags}"),
             &[version],
-        ));
-    }
+        )
+    };
+    // Other servers send their DMARC and TLS reports (RFC 8460 §3) to the postmaster.
+    let reports = is_receiver.then(|| format!("; rua=mailto:postmaster@{name}"));
+    let dmarc = format!("; p=none{}", reports.as_deref().unwrap_or_default());
+    records.push(policy("_dmarc", "v=DMARC1", &dmarc));
+    records.extend(
+        config
+            .listeners
+            .values()
+            .filter_map(|it| for_listener(name, host, it)),
+    );
+    records.extend(reports.map(|reports| policy("_smtp._tls", "v=TLSRPTv1", &reports)));
     records.extend(for_web(name, config, is_receiver));
     records
+}
+
+fn for_spf(domain: &DomainName, config: &Config) -> Vec<Record> {
+    let record = |name: &DomainName, mechanisms: &str, needed: &[&str]| {
+        Record::new(
+            name,
+            Kind::Txt("v=spf1"),
+            format!("v=spf1 {mechanisms} -all"),
+            needed,
+        )
+    };
+    let mut senders = Vec::from_iter(config.mail_sources().into_iter().map(|source| source.name));
+    senders.dedup();
+    let hosts = Vec::from_iter(senders.iter().map(|sender| format!("a:{sender}"))).join(" ");
+    let mut records = vec![record(domain, &hosts, &[&hosts, "mx"])];
+    // Bounces have no sender: the name in EHLO is checked instead. RFC 7208 §2.4
+    senders.retain(|sender| sender.as_str().ends_with(&format!(".{domain}")));
+    records.extend(senders.iter().map(|sender| record(sender, "a", &["a"])));
+    records
+}
+
+/// `None` for a damaged key, which is reported when it should sign.
+fn for_dkim(domain: &DomainName, key: &DkimKey) -> Option<Record> {
+    let value = SigningKey::parse(&key.private_key).ok()?.record();
+    let public = value.rsplit(' ').next()?.to_owned();
+    let name = format!("{}._domainkey.{domain}", key.selector);
+    Some(Record::new(name, Kind::Txt(""), value, &[&public]))
+}
+
+/// The SRV record by which mail programs find a public listener.
+fn for_listener(domain: &DomainName, host: &DomainName, listener: &Listener) -> Option<Record> {
+    // RFC 6186, RFC 8314 §5.1, RFC 5804 §1.8
+    let service = match (listener.protocol, listener.tls) {
+        (Protocol::Submission, TlsMode::Implicit) => "submissions",
+        (Protocol::Submission, TlsMode::Starttls) => "submission",
+        (Protocol::Imap, TlsMode::Implicit) => "imaps",
+        (Protocol::Imap, TlsMode::Starttls) => "imap",
+        (Protocol::Pop3, TlsMode::Implicit) => "pop3s",
+        (Protocol::Pop3, TlsMode::Starttls) => "pop3",
+        (Protocol::ManageSieve, TlsMode::Starttls) => "sieve",
+        _ => return None,
+    };
+    let public = listener.bind.iter().find(|address| !address.ip().is_loopback())?;
+    let target = format!("{} {host}.", public.port());
+    let name = format!("_{service}._tcp.{domain}");
+    Some(Record::new(name, Kind::Srv, format!("0 1 {target}"), &[&target]))
 }
 
 /// The records that lead to a web listener: for the setup of mail programs, and for MTA-STS.
@@ -304,6 +287,15 @@ fn for_web(domain: &DomainName, config: &Config, is_receiver: bool) -> Vec<Recor
 }
 
 impl Record {
+    fn new(name: impl ToString, kind: Kind, value: String, needed: &[&str]) -> Self {
+        Self {
+            name: name.to_string(),
+            kind,
+            value,
+            needed: needed.iter().map(ToString::to_string).collect(),
+        }
+    }
+
     /// What is published under the name for the same purpose.
     async fn published(&self, resolver: &Resolver) -> Result<Vec<String>, DnsError> {
         match &self.kind {

@@ -1,7 +1,5 @@
 //! Operations on domains and aliases.
 
-use std::sync::Arc;
-
 use message::{
     address::{DomainName, EmailAddress},
     id::TenantId,
@@ -19,11 +17,11 @@ use store::{
         directory::{Address, AddressOwner, Domain, MAX_ALIAS_TARGETS},
         spool::Route,
     },
+    view::View,
 };
 
 use super::{
-    Directory, DirectorySnapshot, Resolution, accounts::taken, commit, find_domain, listing::Listing, make,
-    tenants,
+    Resolution, accounts::taken, commit, current_snapshot, find_domain, listing::Listing, make, tenants,
 };
 
 /// Addresses of a domain that are listed.
@@ -250,6 +248,33 @@ fn check_target(address: &EmailAddress) -> Result<&DomainName, Problem> {
     name.ok_or_else(|| Problem::failed(format!("{address} has no domain name, so no mail is sent to it")))
 }
 
+/// The tenant that can add this alias. The store checks this, too; a dry run must know it before. Blocks.
+fn check_new_alias(view: &View, address: &EmailAddress) -> Result<TenantId, Problem> {
+    let domain = address.domain().name().ok_or_else(|| foreign(address))?;
+    let tenant = directory::tenant_of_domain(view, domain)?.ok_or_else(|| foreign(address))?;
+    if directory::find_address(view, address)?.is_some() {
+        return Err(taken(address));
+    }
+    terms(view, tenant)?
+        .check_active()
+        .map_err(ProposeError::Rejected)?;
+    Ok(tenant)
+}
+
+/// Commits a command that creates an address.
+pub(super) async fn commit_address(
+    context: &AdminContext,
+    command: Command,
+    address: &EmailAddress,
+) -> Result<(), Problem> {
+    match commit(context, command).await {
+        Ok(_) => Ok(()),
+        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(taken(address)),
+        Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => Err(foreign(address)),
+        Err(why) => Err(why.into()),
+    }
+}
+
 /// Addresses as they are typed.
 fn joined(addresses: &[EmailAddress]) -> String {
     let words: Vec<String> = addresses.iter().map(EmailAddress::to_string).collect();
@@ -280,21 +305,10 @@ impl Operation for AliasAdd {
         for target in &targets {
             check_target(target)?;
         }
-        let domain = address.domain().name().ok_or_else(|| foreign(&address))?.clone();
+        let alias = address.clone();
         let tenant = context
-            .read(move |store| directory::tenant_of_domain(&store.snapshot(), &domain))
-            .await?
-            .ok_or_else(|| foreign(&address))?;
-        let wanted = address.clone();
-        if context
-            .read(move |store| directory::find_address(&store.snapshot(), &wanted))
-            .await?
-            .is_some()
-        {
-            return Err(taken(&address));
-        }
-        let terms = context.read(move |store| terms(&store.snapshot(), tenant));
-        terms.await?.check_active().map_err(ProposeError::Rejected)?;
+            .read(move |store| check_new_alias(&store.snapshot(), &alias))
+            .await?;
         let change = call
             .change(format!("forward mail for {address} to {}", joined(&targets)))
             .undone_by(format!("alias delete {address}"));
@@ -305,12 +319,7 @@ impl Operation for AliasAdd {
                 address: address.clone(),
                 targets,
             };
-            match commit(&at, Command::CreateAlias(create)).await {
-                Ok(_) => {}
-                Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => return Err(taken(&address)),
-                Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => return Err(foreign(&address)),
-                Err(why) => return Err(why.into()),
-            }
+            commit_address(&at, Command::CreateAlias(create), &address).await?;
             Ok(Notes::default())
         };
         change.make(context, work).await
@@ -403,28 +412,19 @@ impl Operation for AliasShow {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<AliasDetails, Problem> {
         let (_, address, targets) = find_alias(context, &self.address).await?;
-        let (named, config) = (address.clone(), context.config());
-        let running = context.service::<Directory>().ok().map(Directory::snapshot);
-        let (resolution, receivers) = context
-            .read(move |store| {
-                let read = || Arc::new(DirectorySnapshot::read(&store.snapshot(), &config));
-                let directory = running.unwrap_or_else(read);
-                let resolution = directory.resolve(&named);
-                let routes: &[_] = match &resolution {
-                    Resolution::Local(_, routes) => routes,
-                    _ => &[],
-                };
-                let receivers = routes.iter().map(|(address, route)| {
-                    let own = match route {
-                        Route::Local(account) => directory.address(*account),
-                        _ => None,
-                    };
-                    own.unwrap_or(address).shown().to_string()
-                });
-                let receivers: Vec<String> = receivers.collect();
-                Ok::<_, Problem>((resolution, receivers))
-            })
-            .await?;
+        let directory = current_snapshot(context).await?;
+        let resolution = directory.resolve(&address);
+        let routes: &[_] = match &resolution {
+            Resolution::Local(_, routes) => routes,
+            _ => &[],
+        };
+        let receivers = routes.iter().map(|(address, route)| {
+            let own = match route {
+                Route::Local(account) => directory.address(*account),
+                _ => None,
+            };
+            own.unwrap_or(address).shown().to_string()
+        });
         Ok(AliasDetails {
             address: address.shown().to_string(),
             mail: match resolution {
@@ -442,7 +442,7 @@ impl Operation for AliasShow {
                 }
             },
             targets: targets.iter().map(|target| target.shown().to_string()).collect(),
-            receivers,
+            receivers: receivers.collect(),
         })
     }
 }

@@ -1,8 +1,10 @@
-//! The directory: an in-memory index of domains, accounts and aliases, which sessions read without a lock, and the actor that
-//! updates it.
+//! The directory: an in-memory index of domains, accounts and aliases, which sessions read without a lock. An account takes
+//! about 1.3 KiB of memory (`examples/reading.rs`).
 //!
-//! The actor is supervised by `/` (permanent). If it dies, the index stays as it is until the successor has read the store. An
-//! account takes about 1.3 KiB of memory (`examples/reading.rs`).
+//! Start with [`DirectorySnapshot`]: it says where mail for an address goes, and who may log in and send. [`Directory`] holds
+//! the current snapshot, which the actor [`DirectoryKeeper`] replaces after each change in the store. The [`authenticator`]
+//! verifies passwords. Most other modules are administration operations; they write with [`commit`], which returns when
+//! sessions see the change.
 
 pub mod access;
 pub mod accounts;
@@ -11,6 +13,7 @@ pub mod discovery;
 pub mod dkim_keys;
 pub mod dns;
 pub mod domains;
+mod keeper;
 mod listing;
 pub mod passwords;
 pub mod rename;
@@ -21,40 +24,18 @@ pub mod tenants;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 
 use arc_swap::ArcSwap;
-use config::Config;
-use message::{
-    address::{DomainName, EmailAddress},
-    id::{AccountId, TenantId},
-};
+use message::{AccountId, DomainName, EmailAddress, TenantId};
 use operations::Problem;
-use ractor_cluster_derive::RactorMessage;
-use runtime::{
-    admin::{self, AdminContext, Changed, Notes},
-    node::Node,
-};
-use store::{
-    apply::Change,
-    command::Command,
-    feed::{Changes, Feed},
-    propose::Answer,
-    read, record,
-    store::Store,
-};
-use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings};
-use tokio::{sync::watch, task::JoinSet, time::Instant};
+use runtime::admin::{self, AdminContext, Changed, Notes};
+use store::{command::Command, propose::Answer, read, record, store::Store};
+use supervision::Address;
+use tokio::sync::watch;
 
+pub use self::keeper::{Args, DirectoryKeeper, Msg, publish};
 pub use self::snapshot::{Credentials, DirectorySnapshot, DirectoryTenant, Resolution, Routes, Tenants};
-
-/// How long the first reading may take. Without it the server cannot work, so it is not tried again sooner. 100,000 accounts took 98 s
-/// in an unoptimised build on a busy machine.
-const START_LIMIT: Duration = Duration::from_secs(3600);
-
-/// How long an operation waits until sessions see its change.
-const PUBLISH_LIMIT: Duration = Duration::from_secs(5);
 
 /// The current snapshot of the directory. Copies share it.
 #[derive(Clone, Default)]
@@ -118,150 +99,6 @@ impl Directory {
     }
 }
 
-/// Messages to the directory actor.
-#[derive(RactorMessage)]
-pub enum Msg {
-    /// These records of the directory were changed.
-    Changed(Vec<Change>),
-    /// Changes were missed.
-    Missed,
-    /// Reply when sessions see the changes of all messages before this one.
-    Publish(Reply<()>),
-}
-
-/// Arguments of the directory actor.
-#[derive(Clone)]
-pub struct Args {
-    /// Store, clock, ids and threads.
-    pub node: Node,
-    /// The directory that it updates.
-    pub directory: Directory,
-}
-
-/// The directory actor.
-pub struct DirectoryKeeper;
-
-/// Its state.
-pub struct State {
-    args: Args,
-    /// The task that follows the store.
-    follower: JoinSet<()>,
-}
-
-impl Actor for DirectoryKeeper {
-    const CLASS: &'static str = "directory";
-    const START_LIMIT: Duration = START_LIMIT;
-    type Msg = Msg;
-    type Args = Args;
-    type State = State;
-
-    async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
-        // Before the directory is read, so that no change is missed.
-        let changes = args.node.store.changes();
-        // The listeners start after this actor and need the directory.
-        read(&args, ctx.settings()).await?;
-        let mut follower = JoinSet::new();
-        follower.spawn(follow(changes, ctx.address()));
-        Ok(State { args, follower })
-    }
-
-    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        match msg {
-            Msg::Changed(changes) => update(&state.args, changes).await?,
-            Msg::Missed => read(&state.args, ctx.settings()).await?,
-            Msg::Publish(reply) => reply.send(()),
-        }
-        if state.follower.try_join_next().is_some() {
-            return Err(ActorError::because("the task that follows the store has ended"));
-        }
-        Ok(())
-    }
-
-    async fn configure(_: &Context<Msg>, settings: &Settings, state: &mut State) -> Result<(), ActorError> {
-        let directory = &state.args.directory;
-        let mut snapshot = DirectorySnapshot::clone(&directory.snapshot());
-        snapshot.configure(settings.of::<Config>());
-        directory.replace(snapshot);
-        Ok(())
-    }
-
-    fn inspect(state: &State) -> Inspection {
-        let snapshot = state.args.directory.snapshot();
-        Inspection::default()
-            .with("tenants", snapshot.tenants().len())
-            .with("domains", snapshot.domains())
-            .with("accounts", snapshot.accounts())
-            .with("unreadable", snapshot.unreadable())
-    }
-}
-
-/// Reads the whole directory.
-async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
-    let started = Instant::now();
-    let read = move |store: &Store| DirectorySnapshot::read(&store.snapshot(), settings.of::<Config>());
-    let snapshot = args.node.read(read).await?;
-    tracing::info!(
-        target: "angarium::directory", domains = snapshot.domains(), accounts = snapshot.accounts(), took = ?started.elapsed(),
-        "read the directory",
-    );
-    if !snapshot.has_postmaster() {
-        tracing::warn!(target: "angarium::directory", "mail for postmaster is refused until there is an account");
-    }
-    args.directory.replace(snapshot);
-    Ok(())
-}
-
-/// Reads changed records.
-async fn update(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
-    let mut snapshot = DirectorySnapshot::clone(&args.directory.snapshot());
-    let read = move |store: &Store| {
-        snapshot.update(&store.snapshot(), &changes);
-        snapshot
-    };
-    args.directory.replace(args.node.read(read).await?);
-    Ok(())
-}
-
-/// Tells the actor of all changes. It does not wait for the actor, which may be reading for long, and so misses nothing.
-async fn follow(mut changes: Changes, keeper: Address<Msg>) {
-    // Until the actor can be reached, messages would be lost.
-    let _ = keeper.call(START_LIMIT, Msg::Publish).await;
-    while let Some(next) = changes.next().await {
-        tell(&keeper, next);
-    }
-}
-
-/// Tells the actor what was changed.
-fn tell(keeper: &Address<Msg>, feed: Feed) {
-    let message = match feed {
-        Feed::Committed(group) => {
-            let changes = group.iter().flat_map(|committed| &committed.changes);
-            let changes: Vec<Change> = changes
-                .filter(|change| is_of_directory(change))
-                .cloned()
-                .collect();
-            if changes.is_empty() {
-                return;
-            }
-            Msg::Changed(changes)
-        }
-        Feed::Lagged(_) => Msg::Missed,
-    };
-    // An actor that is being restarted reads everything.
-    let _ = keeper.cast(message);
-}
-
-const fn is_of_directory(change: &Change) -> bool {
-    matches!(
-        change,
-        Change::Tenant(_)
-            | Change::Domain(..)
-            | Change::Account(..)
-            | Change::Address(..)
-            | Change::Access(_)
-    )
-}
-
 /// The directory of a running server, or else what is in the store.
 ///
 /// # Errors
@@ -294,22 +131,6 @@ pub async fn find_domain(
 pub async fn commit(context: &AdminContext, command: Command) -> Answer {
     // A stopped server has no sessions.
     publish(&context.node, context.service::<Address<Msg>>().ok(), command).await
-}
-
-/// [`commit`] outside of an operation.
-///
-/// # Errors
-/// Why the store rejected the command.
-pub async fn publish(node: &Node, keeper: Option<&Address<Msg>>, command: Command) -> Answer {
-    let mut changes = node.store.changes();
-    let outcome = node.propose(command).await?;
-    if let Some(keeper) = keeper {
-        while let Some(ready) = changes.ready() {
-            tell(keeper, ready);
-        }
-        let _ = keeper.call(PUBLISH_LIMIT, Msg::Publish).await;
-    }
-    Ok(outcome)
 }
 
 /// Makes a change that is one command.

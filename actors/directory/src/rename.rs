@@ -11,10 +11,8 @@ use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
-    apply::{Rejected, rejected::Noun},
     command::{Command, FollowingAlias, MAX_FOLLOWING, RenameAccount},
     engine::StoreError,
-    propose::ProposeError,
     read::directory,
     record::directory::{AddressOwner, Identity},
     store::Store,
@@ -22,8 +20,7 @@ use store::{
 
 use super::{
     accounts::{FoundAccount, domain_of_account, find_in, taken},
-    commit,
-    domains::foreign,
+    domains::{commit_address, foreign},
 };
 
 /// Rename an account; its mail stays, and aliases and catch-alls follow
@@ -66,12 +63,7 @@ impl Operation for AccountRename {
         let notes = Notes::from(notes.collect::<Vec<_>>());
         let at = context.clone();
         let work = async move {
-            match commit(&at, Command::RenameAccount(renaming.command)).await {
-                Ok(_) => {}
-                Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => return Err(taken(&to)),
-                Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => return Err(foreign(&to)),
-                Err(why) => return Err(why.into()),
-            }
+            commit_address(&at, Command::RenameAccount(renaming.command), &to).await?;
             Ok(notes)
         };
         change.make(context, work).await
@@ -124,36 +116,14 @@ fn find_references(
         Some(AddressOwner::Alias(targets)) if targets.iter().all(|it| it.lookup_key() == key) => true,
         Some(AddressOwner::Alias(_)) => return Err(taken(&to)),
     };
-    // An address with a +tag that is an alias or account itself does not belong to this account.
-    let refers_to_it = |target: &EmailAddress| {
-        let exact = target.lookup_key();
-        exact == key || (!owners.contains_key(&exact) && target.base().lookup_key() == key)
-    };
-    let mut aliases = Vec::new();
-    for (named, (address, owner)) in &owners {
-        if let AddressOwner::Alias(targets) = owner
-            && *named != new_key
-            && targets.iter().any(refers_to_it)
-        {
-            let retarget = |target: &EmailAddress| match refers_to_it(target) {
-                true => tagged(&to, target.detail()),
-                false => target.clone(),
-            };
-            aliases.push(FollowingAlias {
-                address: address.clone(),
-                before: targets.clone(),
-                after: targets.iter().map(retarget).collect(),
-            });
-        }
-    }
+    let aliases = following_aliases(&owners, &key, &to);
     let mut domains = Vec::new();
     directory::domains(&snapshot, tenant, |domain| {
         if domain.catch_all.is_some_and(|all| all.lookup_key() == key) {
             domains.push(domain.name);
         }
     })?;
-    bounded(&aliases, &domains)?;
-    aliases.sort_by_cached_key(|alias| alias.address.lookup_key());
+    check_count(&aliases, &domains)?;
     let other_senders = other_senders(store, tenant, id, &key)?;
     let command = RenameAccount {
         tenant,
@@ -171,7 +141,40 @@ fn find_references(
     })
 }
 
-fn bounded(aliases: &[FollowingAlias], domains: &[DomainName]) -> Result<(), Problem> {
+/// The aliases that lead to the address with this lookup key, with their targets after it is renamed.
+fn following_aliases(
+    owners: &HashMap<String, (EmailAddress, AddressOwner)>,
+    key: &str,
+    to: &EmailAddress,
+) -> Vec<FollowingAlias> {
+    let new_key = to.lookup_key();
+    // An address with a +tag that is an alias or account itself does not belong to this account.
+    let refers_to_it = |target: &EmailAddress| {
+        let exact = target.lookup_key();
+        exact == key || (!owners.contains_key(&exact) && target.base().lookup_key() == key)
+    };
+    let mut aliases = Vec::new();
+    for (named, (address, owner)) in owners {
+        if let AddressOwner::Alias(targets) = owner
+            && *named != new_key
+            && targets.iter().any(refers_to_it)
+        {
+            let retarget = |target: &EmailAddress| match refers_to_it(target) {
+                true => tagged(to, target.detail()),
+                false => target.clone(),
+            };
+            aliases.push(FollowingAlias {
+                address: address.clone(),
+                before: targets.clone(),
+                after: targets.iter().map(retarget).collect(),
+            });
+        }
+    }
+    aliases.sort_by_cached_key(|alias| alias.address.lookup_key());
+    aliases
+}
+
+fn check_count(aliases: &[FollowingAlias], domains: &[DomainName]) -> Result<(), Problem> {
     if aliases.len().max(domains.len()) > MAX_FOLLOWING {
         return Err(Problem::failed(format!(
             "{} aliases and {} catch-all addresses refer to the account; at most {MAX_FOLLOWING} of each can be changed",

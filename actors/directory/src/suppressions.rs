@@ -1,5 +1,5 @@
 //! The suppression list of a tenant: addresses on other servers to which its users cannot write for a while, because their server has
-//! refused them for good, or because their owners have complained.
+//! refused them permanently, or because their owners have complained.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ pub fn refusal(address: &EmailAddress, entry: &Suppression) -> String {
     )
 }
 
-/// Suppresses an address that was refused for good, or whose owner has complained.
+/// Suppresses an address that was refused permanently, or whose owner has complained.
 pub async fn suppress(node: &Node, tenant: TenantId, address: &EmailAddress, why: Reason) {
     let (before, now) = (entry(node, tenant, address).await, node.clock.timestamp());
     let is_repeated = before.as_ref().is_some_and(|before| !before.holds(now));

@@ -1,3 +1,6 @@
+use std::time::Duration;
+
+use config::Config;
 use dkim::MessageSigner;
 use fixture::{Fixture, LOGIN, bad_disk::BadDisk};
 use message::{
@@ -21,7 +24,7 @@ use store::{
         state::Limits,
     },
 };
-use supervision::alone;
+use supervision::{Settings, alone};
 use tokio::time::timeout;
 
 use super::*;

@@ -36,7 +36,7 @@ use crate::{
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// How long after an erasure it looks for records that sessions and deliveries were still writing.
-const AFTERMATH: Duration = Duration::from_secs(24 * 60 * 60);
+const RECHECK_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Messages to the keeper, from its timer.
 #[derive(RactorMessage)]
@@ -91,10 +91,10 @@ impl Actor for TenantKeeper {
         // A start writes as little as possible: the disk may be full.
         if state.rounds > 0 {
             let Args { context, directory } = &state.args;
-            report("record usage", usage::record_api_calls(context, directory).await);
-            report("record usage", usage::record_sizes(context, directory).await);
+            log_failure("record usage", usage::record_api_calls(context, directory).await);
+            log_failure("record usage", usage::record_sizes(context, directory).await);
         }
-        report("find expired data", state.remove_expired(config).await);
+        log_failure("find expired data", state.remove_expired(config).await);
         state.rounds += 1;
         state.timer = ctx.after(INTERVAL, Msg::Round);
         Ok(())
@@ -107,7 +107,7 @@ impl Actor for TenantKeeper {
 
     async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
         let Args { context, directory } = &state.args;
-        report("record usage", usage::record_api_calls(context, directory).await);
+        log_failure("record usage", usage::record_api_calls(context, directory).await);
         Ok(Drained::Now)
     }
 
@@ -119,7 +119,7 @@ impl Actor for TenantKeeper {
 }
 
 /// The next round tries again.
-fn report<T>(task: &str, result: Result<T, impl Into<Problem>>) {
+fn log_failure<T>(task: &str, result: Result<T, impl Into<Problem>>) {
     if let Err(why) = result.map_err(Into::into) {
         tracing::warn!(target: "angarium::directory", %why, "cannot {task} of tenants");
     }
@@ -137,7 +137,7 @@ impl State {
             let terms = Terms::clone(&tenant.terms);
             match follow_tier(terms.clone(), config) {
                 Ok(after) if after != terms => {
-                    report("apply tiers", commit(context, set_terms(id, terms, after)).await)
+                    log_failure("apply tiers", commit(context, set_terms(id, terms, after)).await)
                 }
                 Err(why) if is_new => {
                     tracing::warn!(target: "angarium::directory", tenant = tenant.name, %why, "the tenant keeps its last limits");
@@ -145,7 +145,7 @@ impl State {
                 Ok(_) | Err(_) => {}
             }
             if !tenant.terms.limits.is_empty() {
-                report(
+                log_failure(
                     "check limits",
                     notices::send_due(context, &directory, id, &tenant.name).await,
                 );
@@ -168,7 +168,7 @@ impl State {
                 removal = Removal::default();
             }
             for (tenant, report) in reports(&view)? {
-                let is_recent = |finished| now.since(finished) < AFTERMATH;
+                let is_recent = |finished| now.since(finished) < RECHECK_TIME;
                 let has_rest = || next_erasure(&view, tenant).map_or(true, |rest| !rest.is_empty());
                 if report
                     .finished
@@ -205,13 +205,13 @@ impl Removal {
         let mut begun = Vec::new();
         for tenant in self.tenants {
             let answer = context.propose(Command::Erase(Erase::Begin(tenant))).await;
-            report("erase data", answer.map(|_| begun.push(tenant)));
+            log_failure("erase data", answer.map(|_| begun.push(tenant)));
         }
         for tenant in begun {
-            report("erase data", erase(&context, tenant).await);
+            log_failure("erase data", erase(&context, tenant).await);
         }
         for delete in self.records {
-            report("remove old records", context.propose(Command::Save(delete)).await);
+            log_failure("remove old records", context.propose(Command::Save(delete)).await);
         }
     }
 }
@@ -242,7 +242,7 @@ fn expired(
     for (tenant, report) in reports(view)? {
         if report
             .finished
-            .is_some_and(|finished| now.since(finished) > config.store.audit_retention.max(AFTERMATH))
+            .is_some_and(|finished| now.since(finished) > config.store.audit_retention.max(RECHECK_TIME))
         {
             removal
                 .records

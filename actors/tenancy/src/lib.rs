@@ -1,5 +1,8 @@
-//! Tenants: organisations that share a server and know nothing of each other. The store enforces their terms; this crate has the
-//! operations that set them, and the actor for what happens with time.
+//! Tenants: organisations that share a server and are isolated from each other. The store enforces their limits; this crate
+//! has the operations that set them.
+//!
+//! [`tenants`] adds a tenant with one of the [`tiers`], [`domains`] has it prove its domains, [`status`] suspends or deletes it,
+//! and [`erasure`] removes its data. Once a minute the [`keeper`] records [`usage`], sends notices and continues erasures.
 
 pub mod branding;
 mod colour;

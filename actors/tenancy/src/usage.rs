@@ -1,6 +1,7 @@
 //! Usage by day. Messages are counted by the command that accepts them; the rest is written by the [keeper](crate::keeper).
 
 use directory::Directory;
+use message::TenantId;
 use operations::{Octets, Problem, Spec};
 use runtime::admin::{AdminContext, Call, Download, Operation};
 use schemars::JsonSchema;
@@ -35,18 +36,17 @@ pub(crate) async fn record_sizes(context: &AdminContext, directory: &Directory) 
         }
         Ok::<_, ReadError>(changed)
     });
-    for part in changed.await?.chunks(MAX_SWEEP) {
-        let tenants = part.to_vec();
-        context
-            .propose(Command::RecordUsage(RecordUsage { tenants }))
-            .await?;
-    }
-    Ok(())
+    record(context, &changed.await?).await
 }
 
 /// Moves the counts of API calls into the store. After a failure they are too low, never too high.
 pub(crate) async fn record_api_calls(context: &AdminContext, directory: &Directory) -> Result<(), Problem> {
     let calls = Vec::from_iter(std::mem::take(&mut *directory.api_calls()));
+    record(context, &calls).await
+}
+
+/// Writes the sizes of these tenants, and adds their API calls.
+async fn record(context: &AdminContext, calls: &[(TenantId, u64)]) -> Result<(), Problem> {
     for part in calls.chunks(MAX_SWEEP) {
         let tenants = part.to_vec();
         context

@@ -1,6 +1,7 @@
 use message::{address::ReversePath, id::Id, srs::RewriteError, time::Timestamp};
+use store::record::directory::{Account, Identity};
 
-use super::*;
+use super::{resolve::MAX_ROUTES_PER_ADDRESS, *};
 
 const TENANT: TenantId = TenantId::new(1);
 const OTHER: TenantId = TenantId::new(2);

@@ -1,0 +1,238 @@
+//! Fills a snapshot from the store, and updates it after changes.
+
+use std::sync::Arc;
+
+use auth::{PasswordHash, ScramVerifier};
+use config::{Config, RouteKind};
+use message::{AccountId, DomainName, EmailAddress, MailboxId, TenantId};
+use store::{
+    apply::Change,
+    read::{
+        ReadError,
+        directory::{self, DirectoryRecord},
+        script::has_scripts,
+        tenant::terms,
+    },
+    record::{
+        directory::{Account, AddressOwner, Identity},
+        state::Limits,
+        tenant::{Status, Terms},
+    },
+    view::View,
+};
+
+use super::{
+    AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant, KeyCell,
+};
+
+impl DirectorySnapshot {
+    /// Reads the whole directory, as far as it can be read. Blocks.
+    #[must_use]
+    pub fn read(view: &View, config: &Config) -> Self {
+        let mut snapshot = Self::default();
+        snapshot.configure(config);
+        let unreadable = directory::everything(view, |record| snapshot.insert(view, record));
+        snapshot.unreadable = unreadable;
+        snapshot.access = AccessIndex::read(view);
+        match directory::decoy_key(view) {
+            Ok(key) => snapshot.decoy_key = key,
+            Err(why) => {
+                tracing::error!(target: "angarium::directory", %why, "cannot read the key for decoys, so SCRAM does not work");
+            }
+        }
+        snapshot
+    }
+
+    /// Uses new settings.
+    pub fn configure(&mut self, config: &Config) {
+        let routed = config.routes.iter().filter_map(|(name, route)| {
+            let is_discarded = route.kind == RouteKind::Discard;
+            let domain = name.domain().filter(|_| route.relay || is_discarded)?;
+            Some((domain, is_discarded))
+        });
+        self.routed = Arc::new(routed.collect());
+        self.hostname = Some(config.server.hostname.clone());
+        self.usual_iterations = config.auth.scram_iterations;
+    }
+
+    /// Reads changed records again. What is known of a record that cannot be read stays. Blocks.
+    pub fn update(&mut self, view: &View, changes: &[Change]) {
+        for change in changes {
+            if let Err(why) = self.read_again(view, change) {
+                tracing::error!(target: "angarium::directory", ?change, %why, "cannot read a change of the directory");
+                self.unreadable += 1;
+            }
+        }
+    }
+
+    /// Domains and addresses may belong to another tenant by now, so their tenants are read, too.
+    fn read_again(&mut self, view: &View, change: &Change) -> Result<(), ReadError> {
+        let found = match change {
+            Change::Tenant(id) => {
+                let tenant = directory::tenant(view, *id)?;
+                if tenant.is_none() {
+                    Arc::make_mut(&mut self.tenants).remove(id);
+                    self.access.remove_tenant(*id);
+                }
+                tenant.map(|tenant| DirectoryRecord::Tenant(*id, tenant))
+            }
+            Change::Access(key) => {
+                self.access.update(view, key);
+                None
+            }
+            Change::Domain(_, name) => {
+                let domain = directory::find_domain(view, name)?;
+                if domain.is_none() {
+                    self.domains.remove_mut(name);
+                }
+                domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
+            }
+            Change::Address(_, address) => {
+                let found = directory::find_address(view, address)?;
+                if found.is_none() {
+                    self.addresses.remove_mut(&address.lookup_key());
+                }
+                found.map(|(tenant, address)| DirectoryRecord::Address(tenant, address))
+            }
+            Change::Account(tenant, id) => {
+                let account = directory::account(view, *tenant, *id)?;
+                if account.is_none() {
+                    self.remove_account(*id);
+                }
+                account.map(|account| DirectoryRecord::Account(*tenant, *id, account))
+            }
+            _ => None,
+        };
+        if let Some(record) = found {
+            self.insert(view, record);
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, view: &View, record: DirectoryRecord) {
+        match record {
+            DirectoryRecord::Tenant(id, tenant) => {
+                let state = directory::tenant_state(view, id);
+                let terms = terms(view, id).unwrap_or_else(|why| {
+                    tracing::error!(target: "angarium::directory", tenant = tenant.name, %why, "cannot read the terms of the tenant, so it is restricted");
+                    Terms { standing: Status::Restricted, ..Terms::default() }
+                });
+                let tenant = DirectoryTenant {
+                    terms: Arc::new(terms),
+                    name: tenant.name,
+                    is_limited: has_quota(state.map(|state| state.map(|state| state.limits))),
+                };
+                Arc::make_mut(&mut self.tenants).insert(id, tenant);
+            }
+            // It comes before the record of the domain, and replaces it if that cannot be read.
+            DirectoryRecord::DomainName(tenant, name) => {
+                self.insert_domain(tenant, name, None);
+            }
+            DirectoryRecord::Domain(tenant, domain) => {
+                self.insert_domain(tenant, domain.name, domain.catch_all);
+            }
+            DirectoryRecord::Address(_, address) => {
+                self.addresses
+                    .insert_mut(address.address.lookup_key(), address.owner);
+            }
+            DirectoryRecord::Account(tenant, id, account) => {
+                // The record of its address may be unreadable.
+                let address = account.address.lookup_key();
+                if !self.addresses.contains_key(&address) {
+                    self.addresses.insert_mut(address, AddressOwner::Account(id));
+                }
+                self.insert_account(id, DirectoryAccount::read(view, tenant, id, account));
+            }
+        }
+    }
+
+    fn insert_domain(&mut self, tenant: TenantId, name: DomainName, catch_all: Option<EmailAddress>) {
+        let domain = DirectoryDomain {
+            tenant,
+            catch_all,
+            keys: KeyCell::default(),
+        };
+        self.domains.insert_mut(name, domain);
+    }
+
+    fn insert_account(&mut self, id: AccountId, account: DirectoryAccount) {
+        self.remove_account(id);
+        if let Some(verifier) = &account.credentials.scram {
+            *self.iterations.entry(verifier.iterations()).or_default() += 1;
+        }
+        self.accounts.insert_mut(id, account);
+    }
+
+    fn remove_account(&mut self, id: AccountId) {
+        let account = self.accounts.get(&id);
+        if let Some(verifier) = account.and_then(|account| account.credentials.scram.as_ref())
+            && let Some(count) = self.iterations.get_mut(&verifier.iterations())
+        {
+            *count -= 1;
+        }
+        self.accounts.remove_mut(&id);
+    }
+}
+
+/// Whether there is a limit. The usage changes with every message and is read when it is needed. If the record cannot be read, the
+/// delivery finds that.
+fn has_quota(limits: Result<Option<Limits>, ReadError>) -> bool {
+    matches!(limits, Ok(Some(limits)) if limits != Limits::default())
+}
+
+impl DirectoryAccount {
+    fn read(view: &View, tenant: TenantId, id: AccountId, account: Account) -> Self {
+        let inbox = match directory::inbox(view, tenant, id) {
+            Ok(Some(inbox)) => Some(inbox),
+            Ok(None) => {
+                tracing::error!(target: "angarium::directory", account = %id, "the account has no INBOX");
+                None
+            }
+            Err(why) => {
+                tracing::error!(target: "angarium::directory", account = %id, %why, "cannot read the INBOX of the account");
+                None
+            }
+        };
+        let state = directory::account_state(view, tenant, id);
+        let is_limited = has_quota(state.map(|state| state.map(|state| state.limits)));
+        Self {
+            // If they cannot be read, the delivery reports that.
+            has_scripts: has_scripts(view, tenant, id).unwrap_or(true),
+            ..Self::new(tenant, account, inbox, is_limited)
+        }
+    }
+
+    pub(super) fn new(
+        tenant: TenantId,
+        account: Account,
+        inbox: Option<MailboxId>,
+        is_limited: bool,
+    ) -> Self {
+        let (password, scram) = account
+            .password
+            .map_or((None, None), |password| (Some(password.hash), password.scram));
+        let credentials = Credentials {
+            password: password.and_then(|text| PasswordHash::from_phc(&text).ok()),
+            scram: scram.and_then(|text| ScramVerifier::from_text(&text).ok()),
+            app_passwords: account.app_passwords,
+        };
+        let (mut addresses, mut domains) = (vec![account.address.lookup_key()], Vec::new());
+        for identity in account.identities {
+            match identity {
+                Identity::Address(address) => addresses.push(address.lookup_key()),
+                Identity::Domain(domain) => domains.push(domain),
+            }
+        }
+        Self {
+            tenant,
+            address: account.address,
+            credentials: Arc::new(credentials),
+            addresses,
+            domains,
+            inbox,
+            suspended: account.suspended,
+            has_scripts: false,
+            is_limited,
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Finds where mail for an address goes: through aliases, catch-all addresses and the rule for postmaster.
+
+use message::{AccountId, Domain, DomainName, EmailAddress, LocalPart, TenantId};
+use store::{
+    command::DEFAULT_TENANT,
+    record::{directory::AddressOwner, spool::Route},
+};
+
+use super::DirectorySnapshot;
+
+/// The longest chain of aliases.
+const MAX_ALIAS_DEPTH: usize = 8;
+
+/// The number of accounts and other addresses that an alias may lead to.
+pub(super) const MAX_ROUTES_PER_ADDRESS: usize = 1000;
+
+/// The addresses to which an address leads, which is its own unless it is an alias, and the ways there.
+pub type Routes = Vec<(EmailAddress, Route)>;
+
+/// Where mail for an address goes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Resolution {
+    /// It belongs to a tenant, and goes to these addresses, at least one: to accounts, other tenants and other servers.
+    Local(TenantId, Routes),
+    /// It is discarded by a route of the configuration.
+    Discard,
+    /// To another server: the configuration lets everybody send to the domain.
+    Relay,
+    /// The domain is local, but has no such address.
+    Unknown,
+    /// All accounts are suspended and refuse their mail.
+    Refused,
+    /// The domain is not local.
+    Foreign,
+    /// The aliases form a loop, or lead to too many addresses.
+    AliasLoop,
+    /// There is no such address in what can be read of the directory, but a part of it cannot be read.
+    Unreadable,
+}
+
+impl DirectorySnapshot {
+    /// Where mail for an address goes.
+    #[must_use]
+    pub fn resolve(&self, address: &EmailAddress) -> Resolution {
+        let Domain::Name(name) = address.domain() else {
+            return Resolution::Foreign;
+        };
+        let domain = self.domains.get(name);
+        let found = match (self.routed.get(name), domain) {
+            (Some(true), _) => Resolution::Discard,
+            (_, Some(domain)) => self.expand(domain.tenant, address),
+            (Some(false), None) => Resolution::Relay,
+            (None, None) => Resolution::Foreign,
+        };
+        let is_ours = domain.is_some() || self.hostname.as_ref() == Some(name);
+        match found {
+            Resolution::Unknown | Resolution::Refused | Resolution::Foreign
+                if is_ours && address.local().folded() == LocalPart::postmaster().as_str() =>
+            {
+                self.postmaster(domain.map_or(DEFAULT_TENANT, |domain| domain.tenant))
+            }
+            found => found,
+        }
+    }
+
+    /// Who gets mail for a postmaster without an address: the postmaster of another domain of the tenant, else its oldest account,
+    /// else those of the default tenant. RFC 5321 §4.5.1
+    #[must_use]
+    pub fn postmaster(&self, tenant: TenantId) -> Resolution {
+        for tenant in [tenant, DEFAULT_TENANT] {
+            let domains = self.domains.iter().filter(|(_, domain)| domain.tenant == tenant);
+            let postmaster =
+                |name: &DomainName| EmailAddress::new(LocalPart::postmaster(), name.clone().into()).ok();
+            let mut known: Vec<_> = domains.filter_map(|(name, _)| postmaster(name)).collect();
+            known.sort_unstable();
+            let accounts = self.accounts.iter();
+            let oldest = accounts
+                .filter(|(id, account)| account.tenant == tenant && !self.refuses_mail(**id))
+                .min_by_key(|(id, _)| **id);
+            known.extend(oldest.map(|(_, account)| account.address.clone()));
+            let mut found = known.iter().map(|address| self.expand(tenant, address));
+            if let Some(found) = found.find(|found| matches!(found, Resolution::Local(..))) {
+                return found;
+            }
+        }
+        Resolution::Unknown
+    }
+
+    /// Whether somebody gets mail for the postmaster of this server.
+    #[must_use]
+    pub fn has_postmaster(&self) -> bool {
+        matches!(self.postmaster(DEFAULT_TENANT), Resolution::Local(..))
+    }
+
+    /// Follows aliases level by level, so that a loop ends at the depth limit. An address is looked up as it is written, then
+    /// without its `+tag`, then the catch-all of the domain. What is not in a domain of the tenant is somewhere else.
+    fn expand(&self, tenant: TenantId, address: &EmailAddress) -> Resolution {
+        let (mut accounts, mut others) = (Vec::new(), Vec::new());
+        let mut level = vec![address.clone()];
+        for _ in 0..=MAX_ALIAS_DEPTH {
+            let mut next = Vec::new();
+            for address in &level {
+                let Some(domain) = self.own_domain(tenant, address) else {
+                    others.extend(self.route(address).map(|route| (address.clone(), route)));
+                    continue;
+                };
+                let exact = self.addresses.get(&address.lookup_key());
+                match exact.or_else(|| self.addresses.get(&address.base().lookup_key())) {
+                    Some(AddressOwner::Account(account)) => accounts.push(*account),
+                    Some(AddressOwner::Alias(targets)) => next.extend(targets.iter().cloned()),
+                    None => {
+                        let catch_all = domain.catch_all.iter();
+                        // A catch-all address that was deleted would be replaced by itself again and again.
+                        next.extend(catch_all.filter(|it| self.may_exist(tenant, it)).cloned());
+                    }
+                }
+            }
+            if accounts.len() + others.len() + next.len() > MAX_ROUTES_PER_ADDRESS {
+                return Resolution::AliasLoop;
+            }
+            if next.is_empty() {
+                return self.resolution(tenant, address, accounts, others);
+            }
+            level = next;
+        }
+        Resolution::AliasLoop
+    }
+
+    fn resolution(
+        &self,
+        tenant: TenantId,
+        address: &EmailAddress,
+        mut accounts: Vec<AccountId>,
+        mut others: Routes,
+    ) -> Resolution {
+        accounts.sort_unstable();
+        accounts.dedup();
+        others.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        others.dedup();
+        // An account whose record is damaged is not in the snapshot. Its mail is accepted and waits in the queue.
+        if accounts.is_empty() && others.is_empty() {
+            return match self.unreadable {
+                0 => Resolution::Unknown,
+                _ => Resolution::Unreadable,
+            };
+        }
+        if self
+            .terms(tenant)
+            .is_some_and(|terms| terms.status().refuses_mail())
+        {
+            return Resolution::Refused;
+        }
+        accounts.retain(|account| !self.refuses_mail(*account));
+        let accounts = accounts.into_iter();
+        let mut routes: Routes = accounts
+            .map(|account| (address.clone(), Route::Local(account)))
+            .collect();
+        routes.append(&mut others);
+        match routes.is_empty() {
+            true => Resolution::Refused,
+            false => Resolution::Local(tenant, routes),
+        }
+    }
+
+    /// How mail gets to an address outside of the tenant; `None` for an address literal.
+    fn route(&self, address: &EmailAddress) -> Option<Route> {
+        let name = address.domain().name()?;
+        Some(match (self.routed.get(name), self.domains.get(name)) {
+            (Some(true), _) => Route::Discard,
+            (_, Some(domain)) => Route::Tenant(domain.tenant),
+            (_, None) => Route::Remote(name.clone()),
+        })
+    }
+
+    fn refuses_mail(&self, account: AccountId) -> bool {
+        let suspended = self.accounts.get(&account).and_then(|account| account.suspended);
+        suspended.is_some_and(|suspension| suspension.refuses_mail)
+    }
+
+    /// Whether an address has an owner, or is outside of the tenant.
+    fn may_exist(&self, tenant: TenantId, address: &EmailAddress) -> bool {
+        self.own_domain(tenant, address).is_none() || self.addresses.contains_key(&address.lookup_key())
+    }
+}
