@@ -25,7 +25,8 @@ pub fn append_header(header: &mut Vec<u8>, chunk: &[u8]) -> Option<usize> {
 /// Splits a header section, whose lines end in CRLF, into fields with their folded lines.
 pub fn split_header(mut header: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
-        let mut line_ends = memmem::find_iter(header, b"\r\n").map(|at| at + 2);
+        let line_ends = memchr::memchr_iter(b'\n', header).map(|at| at + 1);
+        let mut line_ends = line_ends.filter(|end| header.split_at(*end).0.ends_with(b"\r\n"));
         let end = line_ends.find(|end| !matches!(header.get(*end), Some(b' ' | b'\t')));
         let (field, rest) = header.split_at(end.unwrap_or(header.len()));
         header = rest;
