@@ -10,10 +10,10 @@ use std::{
 };
 
 use anyhow::{Context as _, anyhow, bail};
-use config::{Config, Listener, Protocol, TlsMode, TlsVersion};
+use config::{Config, Listener, Protocol, TlsMode};
 use connection::{
     listener::table::TlsFiles,
-    tls::{Certificate, Certificates, MinVersion, RootCertStore, TlsSettings, Validity, roots},
+    tls::{Certificate, Certificates, RootCertStore, TlsSettings, Validity, roots},
 };
 use runtime::clock::Clock;
 use store::disk::write_file;
@@ -111,10 +111,7 @@ pub fn contents(config: &Config) -> BTreeMap<String, [u8; 32]> {
 /// How a listener uses TLS.
 fn tls_settings(config: &Config, name: &str, listener: &Listener) -> anyhow::Result<TlsSettings> {
     Ok(TlsSettings {
-        min_version: match listener.min_tls.unwrap_or(config.tls.min_version) {
-            TlsVersion::Tls12 => MinVersion::Tls12,
-            TlsVersion::Tls13 => MinVersion::Tls13,
-        },
+        min_version: listener.min_tls.unwrap_or(config.tls.min_version),
         protocols: match listener.protocol {
             Protocol::Smtp | Protocol::Submission | Protocol::Lmtp => SMTP_NAMES,
             Protocol::Pop3 => POP3_NAMES,

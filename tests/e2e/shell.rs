@@ -102,6 +102,7 @@ async fn sessions_are_listed_and_ended() -> Result<()> {
     assert_eq!(shell.run("who").await?.as_array().unwrap().len(), 2);
     let sessions = shell.run("who --account alice@example.org").await?;
     assert_eq!(sessions.as_array().unwrap().len(), 1, "{sessions}");
+    assert_eq!(sessions[0]["tls"], false, "{sessions}");
     let answer = shell.run("kick alice@example.org").await?;
     assert_eq!(answer["receipt"]["touches"], 1, "{answer}");
     pop3.expect("-ERR").await?;

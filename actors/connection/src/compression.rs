@@ -12,7 +12,7 @@ use miniz_oxide::{
 };
 use tokio::time::timeout;
 
-use crate::stream::{OutputQueue, READ_BUFFER, Stream};
+use crate::stream::{READ_BUFFER, Stream};
 
 /// Higher levels take several times as long for a few per cent.
 const LEVEL: i32 = 2;
@@ -68,25 +68,21 @@ impl Compression {
         }
     }
 
-    /// Replaces the output with its compressed form, which the client can inflate to its end.
-    pub(crate) fn deflate(&mut self, output: &mut OutputQueue) -> io::Result<()> {
+    /// The compressed form of the output, which the client can inflate to its end.
+    pub(crate) fn deflate(&mut self, output: &[u8]) -> io::Result<Vec<u8>> {
         let flags = create_comp_flags_from_zip_params(LEVEL, WINDOW_BITS, 0);
         let deflater = self
             .deflater
             .get_or_insert_with(|| Box::new(CompressorOxide::new(flags)));
-        let slices = output.take().map(|slice| (slice, TDEFLFlush::None));
         let mut compressed = Vec::new();
-        for (slice, flush) in slices.chain([(Bytes::new(), TDEFLFlush::Sync)]) {
-            let result = compress_to_output(deflater, &slice, flush, |part| {
-                compressed.extend_from_slice(part);
-                true
-            });
-            if result != (TDEFLStatus::Okay, slice.len()) {
-                return Err(io::Error::other("the output cannot be compressed"));
-            }
+        let result = compress_to_output(deflater, output, TDEFLFlush::Sync, |part| {
+            compressed.extend_from_slice(part);
+            true
+        });
+        if result != (TDEFLStatus::Okay, output.len()) {
+            return Err(io::Error::other("the output cannot be compressed"));
         }
-        output.push(compressed.into());
-        Ok(())
+        Ok(compressed)
     }
 }
 
@@ -97,10 +93,7 @@ mod tests {
     use super::*;
 
     fn deflated(sender: &mut Compression, text: &[u8]) -> Vec<u8> {
-        let mut output = OutputQueue::default();
-        output.push(Bytes::copy_from_slice(text));
-        sender.deflate(&mut output).unwrap();
-        output.take().flatten().collect()
+        sender.deflate(text).unwrap()
     }
 
     async fn reads(compressed: Vec<u8>) -> io::Result<Vec<Bytes>> {

@@ -12,11 +12,11 @@ use tokio::{
 };
 
 use crate::{
-    ConnectionState, Handshake, Input, Next, Protocol, Request, Security, Turn,
+    ConnectionState, Input, Next, ProtocolInfo, Security, Turn, TurnRequest,
     compression::Compression,
     deadline::DeadlineTimer,
     listener::proxy,
-    stream::{OutputQueue, Stream, keep_alive},
+    stream::{Stream, keep_alive},
     trace::TraceWriter,
 };
 
@@ -39,46 +39,8 @@ const MAX_ATTEMPTS: usize = 4;
 /// If more output waits, in bytes, it is sent before the next turn.
 const OUTPUT_HIGH_WATER: usize = 64 << 10;
 
-/// Runs a connection until either side closes it.
-pub(crate) async fn run<P: Protocol>(
-    stream: TcpStream,
-    security: Security,
-    clock: Clock,
-    state: Arc<ConnectionState<P::Checkpoint>>,
-    session: Address<P::Msg>,
-    trace: Option<TraceWriter>,
-) {
-    P::OPENED.count(1);
-    let _open = P::OPEN.share(1);
-    if P::KEEPALIVE
-        && let Err(why) = keep_alive(&stream)
-    {
-        tracing::debug!(target: "angarium::connection", %why, "cannot enable TCP keep-alive");
-    }
-    let mut task = IoTask::<P> {
-        stream: Stream::Plain(stream),
-        security,
-        compression: None,
-        unread: Bytes::new(),
-        has_received: false,
-        is_unanswered: false,
-        output: OutputQueue::default(),
-        deadline: DeadlineTimer::new(clock),
-        disconnect_check: DeadlineTimer::new(clock),
-        state,
-        session,
-        trace,
-    };
-    task.note("connected");
-    if let Err(why) = task.run().await {
-        tracing::debug!(target: "angarium::connection", %why, "connection ended");
-        task.note(&why.to_string());
-    }
-    task.note("closed");
-    task.close().await;
-}
-
-struct IoTask<P: Protocol> {
+pub(crate) struct IoTask {
+    protocol: &'static ProtocolInfo,
     stream: Stream,
     security: Security,
     compression: Option<Box<Compression>>,
@@ -86,13 +48,14 @@ struct IoTask<P: Protocol> {
     has_received: bool,
     /// Nothing was sent since the last input.
     is_unanswered: bool,
-    output: OutputQueue,
+    /// Output that was not sent yet.
+    output: Vec<u8>,
     /// Until when the client must send something, or read our output.
     deadline: DeadlineTimer,
     disconnect_check: DeadlineTimer,
-    state: Arc<ConnectionState<P::Checkpoint>>,
-    session: Address<P::Msg>,
-    trace: Option<TraceWriter>,
+    state: Arc<ConnectionState>,
+    session: Address<TurnRequest>,
+    trace: Option<Box<TraceWriter>>,
 }
 
 /// The next step of the loop.
@@ -101,31 +64,78 @@ enum Step {
     Read,
     /// Read more: the unread input is not enough.
     ReadMore,
+    /// Ask the session for a turn.
+    Turn(Input),
     /// Ask the session for more output.
     Continue,
     End,
 }
 
-impl<P: Protocol> IoTask<P> {
-    async fn run(&mut self) -> io::Result<()> {
+impl IoTask {
+    pub(crate) fn new(
+        protocol: &'static ProtocolInfo,
+        stream: TcpStream,
+        security: Security,
+        clock: Clock,
+        state: Arc<ConnectionState>,
+        session: Address<TurnRequest>,
+        trace: Option<TraceWriter>,
+    ) -> Self {
+        if protocol.keepalive
+            && let Err(why) = keep_alive(&stream)
+        {
+            tracing::debug!(target: "angarium::connection", %why, "cannot enable TCP keep-alive");
+        }
+        Self {
+            protocol,
+            stream: Stream::Plain(stream),
+            security,
+            compression: None,
+            unread: Bytes::new(),
+            has_received: false,
+            is_unanswered: false,
+            output: Vec::new(),
+            deadline: DeadlineTimer::new(clock),
+            disconnect_check: DeadlineTimer::new(clock),
+            state,
+            session,
+            trace: trace.map(Box::new),
+        }
+    }
+
+    /// Runs the connection until either side closes it. An idle connection keeps this future in memory, so large steps are boxed.
+    pub(crate) async fn run(&mut self) {
+        self.protocol.opened.count(1);
+        let _open = self.protocol.open.share(1);
+        self.note("connected");
+        if let Err(why) = self.serve().await {
+            tracing::debug!(target: "angarium::connection", %why, "connection ended");
+            self.note(&why.to_string());
+        }
+        self.note("closed");
+        Box::pin(self.close()).await;
+    }
+
+    async fn serve(&mut self) -> io::Result<()> {
         if matches!(self.security, Security::Implicit(_)) {
             Box::pin(self.handshake()).await?;
         }
-        let mut step = self.turn(Input::Start).await?;
+        let mut step = Step::Turn(Input::Start);
         loop {
             step = match step {
+                Step::Turn(input) => Box::pin(self.turn(input)).await?,
                 Step::End => return self.flush().await,
                 Step::Continue => {
                     self.flush().await?;
                     // A fast client never makes the socket block: let the runtime poll the other sockets.
                     tokio::task::yield_now().await;
-                    self.turn(Input::Continue).await?
+                    Step::Turn(Input::Continue)
                 }
                 Step::Read if self.state.is_ready(&self.unread) => {
                     if self.output.len() > OUTPUT_HIGH_WATER {
                         self.flush().await?;
                     }
-                    self.turn(Input::Bytes(self.unread.clone())).await?
+                    Step::Turn(Input::Bytes(self.unread.clone()))
                 }
                 Step::Read | Step::ReadMore => {
                     self.flush().await?;
@@ -137,7 +147,7 @@ impl<P: Protocol> IoTask<P> {
 
     /// Waits for input, a shutdown, the deadline, or a wake-up.
     async fn wait(&mut self) -> io::Result<Step> {
-        if P::QUICK_ACK && std::mem::take(&mut self.is_unanswered) {
+        if self.protocol.quick_ack && std::mem::take(&mut self.is_unanswered) {
             self.stream.acknowledge();
         }
         let read = async {
@@ -159,7 +169,7 @@ impl<P: Protocol> IoTask<P> {
             () = self.deadline.passed() => Input::Timeout,
             () = self.state.woken() => Input::Wake,
         };
-        self.turn(input).await
+        Ok(Step::Turn(input))
     }
 
     /// Closes the connection if the client begins with a PROXY header: a trusted proxy's was removed before.
@@ -169,7 +179,7 @@ impl<P: Protocol> IoTask<P> {
         if !is_first || !proxy::is_signature(&self.unread) {
             return Step::Read;
         }
-        let peer = self.state.peer();
+        let peer = self.state.peer;
         SECURITY_STRANGERS_PROXY.count(1);
         tracing::warn!(target: "angarium::security", %peer, "PROXY header from a client that is not a trusted proxy");
         Step::End
@@ -201,18 +211,16 @@ impl<P: Protocol> IoTask<P> {
                 break;
             }
         }
-        self.output.push(Bytes::from_static(P::SESSION_LOST));
+        self.output.extend_from_slice(self.protocol.session_lost);
         self.note("the session has crashed too often");
         Ok(Step::End)
     }
 
     /// Waits for the session as long as the client is connected.
     async fn ask(&mut self, input: &Input) -> io::Result<Result<(), CallError>> {
-        let mut answer = pin!(self.session.call(TURN_LIMIT, |reply| {
-            P::Msg::from(Request {
-                input: input.clone(),
-                reply,
-            })
+        let mut answer = pin!(self.session.call(TURN_LIMIT, |reply| TurnRequest {
+            input: input.clone(),
+            reply,
         }));
         loop {
             self.disconnect_check.set_after(DISCONNECT_CHECK);
@@ -229,13 +237,16 @@ impl<P: Protocol> IoTask<P> {
         }
     }
 
-    async fn finish(&mut self, turn: Turn<()>, had_input: bool) -> io::Result<Step> {
+    async fn finish(&mut self, turn: Turn, had_input: bool) -> io::Result<Step> {
         self.unread.advance(turn.consumed.min(self.unread.len()));
         if self.unread.is_empty() {
             // An empty slice would keep its buffer while the connection is idle.
             self.unread = Bytes::new();
         }
-        turn.output.into_iter().for_each(|slice| self.output.push(slice));
+        match self.output.is_empty() {
+            true => self.output = turn.output,
+            false => self.output.extend(turn.output),
+        }
         self.deadline.set(turn.deadline);
         match turn.next {
             // Otherwise a session that consumes nothing would be asked forever.
@@ -252,13 +263,13 @@ impl<P: Protocol> IoTask<P> {
                 self.flush().await?;
                 // RFC 3207 §4.2, CVE-2011-0411: input before the handshake must not count as encrypted.
                 self.unread = Bytes::new();
-                let handshake = Box::pin(self.handshake()).await?;
-                Box::pin(self.turn(Input::Secured(handshake))).await
+                Box::pin(self.handshake()).await?;
+                Ok(Step::Turn(Input::Secured))
             }
         }
     }
 
-    async fn handshake(&mut self) -> io::Result<Arc<Handshake>> {
+    async fn handshake(&mut self) -> io::Result<()> {
         let Some(tls) = self.security.tls() else {
             return Err(io::Error::other("this listener has no TLS"));
         };
@@ -273,43 +284,42 @@ impl<P: Protocol> IoTask<P> {
             Ok(handshake) => {
                 TLS_HANDSHAKES_MADE.count(1);
                 TLS_HANDSHAKES_TIME.took(started.elapsed());
-                let handshake = Arc::new(handshake);
-                self.state.set_tls(Arc::clone(&handshake));
                 self.note(&format!("TLS: {} {}", handshake.version, handshake.cipher));
-                Ok(handshake)
+                self.state.set_tls(handshake);
+                Ok(())
             }
             Err(why) => {
                 TLS_HANDSHAKES_FAILED.count(1);
                 // Only `debug`, because port scanners cause it all day.
-                tracing::debug!(target: "angarium::security", peer = %self.state.peer(), %why, "TLS handshake failed");
+                tracing::debug!(target: "angarium::security", peer = %self.state.peer, %why, "TLS handshake failed");
                 Err(why)
             }
         }
     }
 
     async fn flush(&mut self) -> io::Result<()> {
-        if self.output.len() == 0 {
+        if self.output.is_empty() {
             return Ok(());
         }
         self.is_unanswered = false;
+        // Taken, so that an idle connection keeps no buffer.
+        let mut output = std::mem::take(&mut self.output);
         if let Some(compression) = &mut self.compression {
-            compression.deflate(&mut self.output)?;
+            output = compression.deflate(&output)?;
         }
         tokio::select! {
             biased;
-            written = self.output.write_to(&mut self.stream) => written,
+            written = self.stream.write(&output) => written,
             () = self.deadline.passed() => Err(io::ErrorKind::TimedOut.into()),
         }
     }
 
     /// Tells a session that is receiving a message that the client has disconnected, and closes the socket.
     async fn close(&mut self) {
-        if !self.state.is_between_commands() {
-            let told = self.session.call(CLOSE_LIMIT, |reply| {
-                P::Msg::from(Request {
-                    input: Input::Gone,
-                    reply,
-                })
+        if self.state.is_in_message() {
+            let told = self.session.call(CLOSE_LIMIT, |reply| TurnRequest {
+                input: Input::Gone,
+                reply,
             });
             // If this fails, the next start of the server removes the incomplete message.
             let _ = told.await;

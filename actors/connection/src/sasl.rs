@@ -4,134 +4,32 @@
 use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 
 use auth::{
-    Login, LoginDenial, LoginName, LoginStep, Secret,
-    sasl::{
-        Bindings, Exchange, ExchangeContext, ExchangeStep, Mechanism, Refusal,
-        lines::{ClientSecurity, Mechanisms},
-    },
+    Login, LoginDenial, LoginName, LoginRequest, LoginStep, Secret,
+    sasl::{Exchange, ExchangeContext, ExchangeStep, Refusal},
 };
-use config::{PlaintextAuth, Protocol as Protocols, TlsMode};
 use directory::{
     Directory,
-    authenticator::{self, LoginAttempt, LoginPermit, PasswordResult, VerifierResult},
+    authenticator::{LoginAttempt, LoginPermit, Msg, PasswordResult, VerifierResult},
 };
 use limits::{Limits, Offence};
-use message::{
-    address::Domain,
-    id::{AccountId, ConnectionId},
-};
+use message::{address::Domain, id::AccountId};
 pub use outbound::OpenIdProvider;
 use runtime::clock::Clock;
 use store::record::directory::Protocol;
-use supervision::{Address, Inspection};
+use supervision::{Address, CallError, Inspection, Reply};
 use tokio::time::Instant;
 
-use crate::Handshake;
+use crate::ConnectionState;
 
 /// The longest time for an answer of the authenticator: its queue and the delay of a refusal. It is shorter than the time for a
 /// turn of a connection.
 const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 
-/// The mechanisms without TLS, where they are allowed.
-const IN_CLEAR: [Mechanism; 5] = [
-    Mechanism::ScramSha256,
-    Mechanism::Plain,
-    Mechanism::Login,
-    Mechanism::OAuthBearer,
-    Mechanism::XOAuth2,
-];
-
-/// The connection of a client.
-#[derive(Clone, Debug)]
-pub struct Origin {
-    /// The address of the client.
-    pub peer: SocketAddr,
-    /// The connection.
-    pub connection: ConnectionId,
-    /// Its protocol.
-    pub protocol: Protocol,
-}
-
-/// What TLS tells about a connection.
-#[derive(Clone, Debug, Default)]
-pub struct Channel {
-    /// The channel bindings of SCRAM.
-    pub bindings: Bindings,
-    /// Whether SCRAM-SHA-256-PLUS is offered.
-    pub plus_offered: bool,
-    /// The addresses in the certificate of the client.
-    pub client: Vec<String>,
-}
-
-impl Channel {
-    /// What the handshake has established, on a listener that offers these mechanisms.
-    #[must_use]
-    pub fn of(tls: Option<&Handshake>, offered: &Mechanisms) -> Self {
-        let Some(tls) = tls else {
-            return Self::default();
-        };
-        let bindings = &tls.channel_bindings;
-        let clients = tls.client.iter().flat_map(|client| &client.mailboxes);
-        Self {
-            bindings: Bindings {
-                exporter: bindings
-                    .exporter
-                    .as_ref()
-                    .map(|octets| Secret::new(octets.as_slice())),
-                end_point: bindings
-                    .server_end_point
-                    .as_ref()
-                    .map(|octets| Secret::new(&**octets)),
-            },
-            plus_offered: offered.tls.contains(&Mechanism::ScramSha256Plus),
-            client: clients.map(ToString::to_string).collect(),
-        }
-    }
-}
-
-/// Whether a connection has TLS and a client certificate.
-#[must_use]
-pub fn security(tls: Option<&Handshake>) -> ClientSecurity {
-    match tls {
-        None => ClientSecurity::Clear,
-        Some(tls) if tls.client.is_none() => ClientSecurity::Encrypted,
-        Some(_) => ClientSecurity::Certified,
-    }
-}
-
-/// The mechanisms that a listener offers to its clients, or to clients on this machine. Listeners for mail from other servers
-/// offer none, so that no passwords can be guessed there.
-#[must_use]
-pub fn mechanisms(config: &config::Config, listener: &config::Listener, is_loopback: bool) -> Mechanisms {
-    let has_logins = match listener.protocol {
-        Protocols::Pop3 | Protocols::Imap | Protocols::ManageSieve => true,
-        Protocols::Submission => config.auth.enabled,
-        Protocols::Smtp | Protocols::Lmtp | Protocols::Web | Protocols::Acme => false,
-    };
-    let is_allowed_in_clear = match listener.plaintext_auth {
-        PlaintextAuth::Never => false,
-        PlaintextAuth::Loopback => is_loopback,
-        PlaintextAuth::Always => true,
-    };
-    let offered = |is_offered: bool, mechanisms: &[Mechanism]| {
-        let mechanisms = mechanisms.iter().copied().filter(|_| is_offered);
-        mechanisms
-            .filter(|mechanism| config.auth.scram || !mechanism.is_scram())
-            .filter(|mechanism| config.oauth.issuer.is_some() || !mechanism.is_oauth())
-            .filter(|mechanism| config.auth.channel_binding || *mechanism != Mechanism::ScramSha256Plus)
-            .collect()
-    };
-    Mechanisms {
-        clear: offered(has_logins && is_allowed_in_clear, &IN_CLEAR),
-        tls: offered(has_logins && listener.tls != TlsMode::None, &Mechanism::ALL),
-    }
-}
-
 /// What log-ins need, for all connections of a listener.
 #[derive(Clone)]
 pub struct Logins {
     /// Verifies passwords.
-    pub authenticator: Address<authenticator::Msg>,
+    pub authenticator: Address<Msg>,
     /// The accounts.
     pub directory: Directory,
     /// The domain of login names without one.
@@ -144,33 +42,28 @@ pub struct Logins {
     pub clock: Clock,
 }
 
-/// Describes the account of a session for administrators. It may have been renamed or suspended since the log-in.
-#[must_use]
-pub fn inspect(logins: &Logins, account: Option<AccountId>) -> Inspection {
-    let Some(account) = account else {
-        return Inspection::default();
-    };
-    let directory = logins.directory.snapshot();
-    let address = directory
-        .address(account)
-        .map(|address| address.shown().to_string());
-    Inspection::default()
-        .with("login", address)
-        .with("account", account.to_string())
-        .with("suspended", directory.is_suspended(account))
+impl Logins {
+    /// Whether the sessions of an account must end, because it was suspended or deleted.
+    #[must_use]
+    pub fn is_revoked(&self, account: AccountId) -> bool {
+        let directory = self.directory.snapshot();
+        directory.is_suspended(account) || directory.tenant(account).is_none()
+    }
 }
 
 /// The log-ins of one connection.
 pub struct Sasl {
-    origin: Origin,
+    /// The address of the client. It differs from that of the connection after XCLIENT.
+    pub peer: SocketAddr,
+    connection: Arc<ConnectionState>,
+    protocol: Protocol,
     logins: Logins,
-    dialogue: Option<Dialogue>,
+    dialogue: Option<Box<Dialogue>>,
 }
 
 /// An exchange that waits for a response.
 struct Dialogue {
     exchange: Exchange,
-    client: Vec<String>,
     /// The account whose verifier is used; `None` if it is a decoy, which no password matches.
     account: Option<AccountId>,
     /// The client was told that its token is refused, and only has to confirm that. RFC 7628 §3.2.3
@@ -179,68 +72,85 @@ struct Dialogue {
 }
 
 impl Sasl {
-    /// The log-ins of a connection.
+    /// The log-ins of a connection with this protocol.
     #[must_use]
-    pub const fn new(origin: Origin, logins: Logins) -> Self {
+    pub fn new(logins: &Logins, connection: &Arc<ConnectionState>, protocol: Protocol) -> Self {
         Self {
-            origin,
-            logins,
+            peer: connection.peer,
+            connection: Arc::clone(connection),
+            protocol,
+            logins: logins.clone(),
             dialogue: None,
         }
     }
 
-    /// Begins an exchange with a mechanism that was offered.
-    pub async fn begin(
-        &mut self,
-        mechanism: Mechanism,
-        initial: Option<&Secret>,
-        channel: Channel,
-    ) -> LoginStep {
+    /// Describes the client for administrators. Its account may have been renamed or suspended since the log-in.
+    #[must_use]
+    pub fn inspect(&self, account: Option<AccountId>) -> Inspection {
+        let client = Inspection::default().with("peer", self.peer.to_string());
+        let Some(account) = account else { return client };
+        let directory = self.logins.directory.snapshot();
+        let address = directory.address(account);
+        client
+            .with("login", address.map(|address| address.shown().to_string()))
+            .with("account", account.to_string())
+            .with("suspended", directory.is_suspended(account))
+    }
+
+    /// Answers a step of a log-in.
+    pub async fn step(&mut self, request: LoginRequest) -> LoginStep {
         let started = Instant::now();
-        let mut exchange = Exchange::new(
-            mechanism,
-            ExchangeContext {
-                default_domain: self.logins.default_domain.clone(),
-                bindings: channel.bindings,
-                plus_offered: channel.plus_offered,
+        // Boxed, so that it does not enlarge the future of every turn.
+        let answer = Box::pin(self.answer(request)).await;
+        self.count(answer, started)
+    }
+
+    async fn answer(&mut self, request: LoginRequest) -> LoginStep {
+        // A new log-in ends an exchange that the client has cancelled.
+        self.dialogue
+            .take_if(|_| !matches!(request, LoginRequest::Response(_)));
+        match request {
+            LoginRequest::Password {
+                command,
+                name,
+                password,
+            } => {
+                let name = LoginName::new(name, self.logins.default_domain.as_ref());
+                self.verify(name, password, command).await
+            }
+            LoginRequest::Begin {
+                mechanism,
+                initial,
+                plus_offered,
+            } => {
+                let bindings = self.connection.tls().map(|tls| tls.channel_bindings.clone());
+                let context = ExchangeContext {
+                    default_domain: self.logins.default_domain.clone(),
+                    bindings: bindings.unwrap_or_default(),
+                    plus_offered,
+                };
+                let mut dialogue = Box::new(Dialogue {
+                    exchange: Exchange::new(mechanism, context),
+                    account: None,
+                    is_refused: false,
+                    _permit: None,
+                });
+                let step = dialogue.exchange.begin(initial.as_ref().map(Secret::expose));
+                self.follow(dialogue, step).await
+            }
+            LoginRequest::Response(response) => match self.dialogue.take() {
+                None => LoginStep::Denied(LoginDenial::Temporary),
+                Some(dialogue) if dialogue.is_refused => LoginStep::Denied(LoginDenial::Credentials),
+                Some(mut dialogue) => {
+                    let step = dialogue.exchange.receive(response.expose());
+                    self.follow(dialogue, step).await
+                }
             },
-        );
-        let step = exchange.begin(initial.map(Secret::expose));
-        let dialogue = Dialogue {
-            exchange,
-            client: channel.client,
-            account: None,
-            is_refused: false,
-            _permit: None,
-        };
-        let answer = self.follow(dialogue, step).await;
-        self.count(answer, started)
-    }
-
-    /// Continues the exchange.
-    pub async fn respond(&mut self, response: &Secret) -> LoginStep {
-        let Some(mut dialogue) = self.dialogue.take() else {
-            return LoginStep::Denied(LoginDenial::Temporary);
-        };
-        let started = Instant::now();
-        if dialogue.is_refused {
-            return self.count(LoginStep::Denied(LoginDenial::Credentials), started);
         }
-        let step = dialogue.exchange.receive(response.expose());
-        let answer = self.follow(dialogue, step).await;
-        self.count(answer, started)
-    }
-
-    /// Verifies a name and a password that a protocol has transmitted without SASL.
-    pub async fn password(&mut self, name: &str, password: Secret, mechanism: &'static str) -> LoginStep {
-        let name = LoginName::new(name, self.logins.default_domain.as_ref());
-        let started = Instant::now();
-        let answer = self.verify(name, password, mechanism).await;
-        self.count(answer, started)
     }
 
     fn count(&self, answer: LoginStep, started: Instant) -> LoginStep {
-        let peer = self.origin.peer.ip();
+        let peer = self.peer.ip();
         let counter = match &answer {
             LoginStep::Challenge(_) => return answer,
             LoginStep::Accepted(_) => {
@@ -259,7 +169,7 @@ impl Sasl {
         answer
     }
 
-    async fn follow(&mut self, dialogue: Dialogue, step: ExchangeStep) -> LoginStep {
+    async fn follow(&mut self, dialogue: Box<Dialogue>, step: ExchangeStep) -> LoginStep {
         let mechanism = dialogue.exchange.mechanism().name();
         match step {
             ExchangeStep::Challenge(octets) => {
@@ -268,12 +178,11 @@ impl Sasl {
             }
             ExchangeStep::Password(name, password) => self.verify(name, password, mechanism).await,
             ExchangeStep::Verifier(name) => self.challenge_with_verifier(dialogue, name).await,
-            // Boxed, because every session would have room for its HTTPS request.
-            ExchangeStep::Token(name, token) => Box::pin(self.bearer(dialogue, name, token)).await,
-            ExchangeStep::Certificate(name) => self.certified(dialogue.client, name, mechanism).await,
+            ExchangeStep::Token(name, token) => self.bearer(dialogue, name, token).await,
+            ExchangeStep::Certificate(name) => self.certified(name, mechanism).await,
             ExchangeStep::Proven(name) => match dialogue.account {
                 Some(account) => {
-                    let proven = authenticator::Msg::Succeeded(self.attempt(name.clone()));
+                    let proven = Msg::Succeeded(self.attempt(name.clone()));
                     // If the message is lost, the address does not become known to the account.
                     let _ = self.logins.authenticator.cast(proven);
                     self.accept(account, &name, mechanism)
@@ -292,14 +201,11 @@ impl Sasl {
 
     async fn verify(&self, name: LoginName, password: Secret, mechanism: &'static str) -> LoginStep {
         let attempt = self.attempt(name.clone());
-        let verdict = self
-            .logins
-            .authenticator
-            .call(ANSWER_LIMIT, |reply| authenticator::Msg::Verify {
-                attempt,
-                password,
-                reply,
-            });
+        let verdict = self.ask(|reply| Msg::Verify {
+            attempt,
+            password,
+            reply,
+        });
         match verdict.await {
             Ok(PasswordResult::Correct(account)) => self.accept(account, &name, mechanism),
             Ok(PasswordResult::Wrong) => {
@@ -312,16 +218,10 @@ impl Sasl {
         }
     }
 
-    async fn challenge_with_verifier(&mut self, mut dialogue: Dialogue, name: LoginName) -> LoginStep {
+    async fn challenge_with_verifier(&mut self, mut dialogue: Box<Dialogue>, name: LoginName) -> LoginStep {
         let mechanism = dialogue.exchange.mechanism().name();
         let attempt = self.attempt(name.clone());
-        let found = self
-            .logins
-            .authenticator
-            .call(ANSWER_LIMIT, |reply| authenticator::Msg::FindVerifier {
-                attempt,
-                reply,
-            });
+        let found = self.ask(|reply| Msg::FindVerifier { attempt, reply });
         match found.await {
             Ok(VerifierResult::Found {
                 account,
@@ -329,11 +229,8 @@ impl Sasl {
                 permit,
             }) => match dialogue.exchange.verifier(verifier, rand::random()) {
                 ExchangeStep::Challenge(octets) => {
-                    self.dialogue = Some(Dialogue {
-                        account,
-                        _permit: Some(permit),
-                        ..dialogue
-                    });
+                    (dialogue.account, dialogue._permit) = (account, Some(permit));
+                    self.dialogue = Some(dialogue);
                     LoginStep::Challenge(octets)
                 }
                 _ => LoginStep::Denied(LoginDenial::Temporary),
@@ -347,7 +244,7 @@ impl Sasl {
     /// OAUTHBEARER and XOAUTH2: the client is the account in its token.
     async fn bearer(
         &mut self,
-        mut dialogue: Dialogue,
+        mut dialogue: Box<Dialogue>,
         wanted: Option<LoginName>,
         token: Secret,
     ) -> LoginStep {
@@ -386,16 +283,12 @@ impl Sasl {
     }
 
     /// EXTERNAL: the client is the account that it names, or the only one in its certificate.
-    async fn certified(
-        &self,
-        certified: Vec<String>,
-        wanted: Option<LoginName>,
-        mechanism: &'static str,
-    ) -> LoginStep {
+    async fn certified(&self, wanted: Option<LoginName>, mechanism: &'static str) -> LoginStep {
         let directory = self.logins.directory.snapshot();
         let mut accounts: Vec<(AccountId, LoginName)> = Vec::new();
-        for name in certified {
-            let name = LoginName::new(name, None);
+        let client = self.connection.tls().and_then(|tls| tls.client.as_ref());
+        for name in client.iter().flat_map(|client| &client.mailboxes) {
+            let name = LoginName::new(&**name, None);
             let is_wanted = wanted.as_ref().is_none_or(|wanted| wanted.key() == name.key());
             if let Some((account, _)) = name.address().and_then(|address| directory.login(address))
                 && is_wanted
@@ -413,11 +306,7 @@ impl Sasl {
     }
 
     fn accept(&self, account: AccountId, name: &LoginName, mechanism: &'static str) -> LoginStep {
-        let Origin {
-            peer,
-            connection,
-            protocol,
-        } = &self.origin;
+        let (peer, connection, protocol) = (self.peer, self.connection.id, self.protocol);
         tracing::debug!(target: "angarium::security", %peer, %connection, %protocol, mechanism, account = %name, "a log-in succeeded");
         LoginStep::Accepted(Login {
             account,
@@ -435,13 +324,7 @@ impl Sasl {
     ) -> LoginStep {
         self.log(name.as_ref(), mechanism, why);
         let attempt = self.attempt(name.unwrap_or_else(|| LoginName::new("", None)));
-        let counted = self
-            .logins
-            .authenticator
-            .call(ANSWER_LIMIT, |reply| authenticator::Msg::Failed {
-                attempt,
-                reply,
-            });
+        let counted = self.ask(|reply| Msg::Failed { attempt, reply });
         LoginStep::Denied(match counted.await {
             Ok(()) => LoginDenial::Credentials,
             Err(_) => LoginDenial::Temporary,
@@ -454,30 +337,24 @@ impl Sasl {
     }
 
     fn log(&self, name: Option<&LoginName>, mechanism: &str, reason: &dyn Display) {
-        let Origin {
-            peer,
-            connection,
-            protocol,
-        } = &self.origin;
+        let (peer, connection, protocol) = (self.peer, self.connection.id, self.protocol);
         let account = name.map(ToString::to_string).unwrap_or_default();
         // The client is not told that its account is suspended.
         let address = name.and_then(LoginName::address);
-        let is_suspended = address.is_some_and(|address| {
-            self.logins
-                .directory
-                .snapshot()
-                .suspended_login(address)
-                .is_some()
-        });
-        let suspended = is_suspended.then_some(true);
+        let directory = self.logins.directory.snapshot();
+        let suspended = address.and_then(|it| directory.suspended_login(it)).map(|_| true);
         tracing::warn!(target: "angarium::security", %peer, %connection, %protocol, mechanism, account, suspended, %reason, "a log-in was refused");
+    }
+
+    async fn ask<R: Send>(&self, message: impl FnOnce(Reply<R>) -> Msg) -> Result<R, CallError> {
+        self.logins.authenticator.call(ANSWER_LIMIT, message).await
     }
 
     fn attempt(&self, name: LoginName) -> LoginAttempt {
         LoginAttempt {
             name,
-            peer: self.origin.peer.ip(),
-            protocol: self.origin.protocol,
+            peer: self.peer.ip(),
+            protocol: self.protocol,
         }
     }
 }

@@ -4,94 +4,106 @@
 //! session begins with its checkpoint. So wherever the session crashes, both agree on whether a turn has happened.
 
 use std::{
+    any::Any,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
+    task::Wake,
 };
 
+use auth::sasl::lines::ClientSecurity;
+use message::id::ConnectionId;
 use tokio::sync::Notify;
 
-use crate::{Checkpoint, Handshake, Turn, trace::ExpectedInput};
+use crate::{Checkpoint, ExpectedInput, Handshake, Turn};
 
 /// What the session actor and the I/O task of a connection share.
-pub struct ConnectionState<C> {
-    peer: SocketAddr,
-    turns: Mutex<Turns<C>>,
-    /// Whether a turn has begun and not finished. If it is set when a session starts, the session before has crashed on
-    /// the command at the beginning of the unread input.
-    is_in_turn: AtomicBool,
+pub struct ConnectionState {
+    /// The id of the connection.
+    pub id: ConnectionId,
+    /// The address of the client.
+    pub peer: SocketAddr,
+    tls: OnceLock<Box<Handshake>>,
+    turns: Mutex<Turns>,
     is_draining: AtomicBool,
     drain: Notify,
     wake: Notify,
 }
 
-struct Turns<C> {
-    checkpoint: Option<C>,
+#[derive(Default)]
+struct Turns {
+    checkpoint: Option<Box<dyn Checkpoint>>,
     /// The last turn, until the I/O task has taken it.
-    finished: Option<Turn<()>>,
-    tls: Option<Arc<Handshake>>,
+    finished: Option<Turn>,
+    /// Whether a turn has begun and not finished.
+    is_in_turn: bool,
 }
 
-impl<C: Checkpoint> ConnectionState<C> {
+impl ConnectionState {
     /// The state of a new connection.
     #[must_use]
-    pub fn new(peer: SocketAddr) -> Self {
+    pub fn new(id: ConnectionId, peer: SocketAddr) -> Self {
         Self {
             peer,
-            turns: Mutex::new(Turns {
-                checkpoint: None,
-                finished: None,
-                tls: None,
-            }),
-            is_in_turn: AtomicBool::new(false),
+            id,
+            tls: OnceLock::new(),
+            turns: Mutex::default(),
             is_draining: AtomicBool::new(false),
             drain: Notify::new(),
             wake: Notify::new(),
         }
     }
 
-    /// The session after its last turn; `None` before the first.
+    /// The checkpoint that the session has made after its last turn; `None` before the first.
     #[must_use]
-    pub fn checkpoint(&self) -> Option<C> {
-        self.turns().checkpoint.clone()
+    pub fn checkpoint<C: Checkpoint + Clone>(&self) -> Option<C> {
+        let turns = self.turns();
+        let checkpoint: &dyn Any = turns.checkpoint.as_deref()?;
+        checkpoint.downcast_ref().cloned()
+    }
+
+    pub(crate) fn has_checkpoint(&self) -> bool {
+        self.turns().checkpoint.is_some()
     }
 
     /// The TLS handshake, if the connection uses TLS.
     #[must_use]
-    pub fn tls(&self) -> Option<Arc<Handshake>> {
-        self.turns().tls.clone()
+    pub fn tls(&self) -> Option<&Handshake> {
+        self.tls.get().map(Box::as_ref)
+    }
+
+    /// Whether the connection has TLS and a client certificate.
+    #[must_use]
+    pub fn security(&self) -> ClientSecurity {
+        match self.tls() {
+            None => ClientSecurity::Clear,
+            Some(tls) if tls.client.is_none() => ClientSecurity::Encrypted,
+            Some(_) => ClientSecurity::Certified,
+        }
     }
 
     /// The session begins a turn. Returns `false` if the I/O task has not taken the last one yet: that turn is the
     /// answer to this request, too, because it may have consumed the same input.
-    pub fn begin_turn(&self) -> bool {
-        let may_begin = self.turns().finished.is_none();
-        if may_begin {
-            self.is_in_turn.store(true, Ordering::Release);
-        }
-        may_begin
-    }
-
-    /// The session has finished a turn.
-    pub fn finish_turn(&self, turn: Turn<C>) {
+    pub(crate) fn begin_turn(&self) -> bool {
         let mut turns = self.turns();
-        turns.checkpoint = Some(turn.checkpoint);
-        turns.finished = Some(Turn {
-            consumed: turn.consumed,
-            output: turn.output,
-            next: turn.next,
-            deadline: turn.deadline,
-            checkpoint: (),
-        });
-        self.is_in_turn.store(false, Ordering::Release);
+        turns.is_in_turn = turns.finished.is_none();
+        turns.is_in_turn
     }
 
-    /// Whether a turn has begun and not finished.
+    pub(crate) fn finish_turn(&self, turn: Turn, checkpoint: Box<dyn Checkpoint>) {
+        *self.turns() = Turns {
+            checkpoint: Some(checkpoint),
+            finished: Some(turn),
+            is_in_turn: false,
+        };
+    }
+
+    /// For a session that starts: whether the one before has crashed in a turn, whose input will be repeated.
     #[must_use]
     pub fn is_interrupted(&self) -> bool {
-        self.is_in_turn.load(Ordering::Acquire)
+        self.turns().is_in_turn
     }
 
     /// Ends the connection when no command is in progress.
@@ -106,12 +118,6 @@ impl<C: Checkpoint> ConnectionState<C> {
         self.is_draining.load(Ordering::Acquire)
     }
 
-    /// Gives the session [`Input::Wake`](crate::Input::Wake) as soon as the I/O task waits for the client. Calls until then
-    /// count as one.
-    pub fn wake(&self) {
-        self.wake.notify_one();
-    }
-
     pub(crate) async fn woken(&self) {
         self.wake.notified().await;
     }
@@ -120,17 +126,13 @@ impl<C: Checkpoint> ConnectionState<C> {
         self.drain.notified().await;
     }
 
-    pub(crate) const fn peer(&self) -> SocketAddr {
-        self.peer
-    }
-
     /// Takes the last turn, once.
-    pub(crate) fn take_turn(&self) -> Option<Turn<()>> {
+    pub(crate) fn take_turn(&self) -> Option<Turn> {
         self.turns().finished.take()
     }
 
-    pub(crate) fn set_tls(&self, tls: Arc<Handshake>) {
-        self.turns().tls = Some(tls);
+    pub(crate) fn set_tls(&self, tls: Handshake) {
+        self.tls.get_or_init(|| Box::new(tls));
     }
 
     pub(crate) fn is_ready(&self, input: &[u8]) -> bool {
@@ -138,21 +140,27 @@ impl<C: Checkpoint> ConnectionState<C> {
         !input.is_empty() && turns.checkpoint.as_ref().is_some_and(|it| it.is_ready(input))
     }
 
-    pub(crate) fn is_between_commands(&self) -> bool {
+    pub(crate) fn is_in_message(&self) -> bool {
         let turns = self.turns();
-        turns.checkpoint.as_ref().is_none_or(C::is_between_commands)
+        turns.checkpoint.as_deref().is_some_and(Checkpoint::is_in_message)
     }
 
     pub(crate) fn expects(&self) -> ExpectedInput {
         let turns = self.turns();
-        turns
-            .checkpoint
-            .as_ref()
-            .map_or(ExpectedInput::Command, C::expects)
+        let checkpoint = turns.checkpoint.as_deref();
+        checkpoint.map_or(ExpectedInput::Command, Checkpoint::expects)
     }
 
-    fn turns(&self) -> MutexGuard<'_, Turns<C>> {
+    fn turns(&self) -> MutexGuard<'_, Turns> {
         self.turns.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Gives the session [`Input::Wake`](crate::Input::Wake) as soon as the I/O task waits for the client. Calls until then count
+/// as one.
+impl Wake for ConnectionState {
+    fn wake(self: Arc<Self>) {
+        self.wake.notify_one();
     }
 }
 
@@ -171,31 +179,26 @@ mod tests {
             input.contains(&b'\n')
         }
 
-        fn is_between_commands(&self) -> bool {
-            true
-        }
-
         fn expects(&self) -> ExpectedInput {
             ExpectedInput::Command
         }
     }
 
-    fn turn(lines: usize) -> Turn<Lines> {
+    fn turn(lines: usize) -> Turn {
         Turn {
             consumed: lines,
             output: Vec::new(),
             next: Next::Read,
             deadline: Tick::MAX,
-            checkpoint: Lines(lines),
         }
     }
 
     #[test]
     fn after_a_crash_both_sides_agree_on_the_last_turn() {
-        let state = ConnectionState::<Lines>::new(SocketAddr::from(([127, 0, 0, 1], 1)));
-        let after_restart = || (state.checkpoint().map(|lines| lines.0), state.is_interrupted());
+        let state = ConnectionState::new(ConnectionId::from_bytes([1; 16]), ([127, 0, 0, 1], 1).into());
+        let after_restart = || (state.checkpoint().map(|Lines(it)| it), state.is_interrupted());
         assert!(state.begin_turn());
-        state.finish_turn(turn(1));
+        state.finish_turn(turn(1), Box::new(Lines(1)));
         assert!(state.take_turn().is_some());
         // A crash during a turn: it has not happened.
         assert!(state.begin_turn());
@@ -203,7 +206,7 @@ mod tests {
         assert!(state.take_turn().is_none());
         // A crash after a turn, before the I/O task has taken it: it has happened.
         assert!(state.begin_turn());
-        state.finish_turn(turn(2));
+        state.finish_turn(turn(2), Box::new(Lines(2)));
         assert_eq!(after_restart(), (Some(2), false));
         assert!(!state.begin_turn(), "the input would be handled twice");
         assert_eq!(state.take_turn().map(|turn| turn.consumed), Some(2));

@@ -1,8 +1,7 @@
-//! The socket of a connection, with or without TLS, and the output that waits for it.
+//! The socket of a connection, with or without TLS.
 
 use std::{
     cell::RefCell,
-    collections::VecDeque,
     future::poll_fn,
     io,
     pin::Pin,
@@ -10,10 +9,10 @@ use std::{
     time::Duration,
 };
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt, Interest, ReadBuf},
+    io::{AsyncRead, AsyncWriteExt, Interest, ReadBuf},
     net::TcpStream,
 };
 use tokio_rustls::{LazyConfigAcceptor, rustls::server::Acceptor, server::TlsStream};
@@ -71,17 +70,8 @@ impl Stream {
             Self::Tls(stream) => Pin::new(stream).poll_read(context, &mut buffer),
             Self::Closed => Poll::Ready(Ok(())),
         })?;
-        let received = buffer.filled();
-        Poll::Ready(Ok(match (unread.is_empty(), received.is_empty()) {
-            (_, true) => None,
-            (true, false) => Some(Bytes::copy_from_slice(received)),
-            (false, false) => {
-                let mut joined = BytesMut::with_capacity(unread.len() + received.len());
-                joined.extend_from_slice(unread);
-                joined.extend_from_slice(received);
-                Some(joined.freeze())
-            }
-        }))
+        let received = Some(buffer.filled()).filter(|it| !it.is_empty());
+        Poll::Ready(Ok(received.map(|it| [unread, it].concat().into())))
     }
 
     fn socket(&self) -> Option<&TcpStream> {
@@ -112,16 +102,15 @@ impl Stream {
         }
     }
 
-    async fn write(&mut self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
-        let written = poll_fn(|context| match self {
-            Self::Plain(socket) => Pin::new(socket).poll_write_vectored(context, slices),
-            Self::Tls(stream) => Pin::new(stream).poll_write_vectored(context, slices),
-            Self::Closed => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
-        })
-        .await?;
-        match written {
-            0 => Err(io::ErrorKind::WriteZero.into()),
-            written => Ok(written),
+    /// Sends all of `output`.
+    pub(crate) async fn write(&mut self, output: &[u8]) -> io::Result<()> {
+        match self {
+            Self::Plain(socket) => socket.write_all(output).await,
+            Self::Tls(stream) => {
+                stream.write_all(output).await?;
+                stream.flush().await
+            }
+            Self::Closed => Err(io::ErrorKind::NotConnected.into()),
         }
     }
 
@@ -146,89 +135,6 @@ impl Stream {
             Self::Plain(socket) => socket.shutdown().await,
             Self::Tls(stream) => stream.shutdown().await,
             Self::Closed => Ok(()),
-        }
-    }
-}
-
-/// The most slices of one system call. Linux allows 1,024; replies to pipelined commands rarely need more than a few.
-const MAX_SLICES: usize = 32;
-
-/// Output that was not sent yet.
-#[derive(Default)]
-pub(crate) struct OutputQueue {
-    slices: VecDeque<Bytes>,
-    length: usize,
-}
-
-impl OutputQueue {
-    pub(crate) fn push(&mut self, slice: Bytes) {
-        if !slice.is_empty() {
-            self.length += slice.len();
-            self.slices.push_back(slice);
-        }
-    }
-
-    /// Removes everything.
-    pub(crate) fn take(&mut self) -> impl Iterator<Item = Bytes> + use<> {
-        std::mem::take(self).slices.into_iter()
-    }
-
-    /// The length in bytes.
-    pub(crate) const fn len(&self) -> usize {
-        self.length
-    }
-
-    /// Sends everything. Can be cancelled and called again.
-    pub(crate) async fn write_to(&mut self, stream: &mut Stream) -> io::Result<()> {
-        while self.length > 0 {
-            let written = {
-                let mut slices = [io::IoSlice::new(&[]); MAX_SLICES];
-                let count = self.slices.len().min(MAX_SLICES);
-                for (slot, slice) in slices.iter_mut().zip(&self.slices) {
-                    *slot = io::IoSlice::new(slice);
-                }
-                stream.write(slices.get(..count).unwrap_or_default()).await?
-            };
-            self.remove(written);
-        }
-        // An idle connection keeps no buffer.
-        self.slices = VecDeque::new();
-        match stream {
-            Stream::Tls(stream) => stream.flush().await,
-            Stream::Plain(_) | Stream::Closed => Ok(()),
-        }
-    }
-
-    fn remove(&mut self, mut written: usize) {
-        self.length = self.length.saturating_sub(written);
-        while let Some(first) = self.slices.front_mut() {
-            if written < first.len() {
-                first.advance(written);
-                return;
-            }
-            written -= first.len();
-            self.slices.pop_front();
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn removes_any_number_of_written_bytes() {
-        let slices = ["one", "", "two", "threes"];
-        let all = slices.concat();
-        for written in 0..=all.len() {
-            let mut output = OutputQueue::default();
-            for slice in slices {
-                output.push(Bytes::from_static(slice.as_bytes()));
-            }
-            output.remove(written);
-            let left: Vec<u8> = output.slices.iter().flatten().copied().collect();
-            assert_eq!(left, &all.as_bytes()[written..], "{written}");
-            assert_eq!(output.len(), left.len());
         }
     }
 }

@@ -19,7 +19,7 @@ use rustls::{
 pub use self::{
     certificate::{Certificate, Validity},
     client::ClientIdentity,
-    handshake::{ChannelBindings, Handshake},
+    handshake::Handshake,
     issued::IssuedCertificates,
     listener::{Certificates, ListenerTls, TlsSettings},
 };
@@ -50,13 +50,32 @@ pub enum TlsError {
     Unusable(#[from] rustls::Error),
 }
 
-/// The lowest allowed version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MinVersion {
-    /// TLS 1.2 (RFC 8996 forbids older versions).
-    Tls12,
-    /// TLS 1.3.
-    Tls13,
+/// How a listener uses TLS.
+#[derive(Clone)]
+pub enum Security {
+    /// Without TLS.
+    Plain,
+    /// TLS starts after a command of the client.
+    StartTls(Arc<ListenerTls>),
+    /// TLS starts with the connection.
+    Implicit(Arc<ListenerTls>),
+}
+
+impl Security {
+    /// Whether the listener offers STARTTLS.
+    #[must_use]
+    pub const fn is_starttls(&self) -> bool {
+        matches!(self, Self::StartTls(_))
+    }
+
+    /// The TLS configuration, if there is one.
+    #[must_use]
+    pub const fn tls(&self) -> Option<&Arc<ListenerTls>> {
+        match self {
+            Self::Plain => None,
+            Self::StartTls(tls) | Self::Implicit(tls) => Some(tls),
+        }
+    }
 }
 
 /// Reads certificates of authorities in PEM.

@@ -17,11 +17,12 @@ use std::{
     },
 };
 
-use bytes::Bytes;
 use message::{id::ConnectionId, time::Timestamp};
 use runtime::clock::Clock;
 use store::record::ban::Network;
 use tokio::sync::mpsc;
+
+use crate::ExpectedInput;
 
 /// Traces that may run at the same time.
 pub const MAX_TRACES: usize = 8;
@@ -41,17 +42,6 @@ pub enum TracedProtocol {
     Imap,
     /// ManageSieve.
     ManageSieve,
-}
-
-/// What the next input of a session is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExpectedInput {
-    /// A command.
-    Command,
-    /// A SASL response.
-    Credentials,
-    /// Message data, or input that is ignored.
-    Data,
 }
 
 /// A line of a trace.
@@ -218,8 +208,7 @@ impl TraceWriter {
     }
 
     /// Output of the session. `is_continued`: it belongs to an earlier reply, which in POP3 is a message.
-    pub(crate) fn sent(&mut self, output: &[Bytes], is_continued: bool) {
-        let output = output.concat();
+    pub(crate) fn sent(&mut self, output: &[u8], is_continued: bool) {
         if output.is_empty() {
             return;
         }
@@ -227,7 +216,7 @@ impl TraceWriter {
             TracedProtocol::Smtp => MAX_REPLY_LINES,
             // A literal is a script.
             TracedProtocol::ManageSieve if output.starts_with(b"{") => 1,
-            TracedProtocol::ManageSieve if mask::is_one_string(&output) => {
+            TracedProtocol::ManageSieve if mask::is_one_string(output) => {
                 return self.write(SERVER, mask::MASKED.to_owned());
             }
             TracedProtocol::ManageSieve => MAX_REPLY_LINES,
@@ -235,11 +224,11 @@ impl TraceWriter {
             // After the first line there is a message, or a long list.
             TracedProtocol::Pop3 => 1,
             TracedProtocol::Imap => {
-                let lines = self.framing.replies(&output);
+                let lines = self.framing.replies(output);
                 return lines.into_iter().for_each(|line| self.write(SERVER, line));
             }
         };
-        let mut rest = output.as_slice();
+        let mut rest = output;
         for _ in 0..shown {
             let (line, after) = mask::split_line(rest);
             self.write(SERVER, mask::reply(self.protocol, line));
@@ -329,16 +318,13 @@ mod tests {
         let mut reader = add(&traces, TracedProtocol::Smtp, "192.0.2.7");
         let mut writer = start(&traces, TracedProtocol::Smtp).unwrap();
         writer.note("connected");
-        writer.sent(&[Bytes::from_static(b"220 mx ESMTP\r\n")], false);
+        writer.sent(b"220 mx ESMTP\r\n", false);
         writer.received(ExpectedInput::Command, b"auth plain AGFubmEAc2VjcmV0\r\n");
-        writer.sent(
-            &[Bytes::from_static(b"235-a\r\n"), Bytes::from_static(b"235 b\r\n")],
-            false,
-        );
+        writer.sent(b"235-a\r\n235 b\r\n", false);
         writer.received(ExpectedInput::Command, b"DATA\r\n");
         writer.received(ExpectedInput::Data, &[b'x'; 100]);
         writer.received(ExpectedInput::Data, &[b'x'; 50]);
-        writer.sent(&[Bytes::from_static(b"250 Ok\r\n")], false);
+        writer.sent(b"250 Ok\r\n", false);
         writer.received(ExpectedInput::Credentials, b"c2VjcmV0\r\n");
         writer.received(ExpectedInput::Command, b"");
         writer.sent(&[], false);
@@ -369,7 +355,7 @@ mod tests {
             ("GETSCRIPT \"a\"\r\n", "{6}\r\nsecret\r\nOK\r\n"),
         ] {
             writer.received(ExpectedInput::Command, command.as_bytes());
-            writer.sent(&[reply.into()], false);
+            writer.sent(reply.as_bytes(), false);
         }
         let expected = [
             "C: authenticate \"PLAIN\" ***",
@@ -389,14 +375,8 @@ mod tests {
         let mut reader = add(&traces, TracedProtocol::Pop3, "192.0.2.7");
         let mut writer = start(&traces, TracedProtocol::Pop3).unwrap();
         writer.received(ExpectedInput::Command, b"RETR 1\r\n");
-        writer.sent(
-            &[
-                Bytes::from_static(b"+OK 20 octets\r\n"),
-                Bytes::from_static(b"Subject: x\r\n\r\n"),
-            ],
-            false,
-        );
-        writer.sent(&[Bytes::from_static(b"+OK this is mail\r\n.\r\n")], true);
+        writer.sent(b"+OK 20 octets\r\nSubject: x\r\n\r\n", false);
+        writer.sent(b"+OK this is mail\r\n.\r\n", true);
         assert_eq!(
             lines(&mut reader),
             ["C: RETR 1", "S: +OK 20 octets", "S: <14 bytes>", "S: <21 bytes>"]
@@ -440,7 +420,7 @@ mod tests {
             ),
         ] {
             writer.received(ExpectedInput::Command, input.as_bytes());
-            writer.sent(&[Bytes::from(output)], input.is_empty());
+            writer.sent(output.as_bytes(), input.is_empty());
             assert_eq!(lines(&mut reader).join("|"), expected);
         }
     }
@@ -455,7 +435,7 @@ mod tests {
         }
         assert_eq!(lines(&mut reader).len(), MAX_WAITING);
         assert_eq!((reader.dropped(), reader.dropped()), (5, 0));
-        writer.sent(&[Bytes::from(b"250-x\r\n".repeat(1000))], false);
+        writer.sent(&b"250-x\r\n".repeat(1000), false);
         assert_eq!(lines(&mut reader).len(), MAX_REPLY_LINES + 1);
     }
 }

@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
-use auth::{LoginName, LoginStep};
+use auth::{LoginName, LoginRequest, LoginStep};
 use bytes::Bytes;
-use connection::sasl::{Channel, Logins, Sasl};
+use connection::{
+    SessionSettings,
+    sasl::{Logins, Sasl},
+};
 use filter::MailAction;
 use imap::{
     ImapError, ImapSettings, NumberSet, Result,
     backend::{
-        Backend, CopiedUids, CopyRequest, ListChange, LoginRequest, MailboxInfo, MailboxRef, MessageContent,
+        Backend, CopiedUids, CopyRequest, ListChange, MailboxInfo, MailboxRef, MessageContent,
         MessageDetails, MessageSource, Pending,
     },
     view::{MailboxCounters, MailboxView},
@@ -43,9 +46,7 @@ use crate::{
 /// What every IMAP session of a listener needs.
 pub struct Parts {
     /// Limits and mechanisms.
-    pub settings: Arc<ImapSettings>,
-    /// The same for clients on this machine.
-    pub loopback_settings: Arc<ImapSettings>,
+    pub settings: SessionSettings<ImapSettings>,
     /// Store, clock, ids and threads.
     pub node: Node,
     /// The accounts, log-ins and rate limits.
@@ -62,7 +63,6 @@ pub(crate) struct StoreBackend {
     pub(crate) parts: Arc<Parts>,
     pub(crate) user: Option<(TenantId, AccountId)>,
     pub(crate) sasl: Sasl,
-    pub(crate) channel: Channel,
     pub(crate) watch: SessionWatch,
     pub(crate) commits: Commits,
 }
@@ -218,14 +218,7 @@ impl MessageSource for StoreBackend {
 impl Backend for StoreBackend {
     fn log_in(&mut self, request: LoginRequest) -> Pending<'_, LoginStep> {
         Box::pin(async move {
-            let channel = std::mem::take(&mut self.channel);
-            let step = match request {
-                LoginRequest::Password(name, password) => self.sasl.password(&name, password, "LOGIN").await,
-                LoginRequest::Begin(mechanism, initial) => {
-                    self.sasl.begin(mechanism, initial.as_ref(), channel).await
-                }
-                LoginRequest::Response(response) => self.sasl.respond(&response).await,
-            };
+            let step = self.sasl.step(request).await;
             if let LoginStep::Accepted(login) = &step {
                 self.set_user(login.account);
             }

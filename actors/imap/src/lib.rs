@@ -1,8 +1,9 @@
-//! The session actor of an IMAP connection: runs the turns of an [`imap::Session`] against the store, on the thread pool.
+//! IMAP sessions. An [`ImapSession`] runs the turns of an [`ImapServer`] on the thread pool. `backend.rs` gives it the store:
+//! `commits.rs` changes messages, `content.rs` reads them, `views.rs` caches the message lists that sessions share, and
+//! `watchers.rs` wakes sessions when a mailbox changes.
 //!
-//! Supervised by `/listeners/<name>/connections`. If it dies, the I/O task keeps the connection and it restarts from the last
-//! turn. The command of the lost turn gets `NO [SERVERBUG]`, except an APPEND, COPY or MOVE that was committed. A message that
-//! is being sent continues at the same octet, and IDLE goes on.
+//! If a session crashes, the current command gets `NO [SERVERBUG]`, except an APPEND, COPY or MOVE that was committed. A message
+//! that is being sent continues at the same octet, and IDLE goes on.
 
 mod backend;
 mod commits;
@@ -11,22 +12,18 @@ mod errors;
 mod views;
 mod watchers;
 
-use std::{
-    sync::{Arc, Weak},
-    task::Wake,
-};
+use std::{sync::Arc, task::Wake};
 
+use config::{Config, Listener};
 use connection::{
-    ConnectionState, Input, Next, Protocol, Request, Security, Turn,
-    listener::refusal::RefusalReplies,
-    sasl::{self, Channel, Origin, Sasl},
-    trace::{ExpectedInput, TracedProtocol},
+    ConnectionState, ExpectedInput, Input, Next, ProtocolInfo, Security, Session, SessionContext,
+    SessionSettings, Turn, listener::refusal::RefusalReplies, sasl::Sasl, trace::TracedProtocol,
 };
-use imap::{AfterTurn, ImapInput, ImapSettings, Session};
+use imap::{AfterTurn, ImapInput, ImapOutput, ImapServer, ImapSettings};
 use limits::Offence;
-use ractor_cluster_derive::RactorMessage;
-use supervision::{Actor, ActorError, Context, Drained, Inspection};
-use tokio::time::Instant;
+use message::Tick;
+use store::record::directory::Protocol;
+use supervision::{ActorError, Inspection};
 
 pub use self::{
     backend::Parts,
@@ -39,40 +36,14 @@ use self::{
     commits::{Commits, TurnJournal},
 };
 
-/// The protocol of a listener.
-pub struct Imap;
-
-impl Protocol for Imap {
-    type Session = ImapSession;
-    type Msg = Msg;
-    type Parts = Parts;
-    type Checkpoint = Checkpoint;
-    const TRACED: TracedProtocol = TracedProtocol::Imap;
-    const SESSION_LOST: &'static [u8] = b"* BYE [SERVERBUG] internal error\r\n";
-    const REFUSALS: RefusalReplies = RefusalReplies {
-        too_busy: b"* BYE [UNAVAILABLE] too busy, try again later\r\n",
-        banned: b"* BYE [UNAVAILABLE] your address is refused at present\r\n",
-        closing: b"* BYE [UNAVAILABLE] shutting down\r\n",
-    };
-    const OPENED: &'static telemetry::metric::Counter = &telemetry::IMAP_CONNECTIONS_OPENED;
-    const OPEN: &'static telemetry::metric::Gauge = &telemetry::IMAP_CONNECTIONS_OPEN;
-    const KEEPALIVE: bool = true;
-    const QUICK_ACK: bool = true;
-}
-
-/// The settings for clients of a listener, or for its clients on this machine.
+/// The settings of the sessions of a listener.
 #[must_use]
-pub fn settings(
-    config: &config::Config,
-    listener: &config::Listener,
-    security: &Security,
-    loopback: bool,
-) -> ImapSettings {
+pub fn settings(config: &Config, listener: &Listener, security: &Security) -> SessionSettings<ImapSettings> {
     let imap = &config.imap;
-    ImapSettings {
+    SessionSettings::new(config, listener, |mechanisms| ImapSettings {
         hostname: config.server.hostname.as_str().to_owned(),
-        starttls: matches!(security, Security::StartTls(_)),
-        mechanisms: sasl::mechanisms(config, listener, loopback),
+        starttls: security.is_starttls(),
+        mechanisms,
         max_line: imap.max_line_size.as_bytes() as usize,
         max_message: imap.max_message_size.as_bytes(),
         max_errors: imap.max_errors,
@@ -80,43 +51,25 @@ pub fn settings(
         login_timeout: imap.login_timeout,
         idle_timeout: imap.idle_timeout,
         keepalive: imap.keepalive,
-    }
-}
-
-/// The messages of an IMAP session.
-#[derive(RactorMessage)]
-pub enum Msg {
-    /// The client has sent something, or something has happened to the connection or the mailbox.
-    Turn(Request),
-}
-
-impl From<Request> for Msg {
-    fn from(request: Request) -> Self {
-        Self::Turn(request)
-    }
+    })
 }
 
 /// The state of a session after a turn, from which it continues after a crash.
 #[derive(Clone)]
-pub struct Checkpoint {
-    session: Arc<Session>,
+struct Checkpoint {
+    server: Arc<ImapServer>,
     journal: TurnJournal,
 }
 
 impl connection::Checkpoint for Checkpoint {
     fn is_ready(&self, input: &[u8]) -> bool {
-        self.session.is_ready(input)
-    }
-
-    /// An incomplete upload deletes itself when the actor ends.
-    fn is_between_commands(&self) -> bool {
-        true
+        self.server.is_ready(input)
     }
 
     fn expects(&self) -> ExpectedInput {
-        if self.session.is_authenticating() {
+        if self.server.is_authenticating() {
             ExpectedInput::Credentials
-        } else if self.session.is_in_literal() {
+        } else if self.server.is_in_literal() {
             ExpectedInput::Data
         } else {
             ExpectedInput::Command
@@ -124,204 +77,154 @@ impl connection::Checkpoint for Checkpoint {
     }
 }
 
-/// What one IMAP session needs.
-pub type Args = connection::Args<Imap>;
-
 /// An IMAP session.
-pub struct ImapSession;
-
-/// Its state.
-pub struct State {
-    args: Args,
-    checkpoint: Checkpoint,
+pub struct ImapSession {
+    parts: Arc<Parts>,
+    connection: Arc<ConnectionState>,
+    state: Checkpoint,
     /// On the thread pool during a turn.
     backend: Option<Box<StoreBackend>>,
 }
 
-/// Gives the session [`Input::Wake`].
-struct ConnectionWaker(Weak<ConnectionState<Checkpoint>>);
+impl Session for ImapSession {
+    type Parts = Parts;
 
-impl Wake for ConnectionWaker {
-    fn wake(self: Arc<Self>) {
-        if let Some(connection) = self.0.upgrade() {
-            connection.wake();
-        }
-    }
-}
+    const PROTOCOL: &'static ProtocolInfo = &ProtocolInfo {
+        class: "imap_session",
+        traced: TracedProtocol::Imap,
+        session_lost: b"* BYE [SERVERBUG] internal error\r\n",
+        refusals: RefusalReplies {
+            too_busy: b"* BYE [UNAVAILABLE] too busy, try again later\r\n",
+            banned: b"* BYE [UNAVAILABLE] your address is refused at present\r\n",
+            closing: b"* BYE [UNAVAILABLE] shutting down\r\n",
+        },
+        opened: &telemetry::IMAP_CONNECTIONS_OPENED,
+        open: &telemetry::IMAP_CONNECTIONS_OPEN,
+        keepalive: true,
+        quick_ack: true,
+    };
 
-impl Actor for ImapSession {
-    const CLASS: &'static str = "imap_session";
-    type Msg = Msg;
-    type Args = Args;
-    type State = State;
-
-    async fn pre_start(_: &Context<Msg>, args: Args) -> Result<State, ActorError> {
-        let parts = &args.parts;
-        // The wake-up makes a restarted session watch its mailbox again.
-        let mut checkpoint = args
-            .shared
-            .checkpoint()
-            .inspect(|_| args.shared.wake())
-            .unwrap_or_else(|| {
-                let is_local = args.peer.ip().to_canonical().is_loopback();
-                let settings = if is_local {
-                    &parts.loopback_settings
-                } else {
-                    &parts.settings
-                };
-                Checkpoint {
-                    session: Arc::new(Session::new(Arc::clone(settings), parts.node.clock.tick())),
-                    journal: TurnJournal::default(),
-                }
-            });
-        if args.shared.is_interrupted() {
-            Arc::make_mut(&mut checkpoint.session).recover();
-        }
-        let origin = Origin {
-            peer: args.peer,
-            connection: args.connection,
-            protocol: store::record::directory::Protocol::Imap,
-        };
-        let mut backend = Box::new(StoreBackend {
-            parts: Arc::clone(parts),
-            user: None,
-            sasl: Sasl::new(origin, parts.logins.clone()),
-            channel: Channel::default(),
-            watch: parts
-                .watchers
-                .watch(Arc::new(ConnectionWaker(Arc::downgrade(&args.shared))).into()),
-            commits: Commits::new(
-                parts.node.clone(),
-                checkpoint.journal.clone(),
-                args.shared.is_interrupted(),
-            ),
+    fn start(parts: Arc<Parts>, connection: Arc<ConnectionState>) -> Self {
+        let mut state = connection.checkpoint().unwrap_or_else(|| {
+            let settings = parts.settings.for_peer(connection.peer.ip());
+            Checkpoint {
+                server: Arc::new(ImapServer::new(settings, parts.node.clock.tick())),
+                journal: TurnJournal::default(),
+            }
         });
-        if let Some(account) = checkpoint.session.user() {
+        let has_crashed = connection.is_interrupted();
+        if has_crashed {
+            Arc::make_mut(&mut state.server).recover();
+        }
+        let mut backend = Box::new(StoreBackend {
+            parts: Arc::clone(&parts),
+            user: None,
+            sasl: Sasl::new(&parts.logins, &connection, Protocol::Imap),
+            watch: parts.watchers.watch(Arc::clone(&connection).into()),
+            commits: Commits::new(parts.node.clone(), state.journal.clone(), has_crashed),
+        });
+        if let Some(account) = state.server.user() {
             backend.set_user(account);
+            // The session was restarted, and must watch its mailbox again.
+            connection.wake_by_ref();
         }
-        Ok(State {
-            args,
-            checkpoint,
+        Self {
+            parts,
+            connection,
+            state,
             backend: Some(backend),
-        })
-    }
-
-    async fn handle(_: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        let Msg::Turn(Request { input, reply }) = msg;
-        if state.args.shared.begin_turn() {
-            // Boxed, so that an idle session does not keep the memory of a turn.
-            let turn = Box::pin(state.turn(input)).await?;
-            state.args.shared.finish_turn(turn);
         }
-        reply.send(());
-        Ok(())
     }
 
-    async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
-        // The I/O task ends the session at the next command boundary, and with itself this actor.
-        state.args.shared.drain();
-        Ok(Drained::Later)
-    }
-
-    fn inspect(state: &State) -> Inspection {
-        let session = &state.checkpoint.session;
-        let activity = match session.user() {
-            None => "waits for a log-in",
-            Some(_) if session.is_idle() => "waits in IDLE",
-            Some(_) if session.is_searching() => "searches",
-            Some(_) if session.is_appending() => "receives a message",
-            Some(_) => "waits for a command",
-        };
-        sasl::inspect(&state.args.parts.logins, session.user())
-            .with("peer", state.args.peer.to_string())
-            .with("connection", state.args.connection.to_string())
-            .with("mailbox", session.mailbox().map(|mailbox| mailbox.id.to_string()))
-            .with("state", activity)
-    }
-}
-
-impl State {
-    async fn turn(&mut self, input: Input) -> Result<Turn<Checkpoint>, ActorError> {
-        let Args { parts, shared, .. } = &self.args;
-        let mut session = Session::clone(&self.checkpoint.session);
-        let mut backend = self
-            .backend
-            .take()
-            .ok_or_else(|| ActorError::because("two turns at once"))?;
-        let (now, tls, ending) = (parts.node.clock.tick(), shared.tls(), self.ending());
-        if session.user().is_none() {
-            backend.channel = Channel::of(tls.as_deref(), &parts.settings.mechanisms);
-        }
+    async fn turn(&mut self, _: &SessionContext, input: Input) -> Result<Turn, ActorError> {
+        let now = self.parts.node.clock.tick();
         let is_command = matches!(input, Input::Bytes(_));
-        let may_block = session.user().is_some();
-        let turn = async move {
-            let input = match (&input, ending) {
-                (_, Some(reason)) if !matches!(input, Input::Continue) || session.is_searching() => {
-                    ImapInput::End(reason)
-                }
-                (Input::Continue, _) => ImapInput::Continue,
-                (Input::Start, _) => ImapInput::Connected(sasl::security(tls.as_deref())),
-                (Input::Secured(tls), _) => ImapInput::Secured(sasl::security(Some(tls))),
-                (Input::Bytes(octets), _) => ImapInput::Received(octets),
-                (Input::Timeout, _) => ImapInput::Timeout,
-                (Input::Wake | Input::Drain | Input::Gone, _) => ImapInput::Changed,
-            };
-            (
-                session.turn(input, now, &mut *backend).await,
-                Arc::new(session),
-                backend,
-            )
-        };
-        let (output, session, mut backend) = match may_block {
-            true => parts.node.reads.drive(turn).await?,
-            false => Box::pin(turn).await,
-        };
-        backend.commits.end_turn();
-        (self.checkpoint.session, self.backend) = (session, Some(backend));
-
+        let output = self.run(input, now).await?;
+        let (parts, connection, server) = (&self.parts, &self.connection, &self.state.server);
         if is_command {
             telemetry::IMAP_COMMANDS_TIME.took(parts.node.clock.tick().since(now));
         }
         // A user's faulty client must not get the address of a whole office banned.
-        if output.is_malformed && !may_block {
-            parts
-                .logins
-                .limits
-                .offences(self.args.peer.ip(), Offence::ErrorReply, 1);
+        if output.is_malformed && server.user().is_none() {
+            let limits = &parts.logins.limits;
+            limits.offence(connection.peer.ip(), Offence::ErrorReply);
+        }
+        // The request to drain may have come during an APPEND.
+        if output.then == AfterTurn::Read && connection.is_draining() && !server.is_appending() {
+            connection.wake_by_ref();
         }
         Ok(Turn {
             consumed: output.consumed,
-            output: vec![output.octets.into()],
+            output: output.octets,
             next: match output.then {
-                AfterTurn::Read => {
-                    // The request to drain may have come during an APPEND.
-                    if shared.is_draining() && !self.checkpoint.session.is_appending() {
-                        shared.wake();
-                    }
-                    Next::Read
-                }
+                AfterTurn::Read => Next::Read,
                 AfterTurn::Continue => Next::Continue,
                 AfterTurn::StartTls => Next::StartTls,
                 AfterTurn::Compress => Next::Compress,
                 AfterTurn::Close => Next::Close,
             },
             deadline: output.deadline,
-            checkpoint: self.checkpoint.clone(),
         })
+    }
+
+    fn checkpoint(&self) -> Box<dyn connection::Checkpoint> {
+        Box::new(self.state.clone())
+    }
+
+    fn inspect(&self) -> Inspection {
+        let server = &self.state.server;
+        let activity = match server.user() {
+            None => "waits for a log-in",
+            Some(_) if server.is_idle() => "waits in IDLE",
+            Some(_) if server.is_searching() => "searches",
+            Some(_) if server.is_appending() => "receives a message",
+            Some(_) => "waits for a command",
+        };
+        let client = self.backend.as_ref().map(|it| it.sasl.inspect(server.user()));
+        client
+            .unwrap_or_default()
+            .with("mailbox", server.mailbox().map(|mailbox| mailbox.id.to_string()))
+            .with("state", activity)
+    }
+}
+
+impl ImapSession {
+    /// Runs a turn of the protocol. After the log-in that reads the store, so it runs on the thread pool.
+    async fn run(&mut self, input: Input, now: Tick) -> Result<ImapOutput, ActorError> {
+        let mut server = ImapServer::clone(&self.state.server);
+        let backend = self.backend.take();
+        let mut backend = backend.ok_or_else(|| ActorError::because("two turns at once"))?;
+        let (security, ending) = (self.connection.security(), self.ending());
+        let turn = Box::pin(async move {
+            let input = match (&input, ending) {
+                (_, Some(reason)) if !matches!(input, Input::Continue) || server.is_searching() => {
+                    ImapInput::End(reason)
+                }
+                (Input::Continue, _) => ImapInput::Continue,
+                (Input::Start, _) => ImapInput::Connected(security),
+                (Input::Secured, _) => ImapInput::Secured(security),
+                (Input::Bytes(octets), _) => ImapInput::Received(octets),
+                (Input::Timeout, _) => ImapInput::Timeout,
+                (Input::Wake | Input::Drain | Input::Gone, _) => ImapInput::Changed,
+            };
+            let output = server.turn(input, now, &mut *backend).await;
+            (output, Arc::new(server), backend)
+        });
+        let (output, server, mut backend) = match self.state.server.user() {
+            Some(_) => self.parts.node.reads.drive(turn).await?,
+            None => turn.await,
+        };
+        backend.commits.end_turn();
+        (self.state.server, self.backend) = (server, Some(backend));
+        Ok(output)
     }
 
     /// Why the session must end now. A shutdown waits for a message that is being received.
     fn ending(&self) -> Option<&'static str> {
-        let (session, directory) = (
-            &self.checkpoint.session,
-            self.args.parts.logins.directory.snapshot(),
-        );
-        if session
-            .user()
-            .is_some_and(|user| directory.is_suspended(user) || directory.tenant(user).is_none())
-        {
+        let server = &self.state.server;
+        if server.user().is_some_and(|it| self.parts.logins.is_revoked(it)) {
             return Some("your log-in has ended");
         }
-        (self.args.shared.is_draining() && !session.is_appending()).then_some("[UNAVAILABLE] shutting down")
+        (self.connection.is_draining() && !server.is_appending()).then_some("[UNAVAILABLE] shutting down")
     }
 }

@@ -244,6 +244,9 @@ impl Limits {
 
     /// Counts several offences of a client.
     pub fn offences(&self, peer: IpAddr, offence: Offence, times: u32) {
+        if times == 0 {
+            return;
+        }
         let Some(network) = self.count_offences(peer, offence, times) else {
             return;
         };

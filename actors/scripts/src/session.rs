@@ -1,65 +1,43 @@
 //! A ManageSieve session: runs the server of one connection, and reads and changes scripts for it.
 //!
-//! Supervised by `/listeners/<name>/connections`. If it dies, the I/O task keeps the connection and the session continues from its
-//! last turn. The command during which it died gets `NO (TRYLATER)`; its change is made wholly or not at all.
+//! If it crashes, the current command gets `NO (TRYLATER)`; its change is made wholly or not at all.
 
-use std::{fmt::Display, sync::Arc};
+use std::{fmt::Display, net::SocketAddr, sync::Arc};
 
+use config::{Config, Listener};
 use connection::{
-    Input, Next, Protocol, Request, Security, Turn,
+    ConnectionState, ExpectedInput, Input, Next, ProtocolInfo, Security, Session, SessionContext,
+    SessionSettings, Turn,
     listener::refusal::RefusalReplies,
-    sasl::{self, Channel, Logins, Origin, Sasl},
-    trace::{ExpectedInput, TracedProtocol},
+    sasl::{Logins, Sasl},
+    trace::TracedProtocol,
 };
 use limits::Offence;
 use managesieve::{
     ManageSieveEvent, ManageSieveServer, ManageSieveSettings, ScriptAnswer, ScriptRefusal, ScriptRequest,
 };
 use message::{AccountId, TenantId};
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     apply::Rejected,
     command::{ChangeScripts, Command, ScriptChange},
     propose::ProposeError,
     read::script::{read_script, script_list},
-    record::script::MAX_SCRIPTS,
+    record::{directory::Protocol, script::MAX_SCRIPTS},
     view::View,
 };
-use supervision::{Actor, ActorError, Address, Context, Drained, Inspection};
-use tokio::time::Instant;
+use supervision::{ActorError, Address, Inspection};
 
-/// The protocol of a listener.
-pub struct ManageSieve;
-
-impl Protocol for ManageSieve {
-    type Session = ManageSieveSession;
-    type Msg = Msg;
-    type Parts = Parts;
-    type Checkpoint = Checkpoint;
-    const TRACED: TracedProtocol = TracedProtocol::ManageSieve;
-    const SESSION_LOST: &'static [u8] = b"BYE (TRYLATER) \"local error\"\r\n";
-    const REFUSALS: RefusalReplies = RefusalReplies {
-        too_busy: b"BYE (TRYLATER) \"too busy\"\r\n",
-        banned: b"BYE (TRYLATER) \"your address is refused at present\"\r\n",
-        closing: b"BYE (TRYLATER) \"shutting down\"\r\n",
-    };
-    const OPENED: &'static telemetry::metric::Counter = &telemetry::MANAGESIEVE_CONNECTIONS_OPENED;
-    const OPEN: &'static telemetry::metric::Gauge = &telemetry::MANAGESIEVE_CONNECTIONS_OPEN;
-    const QUICK_ACK: bool = true;
-}
-
-/// The settings for clients of a listener, or for its clients on this machine.
+/// The settings of the sessions of a listener.
 #[must_use]
 pub fn settings(
-    config: &config::Config,
-    listener: &config::Listener,
+    config: &Config,
+    listener: &Listener,
     security: &Security,
-    loopback: bool,
-) -> ManageSieveSettings {
-    ManageSieveSettings {
-        starttls: matches!(security, Security::StartTls(_)),
-        mechanisms: sasl::mechanisms(config, listener, loopback),
+) -> SessionSettings<ManageSieveSettings> {
+    SessionSettings::new(config, listener, |mechanisms| ManageSieveSettings {
+        starttls: security.is_starttls(),
+        mechanisms,
         extensions: sieve::EXTENSIONS,
         max_redirects: sieve::MAX_REDIRECTS,
         max_script: sieve::MAX_SCRIPT_OCTETS,
@@ -67,33 +45,16 @@ pub fn settings(
         max_failed_logins: config.imap.max_failed_logins,
         login_timeout: config.imap.login_timeout,
         idle_timeout: config.imap.idle_timeout,
-    }
-}
-
-/// The messages of a session.
-#[derive(RactorMessage)]
-pub enum Msg {
-    /// The client has sent something, or something has happened to the connection.
-    Turn(Request),
-}
-
-impl From<Request> for Msg {
-    fn from(request: Request) -> Self {
-        Self::Turn(request)
-    }
+    })
 }
 
 /// The state of a session after a turn, from which it continues after a crash.
 #[derive(Clone, Debug)]
-pub struct Checkpoint(ManageSieveServer);
+struct Checkpoint(ManageSieveServer);
 
 impl connection::Checkpoint for Checkpoint {
     fn is_ready(&self, input: &[u8]) -> bool {
         self.0.is_ready(input)
-    }
-
-    fn is_between_commands(&self) -> bool {
-        true
     }
 
     fn expects(&self) -> ExpectedInput {
@@ -108,9 +69,7 @@ impl connection::Checkpoint for Checkpoint {
 /// What every session of a listener needs.
 pub struct Parts {
     /// Limits and mechanisms.
-    pub settings: Arc<ManageSieveSettings>,
-    /// The same for clients on this machine.
-    pub loopback_settings: Arc<ManageSieveSettings>,
+    pub settings: SessionSettings<ManageSieveSettings>,
     /// Store, clock, ids and threads.
     pub node: Node,
     /// The accounts, log-ins and rate limits.
@@ -119,137 +78,100 @@ pub struct Parts {
     pub directory_keeper: Address<directory::Msg>,
 }
 
-/// What one session needs.
-pub type Args = connection::Args<ManageSieve>;
-
 /// A ManageSieve session.
-pub struct ManageSieveSession;
-
-/// Its state.
-pub struct State {
-    args: Args,
+pub struct ManageSieveSession {
+    parts: Arc<Parts>,
+    connection: Arc<ConnectionState>,
     server: ManageSieveServer,
     sasl: Sasl,
 }
 
-impl Actor for ManageSieveSession {
-    const CLASS: &'static str = "managesieve_session";
-    type Msg = Msg;
-    type Args = Args;
-    type State = State;
+impl Session for ManageSieveSession {
+    type Parts = Parts;
 
-    async fn pre_start(_: &Context<Msg>, args: Args) -> Result<State, ActorError> {
-        let server = match args.shared.checkpoint() {
-            None => greet(&args),
-            Some(Checkpoint(server)) => server.recover(args.shared.is_interrupted()),
-        };
-        let origin = Origin {
-            peer: args.peer,
-            connection: args.connection,
-            protocol: store::record::directory::Protocol::ManageSieve,
-        };
-        let sasl = Sasl::new(origin, args.parts.logins.clone());
-        Ok(State { args, server, sasl })
-    }
-
-    async fn handle(_: &Context<Msg>, Msg::Turn(request): Msg, state: &mut State) -> Result<(), ActorError> {
-        if state.args.shared.begin_turn() {
-            let turn = state.turn(request.input).await;
-            state.args.shared.finish_turn(turn);
-        }
-        request.reply.send(());
-        Ok(())
-    }
-
-    async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
-        state.args.shared.drain();
-        Ok(Drained::Later)
-    }
-
-    fn inspect(state: &State) -> Inspection {
-        let account = state.server.account();
-        sasl::inspect(&state.args.parts.logins, account)
-            .with("peer", state.args.peer.to_string())
-            .with("connection", state.args.connection.to_string())
-            .with(
-                "state",
-                account.map_or("waits for a log-in", |_| "waits for a command"),
-            )
-    }
-}
-
-fn greet(args: &Args) -> ManageSieveServer {
-    let settings = match args.peer.ip().to_canonical().is_loopback() {
-        true => &args.parts.loopback_settings,
-        false => &args.parts.settings,
+    const PROTOCOL: &'static ProtocolInfo = &ProtocolInfo {
+        class: "managesieve_session",
+        traced: TracedProtocol::ManageSieve,
+        session_lost: b"BYE (TRYLATER) \"local error\"\r\n",
+        refusals: RefusalReplies {
+            too_busy: b"BYE (TRYLATER) \"too busy\"\r\n",
+            banned: b"BYE (TRYLATER) \"your address is refused at present\"\r\n",
+            closing: b"BYE (TRYLATER) \"shutting down\"\r\n",
+        },
+        opened: &telemetry::MANAGESIEVE_CONNECTIONS_OPENED,
+        open: &telemetry::MANAGESIEVE_CONNECTIONS_OPEN,
+        keepalive: false,
+        quick_ack: true,
     };
-    let security = sasl::security(args.shared.tls().as_deref());
-    ManageSieveServer::new(Arc::clone(settings), security, args.parts.node.clock.tick())
-}
 
-impl State {
-    async fn turn(&mut self, input: Input) -> Turn<Checkpoint> {
-        let (now, errors) = (self.args.parts.node.clock.tick(), self.server.errors());
+    fn start(parts: Arc<Parts>, connection: Arc<ConnectionState>) -> Self {
+        let server = match connection.checkpoint() {
+            Some(Checkpoint(server)) => server.recover(connection.is_interrupted()),
+            None => {
+                let settings = parts.settings.for_peer(connection.peer.ip());
+                ManageSieveServer::new(settings, connection.security(), parts.node.clock.tick())
+            }
+        };
+        Self {
+            sasl: Sasl::new(&parts.logins, &connection, Protocol::ManageSieve),
+            parts,
+            connection,
+            server,
+        }
+    }
+
+    async fn turn(&mut self, _: &SessionContext, input: Input) -> Result<Turn, ActorError> {
+        let (parts, connection, server) = (&self.parts, &self.connection, &mut self.server);
+        let (now, errors) = (parts.node.clock.tick(), server.errors());
+        let is_revoked = server.account().is_some_and(|it| parts.logins.is_revoked(it));
         let mut consumed = 0;
         match input {
-            _ if self.has_lost_login() => self.server.shut_down("your log-in has ended"),
-            // With implicit TLS the handshake comes after the start of this actor.
-            Input::Start => self.server = greet(&self.args),
-            Input::Bytes(bytes) => consumed = self.server.receive(&bytes, now),
-            Input::Secured(tls) => self.server.tls_established(sasl::security(Some(&tls))),
-            Input::Timeout => self.server.timeout(now),
-            Input::Continue | Input::Drain | Input::Wake | Input::Gone => {}
+            _ if is_revoked => server.shut_down("your log-in has ended"),
+            Input::Bytes(bytes) => consumed = server.receive(&bytes, now),
+            Input::Secured => server.tls_established(connection.security()),
+            Input::Timeout => server.timeout(now),
+            Input::Start | Input::Continue | Input::Drain | Input::Wake | Input::Gone => {}
         }
-        if let Some(event) = self.server.poll() {
-            self.answer(event).await;
+        match server.poll() {
+            Some(ManageSieveEvent::Login(request)) => server.answer_login(self.sasl.step(request).await),
+            Some(ManageSieveEvent::Script(account, request)) => {
+                server.answer_script(execute(parts, connection.peer, account, request).await);
+            }
+            None => {}
         }
-        let Self { args, server, .. } = self;
         if server.errors() > errors {
-            args.parts
-                .logins
-                .limits
-                .offence(args.peer.ip(), Offence::ErrorReply);
+            let limits = &parts.logins.limits;
+            limits.offence(connection.peer.ip(), Offence::ErrorReply);
         }
-        if args.shared.is_draining() {
+        if connection.is_draining() {
             server.shut_down("shutting down");
         }
-        Turn {
+        Ok(Turn {
             consumed,
-            output: vec![server.output().into()],
+            output: server.output().into(),
             next: match (server.has_ended(), server.awaits_tls()) {
                 (true, _) => Next::Close,
                 (false, true) => Next::StartTls,
                 (false, false) => Next::Read,
             },
             deadline: server.deadline(),
-            checkpoint: Checkpoint(server.clone()),
-        }
+        })
     }
 
-    /// Whether the account of the client was suspended or deleted.
-    fn has_lost_login(&self) -> bool {
-        let directory = self.args.parts.logins.directory.snapshot();
-        let is_lost = |account| directory.is_suspended(account) || directory.tenant(account).is_none();
-        self.server.account().is_some_and(is_lost)
+    fn checkpoint(&self) -> Box<dyn connection::Checkpoint> {
+        Box::new(Checkpoint(self.server.clone()))
     }
 
-    async fn answer(&mut self, event: ManageSieveEvent) {
-        let Self { args, server, sasl } = self;
-        match event {
-            ManageSieveEvent::Authenticate(mechanism, initial) => {
-                let channel = Channel::of(args.shared.tls().as_deref(), &args.parts.settings.mechanisms);
-                server.answer_login(sasl.begin(mechanism, initial.as_ref(), channel).await);
-            }
-            ManageSieveEvent::SaslResponse(response) => server.answer_login(sasl.respond(&response).await),
-            ManageSieveEvent::Script(account, request) => {
-                server.answer_script(execute(args, account, request).await)
-            }
-        }
+    fn inspect(&self) -> Inspection {
+        let account = self.server.account();
+        let activity = account.map_or("waits for a log-in", |_| "waits for a command");
+        self.sasl.inspect(account).with("state", activity)
     }
 }
 
 async fn execute(
-    Args { parts, peer, .. }: &Args,
+    parts: &Parts,
+    peer: SocketAddr,
     account: AccountId,
     request: ScriptRequest,
 ) -> Result<ScriptAnswer, ScriptRefusal> {

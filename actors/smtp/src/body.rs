@@ -1,36 +1,22 @@
-//! The text of a message, from its begin to the reply, which is 250 only if the message is durable.
-
-use std::collections::HashSet;
+//! DATA and BDAT: writes the text of a message to the store as it arrives, after a Received field.
 
 use bytes::Bytes;
-use directory::{DirectorySnapshot, Routes};
 use dkim::{MessageSigner, MessageVerifier};
-use inbound::{Findings, HeaderCleaner};
+use inbound::HeaderCleaner;
 use message::{
-    address::{DomainName, EmailAddress, ReversePath},
-    envelope::{BodyKind, Notify},
-    id::MessageId,
+    BodyKind, DomainName, MessageId, ReversePath,
     received::Received,
     submission::{Claims, Supplement},
-    time::Timestamp,
 };
-use operations::Problem;
-use smtp::{Mail, MailTransaction, Mode, SmtpReply, reply::table};
+use smtp::{Mode, SmtpReply, reply::table};
 use store::{
-    blob::{BlobError, BlobRef, BlobWriter, PendingBlob},
-    command::{Accept, Addressee, Command, Proposal, Spooled},
-    propose::ProposeError,
-    record::{
-        spool::{Arrival, Priority, Route},
-        trail::MAX_TRAIL_RECIPIENTS,
-    },
+    blob::{BlobError, BlobWriter},
+    record::spool::Route,
 };
-use supervision::ActorError;
 use telemetry::SECURITY_SENDERS_FORGED;
 
 use super::{
-    State, Ticket,
-    quota::not_sent,
+    SmtpSession,
     text::{Text, forged_author},
 };
 
@@ -44,24 +30,24 @@ pub(super) enum Body {
 
 /// A message that is written to the store.
 pub(super) struct Writing {
-    writer: BlobWriter,
+    pub(super) writer: BlobWriter,
     text: Text,
     /// For a submitted message that goes to other servers.
-    signer: Option<MessageSigner>,
+    pub(super) signer: Option<MessageSigner>,
     /// For a message from a client that is not trusted.
-    verifier: Option<Box<MessageVerifier>>,
-    /// The same.
+    pub(super) verifier: Option<Box<MessageVerifier>>,
+    /// Removes forged header fields from such a message.
     cleaner: Option<HeaderCleaner>,
     /// The domain of From in a submitted message.
-    author: Option<DomainName>,
+    pub(super) author: Option<DomainName>,
     /// Recorded in the history of the message.
-    verdict: Option<&'static str>,
+    pub(super) verdict: Option<&'static str>,
 }
 
 impl Writing {
     /// Returns the addresses in From and Sender of a submitted message when they are known.
     async fn write(&mut self, octets: &Bytes, hostname: &str) -> Result<Option<Claims>, Failure> {
-        let (mut stored, claims) = self.text.take(octets).map_err(Failure::Text)?;
+        let (mut stored, claims) = self.text.feed(octets).map_err(Failure::Text)?;
         if let Some(verifier) = &mut self.verifier {
             verifier.feed(octets);
         }
@@ -101,26 +87,19 @@ enum Failure {
     Blob(BlobError),
 }
 
-impl State {
-    pub(super) async fn begin_body(&mut self) -> Result<Ticket, SmtpReply> {
-        let parts = &self.args.parts;
-        let ticket = Ticket {
-            message: parts.node.ids.id(),
-        };
-        let trace = self.received(ticket.message);
+impl SmtpSession {
+    pub(super) async fn begin_body(&mut self) -> Result<MessageId, SmtpReply> {
+        let parts = &self.parts;
+        let id: MessageId = parts.node.ids.id();
+        let trace = self.received(id);
         let declared = self.mail().and_then(|mail| mail.declared_size);
-        let blob = ticket.message.id().into();
+        let blob = id.id().into();
         let mut writer = parts.node.store.blob_writer(self.tenant(), blob);
-        let begun = match writer.expect(declared.unwrap_or(0)) {
-            Ok(()) => writer.push(trace.as_bytes()).await,
-            full => full,
-        };
-        if let Err(why) = begun {
-            return Err(refusal(&why));
-        }
+        writer.expect(declared.unwrap_or(0)).map_err(refusal)?;
+        writer.push(trace.as_bytes()).await.map_err(refusal)?;
         let writing = Writing {
             writer,
-            text: self.text(ticket.message),
+            text: self.text(id),
             signer: self.is_to_be_signed().then(MessageSigner::new),
             verifier: self
                 .screener()
@@ -131,17 +110,12 @@ impl State {
             verdict: None,
         };
         self.body = Some(Body::Writing(Box::new(writing)));
-        Ok(ticket)
+        Ok(id)
     }
 
-    pub(super) fn mail(&self) -> Option<&Mail> {
-        let transaction = self.session.server.transaction()?;
-        Some(&transaction.mail)
-    }
-
-    /// Whether a message leaves this server whose author is checked.
+    /// Whether the message gets DKIM signatures: it was submitted, and has a recipient on another server.
     fn is_to_be_signed(&self) -> bool {
-        let server = &self.session.server;
+        let server = &self.state.server;
         let is_remote = |(_, route): &(_, Route)| route.remote_domain().is_some();
         let leaves = server.transaction().is_some_and(|transaction| {
             let mut recipients = transaction.recipients.iter();
@@ -150,41 +124,24 @@ impl State {
         leaves && server.settings().mode == Mode::Submission
     }
 
-    /// The DKIM-Signature fields of the message, with the keys of its author's domain.
-    async fn sign(
-        &self,
-        signer: Option<MessageSigner>,
-        author: Option<&DomainName>,
-    ) -> Result<Bytes, Problem> {
-        let (Some(signer), Some(author)) = (signer, author) else {
-            return Ok(Bytes::new());
-        };
-        let parts = &self.args.parts;
-        let keys = parts.logins.directory.dkim_keys(&parts.node, author).await?;
-        let Some(keys) = keys else {
-            return Ok(Bytes::new());
-        };
-        Ok(keys.sign(signer, parts.node.clock.timestamp())?.into())
-    }
-
     /// How the text of the message is processed.
     fn text(&self, id: MessageId) -> Text {
-        let (parts, server) = (&self.args.parts, &self.session.server);
+        let (parts, server) = (&self.parts, &self.state.server);
         let mail = self.mail();
         let mut text = Text::begin(parts.header);
         if mail.is_some_and(|mail| mail.body == BodyKind::BinaryMime) {
-            text = text.unpacked();
+            text = text.with_binary_conversion();
         }
         if server.settings().mode == Mode::Submission {
             let sender = match mail.map(|mail| &mail.reverse_path) {
                 Some(ReversePath::Address(address)) => Some(address.clone()),
                 // The address of the account can have changed since the log-in.
                 Some(ReversePath::Null) | None => server.login().and_then(|login| {
-                    let directory = parts.logins.directory.snapshot();
+                    let directory = self.directory();
                     directory.address(login.account).cloned()
                 }),
             };
-            text = text.completed(Supplement {
+            text = text.with_missing_fields(Supplement {
                 date: parts.node.clock.timestamp(),
                 id,
                 host: parts.home.clone(),
@@ -196,7 +153,7 @@ impl State {
 
     /// The trace field of RFC 5321 §4.4.
     fn received(&self, id: MessageId) -> String {
-        let server = &self.session.server;
+        let server = &self.state.server;
         // A recipient must not learn of the others. RFC 5321 §7.2
         let recipients = server
             .transaction()
@@ -205,16 +162,16 @@ impl State {
             Some([only]) => self.address(&only.named),
             _ => None,
         };
-        let tls = self.args.shared.tls();
+        let tls = self.connection.tls();
         Received {
-            helo: server.hello().map_or(b"", |hello| hello.name.as_bytes()),
-            peer: Some(self.session.peer.ip()),
-            by: &self.args.parts.settings.hostname,
+            helo: self.helo().as_bytes(),
+            peer: Some(self.state.peer.ip()),
+            by: self.parts.home.as_str(),
             with: &server.protocol(),
-            tls: tls.as_ref().map(|tls| (tls.version, &*tls.cipher)),
+            tls: tls.map(|tls| (tls.version, &*tls.cipher)),
             id,
             recipient: recipient.as_ref(),
-            at: self.args.parts.node.clock.timestamp(),
+            at: self.parts.node.clock.timestamp(),
         }
         .compose()
     }
@@ -223,15 +180,15 @@ impl State {
         let Some(Body::Writing(writing)) = &mut self.body else {
             return;
         };
-        let written = writing.write(octets, self.args.parts.home.as_str()).await;
+        let written = writing.write(octets, self.parts.home.as_str()).await;
         self.check_written(written);
     }
 
-    async fn end_text(&mut self) {
+    pub(super) async fn end_text(&mut self) {
         let Some(Body::Writing(writing)) = &mut self.body else {
             return;
         };
-        let written = writing.end(self.args.parts.home.as_str()).await;
+        let written = writing.end(self.parts.home.as_str()).await;
         self.check_written(written);
     }
 
@@ -241,10 +198,10 @@ impl State {
             Ok(None) => {}
             Ok(Some(claims)) if self.may_claim(&claims) => {}
             Ok(Some(_)) => {
-                let login = self.session.server.login();
+                let login = self.login();
                 tracing::warn!(
                     target: "angarium::security",
-                    peer = %self.session.peer,
+                    peer = %self.state.peer,
                     account = login.map(|login| &*login.name),
                     mechanism = login.map(|login| login.mechanism),
                     reason = "From or Sender is not the account's",
@@ -267,229 +224,15 @@ impl State {
         let reply = match why {
             Failure::Text(reply) => reply,
             Failure::Blob(why) => {
-                tracing::warn!(target: "angarium::smtp", connection = %self.args.connection, %why, "a body cannot be written");
-                refusal(&why)
+                tracing::warn!(target: "angarium::smtp", connection = %self.connection.id, %why, "a body cannot be written");
+                refusal(why)
             }
         };
         self.body = Some(Body::Failed(reply));
     }
-
-    /// Accepts the message. The reply is positive only if the message is durable.
-    pub(super) async fn accept(&mut self, actor: String) -> Result<SmtpReply, ActorError> {
-        let (spooled, blob) = match self.complete().await? {
-            Ok(complete) => complete,
-            Err(reply) => return Ok(reply),
-        };
-        let message = spooled.message;
-        let reply = accepted(message);
-        let accept = Accept::new(spooled, blob.sealed.clone(), actor, reply.wire().trim_end());
-        let node = &self.args.parts.node;
-        let proposal = Proposal::new(node.ids.id(), node.clock.timestamp(), Command::Accept(accept));
-        // Without a time limit: a client must not be told to try again while its message may still be accepted.
-        let Err(why) = node.store.propose(proposal).await else {
-            return Ok(reply);
-        };
-        if let ProposeError::Rejected(why) = &why
-            && let Some(reply) = not_sent(why)
-        {
-            return Ok(reply);
-        }
-        if why == ProposeError::Overloaded {
-            return Ok(table::OVERLOADED);
-        }
-        tracing::error!(target: "angarium::smtp", %message, %why, "a message was not accepted");
-        Ok(table::LOCAL_ERROR)
-    }
-
-    /// The complete message as it enters the queue, or the reply that refuses it.
-    pub(super) async fn complete(&mut self) -> Result<Result<(Spooled, PendingBlob), SmtpReply>, ActorError> {
-        self.end_text().await;
-        if self.has_lost_login() {
-            self.fail_body(Failure::Text(table::AUTH_REQUIRED));
-        }
-        let writing = match self.body.take() {
-            Some(Body::Writing(writing)) => writing,
-            Some(Body::Failed(reply)) => return Ok(Err(reply)),
-            None => return Err(ActorError::because("a body ended that never began")),
-        };
-        let transaction = self.session.server.transaction();
-        let Some(ticket) = transaction.and_then(|transaction| transaction.ticket().copied()) else {
-            return Err(ActorError::because("a body ended without a ticket"));
-        };
-        Ok(self.check_message(ticket, writing).await)
-    }
-
-    /// The checks of a complete message, and its signatures.
-    async fn check_message(
-        &self,
-        ticket: Ticket,
-        mut writing: Box<Writing>,
-    ) -> Result<(Spooled, PendingBlob), SmtpReply> {
-        // The account can have lost this address since MAIL.
-        if self
-            .mail()
-            .is_some_and(|mail| !self.may_send_as(&mail.reverse_path))
-        {
-            return Err(table::NOT_YOUR_ADDRESS);
-        }
-        let mut findings = self.screen_message(writing.verifier.take()).await?;
-        findings.notes.extend(writing.verdict.map(str::to_owned));
-        let mut blob = writing.writer.seal_pending();
-        let is_discarded = match &self.args.parts.scanners {
-            Some(chain) => Box::pin(self.scan(chain, &mut blob, &mut writing.signer, &mut findings)).await?,
-            None => false,
-        };
-        let signed = self.sign(writing.signer, writing.author.as_ref()).await;
-        let signatures = signed.map_err(|why| {
-            tracing::error!(target: "angarium::smtp", message = %ticket.message, %why, "a message cannot be signed");
-            table::LOCAL_ERROR
-        })?;
-        let sealed = &mut blob.sealed;
-        self.check_size(sealed.blob.octets).await?;
-        let spooled = self.spooled(ticket, sealed.blob.clone(), signatures, findings);
-        let mut spooled = spooled.ok_or(table::LOCAL_ERROR)?;
-        sealed.headline.aliases = aliases(&spooled.recipients, &self.args.parts.logins.directory.snapshot());
-        if is_discarded {
-            for recipient in &mut spooled.recipients {
-                recipient.route = Route::Discard;
-            }
-        }
-        Ok((spooled, blob))
-    }
-
-    /// Whether a message was accepted during whose text the session has crashed.
-    pub(super) async fn recall(&self) -> SmtpReply {
-        let transaction = self.session.server.transaction();
-        let Some(ticket) = transaction.and_then(|transaction| transaction.ticket()) else {
-            return table::LOCAL_ERROR;
-        };
-        // Queued behind the proposal, which was withdrawn with the session unless it had been applied.
-        match self
-            .args
-            .parts
-            .node
-            .store
-            .recall(self.tenant(), ticket.message)
-            .await
-        {
-            Ok(true) => accepted(ticket.message),
-            Ok(false) | Err(_) => table::LOCAL_ERROR,
-        }
-    }
-
-    fn spooled(
-        &self,
-        ticket: Ticket,
-        blob: BlobRef,
-        signatures: Bytes,
-        findings: Findings,
-    ) -> Option<Spooled> {
-        let server = &self.session.server;
-        let transaction = server.transaction()?;
-        let mail = &transaction.mail;
-        let at = self.args.parts.node.clock.timestamp();
-        let (screening, verdicts) = findings.finish();
-        Some(Spooled {
-            tenant: self.tenant(),
-            message: ticket.message,
-            reverse_path: mail.reverse_path.clone(),
-            body: match mail.body {
-                BodyKind::SevenBit => BodyKind::SevenBit,
-                BodyKind::EightBitMime | BodyKind::BinaryMime => BodyKind::EightBitMime,
-            },
-            blob,
-            arrival: Arrival {
-                connection: Some(self.args.connection),
-                peer: Some(self.session.peer),
-                helo: server
-                    .hello()
-                    .map_or_else(String::new, |hello| hello.name.to_string()),
-                protocol: server.protocol(),
-                tls: self.args.shared.tls().map(|tls| tls.shown()),
-                login: server.login().map(|login| login.account),
-                verdicts,
-                ..Arrival::new(at)
-            },
-            priority: Priority::default(),
-            due: mail.options.hold.map_or(at, |hold| hold.due(at)),
-            options: mail.options.clone(),
-            signatures,
-            screening,
-            recipients: self.addressees(transaction, ticket.message, at),
-        })
-    }
-
-    /// The recipients after the expansion of aliases, without duplicates.
-    fn addressees(
-        &self,
-        transaction: &MailTransaction<Routes, Ticket>,
-        message: MessageId,
-        at: Timestamp,
-    ) -> Vec<Addressee> {
-        let directory = self.args.parts.logins.directory.snapshot();
-        let is_from_outside = self.session.server.login().is_none();
-        let (mut accounts, mut addresses) = (HashSet::new(), HashSet::new());
-        let mut addressees = Vec::with_capacity(self.session.addressees);
-        for recipient in transaction.recipients.iter() {
-            let Some(named) = self.address(&recipient.named) else {
-                continue;
-            };
-            let mut options = recipient.named.options.clone();
-            for (address, route) in &recipient.route {
-                let is_new = match route {
-                    Route::Local(account) => accounts.insert(*account),
-                    Route::Tenant(_) => addresses.insert(address.lookup_key()),
-                    // Only its own server knows whether upper case matters. RFC 5321 §2.4
-                    Route::Remote(_) | Route::Forward { .. } => addresses.insert(address.to_string()),
-                    Route::Discard | Route::Webhook(_) => true,
-                };
-                if !is_new {
-                    continue;
-                }
-                let mut route = route.clone();
-                if is_from_outside && *address != named {
-                    let sender = &transaction.mail.reverse_path;
-                    route = directory.forward(route, sender, named.domain(), message, at);
-                }
-                addressees.push(Addressee {
-                    address: address.clone(),
-                    original: recipient.named.original.to_string(),
-                    route,
-                    options: options.clone(),
-                });
-                // One report for all to whom an address leads.
-                options.notify = options.notify.map(Notify::without_success);
-            }
-        }
-        addressees
-    }
 }
 
-/// The recipients that the client has named by another address, for the history of the message.
-fn aliases(
-    recipients: &[Addressee],
-    directory: &DirectorySnapshot,
-) -> Vec<(u16, EmailAddress, EmailAddress)> {
-    let alias = |(number, recipient): (u16, &Addressee)| {
-        let named = EmailAddress::parse_utf8(&recipient.original).ok()?;
-        let own = match recipient.route {
-            Route::Local(account) => directory.address(account)?,
-            _ => &recipient.address,
-        };
-        (named != *own && named.lookup_key() != own.lookup_key()).then(|| (number, named, own.clone()))
-    };
-    (0..)
-        .zip(recipients)
-        .take(MAX_TRAIL_RECIPIENTS)
-        .filter_map(alias)
-        .collect()
-}
-
-fn accepted(message: MessageId) -> SmtpReply {
-    SmtpReply::new("250 2.0.0", &format!("Ok, accepted as {message}"))
-}
-
-pub(super) fn refusal(why: &BlobError) -> SmtpReply {
+pub(super) fn refusal(why: BlobError) -> SmtpReply {
     match why {
         BlobError::Overloaded => table::OVERLOADED,
         BlobError::Full => table::STORE_FULL,

@@ -8,12 +8,12 @@ use std::{
 use auth::Login;
 use bytes::Bytes;
 use config::{Config, Protocol};
-use connection::ConnectionState;
+use connection::{ConnectionState, Session};
 use message::{EmailAddress, MessageId, ReversePath};
 use store::command::Spooled;
 use supervision::{ActorError, Settings};
 
-use super::{Args, Parts, State, greet, login};
+use super::{Parts, SmtpSession};
 
 /// Octets of the text that the session gets at once.
 const PIECE: usize = 64 << 10;
@@ -82,11 +82,11 @@ impl DirectMail {
         parts: Parts,
         settings: &Settings,
     ) -> Result<Result<Spooled, Refused>, ActorError> {
-        let mut state = self.session(parts);
-        if let Err(refused) = self.transfer(&mut state, settings).await {
+        let mut session = self.start(parts);
+        if let Err(refused) = self.transfer(&mut session, settings).await {
             return Ok(Err(refused));
         }
-        Ok(match state.complete().await? {
+        Ok(match session.complete().await? {
             Ok((spooled, _)) => Ok(spooled),
             Err(reply) => Err(Refused::new(TEXT, reply.wire())),
         })
@@ -101,47 +101,32 @@ impl DirectMail {
         parts: Parts,
         settings: &Settings,
     ) -> Result<Result<MessageId, Refused>, ActorError> {
-        let mut state = self.session(parts);
-        if let Err(refused) = self.transfer(&mut state, settings).await {
+        let mut session = self.start(parts);
+        if let Err(refused) = self.transfer(&mut session, settings).await {
             return Ok(Err(refused));
         }
-        let reply = state.accept(String::new()).await?;
-        state.log_end(&reply, Some(self.text.len() as u64));
-        Ok(
-            match state.session.server.transaction().and_then(|it| it.ticket()) {
-                Some(ticket) if reply.is_positive() => Ok(ticket.message),
-                _ => Err(Refused::new(TEXT, reply.wire())),
-            },
-        )
+        let reply = session.accept(String::new()).await?;
+        session.log_end(&reply, Some(self.text.len() as u64));
+        let accepted = session.message_id().filter(|_| reply.is_positive());
+        Ok(accepted.ok_or_else(|| Refused::new(TEXT, reply.wire())))
     }
 
-    fn session(&self, parts: Parts) -> State {
+    fn start(&self, mut parts: Parts) -> SmtpSession {
         let peer = SocketAddr::new(self.peer.unwrap_or(Ipv4Addr::LOCALHOST.into()), 0);
-        let args = Args {
-            connection: parts.node.ids.id(),
-            // There is no client to check.
-            parts: Arc::new(Parts {
-                screener: None,
-                ..parts
-            }),
-            peer,
-            shared: Arc::new(ConnectionState::new(peer)),
-        };
-        let mut session = greet(&args, args.parts.node.clock.tick());
-        let smtp = args.parts.settings(peer.ip());
-        session.server.restart(smtp, peer.ip(), self.login.clone());
-        session.server.output();
-        State {
-            sasl: login::sasl(&args, peer),
-            args,
-            session,
-            body: None,
-            incoming: None,
-        }
+        let connection = Arc::new(ConnectionState::new(parts.node.ids.id(), peer));
+        // There is no client to check.
+        parts.screener = None;
+        let settings = parts.settings(peer.ip());
+        let mut session = SmtpSession::start(Arc::new(parts), connection);
+        let server = &mut session.state.server;
+        server.restart(settings, peer.ip(), self.login.clone());
+        // Discards the greeting.
+        server.output();
+        session
     }
 
     /// Gives the session the envelope and the text. The end of the text is not answered yet.
-    async fn transfer(&self, state: &mut State, settings: &Settings) -> Result<(), Refused> {
+    async fn transfer(&self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
         let octets = self.text.len();
         let mut commands = vec![
             format!("EHLO {}", self.client),
@@ -150,12 +135,12 @@ impl DirectMail {
         commands.extend(self.to.iter().map(|to| format!("RCPT TO:<{to}>")));
         commands.push(format!("BDAT {octets} LAST"));
         for command in commands {
-            state
+            session
                 .feed(settings, &format!("{command}\r\n").into(), &command)
                 .await?;
         }
         for piece in self.text.chunks(PIECE) {
-            state.feed(settings, &self.text.slice_ref(piece), TEXT).await?;
+            session.feed(settings, &self.text.slice_ref(piece), TEXT).await?;
         }
         Ok(())
     }
@@ -179,15 +164,13 @@ impl DirectMail {
     }
 }
 
-impl State {
+impl SmtpSession {
     async fn feed(&mut self, settings: &Settings, input: &Bytes, command: &str) -> Result<(), Refused> {
-        self.session
-            .server
-            .receive(input, self.args.parts.node.clock.tick());
-        while let Some(event) = self.session.server.poll() {
+        self.state.server.receive(input, self.parts.node.clock.tick());
+        while let Some(event) = self.state.server.poll() {
             self.answer(settings, event).await;
         }
-        match &*self.session.server.output() {
+        match &*self.state.server.output() {
             [] | [b'2', ..] => Ok(()),
             reply => Err(Refused::new(command, &String::from_utf8_lossy(reply))),
         }

@@ -5,9 +5,9 @@ use message::{address::ReversePath, id::MessageId};
 use smtp::SmtpReply;
 use telemetry::{SMTP_MESSAGES_ACCEPTED, SMTP_MESSAGES_REFUSED, SMTP_MESSAGES_SIZE};
 
-use super::{State, Ticket};
+use super::SmtpSession;
 
-impl State {
+impl SmtpSession {
     /// Logs the reply to a message.
     pub(super) fn log_end(&self, reply: &SmtpReply, octets: Option<u64>) {
         if reply.is_positive() {
@@ -22,29 +22,29 @@ impl State {
         octets
             .iter()
             .for_each(|octets| SMTP_MESSAGES_SIZE.record(*octets));
-        let server = &self.session.server;
+        let server = &self.state.server;
         let Some(transaction) = server.transaction() else {
             return;
         };
         tracing::info!(
             target: "angarium::message",
-            message = transaction.ticket().map(|ticket| display(ticket.message)),
-            connection = %self.args.connection,
-            peer = %self.session.peer,
+            message = transaction.message_id().map(display),
+            connection = %self.connection.id,
+            peer = %self.state.peer,
             from = %transaction.mail.reverse_path,
             recipients = transaction.recipients.len(),
             size = octets,
-            tls = self.args.shared.tls().map(|tls| tls.version),
+            tls = self.connection.tls().map(|tls| tls.version),
             login = server.login().map(|login| &*login.name),
             "accepted",
         );
     }
 
     /// Describes a message whose text begins.
-    pub(super) fn incoming(&self, ticket: &Ticket) -> Option<Incoming> {
-        let transaction = self.session.server.transaction()?;
+    pub(super) fn incoming(&self, id: MessageId) -> Option<Incoming> {
+        let transaction = self.state.server.transaction()?;
         Some(Incoming {
-            message: ticket.message,
+            message: id,
             from: transaction.mail.reverse_path.clone(),
             recipients: transaction.recipients.len(),
         })
@@ -56,11 +56,11 @@ impl State {
         tracing::info!(
             target: "angarium::message",
             message = incoming.map(|it| display(it.message)),
-            connection = %self.args.connection,
-            peer = %self.session.peer,
+            connection = %self.connection.id,
+            peer = %self.state.peer,
             from = incoming.map(|it| display(&it.from)),
             recipients = incoming.map(|it| it.recipients),
-            login = self.session.server.login().map(|login| &*login.name),
+            login = self.login().map(|login| &*login.name),
             reason = reply.wire().trim_end(),
             "refused",
         );

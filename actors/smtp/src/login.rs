@@ -3,52 +3,34 @@
 use std::net::SocketAddr;
 
 use auth::{Login, LoginName};
-use connection::sasl::{Origin, Sasl};
 use message::address::ReversePath;
 use smtp::{Xclient, reply::table};
-use store::record::directory::Protocol;
 
-use super::{Args, State};
+use super::SmtpSession;
 
-/// The log-ins of a client.
-pub(super) fn sasl(args: &Args, peer: SocketAddr) -> Sasl {
-    let origin = Origin {
-        peer,
-        connection: args.connection,
-        protocol: Protocol::Smtp,
-    };
-    Sasl::new(origin, args.parts.logins.clone())
-}
-
-impl State {
+impl SmtpSession {
     /// Continues for the client of a trusted proxy, logged in with the account that it has used at the proxy.
     pub(super) fn switch_client(&mut self, client: &Xclient) {
         let login = client.login.as_ref().map(|name| self.login_at_proxy(name));
         if login == Some(None) {
-            return self.session.server.reply(table::AUTH_FAILED);
+            return self.state.server.reply(table::AUTH_FAILED);
         }
-        let proxy = self.session.peer;
+        let proxy = self.state.peer;
         let address = client.address.unwrap_or(proxy.ip());
         // Without its port the client is known by its address alone.
-        self.session.peer = SocketAddr::new(address, client.port.unwrap_or(0));
-        self.sasl = sasl(&self.args, self.session.peer);
+        self.state.peer = SocketAddr::new(address, client.port.unwrap_or(0));
+        self.sasl.peer = self.state.peer;
         tracing::debug!(
             target: "angarium::smtp",
-            connection = %self.args.connection, %proxy, peer = %self.session.peer, "a proxy has sent XCLIENT"
+            connection = %self.connection.id, %proxy, peer = %self.state.peer, "a proxy has sent XCLIENT"
         );
-        let settings = self.args.parts.settings(address);
-        self.session.server.restart(settings, address, login.flatten());
+        let settings = self.parts.settings(address);
+        self.state.server.restart(settings, address, login.flatten());
     }
 
     fn login_at_proxy(&self, name: &str) -> Option<Login> {
-        let name = LoginName::new(name, self.args.parts.logins.default_domain.as_ref());
-        let (account, _) = self
-            .args
-            .parts
-            .logins
-            .directory
-            .snapshot()
-            .login(name.address()?)?;
+        let name = LoginName::new(name, self.parts.logins.default_domain.as_ref());
+        let (account, _) = self.directory().login(name.address()?)?;
         Some(Login {
             account,
             name: name.key().into(),
@@ -56,23 +38,23 @@ impl State {
         })
     }
 
-    /// Whether the account of the client was suspended or removed.
+    /// Whether the account of the client was suspended. A deleted account keeps its session, but may not send.
     pub(super) fn has_lost_login(&self) -> bool {
-        let login = self.session.server.login();
-        login.is_some_and(|login| self.args.parts.logins.directory.is_suspended(login.account))
+        let login = self.login();
+        login.is_some_and(|login| self.parts.logins.directory.is_suspended(login.account))
     }
 
     /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. Clients that
     /// need no log-in may use any.
     pub(super) fn may_send_as(&self, reverse_path: &ReversePath) -> bool {
-        let Some(login) = self.session.server.login() else {
+        let Some(login) = self.login() else {
             return true;
         };
-        let directory = self.args.parts.logins.directory.snapshot();
+        let directory = self.directory();
         match reverse_path {
             ReversePath::Address(address) => {
                 // Its address can be an alias, which is no identity of the account.
-                let local = self.args.parts.local_user.as_ref();
+                let local = self.parts.local_user.as_ref();
                 local.is_some_and(|local| *local.name == *address.lookup_key())
                     || directory.may_send_as(login.account, address)
             }

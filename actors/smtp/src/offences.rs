@@ -9,7 +9,7 @@ use message::{address::ReversePath, id::TenantId};
 use smtp::{Mail, SessionCounters, SmtpReply, reply::table};
 use telemetry::{INBOUND_CLIENTS_EARLY, SECURITY_STRANGERS_XCLIENT};
 
-use super::State;
+use super::SmtpSession;
 
 /// The replies to refused connections. A banned address gets 421 instead of 554, so that an honest server in a banned network
 /// tries again later.
@@ -19,24 +19,17 @@ pub(super) const REFUSALS: RefusalReplies = RefusalReplies {
     closing: b"421 4.3.2 Shutting down\r\n",
 };
 
-impl State {
+impl SmtpSession {
     /// Counts a message, or returns the reply if there were too many.
     pub(super) fn count_message(&self, mail: &Mail) -> Result<(), SmtpReply> {
-        let counted = self.args.parts.logins.limits.message(self.sender(mail));
+        let counted = self.parts.logins.limits.message(self.sender(mail));
         counted.map_err(refusal)
     }
 
     /// The same for a recipient, even if it does not exist.
     pub(super) fn count_recipient(&self) -> Result<(), SmtpReply> {
-        let Some(transaction) = self.session.server.transaction() else {
-            return Ok(());
-        };
-        let counted = self
-            .args
-            .parts
-            .logins
-            .limits
-            .recipient(self.sender(&transaction.mail));
+        let Some(mail) = self.mail() else { return Ok(()) };
+        let counted = self.parts.logins.limits.recipient(self.sender(mail));
         counted.map_err(refusal)
     }
 
@@ -47,11 +40,11 @@ impl State {
         tenant: TenantId,
         recipients: u32,
     ) -> Result<(), SmtpReply> {
-        let limits = &self.args.parts.logins.limits;
+        let limits = &self.parts.logins.limits;
         limits.sent(login.account, tenant, recipients).map_err(|why| {
             tracing::warn!(
                 target: "angarium::security",
-                peer = %self.session.peer, account = &*login.name,
+                peer = %self.state.peer, account = &*login.name,
                 "the account or its tenant has sent to too many recipients today"
             );
             refusal(why)
@@ -60,7 +53,7 @@ impl State {
 
     /// Counts the errors of this turn for the address of the client.
     pub(super) fn count_offences(&self, before: SessionCounters) {
-        let after = self.session.server.counters();
+        let after = self.state.server.counters();
         if after == before {
             return;
         }
@@ -68,7 +61,7 @@ impl State {
             SECURITY_STRANGERS_XCLIENT.count(1);
             tracing::warn!(
                 target: "angarium::security",
-                peer = %self.session.peer, connection = %self.args.connection, "XCLIENT was refused"
+                peer = %self.state.peer, connection = %self.connection.id, "XCLIENT was refused"
             );
         }
         let is_early = after.has_talked_early && !before.has_talked_early;
@@ -77,28 +70,20 @@ impl State {
         }
         let unknown = since(before.unknown_commands, after.unknown_commands);
         let errors = since(before.errors, after.errors).saturating_sub(unknown);
-        for (offence, times) in [
-            (Offence::UnknownCommand, unknown),
-            (Offence::ErrorReply, errors),
-            (
-                Offence::UnknownRecipient,
-                since(before.refused_recipients, after.refused_recipients),
-            ),
-            (Offence::EarlyTalker, u32::from(is_early)),
-        ] {
-            if times > 0 {
-                let peer = self.session.server.peer();
-                self.args.parts.logins.limits.offences(peer, offence, times);
-            }
-        }
+        let refused = since(before.refused_recipients, after.refused_recipients);
+        let (limits, peer) = (&self.parts.logins.limits, self.state.peer.ip());
+        limits.offences(peer, Offence::UnknownCommand, unknown);
+        limits.offences(peer, Offence::ErrorReply, errors);
+        limits.offences(peer, Offence::UnknownRecipient, refused);
+        limits.offences(peer, Offence::EarlyTalker, is_early.into());
     }
 
     fn sender<'m>(&self, mail: &'m Mail) -> MessageSource<'m> {
-        let server = &self.session.server;
+        let server = &self.state.server;
         MessageSource {
             peer: server.peer(),
             account: server.login().map(|login| login.account),
-            tenant: self.session.tenant.filter(|_| server.login().is_some()),
+            tenant: self.state.tenant.filter(|_| server.login().is_some()),
             domain: match &mail.reverse_path {
                 ReversePath::Address(address) => address.domain().name(),
                 ReversePath::Null => None,

@@ -24,7 +24,7 @@ use store::{
 use telemetry::SMTP_RECIPIENTS_FULL;
 use tokio::time::timeout;
 
-use super::State;
+use super::SmtpSession;
 
 /// Of an alias for more accounts only the tenant is checked: some of them will have room.
 const MAX_CHECKED: usize = 16;
@@ -36,7 +36,7 @@ const CHECK_LIMIT: Duration = Duration::from_secs(5);
 const GRACE: Duration = Duration::from_secs(3 * 24 * 60 * 60);
 
 /// Whether a message fits.
-enum Room {
+enum QuotaState {
     /// It does; the tenant has so many octets left.
     Enough(Option<u64>),
     AccountsFull,
@@ -46,7 +46,7 @@ enum Room {
     TenantNewlyFull(StorageFull),
 }
 
-impl State {
+impl SmtpSession {
     /// Refuses a recipient that leads only to accounts without room for the message.
     pub(super) async fn check_quota(&mut self, tenant: TenantId, routes: &Routes) -> Result<(), SmtpReply> {
         let accounts = routes.iter().map(|(_, route)| match route {
@@ -57,43 +57,43 @@ impl State {
             return Ok(());
         };
         // Most accounts have no quota: for them nothing is read.
-        let directory = self.args.parts.logins.directory.snapshot();
+        let directory = self.directory();
         if !accounts.iter().all(|account| directory.is_limited(*account)) {
             return Ok(());
         }
         let declared = self.mail().and_then(|mail| mail.declared_size);
-        self.session.room = self
-            .check_room(tenant, accounts, declared.unwrap_or_default().max(1))
+        self.state.quota_left = self
+            .check_space(tenant, accounts, declared.unwrap_or_default().max(1))
             .await?;
         Ok(())
     }
 
     /// Refuses a message from outside that turns out too large for its tenant: it need not have declared its size.
     pub(super) async fn check_size(&self, octets: u64) -> Result<(), SmtpReply> {
-        if self.session.server.login().is_none() && self.session.room.is_some_and(|room| octets > room) {
-            self.check_room(self.tenant(), Vec::new(), octets).await?;
+        if self.login().is_none() && self.state.quota_left.is_some_and(|left| octets > left) {
+            self.check_space(self.tenant(), Vec::new(), octets).await?;
         }
         Ok(())
     }
 
     /// Returns the octets that the tenant has left, if they are limited.
-    async fn check_room(
+    async fn check_space(
         &self,
         tenant: TenantId,
         accounts: Vec<AccountId>,
         octets: u64,
     ) -> Result<Option<u64>, SmtpReply> {
-        let node = &self.args.parts.node;
+        let node = &self.parts.node;
         let now = node.clock.timestamp();
-        let found =
-            self.read_quickly(move |view| room(view, tenant, &accounts, Usage::of_message(octets), now));
-        let reply = match found.await.unwrap_or(Room::Enough(None)) {
-            Room::Enough(left) => return Ok(left),
-            Room::TenantFull(since) if now.since(since) >= GRACE => {
+        let found = self
+            .read_quickly(move |view| quota_state(view, tenant, &accounts, Usage::of_message(octets), now));
+        let reply = match found.await.unwrap_or(QuotaState::Enough(None)) {
+            QuotaState::Enough(left) => return Ok(left),
+            QuotaState::TenantFull(since) if now.since(since) >= GRACE => {
                 SmtpReply::new("552 5.2.2", "Mailbox has been full for three days")
             }
-            Room::AccountsFull | Room::TenantFull(_) => table::MAILBOX_FULL,
-            Room::TenantNewlyFull(full) => {
+            QuotaState::AccountsFull | QuotaState::TenantFull(_) => table::MAILBOX_FULL,
+            QuotaState::TenantNewlyFull(full) => {
                 // If this fails, the next refusal tries again.
                 if let Ok(save) = Save::new(&STORAGE_FULL, tenant, ONLY, &full) {
                     drop(node.propose(Command::Save(save)).await);
@@ -107,10 +107,10 @@ impl State {
 
     /// Refuses a sender whose tenant is restricted or has used up its messages of the day.
     pub(super) async fn check_sending(&self) -> Result<(), SmtpReply> {
-        let (parts, Some(tenant)) = (&self.args.parts, self.session.tenant) else {
+        let (parts, Some(tenant)) = (&self.parts, self.state.tenant) else {
             return Ok(());
         };
-        let (directory, now) = (parts.logins.directory.snapshot(), parts.node.clock.timestamp());
+        let (directory, now) = (self.directory(), parts.node.clock.timestamp());
         let Some(terms) = directory.terms(tenant) else {
             return Ok(());
         };
@@ -129,10 +129,10 @@ impl State {
         &self,
         read: impl FnOnce(&View) -> Result<T, ReadError> + Send + 'static,
     ) -> Option<T> {
-        let read = self.args.parts.node.read(|store: &Store| read(&store.snapshot()));
+        let read = self.parts.node.read(|store: &Store| read(&store.snapshot()));
         let found = timeout(CHECK_LIMIT, read).await.ok()?.ok()?;
         if let Err(why) = &found {
-            tracing::debug!(target: "angarium::smtp", connection = %self.args.connection, %why, "a quota cannot be read");
+            tracing::debug!(target: "angarium::smtp", connection = %self.connection.id, %why, "a quota cannot be read");
         }
         found.ok()
     }
@@ -149,26 +149,26 @@ pub(super) fn not_sent(why: &Rejected) -> Option<SmtpReply> {
 }
 
 /// Blocks.
-fn room(
+fn quota_state(
     view: &View,
     tenant: TenantId,
     checked: &[AccountId],
     more: Usage,
     now: Timestamp,
-) -> Result<Room, ReadError> {
+) -> Result<QuotaState, ReadError> {
     let state = accounts::tenant_state(view, tenant)?.unwrap_or_default();
     let (usage, limits) = (state.usage, state.limits);
     if !limits.allow(usage.plus(more)) {
         return Ok(match saved(view, &STORAGE_FULL, tenant, ONLY)? {
-            Some(full) if (full.usage, full.limits) == (usage, limits) => Room::TenantFull(full.since),
-            _ => Room::TenantNewlyFull(StorageFull {
+            Some(full) if (full.usage, full.limits) == (usage, limits) => QuotaState::TenantFull(full.since),
+            _ => QuotaState::TenantNewlyFull(StorageFull {
                 since: now,
                 usage,
                 limits,
             }),
         });
     }
-    let enough = Room::Enough(limits.octets.map(|most| most.saturating_sub(usage.octets)));
+    let enough = QuotaState::Enough(limits.octets.map(|most| most.saturating_sub(usage.octets)));
     if checked.is_empty() || checked.len() > MAX_CHECKED {
         return Ok(enough);
     }
@@ -178,5 +178,5 @@ fn room(
             return Ok(enough);
         }
     }
-    Ok(Room::AccountsFull)
+    Ok(QuotaState::AccountsFull)
 }

@@ -8,9 +8,9 @@ use scanners::{ScanContent, ScanEnvelope, ScanError, ScannerChain};
 use smtp::{SmtpReply, reply::table};
 use store::{blob::PendingBlob, record::spool::Route};
 
-use super::{State, body::refusal};
+use super::{SmtpSession, body::refusal};
 
-impl State {
+impl SmtpSession {
     /// Returns whether the message is to be discarded. If it is changed, `blob` and `signer` are replaced.
     pub(super) async fn scan(
         &self,
@@ -20,7 +20,7 @@ impl State {
         findings: &mut Findings,
     ) -> Result<bool, SmtpReply> {
         let envelope = self.scan_envelope().ok_or(table::LOCAL_ERROR)?;
-        let content = ScanContent::read(&self.args.parts.node, self.tenant(), &blob.sealed).await;
+        let content = ScanContent::read(&self.parts.node, self.tenant(), &blob.sealed).await;
         let mut content = content.map_err(unreadable)?;
         let found = chain.scan(envelope, &mut content).await?;
         findings.notes.extend(found.notes);
@@ -38,20 +38,20 @@ impl State {
     }
 
     fn scan_envelope(&self) -> Option<ScanEnvelope> {
-        let (parts, server) = (&self.args.parts, &self.session.server);
-        let (transaction, directory) = (server.transaction()?, parts.logins.directory.snapshot());
+        let (parts, server) = (&self.parts, &self.state.server);
+        let (transaction, directory) = (server.transaction()?, self.directory());
         let has_filter = |tenant| directory.has(tenant, Feature::VirusFilter);
         let mut routes = transaction.recipients.iter().flat_map(|it| &it.route);
         let recipients = transaction
             .recipients
             .iter()
             .filter_map(|it| self.address(&it.named));
-        let tls = self.args.shared.tls();
+        let tls = self.connection.tls();
         Some(ScanEnvelope {
-            id: transaction.ticket()?.message,
+            id: transaction.message_id()?,
             host: parts.home.to_string(),
-            peer: self.session.peer,
-            helo: server.hello().map_or_else(String::new, |it| it.name.to_string()),
+            peer: self.state.peer,
+            helo: self.helo().to_owned(),
             tls: tls.map(|it| (it.version.to_owned(), it.cipher.to_string())),
             login: server
                 .login()
@@ -71,14 +71,14 @@ impl State {
         content: &ScanContent,
         signer: &mut Option<MessageSigner>,
     ) -> Result<PendingBlob, SmtpReply> {
-        let node = &self.args.parts.node;
+        let node = &self.parts.node;
         let mut writer = node.store.blob_writer(self.tenant(), node.ids.id());
         for number in 0..content.pieces() {
             let piece = content.piece(number).await.map_err(unreadable)?;
             if let Some(signer) = signer {
                 signer.feed(&piece);
             }
-            writer.push(&piece).await.map_err(|why| refusal(&why))?;
+            writer.push(&piece).await.map_err(refusal)?;
         }
         Ok(writer.seal_pending())
     }

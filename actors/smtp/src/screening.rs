@@ -8,14 +8,13 @@ use inbound::{Findings, Screener};
 use message::{EmailAddress, id::TenantId};
 use smtp::{SmtpReply, reply::table};
 
-use super::State;
+use super::SmtpSession;
 
-impl State {
+impl SmtpSession {
     /// The checks, if they apply to this client.
     pub(super) fn screener(&self) -> Option<&Arc<Screener>> {
-        let screener = self.args.parts.screener.as_ref()?;
-        (self.session.server.login().is_none() && !screener.trusts(self.session.peer.ip()))
-            .then_some(screener)
+        let screener = self.parts.screener.as_ref()?;
+        (self.login().is_none() && !screener.trusts(self.state.peer.ip())).then_some(screener)
     }
 
     /// The client is checked at the first recipient that exists: only then the tenant is known, and guessed addresses cost no lookup.
@@ -27,9 +26,9 @@ impl State {
         let Some(screener) = self.screener().cloned() else {
             return Ok(());
         };
-        let (server, peer) = (&self.session.server, self.session.peer);
+        let (server, peer) = (&self.state.server, self.state.peer);
         let sender = &server.transaction().ok_or(table::MAIL_FIRST)?.mail.reverse_path;
-        let checks = match &mut self.session.checks {
+        let checks = match &mut self.state.checks {
             Some(checks) => checks,
             none => {
                 let helo = server.hello().map_or("", |hello| &hello.name);
@@ -42,7 +41,7 @@ impl State {
         checked.inspect_err(|reply| {
             tracing::info!(
                 target: "angarium::message",
-                connection = %self.args.connection, %peer, from = %sender, %recipient, reason = reply.wire().trim_end(),
+                connection = %self.connection.id, %peer, from = %sender, %recipient, reason = reply.wire().trim_end(),
                 "a recipient was refused",
             );
         })
@@ -55,7 +54,7 @@ impl State {
         let Some(screener) = self.screener() else {
             return Ok(Findings::default());
         };
-        let checks = self.session.checks.as_ref().ok_or(table::LOCAL_ERROR)?;
+        let checks = self.state.checks.as_ref().ok_or(table::LOCAL_ERROR)?;
         Box::pin(screener.check_message(checks, self.tenant(), message.map(|boxed| *boxed))).await
     }
 }

@@ -2,29 +2,20 @@
 
 use std::time::Duration;
 
-use connection::{Security, sasl::mechanisms};
+use config::{Config, Listener, Protocol};
+use connection::{Security, SessionSettings};
 use smtp::{Mode, SmtpSettings, Timeouts, reply::table};
 
-/// The settings for clients of a listener, or for its clients on this machine.
+/// The settings of the sessions of a listener.
 #[must_use]
-pub fn settings(
-    config: &config::Config,
-    listener: &config::Listener,
-    security: &Security,
-    loopback: bool,
-) -> SmtpSettings {
+pub fn settings(config: &Config, listener: &Listener, security: &Security) -> SessionSettings<SmtpSettings> {
     let smtp = &config.smtp;
-    let is_submission = listener.protocol == config::Protocol::Submission;
-    SmtpSettings {
+    let is_submission = listener.protocol == Protocol::Submission;
+    SessionSettings::new(config, listener, |mechanisms| SmtpSettings {
         mode: match listener.protocol {
-            config::Protocol::Submission => Mode::Submission,
-            config::Protocol::Lmtp => Mode::Lmtp,
-            config::Protocol::Smtp
-            | config::Protocol::Pop3
-            | config::Protocol::Imap
-            | config::Protocol::ManageSieve
-            | config::Protocol::Web
-            | config::Protocol::Acme => Mode::Relay,
+            Protocol::Submission => Mode::Submission,
+            Protocol::Lmtp => Mode::Lmtp,
+            _ => Mode::Relay,
         },
         max_message_size: smtp.max_message_size.as_bytes(),
         max_recipients: smtp.max_recipients as usize,
@@ -33,8 +24,8 @@ pub fn settings(
         max_refused_recipients: smtp.max_refused_recipients,
         max_commands_without_mail: smtp.max_commands_without_mail,
         max_transactions: smtp.max_transactions,
-        starttls: matches!(security, Security::StartTls(_)),
-        mechanisms: mechanisms(config, listener, loopback),
+        starttls: security.is_starttls(),
+        mechanisms,
         early_talker: match smtp.early_talkers {
             config::EarlyTalkers::Reject => table::EARLY_TALKER,
             config::EarlyTalkers::Defer => table::EARLY_TALKER_DEFERRED,
@@ -42,7 +33,7 @@ pub fn settings(
         timeouts: Timeouts {
             // Mail programs and neighbouring servers are not tested.
             greeting: match listener.protocol {
-                config::Protocol::Smtp => smtp.greeting_delay,
+                Protocol::Smtp => smtp.greeting_delay,
                 _ => Duration::ZERO,
             },
             command: smtp.command_timeout,
@@ -56,5 +47,5 @@ pub fn settings(
         dsn: is_submission,
         require_tls: is_submission,
         ..SmtpSettings::new(config.server.hostname.as_str())
-    }
+    })
 }

@@ -39,7 +39,7 @@ impl Text {
     }
 
     /// Converts BINARYMIME to lines.
-    pub(super) fn unpacked(self) -> Self {
+    pub(super) fn with_binary_conversion(self) -> Self {
         Self {
             converter: Some(EncodingConverter::new(ConversionTarget::Lines)),
             ..self
@@ -47,7 +47,7 @@ impl Text {
     }
 
     /// Adds the header fields that a submitted message lacks.
-    pub(super) fn completed(self, supplement: Supplement) -> Self {
+    pub(super) fn with_missing_fields(self, supplement: Supplement) -> Self {
         Self {
             completion: Some(SubmissionCompleter::new(supplement)),
             ..self
@@ -56,13 +56,13 @@ impl Text {
 
     /// Returns what is to be stored, and the addresses in From and Sender of a submitted message when they are known; or the
     /// reply that refuses the message.
-    pub(super) fn take(&mut self, octets: &Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
+    pub(super) fn feed(&mut self, octets: &Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
         self.gauge.feed(octets).map_err(excess)?;
         let Some(converter) = &mut self.converter else {
             return self.complete(octets.clone());
         };
         let mut lines = Vec::with_capacity(octets.len() + octets.len() / 2);
-        converter.feed(octets, &mut lines).map_err(not_lines)?;
+        converter.feed(octets, &mut lines).map_err(not_convertible)?;
         self.complete(lines.into())
     }
 
@@ -71,14 +71,14 @@ impl Text {
         let (mut rest, mut claims, mut verdict) = (Vec::new(), None, None);
         if let Some(converter) = self.converter.take() {
             let mut lines = Vec::new();
-            let encoded = converter.finish(&mut lines).map_err(not_lines)?;
+            let encoded = converter.finish(&mut lines).map_err(not_convertible)?;
             verdict = (encoded > 0).then_some(CONVERTED);
             let completed = self.complete(lines.into())?;
             rest.extend_from_slice(&completed.0);
             claims = completed.1;
         }
         if let Some(completion) = &mut self.completion {
-            claims = completion.finish(&mut rest).map_err(unfit)?.or(claims);
+            claims = completion.finish(&mut rest).map_err(not_submittable)?.or(claims);
         }
         Ok((rest.into(), claims, verdict))
     }
@@ -88,7 +88,9 @@ impl Text {
             return Ok((octets, None));
         };
         let mut completed = Vec::with_capacity(octets.len());
-        let claims = completion.feed(&octets, &mut completed).map_err(unfit)?;
+        let claims = completion
+            .feed(&octets, &mut completed)
+            .map_err(not_submittable)?;
         Ok((completed.into(), claims))
     }
 }
@@ -105,7 +107,7 @@ fn excess(excess: HeaderExcess) -> SmtpReply {
 }
 
 /// X.6.1: "media not supported". RFC 3463 §3.7
-fn not_lines(fault: ConversionFault) -> SmtpReply {
+fn not_convertible(fault: ConversionFault) -> SmtpReply {
     let text = format!("Message cannot be converted from binary: it has {fault}");
     SmtpReply::new("554 5.6.1", &text)
 }
@@ -117,7 +119,7 @@ pub(super) fn forged_author() -> SmtpReply {
 }
 
 /// X.6.0: "other or undefined media error". RFC 3463 §3.7
-fn unfit(fault: SubmissionFault) -> SmtpReply {
+fn not_submittable(fault: SubmissionFault) -> SmtpReply {
     let text = format!("Message cannot be submitted: {fault}");
     SmtpReply::new("554 5.6.0", &text)
 }

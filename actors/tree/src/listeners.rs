@@ -4,21 +4,20 @@ use std::{sync::Arc, time::Duration};
 
 use config::{Config, Listener, Protocol};
 use connection::{
-    ConnectionStarter,
+    ConnectionStarter, Security, Session, SessionActor,
     listener::{
         acceptor::{Acceptor, AcceptorConfig, Connect, MakeConfig},
         proxy::Proxies,
         refusal::RefusalReplies,
-        table::OpenListener,
     },
     sasl::{Logins, OpenIdProvider},
 };
-use imap_server::Imap;
+use imap_server::ImapSession;
 use mailbox::FindMailbox;
 use message::address::Domain;
-use pop3_server::Pop3;
-use scripts::session::ManageSieve;
-use smtp_server::{Smtp, direct::ListenerParts};
+use pop3_server::Pop3Session;
+use scripts::session::ManageSieveSession;
+use smtp_server::{SmtpSession, direct::ListenerParts};
 use supervision::{Actor, Dynamic, Restart, Settings, Strategy, Supervisor, child};
 use web::{
     Site,
@@ -26,13 +25,6 @@ use web::{
 };
 
 use super::{SESSION_INTENSITY, ServerParts, SessionServices};
-
-/// The current settings and sockets of a listener.
-pub(super) struct CurrentListener<'s> {
-    pub(super) config: &'s Config,
-    pub(super) listener: &'s Listener,
-    pub(super) open: &'s OpenListener,
-}
 
 impl SessionServices {
     fn logins(&self, config: &Config) -> Logins {
@@ -59,48 +51,45 @@ impl SessionServices {
     }
 }
 
-impl ServerParts {
+/// Makes listeners, and for each configuration what their sessions share.
+#[derive(Clone)]
+pub(super) struct ListenerFactory {
+    parts: ServerParts,
+    shared: SessionServices,
+}
+
+impl ListenerFactory {
+    pub(super) fn new(parts: &ServerParts, shared: &SessionServices) -> Self {
+        Self {
+            parts: parts.clone(),
+            shared: shared.clone(),
+        }
+    }
+
     /// For mail of accounts that does not come through a listener.
-    pub(super) fn submission(&self, shared: &SessionServices, config: &Config) -> smtp_server::Parts {
+    pub(super) fn submission(&self, config: &Config) -> smtp_server::Parts {
         let scanning = config
             .listeners
             .values()
             .find(|it| it.protocol == Protocol::Submission && !it.scanners.is_empty());
-        let current = CurrentListener {
-            config,
-            listener: &Listener {
-                protocol: Protocol::Submission,
-                tls: config::TlsMode::None,
-                scanners: scanning.map(|it| it.scanners.clone()).unwrap_or_default(),
-                ..Listener::default()
-            },
-            open: &OpenListener {
-                sockets: Vec::new(),
-                security: connection::Security::Plain,
-            },
+        let listener = Listener {
+            protocol: Protocol::Submission,
+            tls: config::TlsMode::None,
+            scanners: scanning.map(|it| it.scanners.clone()).unwrap_or_default(),
+            ..Listener::default()
         };
-        self.smtp(shared, &current)
+        self.smtp(config, &listener, &Security::Plain)
     }
 
-    pub(super) fn smtp(&self, shared: &SessionServices, current: &CurrentListener<'_>) -> smtp_server::Parts {
-        let CurrentListener {
-            config,
-            listener,
-            open,
-        } = *current;
-        let settings = |loopback| smtp_server::settings(config, listener, &open.security, loopback);
+    fn smtp(&self, config: &Config, listener: &Listener, security: &Security) -> smtp_server::Parts {
+        let (node, shared) = (&self.parts.node, &self.shared);
         smtp_server::Parts {
-            proxy_settings: Arc::new(smtp::SmtpSettings {
-                xclient: true,
-                ..settings(false)
-            }),
-            settings: Arc::new(settings(false)),
-            loopback_settings: Arc::new(settings(true)),
+            settings: smtp_server::settings(config, listener, security),
             proxies: listener.xclient_from.clone(),
             logins: shared.logins(config),
             screener: (listener.protocol == Protocol::Smtp).then(|| {
                 Arc::new(inbound::Screener::new(
-                    &self.node,
+                    node,
                     config,
                     listener,
                     shared.count_dmarc(config),
@@ -111,265 +100,213 @@ impl ServerParts {
             header: smtp_server::header_limits(config),
             max_hold: config.smtp.max_hold,
             home: config.server.hostname.clone(),
-            node: self.node.clone(),
+            node: node.clone(),
         }
     }
 
-    fn site(&self, shared: &SessionServices, config: &Config) -> Arc<Site> {
+    fn site(&self, config: &Config) -> Arc<Site> {
         Arc::new(Site {
-            admin: self.admin.clone(),
+            admin: self.parts.admin.clone(),
             config: Arc::new(config.clone()),
             operations: shell::table::OPERATIONS,
             oidc: web::login::LoginProvider::default(),
-            logins: shared.logins(config),
+            logins: self.shared.logins(config),
         })
     }
 
-    fn imap(&self, shared: &SessionServices, current: &CurrentListener<'_>) -> imap_server::Parts {
-        let config = current.config;
-        let settings =
-            |loopback| imap_server::settings(config, current.listener, &current.open.security, loopback);
-        shared
-            .views
-            .set_budget(config.imap.view_cache.as_bytes() as usize);
+    fn imap(&self, config: &Config, listener: &Listener, security: &Security) -> imap_server::Parts {
+        let views = Arc::clone(&self.shared.views);
+        views.set_budget(config.imap.view_cache.as_bytes() as usize);
         imap_server::Parts {
-            index: shared.index.clone(),
-            settings: Arc::new(settings(false)),
-            loopback_settings: Arc::new(settings(true)),
-            node: self.node.clone(),
-            logins: shared.logins(config),
-            views: Arc::clone(&shared.views),
-            watchers: shared.watchers.clone(),
+            settings: imap_server::settings(config, listener, security),
+            node: self.parts.node.clone(),
+            logins: self.shared.logins(config),
+            index: self.shared.index.clone(),
+            views,
+            watchers: self.shared.watchers.clone(),
         }
     }
 
     fn managesieve(
         &self,
-        shared: &SessionServices,
-        current: &CurrentListener<'_>,
+        config: &Config,
+        listener: &Listener,
+        security: &Security,
     ) -> scripts::session::Parts {
-        let (config, security) = (current.config, &current.open.security);
-        let settings = |loopback| scripts::session::settings(config, current.listener, security, loopback);
         scripts::session::Parts {
-            settings: Arc::new(settings(false)),
-            loopback_settings: Arc::new(settings(true)),
-            node: self.node.clone(),
-            logins: shared.logins(config),
-            directory_keeper: shared.directory_keeper.clone(),
+            settings: scripts::session::settings(config, listener, security),
+            node: self.parts.node.clone(),
+            logins: self.shared.logins(config),
+            directory_keeper: self.shared.directory_keeper.clone(),
         }
     }
 
-    fn pop3(&self, shared: &SessionServices, current: &CurrentListener<'_>) -> pop3_server::Parts {
-        let CurrentListener {
-            config,
-            listener,
-            open,
-        } = *current;
-        let settings = |loopback| pop3_server::settings(config, listener, &open.security, loopback);
+    fn pop3(&self, config: &Config, listener: &Listener, security: &Security) -> pop3_server::Parts {
         pop3_server::Parts {
-            settings: Arc::new(settings(false)),
-            loopback_settings: Arc::new(settings(true)),
-            node: self.node.clone(),
-            logins: shared.logins(config),
-            mailboxes: shared.mailboxes(),
+            settings: pop3_server::settings(config, listener, security),
+            node: self.parts.node.clone(),
+            logins: self.shared.logins(config),
+            mailboxes: self.shared.mailboxes(),
         }
+    }
+
+    /// The function that starts a session for a connection.
+    pub(super) fn connect<S: Session>(
+        &self,
+        parts: S::Parts,
+        connections: &Dynamic<SessionActor<S>>,
+        security: &Security,
+    ) -> Connect {
+        let starter = ConnectionStarter {
+            parts: Arc::new(parts),
+            connections: connections.clone(),
+            security: security.clone(),
+            limit: self.parts.connections.clone(),
+            traces: self.parts.traces.clone(),
+            clock: self.parts.node.clock,
+            ids: self.parts.node.ids.clone(),
+        };
+        starter.into_connect()
     }
 }
 
 /// For the operations on the mail of accounts.
 pub(super) fn mail_service(parts: &ServerParts, shared: &SessionServices) -> mail::MailService {
-    let (parts, shared) = (parts.clone(), shared.clone());
+    let factory = ListenerFactory::new(parts, shared);
     mail::MailService {
         views: Arc::clone(&shared.views),
         index: shared.index.clone(),
         watchers: shared.watchers.clone(),
         waiting: Arc::default(),
-        submission: Arc::new(move |config| parts.submission(&shared, config)),
+        submission: Arc::new(move |config| factory.submission(config)),
     }
 }
 
 /// For decisions about mail that is not sent.
 pub(super) fn listener_parts(parts: &ServerParts, shared: &SessionServices) -> ListenerParts {
-    let (parts, shared) = (parts.clone(), shared.clone());
+    let factory = ListenerFactory::new(parts, shared);
     ListenerParts(Arc::new(move |config, protocol| {
         let mut listeners = config.listeners.iter();
         let (name, listener) = listeners.find(|(_, listener)| listener.protocol == protocol)?;
-        let open = &parts.ports.open(name)?;
-        let current = CurrentListener {
-            config,
-            listener,
-            open,
-        };
-        Some(parts.smtp(&shared, &current))
+        let open = factory.parts.ports.open(name)?;
+        Some(factory.smtp(config, listener, &open.security))
     }))
 }
 
 pub(super) fn listeners(parts: &ServerParts, shared: &SessionServices) -> Supervisor {
-    let (parts, shared) = (parts.clone(), shared.clone());
+    let factory = ListenerFactory::new(parts, shared);
     let names = |settings: &Settings| {
         let listeners = settings.of::<Config>().listeners.iter();
-        let family = |listener: &Listener| Family::of(listener.protocol).word().to_owned();
         listeners
-            .map(|(name, listener)| (name.clone(), family(listener)))
+            .map(|(name, listener)| (name.clone(), family(listener.protocol).to_string()))
             .collect()
     };
     let make = move |settings: &Settings, name: &str| {
         let listener = settings.of::<Config>().listeners.get(name);
-        let family = listener.map_or(Family::Smtp, |listener| Family::of(listener.protocol));
-        self::listener(&parts, &shared, name, family).into()
+        let branch = ListenerBranch {
+            factory: factory.clone(),
+            name: name.to_owned(),
+            protocol: listener.map_or(Protocol::Smtp, |listener| listener.protocol),
+        };
+        branch.supervisor().into()
     };
     Supervisor::varying("listeners", Strategy::OneForOne, names, make)
         .removal_deadline(|settings| settings.of::<Config>().server.drain_deadline)
 }
 
-/// Protocols with the same type of session. A listener keeps its connections when its protocol changes within a family.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Family {
-    Smtp,
-    Pop3,
-    ManageSieve,
-    Imap,
-    Web,
-    Acme,
-}
-
-impl Family {
-    const fn of(protocol: Protocol) -> Self {
-        match protocol {
-            Protocol::Smtp | Protocol::Submission | Protocol::Lmtp => Self::Smtp,
-            Protocol::Pop3 => Self::Pop3,
-            Protocol::ManageSieve => Self::ManageSieve,
-            Protocol::Imap => Self::Imap,
-            Protocol::Web => Self::Web,
-            Protocol::Acme => Self::Acme,
-        }
-    }
-
-    const fn word(self) -> &'static str {
-        match self {
-            Self::Smtp => "smtp",
-            Self::Pop3 => "pop3",
-            Self::ManageSieve => "managesieve",
-            Self::Imap => "imap",
-            Self::Web => "web",
-            Self::Acme => "acme",
-        }
+/// The same value for protocols with the same type of session. A listener keeps its connections when its protocol changes within
+/// a family.
+const fn family(protocol: Protocol) -> Protocol {
+    match protocol {
+        Protocol::Submission | Protocol::Lmtp => Protocol::Smtp,
+        other => other,
     }
 }
 
-fn listener(parts: &ServerParts, shared: &SessionServices, name: &str, family: Family) -> Supervisor {
-    match family {
-        Family::Smtp => of_protocol::<Smtp>(parts, shared, name, family, ServerParts::smtp),
-        Family::Pop3 => of_protocol::<Pop3>(parts, shared, name, family, ServerParts::pop3),
-        Family::ManageSieve => {
-            of_protocol::<ManageSieve>(parts, shared, name, family, ServerParts::managesieve)
-        }
-        Family::Imap => of_protocol::<Imap>(parts, shared, name, family, ServerParts::imap),
-        Family::Web => of_http(parts, shared, name, family, |site, request| {
-            Box::pin(web::router::respond(site, request))
-        }),
-        Family::Acme => of_http(parts, shared, name, family, |site, request| {
-            Box::pin(web::discovery::challenge(site, request))
-        }),
-    }
+/// A listener whose supervisor is being made.
+struct ListenerBranch {
+    factory: ListenerFactory,
+    name: String,
+    protocol: Protocol,
 }
 
-/// A listener of one family; `shared_parts` makes what its sessions share.
-fn of_protocol<P: connection::Protocol>(
-    parts: &ServerParts,
-    shared: &SessionServices,
-    name: &str,
-    family: Family,
-    shared_parts: fn(&ServerParts, &SessionServices, &CurrentListener<'_>) -> P::Parts,
-) -> Supervisor {
-    let connections = connections();
-    let sessions = connections.clone();
-    let connect: MakeConnect = Box::new(move |parts, shared, current| {
-        let starter = ConnectionStarter::<P> {
-            parts: Arc::new(shared_parts(parts, shared, current)),
-            connections: sessions.clone(),
-            security: current.open.security.clone(),
+impl ListenerBranch {
+    fn supervisor(self) -> Supervisor {
+        match self.protocol {
+            Protocol::Smtp | Protocol::Submission | Protocol::Lmtp => {
+                self.sessions::<SmtpSession>(ListenerFactory::smtp)
+            }
+            Protocol::Pop3 => self.sessions::<Pop3Session>(ListenerFactory::pop3),
+            Protocol::Imap => self.sessions::<ImapSession>(ListenerFactory::imap),
+            Protocol::ManageSieve => self.sessions::<ManageSieveSession>(ListenerFactory::managesieve),
+            Protocol::Web => self.http(|site, request| Box::pin(web::router::respond(site, request))),
+            Protocol::Acme => self.http(|site, request| Box::pin(web::discovery::challenge(site, request))),
+        }
+    }
+
+    fn sessions<S: Session>(
+        self,
+        make_parts: fn(&ListenerFactory, &Config, &Listener, &Security) -> S::Parts,
+    ) -> Supervisor {
+        let connections = connections();
+        let sessions = connections.clone();
+        let connect: MakeConnect = Box::new(move |factory, config, listener, security| {
+            let parts = make_parts(factory, config, listener, security);
+            factory.connect::<S>(parts, &sessions, security)
+        });
+        self.with_acceptor(connections, S::PROTOCOL.refusals, connect)
+    }
+
+    fn http(self, handler: Handler) -> Supervisor {
+        let (parts, connections) = (&self.factory.parts, connections());
+        let listener = Arc::new(WebListener {
+            site: self.factory.site(&parts.config).into(),
+            handler,
+            connections: connections.clone(),
             limit: parts.connections.clone(),
-            traces: parts.traces.clone(),
-            clock: parts.node.clock,
-            ids: parts.node.ids.clone(),
-        };
-        starter.into_connect()
-    });
-    with_acceptor(parts, shared, name, family, connections, P::REFUSALS, connect)
+        });
+        let connect: MakeConnect = Box::new(move |factory, config, _, security| {
+            listener.site.store(factory.site(config));
+            Arc::clone(&listener).connect(security.clone())
+        });
+        self.with_acceptor(connections, web::listener::REFUSALS, connect)
+    }
+
+    fn with_acceptor<A: Actor>(
+        self,
+        connections: Dynamic<A>,
+        replies: RefusalReplies,
+        connect: MakeConnect,
+    ) -> Supervisor {
+        let supervisor = Supervisor::new(self.name.as_str(), Strategy::OneForOne)
+            .intensity(10, Duration::from_secs(10))
+            .child(&connections);
+        let make_config: MakeConfig = Arc::new(move |settings| {
+            let config = settings.of::<Config>();
+            let listener = config.listeners.get(&self.name)?;
+            if family(listener.protocol) != family(self.protocol) {
+                return None;
+            }
+            let open = self.factory.parts.ports.open(&self.name)?;
+            connections.set_limit(listener.max_connections as usize);
+            Some(AcceptorConfig {
+                connect: connect(&self.factory, config, listener, &open.security),
+                proxies: Proxies::in_networks(&listener.proxy_from),
+                limits: self.factory.shared.limits.listener(&self.name),
+                replies,
+                sockets: open.sockets,
+            })
+        });
+        let (acceptor, _) =
+            child::<Acceptor>("acceptor", Restart::Permanent, move |_| Arc::clone(&make_config));
+        supervisor.child(acceptor)
+    }
 }
 
-fn of_http(
-    parts: &ServerParts,
-    shared: &SessionServices,
-    name: &str,
-    family: Family,
-    handler: Handler,
-) -> Supervisor {
-    let connections = connections();
-    let listener = Arc::new(WebListener {
-        site: parts.site(shared, &parts.config).into(),
-        handler,
-        connections: connections.clone(),
-        limit: parts.connections.clone(),
-    });
-    let connect: MakeConnect = Box::new(move |parts, shared, current| {
-        listener.site.store(parts.site(shared, current.config));
-        Arc::clone(&listener).connect(current.open.security.clone())
-    });
-    with_acceptor(
-        parts,
-        shared,
-        name,
-        family,
-        connections,
-        web::listener::REFUSALS,
-        connect,
-    )
-}
+/// Makes the function that starts connections, again for each configuration.
+type MakeConnect = Box<dyn Fn(&ListenerFactory, &Config, &Listener, &Security) -> Connect + Send + Sync>;
 
 /// The limit is set before the first connection is accepted.
 fn connections<A: Actor>() -> Dynamic<A> {
     Dynamic::new("connections", 0, Restart::Transient, SESSION_INTENSITY)
-}
-
-/// Makes the function that starts connections, again for each configuration.
-type MakeConnect = Box<dyn Fn(&ServerParts, &SessionServices, &CurrentListener<'_>) -> Connect + Send + Sync>;
-
-fn with_acceptor<A: Actor>(
-    parts: &ServerParts,
-    shared: &SessionServices,
-    name: &str,
-    family: Family,
-    connections: Dynamic<A>,
-    replies: RefusalReplies,
-    connect: MakeConnect,
-) -> Supervisor {
-    let listener = Supervisor::new(name, Strategy::OneForOne)
-        .intensity(10, Duration::from_secs(10))
-        .child(&connections);
-    let (parts, shared, name) = (parts.clone(), shared.clone(), name.to_owned());
-    let make_config: MakeConfig = Arc::new(move |settings| {
-        let config = settings.shared_of::<Config>();
-        let listener = config.listeners.get(&name)?;
-        if Family::of(listener.protocol) != family {
-            return None;
-        }
-        let open = parts.ports.open(&name)?;
-        let current = CurrentListener {
-            config: &config,
-            listener,
-            open: &open,
-        };
-        connections.set_limit(listener.max_connections as usize);
-        Some(AcceptorConfig {
-            connect: connect(&parts, &shared, &current),
-            proxies: Proxies::in_networks(&listener.proxy_from),
-            limits: shared.limits.listener(&name),
-            replies,
-            sockets: open.sockets.clone(),
-        })
-    });
-    let (acceptor, _) = child::<Acceptor>("acceptor", Restart::Permanent, move |_| Arc::clone(&make_config));
-    listener.child(acceptor)
 }

@@ -15,13 +15,13 @@ use std::{
 use auth::Login;
 use config::Config;
 use connection::{
-    ConnectionStarter, Security,
+    Security, SessionActor,
     listener::socket::{is_exhausted, is_transient},
 };
 use message::EmailAddress;
 use ractor_cluster_derive::RactorMessage;
 use shell::{role::PeerUser, socket::LocalSocket};
-use smtp_server::{Smtp, SmtpSession};
+use smtp_server::SmtpSession;
 use supervision::{
     Actor, ActorError, Context, Drained, Dynamic, Inspection, Restart, Strategy, Supervisor, child,
 };
@@ -31,7 +31,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{SESSION_INTENSITY, ServerParts, SessionServices};
+use super::{SESSION_INTENSITY, ServerParts, SessionServices, listeners::ListenerFactory};
 
 /// Open connections. Further ones get 421, for which sendmail exits with 75 (try again).
 const MAX_CONNECTIONS: usize = 64;
@@ -55,7 +55,7 @@ pub(super) struct Args {
     socket: LocalSocket,
     parts: ServerParts,
     shared: SessionServices,
-    connections: Dynamic<SmtpSession>,
+    connections: Dynamic<SessionActor<SmtpSession>>,
 }
 
 /// The actor.
@@ -175,20 +175,13 @@ impl Args {
 
     fn start(&self, config: &Config, login: Login, stream: StdTcpStream) -> io::Result<()> {
         let (parts, shared) = (&self.parts, &self.shared);
-        let mut session_parts = parts.submission(shared, config);
+        let factory = ListenerFactory::new(parts, shared);
+        let mut session_parts = factory.submission(config);
         session_parts.local_user = Some(login);
         // The program completes addresses without a domain with the name in the greeting.
-        let settings = Arc::make_mut(&mut session_parts.loopback_settings);
+        let settings = Arc::make_mut(&mut session_parts.settings.loopback);
         settings.hostname = config.default_domain().as_str().to_owned();
-        let starter = ConnectionStarter::<Smtp> {
-            parts: Arc::new(session_parts),
-            connections: self.connections.clone(),
-            security: Security::Plain,
-            limit: parts.connections.clone(),
-            traces: parts.traces.clone(),
-            clock: parts.node.clock,
-            ids: parts.node.ids.clone(),
-        };
+        let connect = factory.connect(session_parts, &self.connections, &Security::Plain);
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let permit = shared
             .limits
@@ -196,7 +189,7 @@ impl Args {
             .admit(peer.ip())
             .map_err(io::Error::other)?;
         // Both are streams to the system; only the options of TCP differ, which the connection does not need.
-        let refused = starter.into_connect()(TcpStream::from_std(stream)?, peer, permit).err();
+        let refused = connect(TcpStream::from_std(stream)?, peer, permit).err();
         match refused {
             Some(stream) => stream
                 .into_std()?

@@ -61,7 +61,7 @@ pub struct Login {
     pub mechanism: &'static str,
 }
 
-/// The answer to a message of a client that logs in.
+/// The answer to a [`LoginRequest`](crate::LoginRequest).
 #[derive(Debug, Clone)]
 pub enum LoginStep {
     /// Send this challenge, and wait for the response.

@@ -2,7 +2,7 @@
 
 use std::{fmt::Debug, pin::Pin, sync::Arc};
 
-use auth::{LoginStep, Secret, sasl::Mechanism};
+use auth::{LoginRequest, LoginStep};
 use bytes::Bytes;
 use message::{
     AccountId, Id, MailboxId, MessageId, ThreadId, Timestamp,
@@ -106,17 +106,6 @@ pub trait MessageSource {
 pub trait MessageContent: Debug + Send + Sync {
     /// At least one octet from an offset within the message, and at most one chunk of the store.
     fn read(&self, offset: u64) -> Result<Bytes>;
-}
-
-/// A step of a log-in.
-#[derive(Debug)]
-pub enum LoginRequest {
-    /// LOGIN with name and password.
-    Password(String, Secret),
-    /// AUTHENTICATE with its initial response.
-    Begin(Mechanism, Option<Secret>),
-    /// The response to a challenge.
-    Response(Secret),
 }
 
 /// Identifies a mailbox, whatever its name is.

@@ -11,7 +11,7 @@ use crate::{
     flags,
     namespace::Namespace,
     numbers::{NumberSet, SequenceSet},
-    session::{AfterTurn, QueuedReply, Session},
+    session::{AfterTurn, ImapServer, QueuedReply},
     string::put,
     view::MailboxView,
 };
@@ -24,7 +24,7 @@ pub(crate) const COMPLETED: Completion = Ok(Cow::Borrowed("completed"));
 
 /// A session during a turn.
 pub(crate) struct CommandContext<'t> {
-    pub(crate) session: &'t mut Session,
+    pub(crate) session: &'t mut ImapServer,
     pub(crate) backend: &'t mut dyn Backend,
     /// The output of the turn. What a command writes here precedes the replies that it queues.
     pub(crate) out: Vec<u8>,

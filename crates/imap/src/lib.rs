@@ -1,6 +1,6 @@
 //! IMAP4rev1 and IMAP4rev2 (RFC 3501, RFC 9051) without sockets, clock or store.
 //!
-//! A [`Session`] is a value. Each [turn](Session::turn) gives it input and the time, runs at most one command against a
+//! An [`ImapServer`] is a value. Each [turn](ImapServer::turn) gives it input and the time, runs at most one command against a
 //! [`Backend`](backend::Backend), and returns a bounded part of the reply. A copy made between two turns can continue the
 //! connection, even in the middle of a message.
 //!
@@ -34,6 +34,6 @@ pub use namespace::OTHER_USERS;
 pub use numbers::NumberSet;
 pub use parser::Parser;
 pub use query::matcher::Matcher;
-pub use session::{AfterTurn, ImapSettings, Session};
+pub use session::{AfterTurn, ImapServer, ImapSettings};
 pub use summary::{FieldSelection, SectionText, Summary, SummaryScanner};
 pub use turn::{ImapInput, ImapOutput};

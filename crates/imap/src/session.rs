@@ -63,9 +63,9 @@ pub enum AfterTurn {
     Close,
 }
 
-/// An IMAP session. Copies are cheap.
+/// The server side of one session. Copies are cheap.
 #[derive(Clone, Debug)]
-pub struct Session {
+pub struct ImapServer {
     pub(crate) settings: Arc<ImapSettings>,
     pub(crate) security: ClientSecurity,
     pub(crate) user: Option<AccountId>,
@@ -185,7 +185,7 @@ impl SelectedMailbox {
     }
 }
 
-impl Session {
+impl ImapServer {
     /// A session before its greeting.
     pub fn new(settings: Arc<ImapSettings>, now: Tick) -> Self {
         Self {

@@ -13,7 +13,7 @@ use crate::{
     parser::Parser,
     reader::{Frame, Literal},
     replies,
-    session::{AfterTurn, Expecting, QueuedReply, Session},
+    session::{AfterTurn, Expecting, ImapServer, QueuedReply},
     string::put,
 };
 
@@ -51,7 +51,7 @@ pub struct ImapOutput {
     pub is_malformed: bool,
 }
 
-impl Session {
+impl ImapServer {
     /// Handles one input. It waits only for the backend.
     pub async fn turn(&mut self, input: ImapInput<'_>, now: Tick, backend: &mut dyn Backend) -> ImapOutput {
         let errors = self.errors;
@@ -161,15 +161,15 @@ async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
 }
 
 /// Whether the literal at the end of this text is a message.
-fn has_message(session: &Session, text: &[u8]) -> bool {
+fn has_message(session: &ImapServer, text: &[u8]) -> bool {
     session.is_appending() || append::is_before_message(text)
 }
 
-fn is_acceptable(session: &Session, text: &[u8], literal: Literal) -> bool {
+fn is_acceptable(session: &ImapServer, text: &[u8], literal: Literal) -> bool {
     literal.size.saturating_add(text.len() as u64) <= session.max_line() as u64
 }
 
-fn refuse(session: &mut Session, text: &[u8], reason: &'static str) -> Completion {
+fn refuse(session: &mut ImapServer, text: &[u8], reason: &'static str) -> Completion {
     if let Expecting::Command = mem::take(&mut session.expecting) {
         session.tag = Parser::new(text).tag().unwrap_or("*").to_owned();
     }

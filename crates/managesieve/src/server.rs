@@ -6,11 +6,8 @@
 use std::{mem, sync::Arc, time::Duration};
 
 use auth::{
-    Login, LoginDenial, LoginStep, Secret,
-    sasl::{
-        Mechanism,
-        lines::{self, ClientSecurity, LineError, MAX_LINE, Mechanisms},
-    },
+    Login, LoginDenial, LoginRequest, LoginStep,
+    sasl::lines::{self, ClientSecurity, LineError, MAX_LINE, Mechanisms},
 };
 use message::{AccountId, Tick};
 
@@ -48,10 +45,8 @@ pub struct ManageSieveSettings {
 /// What the caller must decide or do.
 #[derive(Debug, Clone)]
 pub enum ManageSieveEvent {
-    /// A mechanism that is offered, and the initial response. Answer with [`ManageSieveServer::answer_login`].
-    Authenticate(Mechanism, Option<Secret>),
-    /// The response to a challenge. Answer with [`ManageSieveServer::answer_login`].
-    SaslResponse(Secret),
+    /// AUTHENTICATE. Answer with [`ManageSieveServer::answer_login`].
+    Login(LoginRequest),
     /// A command of this account. Answer with [`ManageSieveServer::answer_script`].
     Script(AccountId, ScriptRequest),
 }
@@ -152,7 +147,7 @@ impl ManageSieveServer {
         mem::take(&mut self.output)
     }
 
-    /// Answers [`ManageSieveEvent::Authenticate`] and [`ManageSieveEvent::SaslResponse`].
+    /// Answers [`ManageSieveEvent::Login`].
     pub fn answer_login(&mut self, step: LoginStep) {
         match step {
             LoginStep::Challenge(challenge) => {
@@ -272,9 +267,8 @@ impl ManageSieveServer {
             Expected::Discarded(_) => self.fail(&ScriptRefusal::TooLarge),
             _ if has_crashed => self.fail(&ScriptRefusal::Temporary),
             Expected::SaslResponse => match wire::tokens(text).as_deref() {
-                Some([Token::Text(response)]) => self.continue_login(
-                    lines::parse_response(response.as_bytes()).map(ManageSieveEvent::SaslResponse),
-                ),
+                Some([Token::Text(response)]) => self
+                    .continue_login(lines::parse_response(response.as_bytes()).map(LoginRequest::Response)),
                 _ => self.refuse("NO", "expected a string"),
             },
             _ => match ManageSieveCommand::parse(text) {
@@ -298,13 +292,8 @@ impl ManageSieveServer {
             (_, StartTls) => self.refuse("NO", "STARTTLS is not available"),
             (None, Authenticate(name, initial)) => {
                 let initial = initial.as_deref().map(str::as_bytes);
-                let begun = self
-                    .settings
-                    .mechanisms
-                    .begin(self.security, name.as_bytes(), initial);
-                self.continue_login(
-                    begun.map(|(mechanism, initial)| ManageSieveEvent::Authenticate(mechanism, initial)),
-                );
+                let mechanisms = &self.settings.mechanisms;
+                self.continue_login(mechanisms.begin(self.security, name.as_bytes(), initial));
             }
             (None, Unauthenticate | Script(_)) => self.refuse("NO", "log in first"),
             (Some(_), Authenticate(..)) => self.refuse("NO", "already logged in"),
@@ -326,9 +315,9 @@ impl ManageSieveServer {
         }
     }
 
-    fn continue_login(&mut self, event: Result<ManageSieveEvent, LineError>) {
-        match event {
-            Ok(event) => self.event = Some(event),
+    fn continue_login(&mut self, request: Result<LoginRequest, LineError>) {
+        match request {
+            Ok(request) => self.event = Some(ManageSieveEvent::Login(request)),
             Err(LineError::TlsRequired) => self.refuse("NO (ENCRYPT-NEEDED)", "use STARTTLS first"),
             Err(LineError::UnknownMechanism) => self.refuse("NO", "unknown mechanism"),
             Err(LineError::Cancelled) => self.refuse("NO", "the exchange is cancelled"),
@@ -338,8 +327,6 @@ impl ManageSieveServer {
 
     /// RFC 5804 §1.7
     fn capabilities(&mut self) {
-        let mechanisms = self.settings.mechanisms.offered(self.security);
-        let mechanisms: Vec<_> = mechanisms.map(|mechanism| mechanism.name()).collect();
         self.reply("\"IMPLEMENTATION\"", "Angarium");
         self.reply("\"VERSION\"", "1.0");
         self.reply("\"SIEVE\"", &self.settings.extensions.join(" "));
@@ -347,7 +334,7 @@ impl ManageSieveServer {
         self.reply("\"MAXREDIRECTS\"", &self.settings.max_redirects.to_string());
         self.send("\"UNAUTHENTICATE\"");
         match self.login.clone() {
-            None => self.reply("\"SASL\"", &mechanisms.join(" ")),
+            None => self.reply("\"SASL\"", &self.settings.mechanisms.names(self.security)),
             Some(login) => self.reply("\"OWNER\"", &login.name),
         }
         if self.offers_tls() {

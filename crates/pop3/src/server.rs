@@ -7,9 +7,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use auth::sasl::Mechanism;
 use auth::sasl::lines::{self, ClientSecurity, LineError, Mechanisms};
-use auth::{LoginDenial, Secret};
+use auth::{LoginDenial, LoginRequest, Secret};
 use bytes::Bytes;
 use message::Tick;
 use message::line::{CommandLine, LineReader};
@@ -55,12 +54,12 @@ pub struct Pop3Server {
     settings: Arc<Pop3Settings>,
     security: ClientSecurity,
     /// The argument of USER.
-    user: Option<Arc<str>>,
+    user: Option<String>,
     /// Set after the log-in.
     maildrop: Option<OpenMaildrop>,
-    expected: ExpectedLine,
+    expected: Expected,
     lines: LineReader,
-    /// Whether the caller has crashed while it processed the next command.
+    /// Whether the next command or SASL response is refused, because the caller has crashed.
     has_crashed: bool,
     counters: Pop3Counters,
     failed_logins: u32,
@@ -72,12 +71,9 @@ pub struct Pop3Server {
 
 /// What comes next.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum ExpectedLine {
+enum Expected {
     Command,
-    /// A response of SASL. The exchange is lost if the caller has crashed.
-    SaslResponse {
-        is_lost: bool,
-    },
+    SaslResponse,
     TlsHandshake,
     /// More of the reply to LIST or UIDL, after the message with this number.
     Listing {
@@ -108,22 +104,8 @@ pub struct Pop3Counters {
 /// What the caller must decide or do.
 #[derive(Debug, Clone)]
 pub enum Pop3Event {
-    /// USER and PASS. Answer with [`Pop3Server::answer_login`].
-    Login {
-        /// The name.
-        name: Arc<str>,
-        /// The password.
-        password: Secret,
-    },
-    /// AUTH. Answer with [`Pop3Server::answer_login`].
-    Authenticate {
-        /// One of those that are offered.
-        mechanism: Mechanism,
-        /// The initial response.
-        initial: Option<Secret>,
-    },
-    /// The response to a challenge. Answer with [`Pop3Server::answer_login`].
-    SaslResponse(Secret),
+    /// USER and PASS, or AUTH. Answer with [`Pop3Server::answer_login`].
+    Login(LoginRequest),
     /// RETR or TOP. Answer with [`Pop3Server::answer_message`].
     Retrieve {
         /// The UID of the message.
@@ -165,7 +147,7 @@ impl Pop3Server {
             security,
             user: None,
             maildrop: None,
-            expected: ExpectedLine::Command,
+            expected: Expected::Command,
             lines: LineReader::default(),
             has_crashed: false,
             counters: Pop3Counters::default(),
@@ -189,17 +171,16 @@ impl Pop3Server {
         let (line, consumed) = self.lines.read(input, self.line_limit());
         let Some(line) = line else { return consumed };
         self.last_command = now;
-        let is_lost = self.expected == ExpectedLine::SaslResponse { is_lost: true }
-            || std::mem::take(&mut self.has_crashed);
-        self.expected = ExpectedLine::Command;
+        let has_crashed = std::mem::take(&mut self.has_crashed);
+        self.expected = Expected::Command;
         match line {
             CommandLine::Endless => self.close("-ERR line too long, closing connection"),
             CommandLine::BareLineFeed => self.refuse("lines must end with CRLF"),
             CommandLine::TooLong => self.refuse("line too long"),
-            CommandLine::Complete(_) if is_lost || std::mem::take(&mut self.has_crashed) => {
-                self.fail(TRY_LATER)
+            CommandLine::Complete(_) if has_crashed => self.fail(TRY_LATER),
+            CommandLine::Complete(line) if is_response => {
+                self.log_in(lines::parse_response(line).map(LoginRequest::Response))
             }
-            CommandLine::Complete(line) if is_response => self.receive_response(line),
             CommandLine::Complete(line) => match Pop3Command::parse(line) {
                 Ok(command) => self.execute(command),
                 Err(CommandError::Octet) => self.refuse("only printable ASCII is allowed"),
@@ -223,33 +204,27 @@ impl Pop3Server {
     }
 
     /// The replies to be sent.
-    pub fn output(&mut self) -> Bytes {
-        std::mem::take(&mut self.output).into()
+    pub fn output(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.output)
     }
 
     /// Whether [`Pop3Server::receive`] would consume any of this input.
     pub fn is_ready(&self, input: &[u8]) -> bool {
-        let expects_line = matches!(
-            self.expected,
-            ExpectedLine::Command | ExpectedLine::SaslResponse { .. }
-        );
+        let expects_line = matches!(self.expected, Expected::Command | Expected::SaslResponse);
         expects_line && self.lines.is_ready(input, self.line_limit())
     }
 
     /// Whether [`Pop3Server::continue_reply`] must be called after the output was sent.
     pub const fn has_more(&self) -> bool {
-        matches!(
-            self.expected,
-            ExpectedLine::Listing { .. } | ExpectedLine::Message { .. }
-        )
+        matches!(self.expected, Expected::Listing { .. } | Expected::Message { .. })
     }
 
     /// Continues a long reply.
     pub fn continue_reply(&mut self, now: Tick) {
         self.last_command = now;
         match &self.expected {
-            ExpectedLine::Listing { has_unique_ids, last } => self.list_after(*last, *has_unique_ids),
-            ExpectedLine::Message { uid, part, .. } => {
+            Expected::Listing { has_unique_ids, last } => self.list_after(*last, *has_unique_ids),
+            Expected::Message { uid, part, .. } => {
                 self.event = Some(Pop3Event::Retrieve {
                     uid: *uid,
                     part: *part,
@@ -272,7 +247,7 @@ impl Pop3Server {
     /// Closes the session if the client has taken too long. Nothing is sent, and no message removed. RFC 1939 §3
     pub fn timeout(&mut self, now: Tick) {
         if now >= self.deadline() {
-            self.expected = ExpectedLine::End;
+            self.expected = Expected::End;
         }
     }
 
@@ -281,43 +256,41 @@ impl Pop3Server {
         if !self.has_more() && !self.has_ended() {
             self.fail(&format!("[SYS/TEMP] {reason}"));
         }
-        self.expected = ExpectedLine::End;
+        self.expected = Expected::End;
     }
 
     /// Whether the connection must be closed after the output.
     pub fn has_ended(&self) -> bool {
-        self.expected == ExpectedLine::End
+        self.expected == Expected::End
     }
 
     /// Whether the client waits for the TLS handshake. Unread input must be discarded: it was not encrypted.
     pub fn awaits_tls(&self) -> bool {
-        self.expected == ExpectedLine::TlsHandshake
+        self.expected == Expected::TlsHandshake
     }
 
     /// Continues after the TLS handshake.
     pub fn tls_established(&mut self, security: ClientSecurity) {
         self.security = security;
         self.user = None;
-        self.expected = ExpectedLine::Command;
+        self.expected = Expected::Command;
     }
 
     /// Continues from this checkpoint after a crash of the caller. If it has crashed in a call or an answer, the same input is
     /// received again: that command is refused. A SASL exchange fails. A long reply cannot be continued, so the connection is
     /// closed.
     pub fn recover(mut self, is_interrupted: bool) -> Self {
-        self.has_crashed =
-            is_interrupted && self.expected == ExpectedLine::Command && !self.lines.is_skipping();
-        if self.is_authenticating() {
-            self.expected = ExpectedLine::SaslResponse { is_lost: true };
-        } else if self.has_more() {
-            self.expected = ExpectedLine::End;
+        let expects_command = self.expected == Expected::Command && !self.lines.is_skipping();
+        self.has_crashed = self.is_authenticating() || (is_interrupted && expects_command);
+        if self.has_more() {
+            self.expected = Expected::End;
         }
         self
     }
 
     /// Whether the next line is a response of SASL.
     pub const fn is_authenticating(&self) -> bool {
-        matches!(self.expected, ExpectedLine::SaslResponse { .. })
+        matches!(self.expected, Expected::SaslResponse)
     }
 
     /// The errors of the client.
@@ -325,11 +298,11 @@ impl Pop3Server {
         self.counters
     }
 
-    /// Answers [`Pop3Event::Login`], [`Pop3Event::Authenticate`] and [`Pop3Event::SaslResponse`].
+    /// Answers [`Pop3Event::Login`].
     pub fn answer_login(&mut self, answer: Pop3Login) {
         match answer {
             Pop3Login::Challenge(challenge) => {
-                self.expected = ExpectedLine::SaslResponse { is_lost: false };
+                self.expected = Expected::SaslResponse;
                 self.send(&format!("+ {}", lines::encode_challenge(&challenge)));
             }
             Pop3Login::Opened(maildrop) => {
@@ -354,7 +327,7 @@ impl Pop3Server {
 
     /// Answers [`Pop3Event::Retrieve`]: `None` if the message cannot be read.
     pub fn answer_message(&mut self, answer: Option<MessagePart>) {
-        let ExpectedLine::Message {
+        let Expected::Message {
             reply, part, text, ..
         } = &mut self.expected
         else {
@@ -364,9 +337,9 @@ impl Pop3Server {
         let Some(answer) = answer else {
             // The client must not take a part of a message for the whole.
             self.expected = if is_first {
-                ExpectedLine::Command
+                Expected::Command
             } else {
-                ExpectedLine::End
+                Expected::End
             };
             if is_first {
                 self.fail("[SYS/TEMP] this message cannot be read now");
@@ -379,7 +352,7 @@ impl Pop3Server {
         *part += 1;
         if text.write(&answer.octets, &mut self.output) || answer.is_last {
             text.finish(&mut self.output);
-            self.expected = ExpectedLine::Command;
+            self.expected = Expected::Command;
         }
     }
 
@@ -423,7 +396,7 @@ impl Pop3Server {
                     uid: message.uid,
                     part: 0,
                 });
-                self.expected = ExpectedLine::Message {
+                self.expected = Expected::Message {
                     uid: message.uid,
                     reply: match lines {
                         None => format!("+OK {} octets", message.octets),
@@ -468,52 +441,44 @@ impl Pop3Server {
                 self.send("+OK send PASS");
             }
             Pop3Command::Pass(password) => match self.user.take() {
-                Some(name) => {
-                    let password = Secret::new(password.as_bytes());
-                    self.event = Some(Pop3Event::Login { name, password });
-                }
+                Some(name) => self.log_in(Ok(LoginRequest::Password {
+                    command: "USER",
+                    name,
+                    password: Secret::new(password),
+                })),
                 None => self.refuse("send USER first"),
             },
             Pop3Command::Auth { mechanism, initial } => {
                 let initial = initial.map(str::as_bytes);
-                match self
-                    .settings
-                    .mechanisms
-                    .begin(self.security, mechanism.as_bytes(), initial)
-                {
-                    Ok((mechanism, initial)) => {
-                        self.event = Some(Pop3Event::Authenticate { mechanism, initial })
-                    }
-                    Err(why) => self.refuse(describe(why)),
-                }
+                let mechanisms = &self.settings.mechanisms;
+                self.log_in(mechanisms.begin(self.security, mechanism.as_bytes(), initial));
             }
             Pop3Command::Stls if self.security != ClientSecurity::Clear => {
                 self.refuse("TLS is active already")
             }
             Pop3Command::Stls if self.settings.stls => {
                 self.send("+OK begin TLS");
-                self.expected = ExpectedLine::TlsHandshake;
+                self.expected = Expected::TlsHandshake;
             }
             Pop3Command::Stls => self.refuse("TLS is not available"),
             _ => self.refuse(WRONG_STATE),
         }
     }
 
-    fn receive_response(&mut self, line: &[u8]) {
-        match lines::parse_response(line) {
-            Ok(response) => self.event = Some(Pop3Event::SaslResponse(response)),
-            Err(why) => self.refuse(describe(why)),
+    fn log_in(&mut self, request: Result<LoginRequest, LineError>) {
+        match request {
+            Ok(request) => self.event = Some(Pop3Event::Login(request)),
+            Err(LineError::UnknownMechanism) => self.refuse("unknown mechanism"),
+            Err(LineError::TlsRequired) => self.refuse(TLS_REQUIRED),
+            Err(LineError::Cancelled) => self.refuse("the exchange is cancelled"),
+            Err(LineError::NotBase64) => self.refuse("not base64"),
         }
     }
 
     /// RFC 2449 §5
     fn capabilities(&mut self) {
         let is_before_login = self.maildrop.is_none();
-        let mechanisms = self.settings.mechanisms.offered(self.security);
-        let mechanisms: String = mechanisms
-            .map(|mechanism| format!(" {}", mechanism.name()))
-            .collect();
-        let sasl = format!("SASL{mechanisms}");
+        let sasl = format!("SASL {}", self.settings.mechanisms.names(self.security));
         let has_stls = self.settings.stls && self.security == ClientSecurity::Clear;
         for (is_offered, line) in [
             (true, "+OK capability list follows"),
@@ -521,7 +486,7 @@ impl Pop3Server {
             (true, "UIDL"),
             (self.can_log_in(), "USER"),
             (is_before_login && has_stls, "STLS"),
-            (is_before_login && !mechanisms.is_empty(), &sasl),
+            (is_before_login && self.can_log_in(), &sasl),
             (true, "RESP-CODES"),
             (true, "AUTH-RESP-CODE"),
             (true, "PIPELINING"),
@@ -548,10 +513,10 @@ impl Pop3Server {
         }
         match listed {
             Some(last) if maildrop.messages_after(last).next().is_some() => {
-                self.expected = ExpectedLine::Listing { has_unique_ids, last };
+                self.expected = Expected::Listing { has_unique_ids, last };
             }
             _ => {
-                self.expected = ExpectedLine::Command;
+                self.expected = Expected::Command;
                 self.send(".");
             }
         }
@@ -589,15 +554,6 @@ impl Pop3Server {
 
     fn close(&mut self, reply: &str) {
         self.send(reply);
-        self.expected = ExpectedLine::End;
-    }
-}
-
-const fn describe(why: LineError) -> &'static str {
-    match why {
-        LineError::UnknownMechanism => "unknown mechanism",
-        LineError::TlsRequired => TLS_REQUIRED,
-        LineError::Cancelled => "the exchange is cancelled",
-        LineError::NotBase64 => "not base64",
+        self.expected = Expected::End;
     }
 }

@@ -11,8 +11,8 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use auth::sasl::{Mechanism, lines};
-use auth::{Login, Secret};
+use auth::sasl::lines;
+use auth::{Login, LoginRequest};
 use bytes::Bytes;
 use message::line::{CommandLine, LineReader};
 use message::received::{Greeting, protocol_keyword};
@@ -29,10 +29,9 @@ const MAX_EXCESS: usize = 10;
 
 /// The server side of one connection.
 ///
-/// `R` is where the mail for a recipient goes. `T` is what the caller keeps about a message while its text arrives: after a
-/// crash it tells whether the message was accepted.
+/// `R` is where the mail for a recipient goes.
 #[derive(Debug, Clone)]
-pub struct SmtpServer<R, T> {
+pub struct SmtpServer<R> {
     settings: Arc<SmtpSettings>,
     peer: IpAddr,
     security: lines::ClientSecurity,
@@ -40,7 +39,7 @@ pub struct SmtpServer<R, T> {
     is_proxied: bool,
     login: Option<Login>,
     hello: Option<Hello>,
-    transaction: Option<MailTransaction<R, T>>,
+    transaction: Option<MailTransaction<R>>,
     /// Transactions of this session so far.
     transactions: u32,
     counters: SessionCounters,
@@ -103,12 +102,12 @@ pub struct Hello {
 
 /// A transaction: from MAIL to the reply to its message.
 #[derive(Debug, Clone)]
-pub struct MailTransaction<R, T> {
+pub struct MailTransaction<R> {
     /// The arguments of MAIL.
     pub mail: Arc<Mail>,
     /// The accepted recipients.
     pub recipients: Arc<Vec<Arc<AcceptedRecipient<R>>>>,
-    body: Option<MessageBody<T>>,
+    body: Option<MessageBody>,
 }
 
 /// An accepted recipient.
@@ -161,19 +160,12 @@ pub enum SmtpEvent {
     /// the message had been accepted before the crash.
     BodyLost,
     /// AUTH. Answer with [`SmtpServer::answer_login`].
-    Authenticate {
-        /// One of those that are offered.
-        mechanism: Mechanism,
-        /// The initial response.
-        initial: Option<Secret>,
-    },
-    /// The response to a challenge. Answer with [`SmtpServer::answer_login`].
-    SaslResponse(Secret),
+    Login(LoginRequest),
     /// A trusted proxy describes its client. Answer with [`SmtpServer::restart`] or [`SmtpServer::reply`].
     Xclient(Xclient),
 }
 
-impl<R, T> SmtpServer<R, T> {
+impl<R> SmtpServer<R> {
     /// A session with a client that has just connected. If the settings delay the greeting, [`SmtpServer::timeout`] sends it.
     pub fn new(
         settings: Arc<SmtpSettings>,
@@ -250,8 +242,8 @@ impl<R, T> SmtpServer<R, T> {
     }
 
     /// The replies to be sent.
-    pub fn output(&mut self) -> Bytes {
-        std::mem::take(&mut self.output).into()
+    pub fn output(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.output)
     }
 
     /// Whether [`SmtpServer::receive`] would consume any of this input.
@@ -345,8 +337,7 @@ impl<R, T> SmtpServer<R, T> {
         );
         is_idle
             && self
-                .transaction
-                .as_ref()
+                .transaction()
                 .is_none_or(|transaction| transaction.body.is_none())
     }
 
@@ -381,7 +372,7 @@ impl<R, T> SmtpServer<R, T> {
     }
 
     /// The transaction, from MAIL to the reply to its message.
-    pub const fn transaction(&self) -> Option<&MailTransaction<R, T>> {
+    pub const fn transaction(&self) -> Option<&MailTransaction<R>> {
         self.transaction.as_ref()
     }
 
@@ -446,7 +437,8 @@ impl<R, T> SmtpServer<R, T> {
                 .as_ref()
                 .is_none_or(|hello| hello.greeting != Greeting::Helo),
             has_tls: self.has_tls(),
-            has_auth: self.login.is_some() || self.mechanisms().next().is_some(),
+            has_auth: self.login.is_some()
+                || self.settings.mechanisms.offered(self.security).next().is_some(),
             is_utf8: self.is_utf8(),
         };
         match SmtpCommand::parse(line, syntax) {
@@ -536,10 +528,7 @@ impl<R, T> SmtpServer<R, T> {
 
     fn extensions(&self) -> Vec<String> {
         let settings = &self.settings;
-        let mechanisms: String = self
-            .mechanisms()
-            .map(|mechanism| format!(" {}", mechanism.name()))
-            .collect();
+        let mechanisms = settings.mechanisms.names(self.security);
         let future_release = settings.future_release.as_ref().map(|limits| {
             let (interval, until) = (limits.max_interval.as_secs(), limits.max_until.rfc3339());
             format!("FUTURERELEASE {interval} {until}")
@@ -555,7 +544,7 @@ impl<R, T> SmtpServer<R, T> {
             Some(format!("SIZE {}", settings.max_message_size)),
             offered(true, "8BITMIME"),
             offered(settings.starttls && !self.has_tls(), "STARTTLS"),
-            offered(!mechanisms.is_empty(), &format!("AUTH{mechanisms}")),
+            offered(!mechanisms.is_empty(), &format!("AUTH {mechanisms}")),
             offered(true, "CHUNKING"),
             offered(self.allows_xclient(), Xclient::EXTENSION),
             offered(settings.binary_mime, "BINARYMIME"),
@@ -612,8 +601,7 @@ impl<R, T> SmtpServer<R, T> {
     }
 
     fn is_utf8(&self) -> bool {
-        self.transaction
-            .as_ref()
+        self.transaction()
             .is_some_and(|transaction| transaction.mail.options.utf8)
     }
 
@@ -652,8 +640,7 @@ impl<R, T> SmtpServer<R, T> {
         };
         // A message that has begun can be completed after the end of the session.
         let body = self
-            .transaction
-            .as_ref()
+            .transaction()
             .and_then(|transaction| transaction.body.as_ref());
         self.deadline = (self.now + timeout).min(body.map_or(self.session_end, |body| body.deadline));
     }

@@ -1,6 +1,4 @@
-use std::net::SocketAddr;
-
-use auth::sasl::ScramClient;
+use auth::sasl::{Bindings, Mechanism, ScramClient};
 use directory::{
     DirectorySnapshot,
     authenticator::{Args, Authenticator},
@@ -10,10 +8,11 @@ use runtime::admin::DEFAULT_TENANT;
 use supervision::{Settings, alone};
 
 use super::*;
+use crate::{Handshake, tls::ClientIdentity};
 
 const PEER: &str = "192.0.2.1:40000";
 
-fn door(fixture: &Fixture) -> Sasl {
+fn connect(fixture: &Fixture) -> Sasl {
     let mut config = config::Config::clone(&fixture.config);
     config.auth.failure_delay = Duration::ZERO;
     config.auth.free_failures = 100;
@@ -24,11 +23,7 @@ fn door(fixture: &Fixture) -> Sasl {
         directory: directory.clone(),
     };
     let authenticator = alone::<Authenticator>(Settings::new(config), args);
-    let origin = Origin {
-        peer: PEER.parse::<SocketAddr>().unwrap(),
-        connection: fixture.ids.id(),
-        protocol: Protocol::Smtp,
-    };
+    let connection = Arc::new(ConnectionState::new(fixture.ids.id(), PEER.parse().unwrap()));
     let logins = Logins {
         authenticator,
         directory,
@@ -37,7 +32,44 @@ fn door(fixture: &Fixture) -> Sasl {
         provider: None,
         clock: fixture.clock,
     };
-    Sasl::new(origin, logins)
+    Sasl::new(&logins, &connection, Protocol::Smtp)
+}
+
+fn begin(mechanism: Mechanism, initial: Option<&str>) -> LoginRequest {
+    LoginRequest::Begin {
+        mechanism,
+        initial: initial.map(Secret::new),
+        plus_offered: false,
+    }
+}
+
+fn response(octets: &[u8]) -> LoginRequest {
+    LoginRequest::Response(Secret::new(octets))
+}
+
+fn alice(password: &str) -> LoginRequest {
+    LoginRequest::Password {
+        command: "USER",
+        name: "alice".to_owned(),
+        password: Secret::new(password),
+    }
+}
+
+/// Logs in as `name` with a client certificate for these addresses.
+async fn external(fixture: &Fixture, name: &str, addresses: &[&str]) -> LoginStep {
+    let mut sasl = connect(fixture);
+    sasl.connection.set_tls(Handshake {
+        version: "TLSv1.3",
+        cipher: "".into(),
+        server_name: None,
+        alpn: None,
+        channel_bindings: Bindings::default(),
+        client: Some(ClientIdentity {
+            mailboxes: addresses.iter().copied().map(Into::into).collect(),
+            name: name.into(),
+        }),
+    });
+    sasl.step(begin(Mechanism::External, Some(name))).await
 }
 
 fn challenge(answer: LoginStep) -> String {
@@ -62,38 +94,29 @@ fn denial(answer: LoginStep) -> LoginDenial {
 }
 
 #[tokio::test]
-async fn names_and_passwords_come_in() {
+async fn accepts_the_right_password() {
     let fixture = Fixture::new().await;
-    let mut door = door(&fixture);
+    let mut sasl = connect(&fixture);
     let plain = format!("\0alice\0{PASSWORD}");
-    let answer = door
-        .begin(
-            Mechanism::Plain,
-            Some(&Secret::new(plain.as_bytes())),
-            Channel::default(),
-        )
-        .await;
+    let answer = sasl.step(begin(Mechanism::Plain, Some(&plain))).await;
     let expected = |mechanism: &'static str| (fixture.account, LOGIN.to_owned(), mechanism);
     assert_eq!(accepted(answer), expected("PLAIN"));
-    let answer = door.begin(Mechanism::Login, None, Channel::default()).await;
+    let answer = sasl.step(begin(Mechanism::Login, None)).await;
     assert_eq!(challenge(answer), "Username:");
+    assert_eq!(challenge(sasl.step(response(b"Alice+tag")).await), "Password:");
     assert_eq!(
-        challenge(door.respond(&Secret::new(b"Alice+tag")).await),
-        "Password:"
-    );
-    assert_eq!(
-        accepted(door.respond(&Secret::new(PASSWORD.as_bytes())).await),
+        accepted(sasl.step(response(PASSWORD.as_bytes())).await),
         expected("LOGIN")
     );
-    let answer = door.password("alice", Secret::new(PASSWORD), "USER").await;
+    let answer = sasl.step(alice(PASSWORD)).await;
     assert_eq!(accepted(answer), expected("USER"));
 }
 
 /// Attack 27.
 #[tokio::test]
-async fn whatever_else_is_said_does_not() {
+async fn refuses_wrong_and_malformed_credentials() {
     let fixture = Fixture::new().await;
-    let mut door = door(&fixture);
+    let mut sasl = connect(&fixture);
     for (message, expected) in [
         ("\0alice\0wrong", LoginDenial::Credentials),
         ("\0nobody\0secret", LoginDenial::Credentials),
@@ -102,34 +125,28 @@ async fn whatever_else_is_said_does_not() {
         ("\0alice\0secret\0", LoginDenial::Malformed),
         ("", LoginDenial::Malformed),
     ] {
-        let answer = door
-            .begin(
-                Mechanism::Plain,
-                Some(&Secret::new(message.as_bytes())),
-                Channel::default(),
-            )
-            .await;
+        let answer = sasl.step(begin(Mechanism::Plain, Some(message))).await;
         assert_eq!(denial(answer), expected, "{message:?}");
     }
     assert_eq!(
-        denial(door.respond(&Secret::new(b"out of turn")).await),
+        denial(sasl.step(response(b"out of turn")).await),
         LoginDenial::Temporary
     );
 }
 
-/// Who knows the password of a suspended account is told what everybody is told, and sees no other salt than before.
+/// The client cannot tell: it gets the answer to a wrong password, and the same salt as before.
 #[tokio::test]
-async fn nobody_comes_in_to_a_suspended_account() {
+async fn refuses_all_credentials_of_a_suspended_account() {
     use store::command::{AddAppPassword, Command, SuspendAccount};
     let fixture = Fixture::new().await;
     let (tenant, account) = (DEFAULT_TENANT, fixture.account);
-    let program = auth::AppPassword::generate([9; 15]);
+    let app_password = auth::AppPassword::generate([9; 15]);
     let add = AddAppPassword {
         tenant,
         account,
         app_password: store::record::directory::AppPassword {
-            name: "telephone".to_owned(),
-            hash: program.hash(),
+            name: "phone".to_owned(),
+            hash: app_password.hash(),
             protocols: None,
             created: fixture.clock.timestamp(),
             expires: None,
@@ -137,30 +154,23 @@ async fn nobody_comes_in_to_a_suspended_account() {
     };
     let commands = |command| fixture.store.propose(fixture.proposal(command));
     commands(Command::AddAppPassword(add)).await.unwrap();
-    let salt = |told: &str| {
-        told.split(',')
+    let salt = |server_first: &str| {
+        server_first
+            .split(',')
             .find(|part| part.starts_with("s="))
             .unwrap()
             .to_owned()
     };
-    let ask = async |door: &mut Sasl| {
+    let ask = async |sasl: &mut Sasl| {
         let client = ScramClient::new("alice", "nonce", None);
         let first = client.first();
-        let answer = door
-            .begin(
-                Mechanism::ScramSha256,
-                Some(&Secret::new(first.as_bytes())),
-                Channel::default(),
-            )
-            .await;
+        let answer = sasl.step(begin(Mechanism::ScramSha256, Some(&first))).await;
         (client, challenge(answer))
     };
-    let mut before = door(&fixture);
-    let opened = before
-        .password("alice", Secret::new(program.reveal().as_str()), "USER")
-        .await;
+    let mut before = connect(&fixture);
+    let opened = before.step(alice(app_password.reveal().as_str())).await;
     assert_eq!(accepted(opened).0, account);
-    let (_, told_before) = ask(&mut before).await;
+    let (_, server_first_before) = ask(&mut before).await;
 
     let refuses_mail = false;
     let suspend = SuspendAccount {
@@ -169,51 +179,41 @@ async fn nobody_comes_in_to_a_suspended_account() {
         refuses_mail,
     };
     commands(Command::SuspendAccount(suspend)).await.unwrap();
-    let mut door = door(&fixture);
-    for password in [PASSWORD, program.reveal().as_str(), "wrong"] {
-        let answer = door.password("alice", Secret::new(password), "USER").await;
+    let mut sasl = connect(&fixture);
+    for password in [PASSWORD, app_password.reveal().as_str(), "wrong"] {
+        let answer = sasl.step(alice(password)).await;
         assert_eq!(denial(answer), LoginDenial::Credentials, "{password}");
     }
-    let (client, told) = ask(&mut door).await;
-    assert_eq!(salt(&told), salt(&told_before));
+    let (client, server_first) = ask(&mut sasl).await;
+    assert_eq!(salt(&server_first), salt(&server_first_before));
     // Not even the signature that follows a right proof.
-    let proof = client.prove(&told, &Secret::new(PASSWORD)).unwrap();
-    let answer = door.respond(&Secret::new(proof.message.as_bytes())).await;
+    let proof = client.prove(&server_first, &Secret::new(PASSWORD)).unwrap();
+    let answer = sasl.step(response(proof.message.as_bytes())).await;
     assert_eq!(denial(answer), LoginDenial::Credentials);
-    let channel = Channel {
-        client: vec![LOGIN.to_owned()],
-        ..Channel::default()
-    };
-    let answer = door
-        .begin(Mechanism::External, Some(&Secret::new("")), channel)
-        .await;
+    let answer = external(&fixture, "", &[LOGIN]).await;
     assert_eq!(denial(answer), LoginDenial::Credentials);
 }
 
 #[tokio::test]
-async fn a_proof_comes_in_and_a_decoy_never_does() {
+async fn scram_challenges_any_name_and_accepts_only_the_right_proof() {
     let fixture = Fixture::new().await;
-    let mut door = door(&fixture);
-    for (name, password, comes_in) in [
+    let mut sasl = connect(&fixture);
+    for (name, password, is_accepted) in [
         ("alice", PASSWORD, true),
         ("alice", "wrong", false),
         ("nobody", PASSWORD, false),
     ] {
         let client = ScramClient::new(name, "nonce", None);
-        let answer = door
-            .begin(
-                Mechanism::ScramSha256,
-                Some(&Secret::new(client.first().as_bytes())),
-                Channel::default(),
-            )
+        let answer = sasl
+            .step(begin(Mechanism::ScramSha256, Some(&client.first())))
             .await;
-        let told = challenge(answer);
-        assert!(told.ends_with(",i=4096"), "{told}");
-        let proof = client.prove(&told, &Secret::new(password)).unwrap();
-        let answer = door.respond(&Secret::new(proof.message.as_bytes())).await;
-        if comes_in {
+        let server_first = challenge(answer);
+        assert!(server_first.ends_with(",i=4096"), "{server_first}");
+        let proof = client.prove(&server_first, &Secret::new(password)).unwrap();
+        let answer = sasl.step(response(proof.message.as_bytes())).await;
+        if is_accepted {
             assert!(proof.is_answered_by(&challenge(answer)));
-            let (account, ..) = accepted(door.respond(&Secret::new(b"")).await);
+            let (account, ..) = accepted(sasl.step(response(b"")).await);
             assert_eq!(account, fixture.account);
         } else {
             assert_eq!(denial(answer), LoginDenial::Credentials, "{name} {password}");
@@ -222,28 +222,11 @@ async fn a_proof_comes_in_and_a_decoy_never_does() {
 }
 
 #[tokio::test]
-async fn a_certificate_speaks_for_its_mailbox() {
+async fn external_accepts_only_addresses_in_the_certificate() {
     let fixture = Fixture::new().await;
-    let mut door = door(&fixture);
-    let channel = |names: &[&str]| Channel {
-        client: names.iter().map(|name| (*name).to_owned()).collect(),
-        ..Channel::default()
-    };
-    let answer = door
-        .begin(
-            Mechanism::External,
-            Some(&Secret::new("")),
-            channel(&["Alice@example.org", "x@example.org"]),
-        )
-        .await;
+    let answer = external(&fixture, "", &["Alice@example.org", "x@example.org"]).await;
     assert_eq!(accepted(answer).0, fixture.account);
-    let answer = door
-        .begin(
-            Mechanism::External,
-            Some(&Secret::new("alice")),
-            channel(&["alice@example.org"]),
-        )
-        .await;
+    let answer = external(&fixture, "alice", &["alice@example.org"]).await;
     assert_eq!(accepted(answer).1, LOGIN);
     for (name, names) in [
         ("bob", &["alice@example.org"][..]),
@@ -253,44 +236,7 @@ async fn a_certificate_speaks_for_its_mailbox() {
         // A name without a domain is not completed in a certificate.
         ("", &["alice"]),
     ] {
-        let answer = door
-            .begin(
-                Mechanism::External,
-                Some(&Secret::new(name.as_bytes())),
-                channel(names),
-            )
-            .await;
+        let answer = external(&fixture, name, names).await;
         assert_eq!(denial(answer), LoginDenial::Credentials, "{name} {names:?}");
     }
-}
-
-#[test]
-fn mechanisms_depend_on_the_listener() {
-    let mut config = config::Config::of(config::Profile::Development);
-    let mut listener = config.listeners.get("pop3").unwrap().clone();
-    let offers_binding = |config: &config::Config, listener| {
-        mechanisms(config, listener, true)
-            .tls
-            .contains(&Mechanism::ScramSha256Plus)
-    };
-    assert!(!offers_binding(&config, &listener));
-    config.auth.channel_binding = true;
-    config.oauth.issuer = config::HttpsUrl::new("https://id.example");
-    for (plaintext, loopback, expected) in [
-        (PlaintextAuth::Never, true, &[][..]),
-        (PlaintextAuth::Loopback, false, &[]),
-        (PlaintextAuth::Loopback, true, &IN_CLEAR),
-        (PlaintextAuth::Always, false, &IN_CLEAR),
-    ] {
-        listener.plaintext_auth = plaintext;
-        let offered = mechanisms(&config, &listener, loopback);
-        assert_eq!(offered.tls, Mechanism::ALL);
-        assert_eq!(offered.clear, expected, "{plaintext} {loopback}");
-    }
-    config.auth.scram = false;
-    config.oauth.issuer = None;
-    let offered = mechanisms(&config, &listener, true);
-    assert_eq!(offered.clear, [Mechanism::Plain, Mechanism::Login]);
-    let mx = config.listeners.get("mx").unwrap();
-    assert_eq!(mechanisms(&config, mx, true), Mechanisms::default());
 }

@@ -1,9 +1,9 @@
 //! Handshake: what was negotiated in a TLS handshake.
 
-use std::{borrow::Cow, fmt};
+use std::borrow::Cow;
 
+use auth::{Secret, sasl::Bindings};
 use rustls::{ProtocolVersion, ServerConnection};
-use zeroize::Zeroizing;
 
 use super::{Certificate, ClientIdentity};
 
@@ -12,7 +12,7 @@ const EXPORTER_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 const EXPORTER_LENGTH: usize = 32;
 
 /// What was negotiated.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Handshake {
     /// The version, such as `TLSv1.3`.
     pub version: &'static str,
@@ -23,28 +23,9 @@ pub struct Handshake {
     /// The protocol (ALPN, RFC 7301).
     pub alpn: Option<Box<str>>,
     /// For SCRAM with channel binding.
-    pub channel_bindings: ChannelBindings,
+    pub channel_bindings: Bindings,
     /// The client, if it has a certificate of a trusted authority.
     pub client: Option<ClientIdentity>,
-}
-
-/// Data that only the two ends of a connection know, to detect a man in the middle (RFC 5056).
-#[derive(Clone, PartialEq, Eq)]
-pub struct ChannelBindings {
-    /// `tls-exporter`, only with TLS 1.3: TLS 1.2 needs the extended master secret (RFC 9266 §2), and rustls does not
-    /// tell whether it was used.
-    pub exporter: Option<Zeroizing<[u8; EXPORTER_LENGTH]>>,
-    /// `tls-server-end-point` (RFC 5929 §4): the hash of the server's certificate.
-    pub server_end_point: Option<Box<[u8]>>,
-}
-
-impl fmt::Debug for ChannelBindings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ChannelBindings")
-            .field("exporter", &self.exporter.is_some())
-            .field("server_end_point", &self.server_end_point.is_some())
-            .finish()
-    }
 }
 
 impl Handshake {
@@ -72,15 +53,15 @@ impl Handshake {
             alpn: session
                 .alpn_protocol()
                 .map(|name| String::from_utf8_lossy(name).into()),
-            channel_bindings: ChannelBindings {
+            channel_bindings: Bindings {
                 exporter: exporter(session),
-                server_end_point: certificate.end_point().map(Into::into),
+                end_point: certificate.end_point().map(Secret::new),
             },
             client: client.and_then(ClientIdentity::of),
         }
     }
 
-    /// One line for message traces: `TLSv1.3 TLS_AES_256_GCM_SHA384 sni=mx.example.org`.
+    /// One line for the history of a message: `TLSv1.3 TLS_AES_256_GCM_SHA384 sni=mx.example.org`.
     #[must_use]
     pub fn shown(&self) -> String {
         let mut shown = format!("{} {}", self.version, self.cipher);
@@ -97,13 +78,12 @@ impl Handshake {
     }
 }
 
-fn exporter(session: &ServerConnection) -> Option<Zeroizing<[u8; EXPORTER_LENGTH]>> {
+/// `tls-exporter`, only with TLS 1.3: TLS 1.2 needs the extended master secret (RFC 9266 §2), and rustls does not tell whether
+/// it was used.
+fn exporter(session: &ServerConnection) -> Option<Secret> {
     if session.protocol_version() != Some(ProtocolVersion::TLSv1_3) {
         return None;
     }
-    let mut bytes = Zeroizing::new([0; EXPORTER_LENGTH]);
-    session
-        .export_keying_material(&mut *bytes, EXPORTER_LABEL, Some(b""))
-        .ok()?;
-    Some(bytes)
+    let exported = session.export_keying_material(vec![0; EXPORTER_LENGTH], EXPORTER_LABEL, Some(b""));
+    exported.ok().map(Secret::new)
 }

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use config::TlsVersion;
 use rustls::{
     RootCertStore, ServerConfig, SupportedProtocolVersion,
     crypto::ring::Ticketer,
@@ -14,7 +15,7 @@ use rustls::{
     version::{TLS12, TLS13},
 };
 
-use super::{Certificate, IssuedCertificates, MinVersion, TlsError, certificate::wildcard_for, provider};
+use super::{Certificate, IssuedCertificates, TlsError, certificate::wildcard_for, provider};
 
 /// All certificates of the server, found by host name.
 #[derive(Clone, Debug)]
@@ -78,7 +79,7 @@ impl Certificates {
 #[derive(Clone, Debug)]
 pub struct TlsSettings {
     /// The lowest allowed version.
-    pub min_version: MinVersion,
+    pub min_version: TlsVersion,
     /// Protocol names for ALPN. A client that offers only others is refused: it expects another protocol (RFC 7301
     /// §3.2), or is the victim of a cross-protocol attack. Clients need not use ALPN.
     pub protocols: &'static [&'static str],
@@ -176,8 +177,8 @@ impl ListenerTls {
 
 fn server_config(certificate: &Certificate, settings: &TlsSettings) -> Result<Arc<ServerConfig>, TlsError> {
     let versions: &[&SupportedProtocolVersion] = match settings.min_version {
-        MinVersion::Tls12 => &[&TLS13, &TLS12],
-        MinVersion::Tls13 => &[&TLS13],
+        TlsVersion::Tls12 => &[&TLS13, &TLS12],
+        TlsVersion::Tls13 => &[&TLS13],
     };
     let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions)?;
     let builder = match &settings.client_roots {

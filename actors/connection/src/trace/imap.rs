@@ -1,61 +1,9 @@
-//! Hides passwords and messages in traces of IMAP, where a command or a reply with literals spans lines and turns.
+//! Finds the first lines of IMAP commands and replies. With literals they span lines and turns, and the rest is not shown.
 
 use super::{
-    MAX_REPLY_LINES,
-    mask::{MASKED, MECHANISMS, omitted, shown, split_line},
+    MAX_REPLY_LINES, TracedProtocol,
+    mask::{omitted, reply, split_line},
 };
-
-/// Commands without passwords. RFC 9051 and its extensions
-const COMMANDS: &str = "APPEND CAPABILITY CHECK CLOSE COMPRESS COPY CREATE DELETE DELETEACL ENABLE EXAMINE EXPUNGE FETCH \
-    GETACL GETMETADATA GETQUOTA GETQUOTAROOT ID IDLE LIST LISTRIGHTS LOGOUT LSUB MOVE MYRIGHTS NAMESPACE NOOP NOTIFY RENAME \
-    REPLACE SEARCH SELECT SETACL SETQUOTA SORT STARTTLS STATUS STORE SUBSCRIBE THREAD UID UNSELECT UNSUBSCRIBE XLIST";
-/// A FETCH reply is cut after the first of these. Metadata may be secret, too.
-const PRIVATE: [&str; 8] = [
-    "BODY",
-    "BINARY",
-    "RFC822 ",
-    "RFC822.HEADER",
-    "RFC822.TEXT",
-    "ENVELOPE",
-    "PREVIEW",
-    "METADATA",
-];
-
-/// The first line of a command without passwords. The rest are literals and the arguments between them.
-pub(super) fn command(input: &[u8]) -> String {
-    let line = String::from_utf8_lossy(split_line(input).0);
-    let mut words = line.split(' ');
-    let [tag, verb, argument] = [(); 3].map(|()| words.next().unwrap_or_default());
-    let is_mechanism = MECHANISMS.iter().any(|name| name.eq_ignore_ascii_case(argument));
-    match verb.to_ascii_uppercase().as_str() {
-        "AUTHENTICATE" if is_mechanism => shown(&format!("{tag} {verb} {argument} {MASKED}")),
-        "AUTHENTICATE" | "LOGIN" | "SETMETADATA" => shown(&format!("{tag} {verb} {MASKED}")),
-        verb if COMMANDS.split(' ').any(|name| name == verb) || line.eq_ignore_ascii_case("DONE") => {
-            shown(&line)
-        }
-        _ => format!("<{} bytes that are not a command>", input.len()),
-    }
-}
-
-/// The first line of a reply without challenges and contents of messages.
-pub(super) fn reply(line: &[u8]) -> String {
-    let line = String::from_utf8_lossy(line);
-    match line.splitn(4, ' ').collect::<Vec<_>>().as_slice() {
-        ["+", ..] => format!("+ {MASKED}"),
-        // The tag of a line that is not a command may be a password.
-        [tag, "BAD", ..] if *tag != "*" => shown(&line.replacen(tag, MASKED, 1)),
-        ["*", _, "FETCH", ..] | ["*", "METADATA", ..] => {
-            let ends = PRIVATE
-                .iter()
-                .filter_map(|name| Some(line.find(name)? + name.len()));
-            match ends.min().and_then(|end| line.get(..end)) {
-                Some(open) => shown(&format!("{open} {MASKED}")),
-                None => shown(&line),
-            }
-        }
-        _ => shown(&line),
-    }
-}
 
 /// Where the commands and the replies of a connection begin.
 #[derive(Default)]
@@ -91,7 +39,7 @@ impl ImapFraming {
                 hidden += (text.len() - rest.len()) as u64;
             } else {
                 lines.extend((hidden > 0).then(|| omitted(std::mem::take(&mut hidden))));
-                lines.push(reply(line));
+                lines.push(reply(TracedProtocol::Imap, line));
                 self.is_in_command &= is_untagged || line.starts_with(b"+");
             }
             let announced = literal_length(line).filter(|_| is_untagged || self.is_in_reply);

@@ -1,8 +1,6 @@
 //! Hides passwords in traces, and everything that may be meant as one, such as the argument of an AUTH that is refused.
 
-use std::borrow::Cow;
-
-use super::{TracedProtocol, imap};
+use super::TracedProtocol;
 
 /// Replaces a password.
 pub(super) const MASKED: &str = "***";
@@ -10,43 +8,30 @@ pub(super) const MASKED: &str = "***";
 const MAX_SHOWN: usize = 512;
 
 /// SMTP commands without passwords. RFC 5321 and its extensions
-const SMTP: [&str; 15] = [
-    "HELO", "EHLO", "LHLO", "MAIL", "RCPT", "DATA", "BDAT", "RSET", "NOOP", "QUIT", "VRFY", "EXPN", "HELP",
-    "STARTTLS", "ETRN",
-];
+const SMTP: &str = "HELO EHLO LHLO MAIL RCPT DATA BDAT RSET NOOP QUIT VRFY EXPN HELP STARTTLS ETRN";
 /// POP3 commands without passwords. RFC 1939 and its extensions
-const POP3: [&str; 14] = [
-    "USER", "STAT", "LIST", "RETR", "DELE", "NOOP", "RSET", "QUIT", "TOP", "UIDL", "CAPA", "STLS", "UTF8",
-    "LANG",
-];
+const POP3: &str = "USER STAT LIST RETR DELE NOOP RSET QUIT TOP UIDL CAPA STLS UTF8 LANG";
 /// ManageSieve commands without passwords and scripts. RFC 5804
-const MANAGESIEVE: [&str; 11] = [
-    "CAPABILITY",
-    "STARTTLS",
-    "LOGOUT",
-    "NOOP",
-    "UNAUTHENTICATE",
-    "HAVESPACE",
-    "LISTSCRIPTS",
-    "SETACTIVE",
-    "GETSCRIPT",
-    "DELETESCRIPT",
-    "RENAMESCRIPT",
+const MANAGESIEVE: &str = "CAPABILITY STARTTLS LOGOUT NOOP UNAUTHENTICATE HAVESPACE LISTSCRIPTS SETACTIVE \
+    GETSCRIPT DELETESCRIPT RENAMESCRIPT";
+/// IMAP commands without passwords. RFC 9051 and its extensions
+const IMAP: &str = "APPEND CAPABILITY CHECK CLOSE COMPRESS COPY CREATE DELETE DELETEACL ENABLE EXAMINE EXPUNGE FETCH \
+    GETACL GETMETADATA GETQUOTA GETQUOTAROOT ID IDLE LIST LISTRIGHTS LOGOUT LSUB MOVE MYRIGHTS NAMESPACE NOOP NOTIFY RENAME \
+    REPLACE SEARCH SELECT SETACL SETQUOTA SORT STARTTLS STATUS STORE SUBSCRIBE THREAD UID UNSELECT UNSUBSCRIBE XLIST";
+/// A FETCH reply is cut after the first of these. Metadata may be secret, too.
+const PRIVATE: [&str; 8] = [
+    "BODY",
+    "BINARY",
+    "RFC822 ",
+    "RFC822.HEADER",
+    "RFC822.TEXT",
+    "ENVELOPE",
+    "PREVIEW",
+    "METADATA",
 ];
 /// SASL mechanisms. Anything else after AUTH may be a password.
-pub(super) const MECHANISMS: [&str; 11] = [
-    "PLAIN",
-    "LOGIN",
-    "CRAM-MD5",
-    "DIGEST-MD5",
-    "SCRAM-SHA-1",
-    "SCRAM-SHA-1-PLUS",
-    "SCRAM-SHA-256",
-    "SCRAM-SHA-256-PLUS",
-    "EXTERNAL",
-    "OAUTHBEARER",
-    "XOAUTH2",
-];
+const MECHANISMS: &str = "PLAIN LOGIN CRAM-MD5 DIGEST-MD5 SCRAM-SHA-1 SCRAM-SHA-1-PLUS SCRAM-SHA-256 \
+    SCRAM-SHA-256-PLUS EXTERNAL OAUTHBEARER XOAUTH2";
 
 /// A command line without passwords.
 pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
@@ -54,40 +39,37 @@ pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
     let text = text.trim_end_matches(['\r', '\n']);
     let mut words = text.split_ascii_whitespace();
     let verb = words.next().unwrap_or_default();
-    let is = |names: &[&str], word: &str| names.iter().any(|name| name.eq_ignore_ascii_case(word));
-    let open: &[&str] = match protocol {
-        TracedProtocol::Smtp => &SMTP,
-        TracedProtocol::Pop3 => &POP3,
-        TracedProtocol::Imap => return imap::command(line),
+    let open = match protocol {
+        TracedProtocol::Smtp => SMTP,
+        TracedProtocol::Pop3 => POP3,
+        TracedProtocol::Imap => return imap_command(line),
         // Their strings may be scripts or passwords.
-        TracedProtocol::ManageSieve if is(&["AUTHENTICATE", "PUTSCRIPT", "CHECKSCRIPT"], verb) => {
+        TracedProtocol::ManageSieve if has_word("AUTHENTICATE PUTSCRIPT CHECKSCRIPT", verb) => {
             return match words
                 .next()
-                .filter(|word| is(&MECHANISMS, word.trim_matches('"')))
+                .filter(|word| has_word(MECHANISMS, word.trim_matches('"')))
             {
                 Some(mechanism) => shown(&format!("{verb} {mechanism} {MASKED}")),
                 None => format!("{verb} {MASKED}"),
             };
         }
-        TracedProtocol::ManageSieve => &MANAGESIEVE,
+        TracedProtocol::ManageSieve => MANAGESIEVE,
     };
     // Commands do not begin with a space.
-    if is(open, verb) && text.starts_with(verb) {
+    if has_word(open, verb) && text.starts_with(verb) {
         return shown(text);
     }
-    if is(&["AUTH"], verb) {
+    if has_word("AUTH", verb) {
         return match (words.next(), words.next()) {
             (None, _) => verb.to_owned(),
-            (Some(mechanism), rest) if is(&MECHANISMS, mechanism) => {
-                let rest = rest.map_or(Cow::Borrowed(""), |_| format!(" {MASKED}").into());
-                format!("{verb} {mechanism}{rest}")
-            }
+            (Some(name), None) if has_word(MECHANISMS, name) => format!("{verb} {name}"),
+            (Some(name), _) if has_word(MECHANISMS, name) => format!("{verb} {name} {MASKED}"),
             (Some(_), _) => format!("{verb} {MASKED}"),
         };
     }
     match protocol {
-        TracedProtocol::Smtp if is(&["XCLIENT"], verb) => format!("{verb} {MASKED}"),
-        TracedProtocol::Pop3 if is(&["PASS", "APOP"], verb) => format!("{verb} {MASKED}"),
+        TracedProtocol::Smtp if has_word("XCLIENT", verb) => format!("{verb} {MASKED}"),
+        TracedProtocol::Pop3 if has_word("PASS APOP", verb) => format!("{verb} {MASKED}"),
         _ => {
             format!("<{} bytes that are not a command>", line.len())
         }
@@ -99,13 +81,51 @@ pub(super) fn reply(protocol: TracedProtocol, line: &[u8]) -> String {
     let challenge: &[u8] = match protocol {
         TracedProtocol::Smtp => b"334",
         TracedProtocol::Pop3 => b"+ ",
-        TracedProtocol::Imap => return imap::reply(line),
+        TracedProtocol::Imap => return imap_reply(line),
         TracedProtocol::ManageSieve => return shown(&String::from_utf8_lossy(line)),
     };
     match line.starts_with(challenge) {
         true => format!("{} {MASKED}", String::from_utf8_lossy(challenge).trim_end()),
         false => shown(&String::from_utf8_lossy(line)),
     }
+}
+
+/// The first line of an IMAP command without passwords. The rest are literals and the arguments between them.
+fn imap_command(input: &[u8]) -> String {
+    let line = String::from_utf8_lossy(split_line(input).0);
+    let mut words = line.split(' ');
+    let [tag, verb, argument] = [(); 3].map(|()| words.next().unwrap_or_default());
+    let is_mechanism = has_word(MECHANISMS, argument);
+    match verb.to_ascii_uppercase().as_str() {
+        "AUTHENTICATE" if is_mechanism => shown(&format!("{tag} {verb} {argument} {MASKED}")),
+        "AUTHENTICATE" | "LOGIN" | "SETMETADATA" => shown(&format!("{tag} {verb} {MASKED}")),
+        verb if has_word(IMAP, verb) || line.eq_ignore_ascii_case("DONE") => shown(&line),
+        _ => format!("<{} bytes that are not a command>", input.len()),
+    }
+}
+
+/// The first line of an IMAP reply without challenges and contents of messages.
+fn imap_reply(line: &[u8]) -> String {
+    let line = String::from_utf8_lossy(line);
+    match line.splitn(4, ' ').collect::<Vec<_>>().as_slice() {
+        ["+", ..] => format!("+ {MASKED}"),
+        // The tag of a line that is not a command may be a password.
+        [tag, "BAD", ..] if *tag != "*" => shown(&line.replacen(tag, MASKED, 1)),
+        ["*", _, "FETCH", ..] | ["*", "METADATA", ..] => {
+            let ends = PRIVATE
+                .iter()
+                .filter_map(|name| Some(line.find(name)? + name.len()));
+            match ends.min().and_then(|end| line.get(..end)) {
+                Some(open) => shown(&format!("{open} {MASKED}")),
+                None => shown(&line),
+            }
+        }
+        _ => shown(&line),
+    }
+}
+
+fn has_word(words: &str, word: &str) -> bool {
+    words.split(' ').any(|known| known.eq_ignore_ascii_case(word))
 }
 
 /// Whether a reply of ManageSieve is a string alone, which is a SASL challenge.
@@ -130,7 +150,7 @@ pub(super) fn split_line(text: &[u8]) -> (&[u8], &[u8]) {
 }
 
 /// Escapes control characters and limits the length, because the text is shown on a terminal.
-pub(super) fn shown(text: &str) -> String {
+fn shown(text: &str) -> String {
     let mut shown = String::with_capacity(text.len().min(MAX_SHOWN));
     for char in text.chars() {
         if shown.len() >= MAX_SHOWN {

@@ -28,6 +28,31 @@ pub enum ClientSecurity {
     Certified,
 }
 
+/// A step of a log-in, in any protocol.
+#[derive(Debug, Clone)]
+pub enum LoginRequest {
+    /// A log-in without SASL.
+    Password {
+        /// The command of the protocol, which logs show in place of a mechanism.
+        command: &'static str,
+        /// The login name.
+        name: String,
+        /// The password.
+        password: Secret,
+    },
+    /// The beginning of a SASL exchange.
+    Begin {
+        /// One of the mechanisms that were offered.
+        mechanism: Mechanism,
+        /// The initial response.
+        initial: Option<Secret>,
+        /// Whether SCRAM-SHA-256-PLUS was offered.
+        plus_offered: bool,
+    },
+    /// The response to a challenge.
+    Response(Secret),
+}
+
 /// Why a line of an exchange is refused. The exchange is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LineError {
@@ -58,15 +83,25 @@ impl Mechanisms {
         mechanisms.filter(move |mechanism| *mechanism != Mechanism::External || is_certified)
     }
 
+    /// Whether a client can use this mechanism now.
+    pub fn offers(&self, client: ClientSecurity, mechanism: Mechanism) -> bool {
+        self.offered(client).any(|offered| offered == mechanism)
+    }
+
+    /// The names of the mechanisms that a client can use now, separated by spaces.
+    pub fn names(&self, client: ClientSecurity) -> String {
+        Vec::from_iter(self.offered(client).map(Mechanism::name)).join(" ")
+    }
+
     /// Parses the arguments of AUTH: a mechanism and perhaps an initial response.
     pub fn begin(
         &self,
         client: ClientSecurity,
         name: &[u8],
         initial: Option<&[u8]>,
-    ) -> Result<(Mechanism, Option<Secret>), LineError> {
+    ) -> Result<LoginRequest, LineError> {
         let mechanism = Mechanism::of_name(name).ok_or(LineError::UnknownMechanism)?;
-        if !self.offered(client).any(|offered| offered == mechanism) {
+        if !self.offers(client, mechanism) {
             let needs_tls = client == ClientSecurity::Clear && self.tls.contains(&mechanism);
             return Err(if needs_tls {
                 LineError::TlsRequired
@@ -76,7 +111,11 @@ impl Mechanisms {
         }
         // RFC 4954 §4: `=` is an empty initial response.
         let initial = initial.map(|text| decode(if text == b"=" { b"" } else { text }));
-        Ok((mechanism, initial.transpose()?))
+        Ok(LoginRequest::Begin {
+            mechanism,
+            initial: initial.transpose()?,
+            plus_offered: self.offers(client, Mechanism::ScramSha256Plus),
+        })
     }
 }
 
@@ -112,7 +151,10 @@ mod tests {
             clear: vec![Mechanism::Login],
             tls: vec![Mechanism::External, Mechanism::Plain],
         };
-        let begin = |client, name: &str| mechanisms.begin(client, name.as_bytes(), None).map(|(it, _)| it);
+        let begin = |client, name: &str| match mechanisms.begin(client, name.as_bytes(), None)? {
+            LoginRequest::Begin { mechanism, .. } => Ok(mechanism),
+            other => panic!("{other:?}"),
+        };
         let check = |name, expected: [Result<Mechanism, LineError>; 3]| {
             use ClientSecurity::{Certified, Clear, Encrypted};
             assert_eq!(
@@ -154,9 +196,19 @@ mod tests {
             clear: vec![Mechanism::Plain],
             tls: Vec::new(),
         };
-        let (_, initial) = mechanisms
-            .begin(ClientSecurity::Clear, b"PLAIN", Some(b"="))
-            .unwrap();
-        assert!(initial.unwrap().is_empty());
+        let request = mechanisms.begin(ClientSecurity::Clear, b"PLAIN", Some(b"="));
+        assert!(matches!(request, Ok(LoginRequest::Begin { initial: Some(it), .. }) if it.is_empty()));
+    }
+
+    #[test]
+    fn a_request_says_whether_channel_binding_was_offered() {
+        let mechanisms = Mechanisms {
+            clear: vec![Mechanism::ScramSha256],
+            tls: Mechanism::ALL.into(),
+        };
+        for (client, expected) in [(ClientSecurity::Clear, false), (ClientSecurity::Encrypted, true)] {
+            let request = mechanisms.begin(client, b"SCRAM-SHA-256", None).unwrap();
+            assert!(matches!(request, LoginRequest::Begin { plus_offered, .. } if plus_offered == expected));
+        }
     }
 }

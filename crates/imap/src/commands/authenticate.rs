@@ -1,13 +1,12 @@
 //! AUTHENTICATE and LOGIN. RFC 9051 §6.2.2, §6.2.3
 
 use auth::{
-    LoginDenial, LoginStep, Secret,
+    LoginDenial, LoginRequest, LoginStep, Secret,
     sasl::lines::{self, LineError},
 };
 
 use super::capability;
 use crate::{
-    backend::LoginRequest,
     context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, bad, no},
     parser::Parser,
@@ -23,20 +22,21 @@ pub(super) async fn login(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
     if !capability::offers_login(cx.session) {
         return Err(refusal(LineError::TlsRequired));
     }
-    step(cx, LoginRequest::Password(name, password)).await
+    let request = LoginRequest::Password {
+        command: "LOGIN",
+        name,
+        password,
+    };
+    step(cx, request).await
 }
 
 pub(super) async fn authenticate(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     cx.session.not_authenticated()?;
     let name = args.space()?.atom()?;
     let initial = args.accept(" ").then(|| args.rest());
-    let begun = cx
-        .session
-        .settings
-        .mechanisms
-        .begin(cx.session.security, name.as_bytes(), initial);
-    let (mechanism, initial) = begun.map_err(refusal)?;
-    step(cx, LoginRequest::Begin(mechanism, initial)).await
+    let mechanisms = &cx.session.settings.mechanisms;
+    let request = mechanisms.begin(cx.session.security, name.as_bytes(), initial);
+    step(cx, request.map_err(refusal)?).await
 }
 
 /// Handles the response to a challenge.
@@ -44,11 +44,8 @@ pub(crate) async fn respond(cx: &mut CommandContext<'_>, line: &[u8]) -> Complet
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
-    step(
-        cx,
-        LoginRequest::Response(lines::parse_response(line).map_err(refusal)?),
-    )
-    .await
+    let response = lines::parse_response(line).map_err(refusal)?;
+    step(cx, LoginRequest::Response(response)).await
 }
 
 async fn step(cx: &mut CommandContext<'_>, request: LoginRequest) -> Completion {

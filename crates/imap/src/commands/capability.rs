@@ -5,7 +5,7 @@ use auth::sasl::{Mechanism, lines::ClientSecurity};
 use crate::{
     context::{COMPLETED, CommandContext, Completion},
     parser::Parser,
-    session::Session,
+    session::ImapServer,
     string::put,
 };
 
@@ -22,7 +22,7 @@ pub(super) fn capability(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> 
 }
 
 /// `CAPABILITY` and the capabilities of this moment.
-pub(crate) fn list(session: &Session) -> String {
+pub(crate) fn list(session: &ImapServer) -> String {
     let settings = &session.settings;
     let mut list = format!("CAPABILITY {EXTENSIONS} APPENDLIMIT={}", settings.max_message);
     if session.user.is_none() {
@@ -38,16 +38,13 @@ pub(crate) fn list(session: &Session) -> String {
     list
 }
 
-pub(super) fn offers_starttls(session: &Session) -> bool {
+pub(super) fn offers_starttls(session: &ImapServer) -> bool {
     session.settings.starttls && session.security == ClientSecurity::Clear
 }
 
-pub(super) fn offers_login(session: &Session) -> bool {
-    session
-        .settings
-        .mechanisms
-        .offered(session.security)
-        .any(|mechanism| mechanism == Mechanism::Plain)
+pub(super) fn offers_login(session: &ImapServer) -> bool {
+    let mechanisms = &session.settings.mechanisms;
+    mechanisms.offers(session.security, Mechanism::Plain)
 }
 
 pub(super) fn id(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use auth::{
-    Login, LoginDenial, LoginStep, Secret,
+    Login, LoginDenial, LoginRequest, LoginStep, Secret,
     sasl::{
         Mechanism,
         lines::{ClientSecurity, Mechanisms},
@@ -62,15 +62,19 @@ impl ManageSievePeer {
             self.unread.drain(..consumed);
             match self.server.poll() {
                 None => {}
-                Some(ManageSieveEvent::Authenticate(_, initial)) => self.log_in(initial),
-                Some(ManageSieveEvent::SaslResponse(response)) => self.log_in(Some(response)),
+                Some(ManageSieveEvent::Login(request)) => self.log_in(request),
                 Some(ManageSieveEvent::Script(_, request)) => self.execute(request),
             }
         }
         self.output += &self.server.output();
     }
 
-    fn log_in(&mut self, response: Option<Secret>) {
+    fn log_in(&mut self, request: LoginRequest) {
+        let response = match request {
+            LoginRequest::Begin { initial, .. } => initial,
+            LoginRequest::Response(response) => Some(response),
+            LoginRequest::Password { .. } => panic!("ManageSieve has only SASL"),
+        };
         let step = match response.as_ref().map(Secret::expose) {
             None => LoginStep::Challenge(Vec::new()),
             Some(b"\0ada@example.org\0secret") => LoginStep::Accepted(Login {

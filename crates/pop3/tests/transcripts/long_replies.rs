@@ -19,7 +19,7 @@ fn long_listings_are_sent_in_parts() {
     peer.receive(b"DELE 1\r\nDELE 10000\r\n");
     peer.output.clear();
     peer.server.receive(&Bytes::from_static(b"UIDL\r\n"), Tick::ZERO);
-    let (mut parts, mut listing) = (1, peer.server.output().to_vec());
+    let (mut parts, mut listing) = (1, peer.server.output());
     while peer.server.has_more() {
         peer.server.continue_reply(Tick::ZERO);
         let part = peer.server.output();
@@ -53,7 +53,7 @@ fn an_interrupted_message_closes_the_connection() {
     peer.server.answer_message(None);
     assert_eq!(
         peer.server.output(),
-        "-ERR [SYS/TEMP] this message cannot be read now\r\n"
+        b"-ERR [SYS/TEMP] this message cannot be read now\r\n"
     );
 
     peer.server.receive(&retrieve, Tick::ZERO);
@@ -64,6 +64,6 @@ fn an_interrupted_message_closes_the_connection() {
     peer.server.answer_message(None);
     for server in [&mut peer.server, &mut crashed, &mut shut_down] {
         assert!(server.has_ended());
-        assert_eq!(server.output(), "+OK 1 octets\r\nSubject: ");
+        assert_eq!(server.output(), b"+OK 1 octets\r\nSubject: ");
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::sasl::lines::{ClientSecurity, Mechanisms};
-use auth::sasl::{Bindings, Exchange, ExchangeContext, ExchangeStep, Mechanism, Refusal};
-use auth::{LoginDenial, Secret};
+use auth::sasl::{Exchange, ExchangeContext, ExchangeStep, Mechanism, Refusal};
+use auth::{LoginDenial, LoginRequest, Secret};
 use bytes::{Buf, Bytes};
 use message::Tick;
 use pop3::{ListedMessage, Maildrop, MessagePart, Pop3Event, Pop3Login, Pop3Server, Pop3Settings};
@@ -89,22 +89,19 @@ impl Pop3Peer {
     fn answer(&mut self) {
         match self.server.poll() {
             None => {}
-            Some(Pop3Event::Login { name, password }) => {
+            Some(Pop3Event::Login(LoginRequest::Password { name, password, .. })) => {
                 let login = self.log_in(&name, &password);
                 self.server.answer_login(login);
             }
-            Some(Pop3Event::Authenticate { mechanism, initial }) => {
-                let context = ExchangeContext {
-                    default_domain: None,
-                    bindings: Bindings::default(),
-                    plus_offered: false,
-                };
-                let mut exchange = Exchange::new(mechanism, context);
+            Some(Pop3Event::Login(LoginRequest::Begin {
+                mechanism, initial, ..
+            })) => {
+                let mut exchange = Exchange::new(mechanism, ExchangeContext::default());
                 let step = exchange.begin(initial.as_ref().map(Secret::expose));
                 self.exchange = Some(exchange);
                 self.follow(step);
             }
-            Some(Pop3Event::SaslResponse(response)) => {
+            Some(Pop3Event::Login(LoginRequest::Response(response))) => {
                 let step = self.exchange.as_mut().unwrap().receive(response.expose());
                 self.follow(step);
             }

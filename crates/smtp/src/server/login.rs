@@ -1,14 +1,13 @@
 //! AUTH. RFC 4954
 
-use auth::sasl::Mechanism;
 use auth::sasl::lines::{LineError, encode_challenge, parse_response};
-use auth::{LoginDenial, LoginStep};
+use auth::{LoginDenial, LoginRequest, LoginStep};
 
 use super::{Expected, SmtpEvent, SmtpServer};
 use crate::reply::{SmtpReply, table};
 
-impl<R, T> SmtpServer<R, T> {
-    /// Answers [`SmtpEvent::Authenticate`] and [`SmtpEvent::SaslResponse`].
+impl<R> SmtpServer<R> {
+    /// Answers [`SmtpEvent::Login`].
     pub fn answer_login(&mut self, step: LoginStep) {
         match step {
             LoginStep::Challenge(challenge) => {
@@ -25,11 +24,6 @@ impl<R, T> SmtpServer<R, T> {
         }
     }
 
-    /// The mechanisms that the client can use now.
-    pub(super) fn mechanisms(&self) -> impl Iterator<Item = Mechanism> {
-        self.settings.mechanisms.offered(self.security)
-    }
-
     pub(super) fn authenticate(&mut self, mechanism: &[u8], initial: Option<&[u8]>) {
         if self.settings.mechanisms.is_empty() {
             return self.refuse(table::NOT_IMPLEMENTED);
@@ -38,9 +32,7 @@ impl<R, T> SmtpServer<R, T> {
             return self.refuse(table::AUTH_ALREADY);
         }
         match self.settings.mechanisms.begin(self.security, mechanism, initial) {
-            Ok((mechanism, initial)) => self
-                .events
-                .push_back(SmtpEvent::Authenticate { mechanism, initial }),
+            Ok(request) => self.events.push_back(SmtpEvent::Login(request)),
             Err(why) => self.refuse(refusal(why)),
         }
     }
@@ -54,8 +46,8 @@ impl<R, T> SmtpServer<R, T> {
         if let Some(reply) = self.exceeded_limit() {
             return self.close(reply);
         }
-        match parse_response(line) {
-            Ok(response) => self.events.push_back(SmtpEvent::SaslResponse(response)),
+        match parse_response(line).map(LoginRequest::Response) {
+            Ok(request) => self.events.push_back(SmtpEvent::Login(request)),
             Err(why) => self.refuse(refusal(why)),
         }
     }

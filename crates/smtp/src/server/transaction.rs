@@ -6,8 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use message::BodyKind;
-use message::time::Tick;
+use message::{BodyKind, MessageId, Tick};
 
 use super::{
     AcceptedRecipient, Chunk, Expected, Mail, MailTransaction, Mode, RecipientPath, SmtpEvent, SmtpServer,
@@ -24,50 +23,45 @@ const LARGE_CHUNK: u64 = 1 << 10;
 
 /// The text of a message.
 #[derive(Debug, Clone)]
-pub(super) struct MessageBody<T> {
+pub(super) struct MessageBody {
     position: LinePosition,
     octets: u64,
     /// When the text must be complete.
     pub(super) deadline: Tick,
-    state: BodyState<T>,
+    state: BodyState,
 }
 
 /// What happens to a text.
 #[derive(Debug, Clone)]
-pub(super) enum BodyState<T> {
+pub(super) enum BodyState {
     /// The caller writes it.
-    Open(T),
+    Open(MessageId),
     /// It is discarded, and answered with this reply.
     Refused(SmtpReply),
     /// The caller has crashed. The text is discarded, and at its end the caller is asked whether it had been accepted.
-    Lost(T),
+    Lost(MessageId),
 }
 
-impl<T> MessageBody<T> {
+impl MessageBody {
     /// Called when the caller has crashed.
     pub(super) fn lose(&mut self) {
-        let state = std::mem::replace(&mut self.state, BodyState::Refused(table::LOCAL_ERROR));
-        self.state = match state {
-            BodyState::Open(ticket) => BodyState::Lost(ticket),
-            other => other,
-        };
-    }
-}
-
-impl<R, T> MailTransaction<R, T> {
-    /// What the caller keeps about the message.
-    pub const fn ticket(&self) -> Option<&T> {
-        match &self.body {
-            Some(MessageBody {
-                state: BodyState::Open(ticket) | BodyState::Lost(ticket),
-                ..
-            }) => Some(ticket),
-            _ => None,
+        if let BodyState::Open(id) = self.state {
+            self.state = BodyState::Lost(id);
         }
     }
 }
 
-impl<R, T> SmtpServer<R, T> {
+impl<R> MailTransaction<R> {
+    /// The id of the message whose text is arriving. After a crash the caller looks it up, to tell whether it was accepted.
+    pub fn message_id(&self) -> Option<MessageId> {
+        match self.body.as_ref()?.state {
+            BodyState::Open(id) | BodyState::Lost(id) => Some(id),
+            BodyState::Refused(_) => None,
+        }
+    }
+}
+
+impl<R> SmtpServer<R> {
     /// Accepts [`SmtpEvent::Mail`].
     pub fn begin_transaction(&mut self, mail: Mail) {
         self.transactions += 1;
@@ -99,20 +93,20 @@ impl<R, T> SmtpServer<R, T> {
         }
     }
 
-    /// Answers [`SmtpEvent::BodyBegin`]: what the caller keeps about the message, or why it is refused.
-    pub fn answer_data(&mut self, ticket: Result<T, SmtpReply>) {
-        match (ticket, &self.expected) {
+    /// Answers [`SmtpEvent::BodyBegin`]: the id of the message, or why it is refused.
+    pub fn answer_data(&mut self, id: Result<MessageId, SmtpReply>) {
+        match (id, &self.expected) {
             (Err(reply), _) if reply.closes() => self.close(reply),
-            (Ok(ticket), Expected::Chunk { .. }) => {
-                self.begin_body(BodyState::Open(ticket));
+            (Ok(id), Expected::Chunk { .. }) => {
+                self.begin_body(BodyState::Open(id));
                 self.continue_chunk(Bytes::new());
             }
             (Err(reply), Expected::Chunk { .. }) => {
                 self.begin_body(BodyState::Refused(reply));
                 self.continue_chunk(Bytes::new());
             }
-            (Ok(ticket), _) => {
-                self.begin_body(BodyState::Open(ticket));
+            (Ok(id), _) => {
+                self.begin_body(BodyState::Open(id));
                 self.expected = Expected::Text;
                 self.send(&table::START_INPUT);
             }
@@ -171,13 +165,9 @@ impl<R, T> SmtpServer<R, T> {
     }
 
     pub(super) fn data(&mut self) {
-        let is_binary = self
-            .transaction
-            .as_ref()
-            .is_some_and(|it| it.mail.body == BodyKind::BinaryMime);
         if !self.has_recipients(1) {
             self.refuse(self.no_recipients());
-        } else if is_binary {
+        } else if self.is_binary() {
             self.refuse(table::BDAT_NEEDED);
         } else {
             self.events.push_back(SmtpEvent::BodyBegin);
@@ -249,10 +239,7 @@ impl<R, T> SmtpServer<R, T> {
         };
         *left = left.saturating_sub(octets.len() as u64);
         let (is_complete, is_last, refusal) = (*left == 0, *is_last, refusal.clone());
-        let is_binary = self
-            .transaction
-            .as_ref()
-            .is_some_and(|it| it.mail.body == BodyKind::BinaryMime);
+        let is_binary = self.is_binary();
         if let Some(body) = self.body() {
             let mut has_bare_line_end = body.position.read(&octets, false).has_bare_line_end;
             let mut octets = octets;
@@ -352,11 +339,11 @@ impl<R, T> SmtpServer<R, T> {
         self.transaction = None;
     }
 
-    pub(super) fn body(&mut self) -> Option<&mut MessageBody<T>> {
+    pub(super) fn body(&mut self) -> Option<&mut MessageBody> {
         self.transaction.as_mut()?.body.as_mut()
     }
 
-    fn begin_body(&mut self, state: BodyState<T>) {
+    fn begin_body(&mut self, state: BodyState) {
         let deadline = self.now + self.settings.timeouts.data_total;
         if let Some(transaction) = &mut self.transaction {
             transaction.body = Some(MessageBody {
@@ -368,9 +355,13 @@ impl<R, T> SmtpServer<R, T> {
         }
     }
 
+    fn is_binary(&self) -> bool {
+        self.transaction()
+            .is_some_and(|it| it.mail.body == BodyKind::BinaryMime)
+    }
+
     fn has_recipients(&self, count: usize) -> bool {
-        self.transaction
-            .as_ref()
+        self.transaction()
             .is_some_and(|transaction| transaction.recipients.len() >= count)
     }
 
@@ -385,8 +376,7 @@ impl<R, T> SmtpServer<R, T> {
     /// than was declared; more than twice as much is an error.
     fn size_limit(&self) -> u64 {
         let declared = self
-            .transaction
-            .as_ref()
+            .transaction()
             .and_then(|transaction| transaction.mail.declared_size);
         let tolerated = declared.map_or(u64::MAX, |size| size.saturating_mul(2).saturating_add(256));
         self.settings.max_message_size.min(tolerated)

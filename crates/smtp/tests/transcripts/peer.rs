@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::sasl::lines::ClientSecurity;
-use auth::sasl::{Bindings, Exchange, ExchangeContext, ExchangeStep, Refusal};
-use auth::{Login, LoginDenial, LoginStep};
+use auth::sasl::{Exchange, ExchangeContext, ExchangeStep, Refusal};
+use auth::{Login, LoginDenial, LoginRequest, LoginStep};
 use bytes::{Buf, Bytes};
-use message::{AccountId, ForwardPath, HeaderGauge, HeaderLimits, Tick};
+use message::{AccountId, ForwardPath, HeaderGauge, HeaderLimits, MessageId, Tick};
 use smtp::reply::table;
 use smtp::{SmtpEvent, SmtpReply, SmtpServer, SmtpSettings};
 
@@ -22,7 +22,7 @@ const HEADER_LIMITS: HeaderLimits = HeaderLimits {
 };
 
 pub(crate) struct SmtpPeer {
-    pub(crate) server: SmtpServer<u8, u64>,
+    pub(crate) server: SmtpServer<u8>,
     pub(crate) now: Tick,
     /// What the server has sent.
     pub(crate) output: String,
@@ -35,9 +35,9 @@ pub(crate) struct SmtpPeer {
     /// What the header of a message may have.
     pub(crate) header_limits: HeaderLimits,
     header: HeaderGauge,
-    messages: u64,
-    /// The messages that were accepted, by their number.
-    durable: BTreeSet<u64>,
+    messages: u128,
+    /// The messages that were accepted.
+    durable: BTreeSet<MessageId>,
     exchange: Option<Exchange>,
 }
 
@@ -139,7 +139,8 @@ impl SmtpPeer {
                     self.text = Ok(Vec::new());
                     self.header = HeaderGauge::new(self.header_limits);
                     self.messages += 1;
-                    self.server.answer_data(Ok(self.messages));
+                    let id = MessageId::from_bytes(self.messages.to_be_bytes());
+                    self.server.answer_data(Ok(id));
                 }
                 SmtpEvent::Body(octets) => {
                     assert!(!octets.is_empty());
@@ -156,29 +157,27 @@ impl SmtpPeer {
                     self.server.answer_message(reply);
                 }
                 SmtpEvent::BodyLost => {
-                    let ticket = self.server.transaction().unwrap().ticket().unwrap();
-                    let is_durable = self.durable.contains(ticket);
+                    let id = self.server.transaction().unwrap().message_id().unwrap();
+                    let is_durable = self.durable.contains(&id);
                     self.server.answer_message(if is_durable {
                         table::ACCEPTED
                     } else {
                         table::LOCAL_ERROR
                     });
                 }
-                SmtpEvent::Authenticate { mechanism, initial } => {
-                    let context = ExchangeContext {
-                        default_domain: None,
-                        bindings: Bindings::default(),
-                        plus_offered: false,
-                    };
-                    let mut exchange = Exchange::new(mechanism, context);
+                SmtpEvent::Login(LoginRequest::Begin {
+                    mechanism, initial, ..
+                }) => {
+                    let mut exchange = Exchange::new(mechanism, ExchangeContext::default());
                     let step = exchange.begin(initial.as_ref().map(|initial| initial.expose()));
                     self.exchange = Some(exchange);
                     self.server.answer_login(log_in(step));
                 }
-                SmtpEvent::SaslResponse(response) => {
+                SmtpEvent::Login(LoginRequest::Response(response)) => {
                     let step = self.exchange.as_mut().unwrap().receive(response.expose());
                     self.server.answer_login(log_in(step));
                 }
+                SmtpEvent::Login(LoginRequest::Password { .. }) => panic!("SMTP has only SASL"),
                 SmtpEvent::Xclient(client) => match client.login {
                     Some(name) if name != "alice@example.org" => self.server.reply(table::AUTH_FAILED),
                     name => {
@@ -207,7 +206,7 @@ impl SmtpPeer {
                 .collect(),
             text,
         });
-        self.durable.insert(*transaction.ticket().unwrap());
+        self.durable.insert(transaction.message_id().unwrap());
         table::ACCEPTED
     }
 }

@@ -50,7 +50,7 @@ impl Authority {
 }
 
 const SETTINGS: TlsSettings = TlsSettings {
-    min_version: MinVersion::Tls12,
+    min_version: TlsVersion::Tls12,
     protocols: &["smtp"],
     client_roots: None,
     handshake_limit: Duration::from_secs(30),
@@ -211,8 +211,8 @@ fn refuses_versions_below_the_lowest() {
         )
         .map(|ends| ends.handshake.version)
     };
-    assert_eq!(version(MinVersion::Tls12), Ok("TLSv1.2"));
-    assert!(version(MinVersion::Tls13).is_err());
+    assert_eq!(version(TlsVersion::Tls12), Ok("TLSv1.2"));
+    assert!(version(TlsVersion::Tls13).is_err());
 }
 
 #[test]
@@ -228,17 +228,17 @@ fn both_ends_have_the_same_channel_bindings() {
             .export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None)
             .unwrap();
         let bindings = &ends.handshake.channel_bindings;
-        assert_eq!(bindings.exporter.as_deref(), Some(&exported));
+        assert_eq!(bindings.exporter.as_ref().unwrap().expose(), exported);
         let hash = ring::digest::digest(&ring::digest::SHA256, presented(&ends));
-        assert_eq!(bindings.server_end_point.as_deref(), Some(hash.as_ref()));
+        assert_eq!(bindings.end_point.as_ref().unwrap().expose(), hash.as_ref());
         assert!(!format!("{:?}", ends.handshake).contains(&format!("{exported:?}")));
         seen.push(exported);
     }
     assert_ne!(seen[0], seen[1]);
     let old = Arc::new(client(&authority, &[&TLS12]));
     let handshake = connect(&tls, &old, "mx.example.org").unwrap().handshake;
-    assert_eq!(handshake.channel_bindings.exporter, None);
-    assert!(handshake.channel_bindings.server_end_point.is_some());
+    assert!(handshake.channel_bindings.exporter.is_none());
+    assert!(handshake.channel_bindings.end_point.is_some());
 }
 
 #[test]

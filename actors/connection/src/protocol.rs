@@ -1,0 +1,130 @@
+//! What differs between the protocols and between the listeners of one protocol.
+
+use std::{net::IpAddr, sync::Arc};
+
+use auth::sasl::{Mechanism, Mechanisms};
+use config::{Config, Listener, PlaintextAuth, Protocol, TlsMode};
+use telemetry::metric::{Counter, Gauge};
+
+use crate::{listener::refusal::RefusalReplies, trace::TracedProtocol};
+
+/// The mechanisms without TLS, where they are allowed.
+const IN_CLEAR: [Mechanism; 5] = [
+    Mechanism::ScramSha256,
+    Mechanism::Plain,
+    Mechanism::Login,
+    Mechanism::OAuthBearer,
+    Mechanism::XOAuth2,
+];
+
+/// What listeners and I/O tasks need to know about a protocol.
+pub struct ProtocolInfo {
+    /// The class of its session actors. It ends in `_session`, by which `who` finds them.
+    pub class: &'static str,
+    /// How traces hide its passwords.
+    pub traced: TracedProtocol,
+    /// The last reply, if the session cannot be restarted; a complete line.
+    pub session_lost: &'static [u8],
+    /// The replies to refused clients.
+    pub refusals: RefusalReplies,
+    /// Counts its connections.
+    pub opened: &'static Counter,
+    /// The number of open connections.
+    pub open: &'static Gauge,
+    /// Whether sessions are idle for long, so that TCP must detect clients that are gone.
+    pub keepalive: bool,
+    /// Whether input without a reply is acknowledged at once. A client that writes a command in pieces otherwise waits 40 ms
+    /// for the delayed ACK before it sends the next one (Nagle's algorithm).
+    pub quick_ack: bool,
+}
+
+/// The settings of the sessions of a listener.
+#[derive(Clone)]
+pub struct SessionSettings<S> {
+    /// For clients on other hosts.
+    pub remote: Arc<S>,
+    /// For clients on this host, which may be allowed to log in without TLS.
+    pub loopback: Arc<S>,
+}
+
+impl<S> SessionSettings<S> {
+    /// Calls `make` with the SASL mechanisms for each kind of client.
+    pub fn new(config: &Config, listener: &Listener, make: impl Fn(Mechanisms) -> S) -> Self {
+        Self {
+            remote: Arc::new(make(mechanisms(config, listener, false))),
+            loopback: Arc::new(make(mechanisms(config, listener, true))),
+        }
+    }
+
+    /// The settings for a client.
+    #[must_use]
+    pub fn for_peer(&self, peer: IpAddr) -> Arc<S> {
+        match peer.to_canonical().is_loopback() {
+            true => Arc::clone(&self.loopback),
+            false => Arc::clone(&self.remote),
+        }
+    }
+}
+
+/// The mechanisms that a listener offers to its clients, or to clients on this machine. Listeners for mail from other servers
+/// offer none, so that no passwords can be guessed there.
+fn mechanisms(config: &Config, listener: &Listener, is_loopback: bool) -> Mechanisms {
+    let has_logins = match listener.protocol {
+        Protocol::Pop3 | Protocol::Imap | Protocol::ManageSieve => true,
+        Protocol::Submission => config.auth.enabled,
+        Protocol::Smtp | Protocol::Lmtp | Protocol::Web | Protocol::Acme => false,
+    };
+    let is_allowed_in_clear = match listener.plaintext_auth {
+        PlaintextAuth::Never => false,
+        PlaintextAuth::Loopback => is_loopback,
+        PlaintextAuth::Always => true,
+    };
+    let offered = |is_offered: bool, mechanisms: &[Mechanism]| {
+        let mechanisms = mechanisms.iter().copied().filter(|_| is_offered);
+        mechanisms
+            .filter(|mechanism| config.auth.scram || !mechanism.is_scram())
+            .filter(|mechanism| config.oauth.issuer.is_some() || !mechanism.is_oauth())
+            .filter(|mechanism| config.auth.channel_binding || *mechanism != Mechanism::ScramSha256Plus)
+            .collect()
+    };
+    Mechanisms {
+        clear: offered(has_logins && is_allowed_in_clear, &IN_CLEAR),
+        tls: offered(has_logins && listener.tls != TlsMode::None, &Mechanism::ALL),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mechanisms_depend_on_the_listener() {
+        let mut config = Config::of(config::Profile::Development);
+        let mut listener = config.listeners.get("pop3").unwrap().clone();
+        let offers_binding = |config: &Config, listener| {
+            mechanisms(config, listener, true)
+                .tls
+                .contains(&Mechanism::ScramSha256Plus)
+        };
+        assert!(!offers_binding(&config, &listener));
+        config.auth.channel_binding = true;
+        config.oauth.issuer = config::HttpsUrl::new("https://id.example");
+        for (plaintext, loopback, expected) in [
+            (PlaintextAuth::Never, true, &[][..]),
+            (PlaintextAuth::Loopback, false, &[]),
+            (PlaintextAuth::Loopback, true, &IN_CLEAR),
+            (PlaintextAuth::Always, false, &IN_CLEAR),
+        ] {
+            listener.plaintext_auth = plaintext;
+            let offered = mechanisms(&config, &listener, loopback);
+            assert_eq!(offered.tls, Mechanism::ALL);
+            assert_eq!(offered.clear, expected, "{plaintext} {loopback}");
+        }
+        config.auth.scram = false;
+        config.oauth.issuer = None;
+        let offered = mechanisms(&config, &listener, true);
+        assert_eq!(offered.clear, [Mechanism::Plain, Mechanism::Login]);
+        let mx = config.listeners.get("mx").unwrap();
+        assert_eq!(mechanisms(&config, mx, true), Mechanisms::default());
+    }
+}

@@ -1,0 +1,171 @@
+//! The session actor of a connection. It runs the turns of a [`Session`], and stores a checkpoint after each.
+//!
+//! Supervised by `/listeners/<name>/connections`; it ends with the I/O task of its connection. If it dies, that task keeps
+//! the connection and repeats the input of the unfinished turn.
+
+use std::{marker::PhantomData, net::SocketAddr, sync::Arc};
+
+use limits::AddressPermit;
+use runtime::{clock::Clock, id_generator::IdGenerator};
+use supervision::{Actor, ActorError, Context, Drained, Dynamic, Inspection, Settings};
+use tokio::{net::TcpStream, time::Instant};
+
+use crate::{
+    Checkpoint, ConnectionState, Input, ProtocolInfo, Security, Turn, TurnRequest,
+    io_task::IoTask,
+    listener::{acceptor::Connect, connection_limit::ConnectionLimit},
+    trace::SessionTraces,
+};
+
+/// The server side of a protocol on one connection.
+pub trait Session: Send + 'static {
+    /// What all sessions of a listener share.
+    type Parts: Send + Sync + 'static;
+
+    /// The constants of the protocol.
+    const PROTOCOL: &'static ProtocolInfo;
+
+    /// A new session, or after a crash one that continues from [`ConnectionState::checkpoint`].
+    fn start(parts: Arc<Self::Parts>, connection: Arc<ConnectionState>) -> Self;
+
+    /// Handles one input. An error counts as a crash.
+    fn turn(
+        &mut self,
+        ctx: &SessionContext,
+        input: Input,
+    ) -> impl Future<Output = Result<Turn, ActorError>> + Send;
+
+    /// A copy of the state between two turns.
+    fn checkpoint(&self) -> Box<dyn Checkpoint>;
+
+    /// Describes the session for administrators.
+    fn inspect(&self) -> Inspection;
+}
+
+/// The context of a session actor.
+pub type SessionContext = Context<TurnRequest>;
+
+/// The actor.
+pub struct SessionActor<S>(PhantomData<fn() -> S>);
+
+/// Its state.
+pub struct State<S: Session> {
+    parts: Arc<S::Parts>,
+    connection: Arc<ConnectionState>,
+    /// `None` until the first turn, which follows the handshake of implicit TLS. Boxed, because the task of an actor reserves
+    /// memory for several copies of its state.
+    session: Option<Box<S>>,
+}
+
+impl<S: Session> State<S> {
+    fn session(&mut self) -> &mut S {
+        let start = || Box::new(S::start(Arc::clone(&self.parts), Arc::clone(&self.connection)));
+        self.session.get_or_insert_with(start)
+    }
+}
+
+impl<S: Session> Actor for SessionActor<S> {
+    const CLASS: &'static str = S::PROTOCOL.class;
+    type Msg = TurnRequest;
+    type Args = State<S>;
+    type State = State<S>;
+
+    async fn pre_start(_: &SessionContext, mut state: State<S>) -> Result<State<S>, ActorError> {
+        // A restarted session does not wait for input: its client may be in IDLE.
+        if state.connection.has_checkpoint() {
+            state.session();
+        }
+        Ok(state)
+    }
+
+    async fn handle(
+        ctx: &SessionContext,
+        request: TurnRequest,
+        state: &mut State<S>,
+    ) -> Result<(), ActorError> {
+        let connection = Arc::clone(&state.connection);
+        let session = state.session();
+        if connection.begin_turn() {
+            let turn = session.turn(ctx, request.input).await?;
+            connection.finish_turn(turn, session.checkpoint());
+        }
+        request.reply.send(());
+        Ok(())
+    }
+
+    async fn drain(_: &SessionContext, _: Instant, state: &mut State<S>) -> Result<Drained, ActorError> {
+        // The session closes the connection at the next command boundary, which ends this actor.
+        state.connection.drain();
+        Ok(Drained::Later)
+    }
+
+    fn inspect(
+        State {
+            connection, session, ..
+        }: &State<S>,
+    ) -> Inspection {
+        let starting = || {
+            Inspection::default()
+                .with("peer", connection.peer.to_string())
+                .with("state", "starts")
+        };
+        session
+            .as_deref()
+            .map_or_else(starting, S::inspect)
+            .with("connection", connection.id.to_string())
+            .with("tls", connection.tls().is_some())
+    }
+}
+
+/// Starts the connections of a listener.
+pub struct ConnectionStarter<S: Session> {
+    /// What all sessions of the listener share.
+    pub parts: Arc<S::Parts>,
+    /// The supervisor of the sessions, with the connection limit of the listener.
+    pub connections: Dynamic<SessionActor<S>>,
+    /// How the listener uses TLS.
+    pub security: Security,
+    /// The connection limit of the server.
+    pub limit: ConnectionLimit,
+    /// Traces of sessions that administrators watch.
+    pub traces: SessionTraces,
+    /// The clock.
+    pub clock: Clock,
+    /// Makes the ids of connections.
+    pub ids: IdGenerator,
+}
+
+impl<S: Session> ConnectionStarter<S> {
+    /// The function for the acceptor.
+    #[must_use]
+    pub fn into_connect(self) -> Connect {
+        Arc::new(move |stream, peer, permit| self.start(stream, peer, permit))
+    }
+
+    /// Starts the session actor and the I/O task of a connection. Returns the socket at a connection limit.
+    fn start(&self, stream: TcpStream, peer: SocketAddr, address: AddressPermit) -> Result<(), TcpStream> {
+        let (Ok(reservation), Some(permit)) = (self.connections.reserve(), self.limit.acquire()) else {
+            return Err(stream);
+        };
+        let id = self.ids.id();
+        let state = Arc::new(ConnectionState::new(id, peer));
+        let (parts, connection) = (Arc::clone(&self.parts), Arc::clone(&state));
+        let make_args = move |_: &Settings| State {
+            parts: Arc::clone(&parts),
+            connection: Arc::clone(&connection),
+            session: None,
+        };
+        let (security, clock) = (self.security.clone(), self.clock);
+        let trace = self.traces.start(S::PROTOCOL.traced, id, peer, clock);
+        let io_task = |session| {
+            let mut task = IoTask::new(S::PROTOCOL, stream, security, clock, state, session, trace);
+            async move {
+                task.run().await;
+                drop((permit, address));
+            }
+        };
+        // If this fails because the supervisor is shutting down, the socket is closed.
+        drop(reservation.start_with(id.to_string(), make_args, io_task));
+        Ok(())
+    }
+}

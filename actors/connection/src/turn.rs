@@ -1,0 +1,92 @@
+//! What the I/O task and the session of a connection tell each other. A turn handles one command, or a part of a message.
+
+use std::any::Any;
+
+use bytes::Bytes;
+use message::Tick;
+use ractor_cluster_derive::RactorMessage;
+use supervision::Reply;
+
+/// What the I/O task tells the session.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// The connection is open: send the greeting.
+    Start,
+    /// All input that was not consumed yet.
+    Bytes(Bytes),
+    /// The last output was sent, and the session has more.
+    Continue,
+    /// The TLS handshake that the session asked for has succeeded.
+    Secured,
+    /// The deadline of the last turn has passed.
+    Timeout,
+    /// Something has changed that the session watches. The client may be in the middle of a command.
+    Wake,
+    /// The server is shutting down: end the session when no command is in progress.
+    Drain,
+    /// The client has disconnected in the middle of a message.
+    Gone,
+}
+
+/// Asks a session for one turn.
+#[derive(RactorMessage)]
+pub struct TurnRequest {
+    /// What has happened.
+    pub(crate) input: Input,
+    /// Answered when the turn is in the state of the connection.
+    pub(crate) reply: Reply<()>,
+}
+
+/// The result of an [`Input`].
+#[derive(Debug)]
+pub struct Turn {
+    /// How many bytes of the input were consumed.
+    pub consumed: usize,
+    /// What to send.
+    pub output: Vec<u8>,
+    /// What to do next.
+    pub next: Next,
+    /// Until when the client must send something.
+    pub deadline: Tick,
+}
+
+/// What the I/O task does after a turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Handle the remaining input, or read more.
+    Read,
+    /// Send the output, then ask for more.
+    Continue,
+    /// Send the output, discard the remaining input, and start TLS.
+    StartTls,
+    /// Send the output, then use DEFLATE in both directions, also for the remaining input (RFC 4978).
+    Compress,
+    /// Send the output and close.
+    Close,
+}
+
+/// A copy of the protocol state after a turn, from which a crashed session is restarted.
+pub trait Checkpoint: Any + Send {
+    /// Whether the session can do anything with `input`: it has a complete line, a line that is too long, or message
+    /// data.
+    fn is_ready(&self, input: &[u8]) -> bool;
+
+    /// What the next input is.
+    fn expects(&self) -> ExpectedInput;
+
+    /// Whether the session needs [`Input::Gone`] if the client disconnects now.
+    fn is_in_message(&self) -> bool {
+        false
+    }
+}
+
+/// What the next input of a session is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExpectedInput {
+    /// A command.
+    Command,
+    /// A SASL response.
+    Credentials,
+    /// Message data, or input that is ignored.
+    Data,
+}

@@ -1,0 +1,120 @@
+//! Locks the INBOX at the log-in, and removes the deleted messages at QUIT. RFC 1939 §4, §6
+
+use std::{sync::Arc, time::Duration};
+
+use auth::LoginDenial;
+use connection::ConnectionState;
+use mailbox::{Lease, NotOpened};
+use message::AccountId;
+use pop3::{Maildrop, Pop3Login};
+use store::{
+    apply::Rejected,
+    command::{Command, Expunge, Proposal},
+    key::mailbox::MailboxKey,
+    propose::ProposeError,
+    record::mailbox::Uid,
+};
+use supervision::ActorError;
+use tokio::time::Instant;
+
+use super::Pop3Session;
+
+/// The time for opening a mailbox.
+const OPEN_LIMIT: Duration = Duration::from_secs(30);
+
+/// Messages that one command of the store removes.
+const EXPUNGE_AT_ONCE: usize = 500;
+
+/// A lease that lives as long as the connection. Its reference is weak, because the state of the connection contains the lease.
+pub(super) fn lease(state: &Arc<ConnectionState>) -> Lease {
+    let state = Arc::downgrade(state);
+    Lease::waking(move || {
+        if let Some(state) = state.upgrade() {
+            state.drain();
+        }
+    })
+}
+
+impl Pop3Session {
+    /// Opens the mailbox of a client that has logged in.
+    pub(super) async fn open(&mut self, account: AccountId) -> Pop3Login {
+        let directory = self.parts.logins.directory.snapshot();
+        let (Some(tenant), Some(mailbox)) = (directory.tenant(account), directory.inbox(account)) else {
+            return Pop3Login::Denied(LoginDenial::Temporary);
+        };
+        let inbox = MailboxKey::new(tenant, account, mailbox);
+        let started = Instant::now();
+        match self.lock(inbox).await {
+            Ok(maildrop) => {
+                telemetry::POP3_MAILDROPS_OPENED.count(1);
+                telemetry::POP3_MAILDROPS_TIME.took(started.elapsed());
+                self.state.opened = Some(inbox);
+                Pop3Login::Opened(maildrop)
+            }
+            Err(NotOpened::InUse) => {
+                telemetry::POP3_MAILDROPS_IN_USE.count(1);
+                Pop3Login::InUse
+            }
+            Err(NotOpened::Unavailable) => Pop3Login::Denied(LoginDenial::Temporary),
+        }
+    }
+
+    async fn lock(&self, mailbox: MailboxKey) -> Result<Arc<Maildrop>, NotOpened> {
+        let lease = Arc::downgrade(&self.state.lease);
+        let opened = (self.parts.mailboxes)(mailbox)
+            .call(OPEN_LIMIT, |reply| mailbox::Msg::Open { lease, reply })
+            .await;
+        opened.unwrap_or(Err(NotOpened::Unavailable))
+    }
+
+    /// Releases the lock before the last reply is sent: the client may connect again at once. RFC 1939 §6
+    pub(super) fn release(&mut self) {
+        let Some(opened) = self.state.opened.take() else {
+            return;
+        };
+        let lease = Arc::downgrade(&self.state.lease);
+        let _ = (self.parts.mailboxes)(opened).cast(mailbox::Msg::Release { lease });
+    }
+
+    /// Removes messages, in several commands if there are many. After a crash the client repeats QUIT and all are removed
+    /// again, which has no effect on those that are gone.
+    pub(super) async fn remove(&mut self, removed: &[u32]) -> Result<bool, ActorError> {
+        let Some(opened) = self.state.opened else {
+            return Err(ActorError::because("cannot remove messages: no mailbox is open"));
+        };
+        // After a crash of the mailbox's actor another session may have locked it: then nothing is removed.
+        if self.lock(opened).await.is_err() {
+            return Ok(false);
+        }
+        for uids in removed.chunks(EXPUNGE_AT_ONCE) {
+            if !self.expunge(opened, uids).await? {
+                return Ok(false);
+            }
+            telemetry::POP3_MESSAGES_REMOVED.count(uids.len() as u64);
+        }
+        Ok(true)
+    }
+
+    async fn expunge(&self, mailbox: MailboxKey, uids: &[u32]) -> Result<bool, ActorError> {
+        let node = &self.parts.node;
+        let uids = uids.iter().copied().map(Uid::new).collect();
+        let expunge = Command::Expunge(Expunge {
+            mailbox,
+            uids,
+            only_deleted: false,
+        });
+        let proposal = Proposal::new(node.ids.id(), node.clock.timestamp(), expunge);
+        let read = node.read(move |store| {
+            store.read_ahead(&proposal);
+            proposal
+        });
+        match node.store.propose(read.await?).await {
+            Ok(_) => Ok(true),
+            Err(ProposeError::Rejected(Rejected::Broken(why))) => Err(ActorError::because(why)),
+            Err(why) => {
+                tracing::warn!(target: "angarium::pop3", connection = %self.connection.id, %why, "cannot remove messages");
+                Ok(false)
+            }
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! The end of a message: its last checks, its signatures, and the command that makes it durable. Only then is the reply 250.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use directory::{DirectorySnapshot, Routes};
+use dkim::MessageSigner;
+use inbound::Findings;
+use message::{BodyKind, DomainName, EmailAddress, MessageId, Timestamp, envelope::Notify};
+use operations::Problem;
+use smtp::{MailTransaction, SmtpReply, reply::table};
+use store::{
+    blob::{BlobRef, PendingBlob},
+    command::{Accept, Addressee, Command, Proposal, Spooled},
+    propose::ProposeError,
+    record::{
+        spool::{Arrival, Priority, Route},
+        trail::MAX_TRAIL_RECIPIENTS,
+    },
+};
+use supervision::ActorError;
+
+use super::{
+    SmtpSession,
+    body::{Body, Writing},
+    quota::not_sent,
+};
+
+impl SmtpSession {
+    /// Accepts the message. The reply is positive only if the message is durable.
+    pub(super) async fn accept(&mut self, actor: String) -> Result<SmtpReply, ActorError> {
+        let (spooled, blob) = match self.complete().await? {
+            Ok(complete) => complete,
+            Err(reply) => return Ok(reply),
+        };
+        let message = spooled.message;
+        let reply = accepted(message);
+        let accept = Accept::new(spooled, blob.sealed.clone(), actor, reply.wire().trim_end());
+        let node = &self.parts.node;
+        let proposal = Proposal::new(node.ids.id(), node.clock.timestamp(), Command::Accept(accept));
+        // Without a time limit: a client must not be told to try again while its message may still be accepted.
+        let Err(why) = node.store.propose(proposal).await else {
+            return Ok(reply);
+        };
+        if let ProposeError::Rejected(why) = &why
+            && let Some(reply) = not_sent(why)
+        {
+            return Ok(reply);
+        }
+        if why == ProposeError::Overloaded {
+            return Ok(table::OVERLOADED);
+        }
+        tracing::error!(target: "angarium::smtp", %message, %why, "a message was not accepted");
+        Ok(table::LOCAL_ERROR)
+    }
+
+    /// The complete message as it enters the queue, or the reply that refuses it.
+    pub(super) async fn complete(&mut self) -> Result<Result<(Spooled, PendingBlob), SmtpReply>, ActorError> {
+        self.end_text().await;
+        if self.has_lost_login() {
+            self.body = Some(Body::Failed(table::AUTH_REQUIRED));
+        }
+        let writing = match self.body.take() {
+            Some(Body::Writing(writing)) => writing,
+            Some(Body::Failed(reply)) => return Ok(Err(reply)),
+            None => return Err(ActorError::because("a message has ended that has not begun")),
+        };
+        let Some(id) = self.message_id() else {
+            return Err(ActorError::because("a message has ended that has no id"));
+        };
+        Ok(self.check_message(id, writing).await)
+    }
+
+    /// The checks of a complete message, and its signatures.
+    async fn check_message(
+        &self,
+        id: MessageId,
+        mut writing: Box<Writing>,
+    ) -> Result<(Spooled, PendingBlob), SmtpReply> {
+        // The account can have lost this address since MAIL.
+        if self
+            .mail()
+            .is_some_and(|mail| !self.may_send_as(&mail.reverse_path))
+        {
+            return Err(table::NOT_YOUR_ADDRESS);
+        }
+        let mut findings = self.screen_message(writing.verifier.take()).await?;
+        findings.notes.extend(writing.verdict.map(str::to_owned));
+        let mut blob = writing.writer.seal_pending();
+        let is_discarded = match &self.parts.scanners {
+            Some(chain) => Box::pin(self.scan(chain, &mut blob, &mut writing.signer, &mut findings)).await?,
+            None => false,
+        };
+        let signed = self.sign(writing.signer, writing.author.as_ref()).await;
+        let signatures = signed.map_err(|why| {
+            tracing::error!(target: "angarium::smtp", message = %id, %why, "a message cannot be signed");
+            table::LOCAL_ERROR
+        })?;
+        let sealed = &mut blob.sealed;
+        self.check_size(sealed.blob.octets).await?;
+        let spooled = self.spooled(id, sealed.blob.clone(), signatures, findings);
+        let mut spooled = spooled.ok_or(table::LOCAL_ERROR)?;
+        sealed.headline.aliases = aliases(&spooled.recipients, &self.directory());
+        if is_discarded {
+            for recipient in &mut spooled.recipients {
+                recipient.route = Route::Discard;
+            }
+        }
+        Ok((spooled, blob))
+    }
+
+    /// The DKIM-Signature fields of the message, with the keys of its author's domain.
+    async fn sign(
+        &self,
+        signer: Option<MessageSigner>,
+        author: Option<&DomainName>,
+    ) -> Result<Bytes, Problem> {
+        let (Some(signer), Some(author)) = (signer, author) else {
+            return Ok(Bytes::new());
+        };
+        let parts = &self.parts;
+        let keys = parts.logins.directory.dkim_keys(&parts.node, author).await?;
+        let Some(keys) = keys else {
+            return Ok(Bytes::new());
+        };
+        Ok(keys.sign(signer, parts.node.clock.timestamp())?.into())
+    }
+
+    /// The reply to a message during whose text the session has crashed: 250 if it had been accepted.
+    pub(super) async fn recall(&self) -> SmtpReply {
+        let Some(id) = self.message_id() else {
+            return table::LOCAL_ERROR;
+        };
+        // Queued behind the proposal, which was withdrawn with the session unless it had been applied.
+        match self.parts.node.store.recall(self.tenant(), id).await {
+            Ok(true) => accepted(id),
+            Ok(false) | Err(_) => table::LOCAL_ERROR,
+        }
+    }
+
+    fn spooled(
+        &self,
+        id: MessageId,
+        blob: BlobRef,
+        signatures: Bytes,
+        findings: Findings,
+    ) -> Option<Spooled> {
+        let server = &self.state.server;
+        let transaction = server.transaction()?;
+        let mail = &transaction.mail;
+        let at = self.parts.node.clock.timestamp();
+        let (screening, verdicts) = findings.finish();
+        Some(Spooled {
+            tenant: self.tenant(),
+            message: id,
+            reverse_path: mail.reverse_path.clone(),
+            body: match mail.body {
+                BodyKind::SevenBit => BodyKind::SevenBit,
+                BodyKind::EightBitMime | BodyKind::BinaryMime => BodyKind::EightBitMime,
+            },
+            blob,
+            arrival: Arrival {
+                connection: Some(self.connection.id),
+                peer: Some(self.state.peer),
+                helo: self.helo().to_owned(),
+                protocol: server.protocol(),
+                tls: self.connection.tls().map(|tls| tls.shown()),
+                login: server.login().map(|login| login.account),
+                verdicts,
+                ..Arrival::new(at)
+            },
+            priority: Priority::default(),
+            due: mail.options.hold.map_or(at, |hold| hold.due(at)),
+            options: mail.options.clone(),
+            signatures,
+            screening,
+            recipients: self.addressees(transaction, id, at),
+        })
+    }
+
+    /// The recipients after the expansion of aliases, without duplicates.
+    fn addressees(
+        &self,
+        transaction: &MailTransaction<Routes>,
+        message: MessageId,
+        at: Timestamp,
+    ) -> Vec<Addressee> {
+        let directory = self.directory();
+        let is_from_outside = self.login().is_none();
+        let (mut accounts, mut addresses) = (HashSet::new(), HashSet::new());
+        let mut addressees = Vec::with_capacity(self.state.addressees);
+        for recipient in transaction.recipients.iter() {
+            let Some(named) = self.address(&recipient.named) else {
+                continue;
+            };
+            let mut options = recipient.named.options.clone();
+            for (address, route) in &recipient.route {
+                let is_new = match route {
+                    Route::Local(account) => accounts.insert(*account),
+                    Route::Tenant(_) => addresses.insert(address.lookup_key()),
+                    // Only its own server knows whether upper case matters. RFC 5321 §2.4
+                    Route::Remote(_) | Route::Forward { .. } => addresses.insert(address.to_string()),
+                    Route::Discard | Route::Webhook(_) => true,
+                };
+                if !is_new {
+                    continue;
+                }
+                let mut route = route.clone();
+                if is_from_outside && *address != named {
+                    let sender = &transaction.mail.reverse_path;
+                    route = directory.forward(route, sender, named.domain(), message, at);
+                }
+                addressees.push(Addressee {
+                    address: address.clone(),
+                    original: recipient.named.original.to_string(),
+                    route,
+                    options: options.clone(),
+                });
+                // One report for all to whom an address leads.
+                options.notify = options.notify.map(Notify::without_success);
+            }
+        }
+        addressees
+    }
+}
+
+/// The recipients that the client has named by another address, for the history of the message.
+fn aliases(
+    recipients: &[Addressee],
+    directory: &DirectorySnapshot,
+) -> Vec<(u16, EmailAddress, EmailAddress)> {
+    let alias = |(number, recipient): (u16, &Addressee)| {
+        let named = EmailAddress::parse_utf8(&recipient.original).ok()?;
+        let own = match recipient.route {
+            Route::Local(account) => directory.address(account)?,
+            _ => &recipient.address,
+        };
+        (named != *own && named.lookup_key() != own.lookup_key()).then(|| (number, named, own.clone()))
+    };
+    (0..)
+        .zip(recipients)
+        .take(MAX_TRAIL_RECIPIENTS)
+        .filter_map(alias)
+        .collect()
+}
+
+fn accepted(message: MessageId) -> SmtpReply {
+    SmtpReply::new("250 2.0.0", &format!("Ok, accepted as {message}"))
+}

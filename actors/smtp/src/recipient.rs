@@ -1,0 +1,219 @@
+//! RCPT: whether a recipient is accepted, where its mail goes, and to which tenant the message belongs.
+
+use config::{Config, RouteKind};
+use directory::{
+    Resolution, Routes,
+    suppressions::{refusal, suppression},
+};
+use message::{
+    Domain, DomainName, EmailAddress, ForwardPath, LocalPart, ReversePath, TenantId, srs::RewriteError,
+};
+use outbound::Maildir;
+use smtp::{RecipientPath, SmtpReply, reply::table};
+use store::{
+    command::DEFAULT_TENANT,
+    record::spool::{MAX_RECIPIENTS, Route},
+};
+use supervision::Settings;
+use telemetry::{SMTP_RECIPIENTS_ACCEPTED, SMTP_RECIPIENTS_REFUSED};
+
+use super::SmtpSession;
+
+impl SmtpSession {
+    /// Answers RCPT.
+    pub(super) async fn add_recipient(&mut self, settings: &Settings, named: RecipientPath) {
+        let mut route = self.route(&named).await;
+        if let Ok([(address, Route::Remote(domain))]) = route.as_deref()
+            && let Err(refusal) = self.check_route(&settings.shared_of(), address, domain).await
+        {
+            route = Err(refusal);
+        }
+        let counter = match &route {
+            Ok(_) => &SMTP_RECIPIENTS_ACCEPTED,
+            Err(_) => &SMTP_RECIPIENTS_REFUSED,
+        };
+        counter.count(1);
+        self.state.server.answer_recipient(named, route);
+    }
+
+    async fn route(&mut self, named: &RecipientPath) -> Result<Routes, SmtpReply> {
+        self.count_recipient()?;
+        let mut address = self.address(named).ok_or(table::BAD_RECIPIENT)?;
+        let forwarded = self.forwarded_sender(&address).await?;
+        let may_relay = self.login().is_some() || forwarded.is_some();
+        let mut tenant = self.state.tenant;
+        let mut forwarder = None;
+        if let Some((tenant, sender)) = forwarded {
+            (forwarder, address) = (Some(tenant), sender);
+        }
+        let routes: Routes = match self.parts.logins.directory.resolve(&address) {
+            Resolution::Local(other, routes) => {
+                let own = *tenant.get_or_insert(other);
+                if own != other && self.login().is_none() {
+                    return Err(self.defer_to_next_transaction(&address));
+                }
+                self.check_quota(other, &routes).await?;
+                match own == other {
+                    true => routes,
+                    false => self.to_tenant(other, routes),
+                }
+            }
+            Resolution::Discard => vec![(address.clone(), Route::Discard)],
+            Resolution::Unknown => return Err(table::NO_SUCH_MAILBOX),
+            Resolution::Refused => return Err(table::MAILBOX_DISABLED),
+            Resolution::Relay | Resolution::Foreign if may_relay => {
+                self.check_suppressed(&address).await?;
+                vec![self.remote(address.clone())?]
+            }
+            Resolution::Relay => vec![self.remote(address.clone())?],
+            Resolution::Foreign => return Err(table::RELAY_DENIED),
+            Resolution::AliasLoop | Resolution::Unreadable => return Err(table::LOCAL_ERROR),
+        };
+        self.screen_recipient(tenant.or(forwarder).unwrap_or(DEFAULT_TENANT), &address)
+            .await?;
+        let routes = self.with_return_paths(routes)?;
+        let addressees = self.state.addressees + routes.len();
+        if addressees > MAX_RECIPIENTS {
+            return Err(table::TOO_MANY_RECIPIENTS);
+        }
+        let leaving = routes.iter().filter(|(_, route)| route.remote_domain().is_some());
+        if let (Some(login), Some(tenant), count @ 1..) = (self.login(), tenant, leaving.count()) {
+            self.count_sent(login, tenant, count as u32)?;
+        }
+        self.state.addressees = addressees;
+        self.state.tenant = tenant.or(forwarder);
+        Ok(routes)
+    }
+
+    /// The sender of a message that this server has forwarded, if `address` is the return path that it got: bounces go on to them.
+    async fn forwarded_sender(
+        &self,
+        address: &EmailAddress,
+    ) -> Result<Option<(TenantId, EmailAddress)>, SmtpReply> {
+        let parts = &self.parts;
+        let directory = self.directory();
+        let transaction = self.state.server.transaction();
+        match directory.forwarded_sender(&parts.node, address).await {
+            Err(RewriteError::Ordinary) => Ok(None),
+            // Else everybody who has seen such an address could send through it.
+            Ok(_) if transaction.is_none_or(|it| it.mail.reverse_path != ReversePath::Null) => {
+                Err(table::ONLY_BOUNCES)
+            }
+            Ok(sender) => Ok(Some(sender)),
+            Err(RewriteError::Forged | RewriteError::Expired) => Err(table::NO_SUCH_RETURN_PATH),
+        }
+    }
+
+    /// Refuses recipients to which users cannot write at present. Forwarded mail is not concerned.
+    async fn check_suppressed(&self, address: &EmailAddress) -> Result<(), SmtpReply> {
+        let (Some(_), Some(tenant)) = (self.login(), self.state.tenant) else {
+            return Ok(());
+        };
+        match suppression(&self.parts.node, tenant, address).await {
+            None => Ok(()),
+            Some(entry) => Err(SmtpReply::new("550 5.7.1", &refusal(address, &entry))),
+        }
+    }
+
+    /// The routes to accounts of another tenant, whose queue delivers to them. They are named one by one, so that nobody gets the
+    /// message twice through an alias.
+    fn to_tenant(&self, tenant: TenantId, mut routes: Routes) -> Routes {
+        let directory = self.directory();
+        for (address, route) in &mut routes {
+            if let Route::Local(account) = *route {
+                *route = Route::Tenant(tenant);
+                if let Some(own) = directory.address(account) {
+                    address.clone_from(own);
+                }
+            }
+        }
+        routes
+    }
+
+    /// The route to another server, for a client that has logged in.
+    fn remote(&self, address: EmailAddress) -> Result<(EmailAddress, Route), SmtpReply> {
+        match address.domain().name() {
+            None => Err(table::NO_ADDRESS_LITERALS),
+            // It would come back.
+            Some(domain) if *domain == self.parts.home => Err(table::NO_SUCH_DOMAIN),
+            Some(domain) => {
+                let route = Route::Remote(domain.clone());
+                Ok((address, route))
+            }
+        }
+    }
+
+    /// With XVERP each recipient on another server has a return path of its own.
+    fn with_return_paths(&self, mut routes: Routes) -> Result<Routes, SmtpReply> {
+        if let Some(mail) = self.mail()
+            && let (Some(verp), ReversePath::Address(sender)) = (mail.verp, &mail.reverse_path)
+        {
+            for (address, route) in &mut routes {
+                if let Route::Remote(domain) = route {
+                    let return_path = verp.return_path(sender, address);
+                    *route = Route::Forward {
+                        domain: domain.clone(),
+                        return_path: return_path.map_err(|_| table::RETURN_PATH_TOO_LONG)?,
+                    };
+                }
+            }
+        }
+        Ok(routes)
+    }
+
+    /// A message from another server belongs to one tenant. The client sends it again to the recipients that get this reply.
+    /// RFC 5321 §4.5.3.1.10
+    fn defer_to_next_transaction(&self, recipient: &EmailAddress) -> SmtpReply {
+        tracing::info!(
+            target: "angarium::message",
+            connection = %self.connection.id, peer = %self.state.peer, %recipient,
+            "a recipient of another tenant must be sent in another transaction",
+        );
+        table::OTHER_TENANT
+    }
+
+    /// The address of a recipient.
+    pub(super) fn address(&self, named: &RecipientPath) -> Option<EmailAddress> {
+        match &named.path {
+            ForwardPath::Address(address) => Some(address.clone()),
+            ForwardPath::Postmaster => {
+                let domain = Domain::Name(self.parts.home.clone());
+                EmailAddress::new(LocalPart::postmaster(), domain).ok()
+            }
+        }
+    }
+
+    /// Refuses a recipient on another server if its configured route would fail for certain.
+    async fn check_route(
+        &self,
+        config: &Config,
+        address: &EmailAddress,
+        domain: &DomainName,
+    ) -> Result<(), SmtpReply> {
+        let sender = match self.mail().map(|mail| &mail.reverse_path) {
+            Some(ReversePath::Address(sender)) => sender.domain().name(),
+            _ => None,
+        };
+        let parts = &self.parts;
+        let directory = self.directory();
+        let tenant = directory.tenants().get(&self.tenant());
+        let tenant = tenant.map_or("", |tenant| &tenant.name);
+        let Some(route) = config.route(domain, sender, tenant) else {
+            return Ok(());
+        };
+        match (route.kind, &route.path) {
+            (RouteKind::Reject, _) => Err(SmtpReply::new("550 5.7.1", route.refusal())),
+            (RouteKind::Maildir, Some(path)) => {
+                let (path, address) = (path.clone(), address.clone());
+                let found = parts.node.reads.run(move || Maildir::find(&path, &address)).await;
+                match found {
+                    Ok(Ok(Some(_))) => Ok(()),
+                    Ok(Ok(None)) => Err(table::NO_SUCH_MAILBOX),
+                    // The delivery says why.
+                    Ok(Err(_)) | Err(_) => Err(table::LOCAL_ERROR),
+                }
+            }
+            _ => Ok(()),
+        }
+    }
+}
