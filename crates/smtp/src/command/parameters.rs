@@ -128,3 +128,6 @@ fn is_allowed(hold: Hold, settings: &SmtpSettings) -> bool {
         Hold::Until(seconds) => Timestamp::from_secs(seconds) <= limits.max_until,
     })
 }
+
+#[cfg(test)]
+mod tests;
