@@ -58,7 +58,9 @@ struct Failure(u8, String);
 
 impl Failure {
     fn refused(what: &str, reply: &ServerReply) -> Self {
-        let code = reply.enhanced_code().map_or((0, 0), |code| (code.1, code.2));
+        let code = reply
+            .enhanced_code()
+            .map_or((0, 0), |code| (code.subject, code.detail));
         let exit = match (reply.code, code) {
             (..500, _) => exit::TEMPORARY,
             (_, (1, _)) => exit::NO_USER,

@@ -21,7 +21,7 @@ use thiserror::Error;
 
 pub use extensions::ServerExtensions;
 pub use login::{ClientLogin, LoginProof};
-pub use reply::{EnhancedCode, MAX_LINE, MAX_REPLY, MAX_TEXT, ReplyError, ReplyReader, ServerReply};
+pub use reply::{MAX_LINE, MAX_REPLY, MAX_TEXT, ReplyError, ReplyReader, ServerReply};
 pub use transaction::{DeliveryFailure, RecipientResult};
 
 use self::login::LoginExchange;

@@ -770,14 +770,12 @@ fn failure(connection: &Connection, why: DeliveryFailure) -> Failure {
                 (_, 530) => 4,
                 _ => 5,
             };
-            let code = reply.enhanced_code().filter(|code| code.0 == u16::from(class));
+            let code = reply.enhanced_code().filter(|code| code.class == class);
             let cause = Cause::Reply {
                 host: connection.server.clone(),
                 reply: reply.to_string(),
             };
-            let status = code.map_or(EnhancedCode::new(class, 0, 0), |code| {
-                EnhancedCode::new(class, code.1, code.2)
-            });
+            let status = code.unwrap_or(EnhancedCode::new(class, 0, 0));
             return Failure {
                 kind: ReasonKind::Refused,
                 status,

@@ -111,7 +111,9 @@ fn day_of(address: &SourceAddress, now: Timestamp) -> u32 {
 pub(super) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
     match reply.enhanced_code() {
         _ if reply.code == 421 => true,
-        Some(code) => code.0 == 4 && code.1 == 7 && (phase != ClientPhase::Recipient || code.2 > 1),
+        Some(code) => {
+            code.class == 4 && code.subject == 7 && (phase != ClientPhase::Recipient || code.detail > 1)
+        }
         None => false,
     }
 }

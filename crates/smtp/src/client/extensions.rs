@@ -16,10 +16,6 @@ pub struct ServerExtensions {
     /// DSN. Without it the sender of a message with `NOTIFY=SUCCESS` must be told that no report will follow. RFC 3461
     /// §5.2.2
     pub dsn: bool,
-    /// ENHANCEDSTATUSCODES. RFC 2034
-    pub enhanced_codes: bool,
-    /// CHUNKING. RFC 3030
-    pub chunking: bool,
     /// STARTTLS. RFC 3207
     pub start_tls: bool,
     /// REQUIRETLS. RFC 8689
@@ -42,8 +38,6 @@ impl ServerExtensions {
                 "8BITMIME" => offered.eight_bit_mime = true,
                 "SMTPUTF8" => offered.utf8 = true,
                 "DSN" => offered.dsn = true,
-                "ENHANCEDSTATUSCODES" => offered.enhanced_codes = true,
-                "CHUNKING" => offered.chunking = true,
                 "STARTTLS" => offered.start_tls = true,
                 "REQUIRETLS" => offered.require_tls = true,
                 "AUTH" => offered.mechanisms.extend(words.map(str::to_owned)),

@@ -1,11 +1,11 @@
-//! Reads replies. The peer can be hostile: their length is limited, their lines must agree, and their text is made fit
+//! Reads replies. The peer can be hostile: their length is limited, their lines must agree, and their text is sanitised
 //! for logs and bounces. A bare LF ends a line, too.
 
 use std::fmt;
 use std::sync::Arc;
 
 use memchr::memchr;
-use message::address::is_unfit;
+use message::{address::is_unfit, dsn::EnhancedCode};
 use thiserror::Error;
 
 /// Octets of a line with its end. RFC 5321 §4.5.3.1.5 says 512, but some servers send more.
@@ -26,10 +26,6 @@ pub struct ServerReply {
     lines: Arc<str>,
 }
 
-/// An enhanced status code, such as 5.1.1: class, subject and detail. RFC 3463 §2
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EnhancedCode(pub u16, pub u16, pub u16);
-
 impl ServerReply {
     /// Whether the command was accepted.
     pub const fn is_positive(&self) -> bool {
@@ -44,13 +40,8 @@ impl ServerReply {
     /// The enhanced code at the beginning of the text, if it agrees with the reply code.
     pub fn enhanced_code(&self) -> Option<EnhancedCode> {
         let word = self.lines.split([' ', '\n']).next()?;
-        let mut numbers = word.split('.').map(|number| {
-            let is_number =
-                (1..=3).contains(&number.len()) && number.bytes().all(|octet| octet.is_ascii_digit());
-            number.parse().ok().filter(|_| is_number)
-        });
-        let code = EnhancedCode(numbers.next()??, numbers.next()??, numbers.next()??);
-        (numbers.next().is_none() && code.0 == self.code / 100).then_some(code)
+        let code: EnhancedCode = word.parse().ok()?;
+        (u16::from(code.class) == self.code / 100).then_some(code)
     }
 }
 
@@ -58,12 +49,6 @@ impl ServerReply {
 impl fmt::Display for ServerReply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.code, self.lines.replace('\n', " / "))
-    }
-}
-
-impl fmt::Display for EnhancedCode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.0, self.1, self.2)
     }
 }
 
