@@ -1,6 +1,7 @@
-//! DeadlineTimer: a timer whose deadline can be moved at no cost.
+//! A timer whose deadline can be moved at no cost.
 //!
-//! Most deadlines of a connection move before they pass. So the timer of tokio is only reset when it fires too early.
+//! Most deadlines of a connection move before they pass. So the timer of tokio is only reset when it has fired too
+//! early, or would fire too late.
 
 use std::{pin::Pin, time::Duration};
 
@@ -25,9 +26,6 @@ impl DeadlineTimer {
     }
 
     pub(crate) fn set(&mut self, deadline: Tick) {
-        if deadline < self.deadline {
-            self.timer = None;
-        }
         self.deadline = deadline;
     }
 
@@ -45,7 +43,7 @@ impl DeadlineTimer {
             let timer = self
                 .timer
                 .get_or_insert_with(|| Box::pin(tokio::time::sleep_until(at)));
-            if timer.is_elapsed() {
+            if timer.is_elapsed() || at < timer.deadline() {
                 timer.as_mut().reset(at);
             }
             timer.as_mut().await;

@@ -168,7 +168,7 @@ impl SmtpSession {
     async fn feed(&mut self, settings: &Settings, input: &Bytes, command: &str) -> Result<(), Refused> {
         self.state.server.receive(input, self.parts.node.clock.tick());
         while let Some(event) = self.state.server.poll() {
-            self.answer(settings, event).await;
+            self.answer(|| settings.clone(), event).await;
         }
         match &*self.state.server.output() {
             [] | [b'2', ..] => Ok(()),

@@ -207,7 +207,7 @@ impl Session for SmtpSession {
                     self.log_end(&reply, Some(octets));
                     self.state.server.answer_message(reply);
                 }
-                event => self.answer(&ctx.settings(), event).await,
+                event => self.answer(|| ctx.settings(), event).await,
             }
         }
         self.count_offences(before);
@@ -262,7 +262,7 @@ impl SmtpSession {
     }
 
     /// Handles all events but the end of a message, which a dry run must not accept.
-    async fn answer(&mut self, settings: &Settings, event: SmtpEvent) {
+    async fn answer(&mut self, settings: impl FnOnce() -> Settings, event: SmtpEvent) {
         match event {
             SmtpEvent::Mail(mail) => {
                 (self.state.addressees, self.state.quota_left, self.state.checks) = (0, None, None);

@@ -20,11 +20,11 @@ use telemetry::{SMTP_RECIPIENTS_ACCEPTED, SMTP_RECIPIENTS_REFUSED};
 use super::SmtpSession;
 
 impl SmtpSession {
-    /// Answers RCPT.
-    pub(super) async fn add_recipient(&mut self, settings: &Settings, named: RecipientPath) {
+    /// Answers RCPT. Only a recipient on another server needs the current `settings`.
+    pub(super) async fn add_recipient(&mut self, settings: impl FnOnce() -> Settings, named: RecipientPath) {
         let mut route = self.route(&named).await;
         if let Ok([(address, Route::Remote(domain))]) = route.as_deref()
-            && let Err(refusal) = self.check_route(&settings.shared_of(), address, domain).await
+            && let Err(refusal) = self.check_route(&settings().shared_of(), address, domain).await
         {
             route = Err(refusal);
         }

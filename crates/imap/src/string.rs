@@ -2,23 +2,29 @@
 
 use message::structure::RawText;
 
+/// Appends values to a reply.
+macro_rules! put {
+    ($out:expr, $($value:expr),+ $(,)?) => {{
+        use $crate::string::Encode as _;
+        $($value.encode(&mut $out);)+
+    }};
+}
+pub(crate) use put;
+
 /// Appends `text`, which must not have NUL: quoted, or as a literal if it is not ASCII or has line ends. Clients accept such a
 /// literal in both revisions, with and without `UTF8=ACCEPT`.
 pub(crate) fn string(text: &[u8], out: &mut Vec<u8>) {
     let is_quotable = |octet: &u8| octet.is_ascii() && !matches!(octet, b'\r' | b'\n');
     if !text.iter().all(is_quotable) {
-        out.extend_from_slice(format!("{{{}}}\r\n", text.len()).as_bytes());
-        out.extend_from_slice(text);
-        return;
+        return put!(*out, "{", text.len(), "}\r\n", text);
     }
     out.push(b'"');
-    for octet in text {
-        if matches!(octet, b'"' | b'\\') {
-            out.push(b'\\');
-        }
-        out.push(*octet);
+    let mut start = 0;
+    for special in memchr::memchr2_iter(b'"', b'\\', text) {
+        put!(*out, text.get(start..special).unwrap_or_default(), "\\");
+        start = special;
     }
-    out.push(b'"');
+    put!(*out, text.get(start..).unwrap_or_default(), "\"");
 }
 
 /// Appends a string or `NIL`.
@@ -31,17 +37,8 @@ pub(crate) fn nstring(text: Option<&RawText>, out: &mut Vec<u8>) {
 
 /// Appends a number. Those of RFC 3501 have 32 bits.
 pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
-    out.extend_from_slice(value.min(u32::MAX.into()).to_string().as_bytes());
+    value.min(u32::MAX.into()).encode(out);
 }
-
-/// Appends values to a reply.
-macro_rules! put {
-    ($out:expr, $($value:expr),+ $(,)?) => {{
-        use $crate::string::Encode as _;
-        $($value.encode(&mut $out);)+
-    }};
-}
-pub(crate) use put;
 
 /// A value in a reply. Texts and octets are written as they are.
 pub(crate) trait Encode {

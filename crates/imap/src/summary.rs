@@ -26,6 +26,9 @@ pub use sections::SectionText;
 /// The first octet. Summaries of other versions are not read but made again.
 const VERSION: u8 = 1;
 
+/// Enough for the summaries of most messages.
+const USUAL_OCTETS: usize = 2048;
+
 /// The summary of one message, encoded.
 #[derive(Debug, Clone, Copy)]
 pub struct Summary<'a> {
@@ -127,8 +130,9 @@ impl SummaryScanner {
         let is_whole = self.header.len() as u64 == header_octets;
         let (listed, others) = fields::divide(&self.header, is_whole);
 
-        let mut summary = vec![VERSION];
-        let mut item = Vec::new();
+        let mut summary = Vec::with_capacity(USUAL_OCTETS);
+        summary.push(VERSION);
+        let mut item = Vec::with_capacity(USUAL_OCTETS);
         let mut add = |item: &[u8]| {
             put_number(item.len() as u64, &mut summary);
             summary.extend_from_slice(item);

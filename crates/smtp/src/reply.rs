@@ -15,18 +15,11 @@ impl SmtpReply {
     /// A reply of one line. `codes` are the reply code and the enhanced status code (RFC 3463): `250 2.0.0`. Characters of the
     /// text that are not printable ASCII are replaced by `?`.
     pub fn new(codes: &str, text: &str) -> Self {
-        let text: String = text
-            .chars()
-            .take(MAX_TEXT)
-            .map(|character| {
-                if matches!(character, ' '..='~') {
-                    character
-                } else {
-                    '?'
-                }
-            })
-            .collect();
-        Self(format!("{codes} {text}\r\n").into())
+        let printable = |it| if matches!(it, ' '..='~') { it } else { '?' };
+        let mut line = String::with_capacity(codes.len() + text.len().min(MAX_TEXT) + " \r\n".len());
+        line.extend([codes, " "]);
+        line.extend(text.chars().take(MAX_TEXT).map(printable));
+        Self((line + "\r\n").into())
     }
 
     /// A SASL challenge, whose line can be longer than others. RFC 4954 §4

@@ -33,8 +33,8 @@ pub(crate) struct ReadText {
 impl LinePosition {
     /// Reads the text of a message. In the chunks of BDAT dots have no meaning. RFC 3030 §2
     pub(crate) fn read(&mut self, input: &Bytes, ends_with_dot: bool) -> ReadText {
-        // The text up to the last dot that was removed, and where it continues.
-        let (mut unstuffed, mut start) = (Vec::new(), 0);
+        // The pieces of text before the dots that were removed, and where it continues.
+        let (mut pieces, mut start) = (Vec::new(), 0);
         let (mut at, mut has_bare_line_end, mut has_ended) = (0, false, false);
         while !has_ended {
             if *self == Self::Middle {
@@ -44,7 +44,7 @@ impl LinePosition {
             let Some(octet) = input.get(at) else { break };
             *self = match (*self, octet) {
                 (Self::Start, b'.') if ends_with_dot => {
-                    unstuffed.extend_from_slice(input.get(start..at).unwrap_or_default());
+                    pieces.extend(input.get(start..at));
                     start = at + 1;
                     Self::AfterDot
                 }
@@ -71,12 +71,11 @@ impl LinePosition {
             };
             at += 1;
         }
-        let last = input.slice(start..at);
-        let octets = if unstuffed.is_empty() {
-            last
-        } else {
-            unstuffed.extend_from_slice(&last);
-            unstuffed.into()
+        pieces.extend(input.get(start..at).filter(|last| !last.is_empty()));
+        let octets = match *pieces {
+            // Most texts have no dot to remove but the final one, and are not copied.
+            [only] => input.slice_ref(only),
+            _ => pieces.concat().into(),
         };
         ReadText {
             octets,

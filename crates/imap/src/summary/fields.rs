@@ -88,7 +88,7 @@ pub(super) fn divide(header: &[u8], is_whole: bool) -> (Vec<u8>, Vec<u8>) {
     if !is_whole {
         return (Vec::new(), ANY_NAME.to_be_bytes().to_vec());
     }
-    let (mut listed, mut others) = (Vec::new(), Vec::new());
+    let (mut listed, mut others) = (Vec::with_capacity(header.len()), Vec::new());
     for (name, field) in fields(header) {
         if is_listed(name) {
             listed.extend_from_slice(field);
