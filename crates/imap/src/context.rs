@@ -12,7 +12,7 @@ use crate::{
     namespace::Namespace,
     numbers::{NumberSet, SequenceSet},
     session::{AfterTurn, ImapServer, QueuedReply},
-    string::put,
+    string::{put, untagged},
     view::MailboxView,
 };
 
@@ -102,20 +102,15 @@ impl CommandContext<'_> {
             new.ranges()
                 .for_each(|range| Arc::make_mut(&mut selected.uids).push(range));
         }
-        put!(self.out, "* ", selected.uids.len(), " EXISTS\r\n");
+        untagged!(self.out, "{} EXISTS", selected.uids.len());
         if has_recent {
-            put!(
+            untagged!(
                 self.out,
-                "* ",
-                selected.uids.intersection(&selected.recent).len(),
-                " RECENT\r\n"
+                "{} RECENT",
+                selected.uids.intersection(&selected.recent).len()
             );
         }
-        let wanted = self
-            .session
-            .notifications
-            .as_ref()
-            .and_then(|wanted| wanted.selected.as_ref());
+        let wanted = self.session.selected_events();
         if let Some(wanted) = wanted.filter(|wanted| !wanted.items.is_empty() && !is_first) {
             let replies = self.fetch(view, new, wanted.items.clone())?;
             self.session.replies.push_back(QueuedReply::Unsolicited(replies));
@@ -147,11 +142,10 @@ impl CommandContext<'_> {
     pub(crate) fn enable_condstore(&mut self) {
         let was_enabled = std::mem::replace(&mut self.session.enabled.condstore, true);
         if let Some(selected) = self.session.selected.as_ref().filter(|_| !was_enabled) {
-            put!(
+            untagged!(
                 self.out,
-                "* OK [HIGHESTMODSEQ ",
-                selected.complete_modseq,
-                "] highest MODSEQ\r\n"
+                "OK [HIGHESTMODSEQ {}] highest MODSEQ",
+                selected.complete_modseq
             );
         }
     }
@@ -213,7 +207,7 @@ impl CommandContext<'_> {
 
     /// Ends the session.
     pub(crate) fn bye(&mut self, reason: &str) {
-        put!(self.out, "* BYE ", reason, "\r\n");
+        untagged!(self.out, "BYE {reason}");
         self.session.selected = None;
         self.session.replies.clear();
         self.session.then = AfterTurn::Close;

@@ -8,7 +8,7 @@ use message::{
 use crate::{
     backend::{Backend, MailboxInfo, MailboxRef},
     failure::{ImapError, Result, no},
-    string::{Astring, put},
+    string::astring,
     utf7,
 };
 
@@ -62,14 +62,12 @@ impl Namespace<'_> {
     }
 
     /// A name for a reply.
-    pub(crate) fn encode(self, name: &str) -> Vec<u8> {
-        let mut out = Vec::new();
+    pub(crate) fn encode(self, name: &str) -> String {
         match self.is_utf8 {
-            true if name.is_ascii() => put!(out, Astring(name)),
-            true => put!(out, "\"", name.replace('\\', "\\\\").replace('"', "\\\""), "\""),
-            false => put!(out, Astring(&utf7::encode(name))),
+            true if name.is_ascii() => astring(name),
+            true => format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\"")),
+            false => astring(&utf7::encode(name)),
         }
-        out
     }
 
     /// Checks a name from the client.

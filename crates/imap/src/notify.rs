@@ -10,7 +10,7 @@ use crate::{
     failure::{ImapError, Result},
     fetch::item::FetchItem,
     namespace::{Namespace, OTHER_USERS, parents},
-    string::{Astring, put},
+    string::{astring, put, untagged},
     view::MailboxCounters,
 };
 
@@ -99,14 +99,7 @@ impl Notifications {
             } else {
                 ""
             };
-            put!(
-                out,
-                "* LIST (",
-                attribute,
-                ") \"/\" ",
-                namespace.encode(name),
-                "\r\n"
-            );
+            untagged!(out, r#"LIST ({attribute}) "/" {}"#, namespace.encode(name));
         }
         self.compare_names(namespace, &new, &mut out);
         for (id, name) in new
@@ -119,7 +112,7 @@ impl Notifications {
                 .get(id)
                 .and_then(|counters| self.status(*id, name, counters, condstore))
             {
-                put!(out, "* STATUS ", namespace.encode(name), " (", items, ")\r\n");
+                untagged!(out, "STATUS {} ({items})", namespace.encode(name));
             }
         }
         let entries = new.metadata.symmetric_difference(&self.reported.metadata);
@@ -128,14 +121,7 @@ impl Notifications {
             .collect::<BTreeSet<_>>()
         {
             if let Some(name) = mailbox.map_or(Some(""), |id| new.names.get(&id).map(String::as_str)) {
-                put!(
-                    out,
-                    "* METADATA ",
-                    namespace.encode(name),
-                    " ",
-                    Astring(entry),
-                    "\r\n"
-                );
+                untagged!(out, "METADATA {} {}", namespace.encode(name), astring(entry));
             }
         }
         self.reported = new;
@@ -179,12 +165,7 @@ impl Notifications {
         let wants = |name: &String| self.wants(name, |wanted| wanted.names);
         for (id, name) in &self.reported.names {
             if !new.names.contains_key(id) && wants(name) {
-                put!(
-                    *out,
-                    "* LIST (\\NonExistent) \"/\" ",
-                    namespace.encode(name),
-                    "\r\n"
-                );
+                untagged!(*out, r#"LIST (\NonExistent) "/" {}"#, namespace.encode(name));
             }
         }
         for (id, name) in &new.names {

@@ -24,7 +24,7 @@ use crate::{
     numbers::{NumberSet, PartialRange},
     parser::Parser,
     session::{QueuedReply, SelectedMailbox},
-    string::put,
+    string::{put, untagged},
     view::{MailboxView, MessageRow},
 };
 
@@ -122,7 +122,7 @@ pub(crate) fn step(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<
         if work >= TURN_WORK {
             query.turns += 1;
             if query.turns % PROGRESS_TURNS == 0 {
-                put!(cx.out, "* OK still searching\r\n");
+                untagged!(cx.out, "OK still searching");
             }
             return Ok(false);
         }
@@ -181,12 +181,11 @@ impl Query {
                     Algorithm::OrderedSubject => Forest::by_subject(members),
                     Algorithm::References => Forest::by_references(members),
                 };
-                put!(
+                untagged!(
                     out,
-                    "* THREAD",
+                    "THREAD{}{}",
                     if members.is_empty() { "" } else { " " },
-                    forest.text(),
-                    "\r\n"
+                    forest.text()
                 );
                 return out;
             }

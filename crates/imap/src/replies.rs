@@ -9,7 +9,7 @@ use crate::{
     numbers::NumberSet,
     query,
     session::{AfterTurn, QueuedReply},
-    string::put,
+    string::{put, untagged},
 };
 
 /// Ranges of UIDs in one VANISHED reply, which then has less than 8 KiB. RFC 7162 §4
@@ -23,7 +23,7 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
                 match report_changes(cx, *may_expunge) {
                     Ok(()) => {}
                     Err(ImapError::NoSuchMailbox) => cx.bye("the selected mailbox is no longer available"),
-                    Err(why) => put!(cx.out, "* ", why.to_string(), "\r\n"),
+                    Err(why) => untagged!(cx.out, "{why}"),
                 }
                 Ok(true)
             }
@@ -88,12 +88,10 @@ fn write_expunged(numbers: &mut Vec<RangeInclusive<u32>>, out: &mut Vec<u8>) -> 
 fn write_vanished(uids: &mut Vec<RangeInclusive<u32>>, is_earlier: bool, out: &mut Vec<u8>) -> bool {
     while !uids.is_empty() && out.len() < TURN_OCTETS {
         let line = NumberSet::of_ranges(uids.drain(uids.len().saturating_sub(VANISHED_RANGES)..));
-        put!(
+        untagged!(
             *out,
-            "* VANISHED ",
-            if is_earlier { "(EARLIER) " } else { "" },
-            line.to_string(),
-            "\r\n"
+            "VANISHED {}{line}",
+            if is_earlier { "(EARLIER) " } else { "" }
         );
     }
     uids.is_empty()
@@ -115,11 +113,7 @@ fn report_changes(cx: &mut CommandContext<'_>, may_expunge: bool) -> Result<()> 
     let changed = changed.filter(|row| row.modseq > known_modseq || !known.contains(row.uid));
     let changed: NumberSet = changed.map(|row| row.uid).collect();
     cx.report_new(&view)?;
-    let wanted = cx
-        .session
-        .notifications
-        .as_ref()
-        .and_then(|wanted| wanted.selected.as_ref());
+    let wanted = cx.session.selected_events();
     if !changed.is_empty() && wanted.is_none_or(|wanted| wanted.flags) {
         let replies = cx.fetch(&view, changed, cx.flag_items(true))?;
         cx.session.replies.push_back(QueuedReply::Unsolicited(replies));
@@ -134,7 +128,7 @@ fn report_changes(cx: &mut CommandContext<'_>, may_expunge: bool) -> Result<()> 
         match &mut cx.session.completion {
             _ if !is_qresync => {}
             Some(Ok(text)) if !text.starts_with("[MODIFIED") => *text = format!("{code} completed").into(),
-            _ => put!(cx.out, "* OK ", code, " expunges are pending\r\n"),
+            _ => untagged!(cx.out, "OK {code} expunges are pending"),
         }
         return Ok(());
     }

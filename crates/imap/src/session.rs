@@ -16,7 +16,7 @@ use crate::{
     backend::MailboxRef,
     failure::{ImapError, Result, bad},
     fetch::FetchReplies,
-    notify::Notifications,
+    notify::{Notifications, WantedEvents},
     numbers::{NumberSet, SequenceSet},
     query::Query,
     reader::CommandReader,
@@ -251,6 +251,11 @@ impl ImapServer {
     /// Whether the client waits in IDLE.
     pub const fn is_idle(&self) -> bool {
         matches!(self.expecting, Expecting::Done)
+    }
+
+    /// What NOTIFY has asked for in the selected mailbox.
+    pub(crate) fn selected_events(&self) -> Option<&WantedEvents> {
+        self.notifications.as_ref()?.selected.as_ref()
     }
 
     /// Clients that have not logged in get less memory.

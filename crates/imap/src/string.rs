@@ -11,6 +11,15 @@ macro_rules! put {
 }
 pub(crate) use put;
 
+/// Appends an untagged reply, given as for `format!` without `* ` and CRLF. Replies for each message use the faster [`put`].
+macro_rules! untagged {
+    ($out:expr, $($format:tt)+) => {{
+        let text = format!($($format)+);
+        $crate::string::put!($out, "* ", text, "\r\n");
+    }};
+}
+pub(crate) use untagged;
+
 /// Appends `text`, which must not have NUL: quoted, or as a literal if it is not ASCII or has line ends. Clients accept such a
 /// literal in both revisions, with and without `UTF8=ACCEPT`.
 pub(crate) fn string(text: &[u8], out: &mut Vec<u8>) {
@@ -68,18 +77,15 @@ macro_rules! encode_numbers {
 }
 encode_numbers!(u32, u64, usize);
 
-/// A text that is written as an atom if it is a plain word, and else as a string.
-pub(crate) struct Astring<'a>(pub(crate) &'a str);
-
-impl Encode for Astring<'_> {
-    fn encode(&self, out: &mut Vec<u8>) {
-        let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"-_./@".contains(&octet);
-        if !self.0.is_empty() && self.0.bytes().all(is_plain) && !self.0.eq_ignore_ascii_case("NIL") {
-            self.0.encode(out);
-        } else {
-            string(self.0.as_bytes(), out);
-        }
+/// A text as an atom if it is a plain word, and else as a string.
+pub(crate) fn astring(text: &str) -> String {
+    let is_plain = |octet: u8| octet.is_ascii_alphanumeric() || b"-_./@".contains(&octet);
+    if !text.is_empty() && text.bytes().all(is_plain) && !text.eq_ignore_ascii_case("NIL") {
+        return text.to_owned();
     }
+    let mut out = Vec::new();
+    string(text.as_bytes(), &mut out);
+    String::from_utf8_lossy(&out).into_owned()
 }
 
 /// Appends the space before an item of a list, unless it is the first.

@@ -14,7 +14,7 @@ use crate::{
     reader::{Frame, Literal},
     replies,
     session::{AfterTurn, Expecting, ImapServer, QueuedReply},
-    string::put,
+    string::{put, untagged},
 };
 
 /// What has happened to the connection.
@@ -66,13 +66,11 @@ impl ImapServer {
         match input {
             ImapInput::Connected(security) => {
                 cx.session.security = security;
-                put!(
+                untagged!(
                     cx.out,
-                    "* OK [",
+                    "OK [{}] {} ready",
                     capability::list(cx.session),
-                    "] ",
-                    cx.session.settings.hostname,
-                    " ready\r\n"
+                    cx.session.settings.hostname
                 );
             }
             ImapInput::Secured(security) => cx.session.security = security,
@@ -80,7 +78,7 @@ impl ImapServer {
             ImapInput::Received(octets) => consumed = receive(&mut cx, octets).await,
             ImapInput::Continue => {}
             ImapInput::Changed => changed(&mut cx),
-            ImapInput::Timeout if now < cx.session.expires => put!(cx.out, "* OK still here\r\n"),
+            ImapInput::Timeout if now < cx.session.expires => untagged!(cx.out, "OK still here"),
             ImapInput::Timeout => cx.bye("inactive for too long"),
             ImapInput::End(reason) => {
                 cx.session.completion = None;

@@ -7,7 +7,7 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     failure::{bad, no},
     parser::Parser,
-    string::{Astring, put},
+    string::{astring, put, untagged},
 };
 
 /// SETACL, and without rights DELETEACL.
@@ -57,7 +57,7 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
     put!(cx.out, "* ACL ", name);
     for (account, rights) in [(found.info.mailbox.owner, Rights::ALL)].into_iter().chain(acl) {
         if let Some(address) = cx.backend.address(account) {
-            put!(cx.out, " ", Astring(&address), " ", Astring(&letters(rights)));
+            put!(cx.out, " ", astring(&address), " ", astring(&letters(rights)));
         }
     }
     put!(cx.out, "\r\n");
@@ -75,16 +75,7 @@ pub(super) fn list_rights(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
         None => "\"\"",
     };
     let name = namespace.encode(&found.name);
-    put!(
-        cx.out,
-        "* LISTRIGHTS ",
-        name,
-        " ",
-        Astring(&identifier),
-        " ",
-        rights,
-        "\r\n"
-    );
+    untagged!(cx.out, "LISTRIGHTS {name} {} {rights}", astring(&identifier));
     COMPLETED
 }
 
@@ -104,7 +95,7 @@ pub(super) fn my_rights(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
         found.or_else(|_| namespace.find(&name, right))
     })?;
     let name = namespace.encode(&found.name);
-    put!(cx.out, "* MYRIGHTS ", name, " ", letters(found.rights), "\r\n");
+    untagged!(cx.out, "MYRIGHTS {name} {}", letters(found.rights));
     COMPLETED
 }
 

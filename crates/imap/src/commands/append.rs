@@ -15,7 +15,7 @@ use crate::{
     numbers::{NumberSet, SequenceSet},
     parser::Parser,
     session::{Appending, Expecting},
-    string::put,
+    string::{put, untagged},
 };
 
 /// Whether a command that ends with the announcement of a literal is one of these, and complete up to its mailbox.
@@ -163,7 +163,7 @@ pub(crate) async fn after_message(
         NumberSet::of_ranges([first..=first + (messages - 1)])
     );
     if replaced.is_some() {
-        put!(cx.out, "* OK ", code, " stored\r\n");
+        untagged!(cx.out, "OK {code} stored");
         return COMPLETED;
     }
     Ok(format!("{code} completed").into())

@@ -6,7 +6,7 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     parser::Parser,
     session::ImapServer,
-    string::put,
+    string::untagged,
 };
 
 /// All of them are also named before the log-in, because some clients do not ask again.
@@ -17,7 +17,7 @@ const EXTENSIONS: &str = "IMAP4rev1 IMAP4rev2 ACL BINARY CHILDREN COMPRESS=DEFLA
 
 pub(super) fn capability(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     args.end()?;
-    put!(cx.out, "* ", list(cx.session), "\r\n");
+    untagged!(cx.out, "{}", list(cx.session));
     COMPLETED
 }
 
@@ -52,6 +52,6 @@ pub(super) fn id(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completi
         args.list(|args| Ok((args.string()?, args.space()?.nstring()?)))?;
     }
     args.end()?;
-    put!(cx.out, "* ID (\"name\" \"Angarium\")\r\n");
+    untagged!(cx.out, r#"ID ("name" "Angarium")"#);
     COMPLETED
 }

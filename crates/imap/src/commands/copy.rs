@@ -9,7 +9,7 @@ use crate::{
     failure::ImapError,
     namespace::require,
     parser::Parser,
-    string::put,
+    string::untagged,
 };
 
 /// The rights to take a message out of a mailbox. RFC 6851 §4.2
@@ -48,7 +48,7 @@ pub(super) async fn copy(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_
     }
     let code = format!("[COPYUID {uid_validity} {originals} {copies}]");
     if is_move {
-        put!(cx.out, "* OK ", code, " moved\r\n");
+        untagged!(cx.out, "OK {code} moved");
         return expunge::completion(cx);
     }
     Ok(format!("{code} completed").into())

@@ -6,7 +6,7 @@ use crate::{
     backend::ListChange,
     context::{COMPLETED, CommandContext, Completion},
     parser::Parser,
-    string::put,
+    string::untagged,
 };
 
 pub(super) async fn delete(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -22,7 +22,7 @@ pub(super) async fn delete(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -
         .take_if(|selected| selected.mailbox == mailbox)
         .is_some()
     {
-        put!(cx.out, "* OK [CLOSED] the selected mailbox is deleted\r\n");
+        untagged!(cx.out, "OK [CLOSED] the selected mailbox is deleted");
     }
     COMPLETED
 }

@@ -11,7 +11,7 @@ use crate::{
     namespace::{OTHER_USERS, VisibleMailbox, parents},
     parser::Parser,
     pattern::Pattern,
-    string::put,
+    string::untagged,
 };
 
 /// Patterns of one command.
@@ -61,7 +61,7 @@ pub(super) async fn list(
     let namespace = cx.namespace()?;
     let mut request = ListRequest::parse(args, command)?;
     if request.patterns.is_empty() && !request.is_extended && command != ListCommand::Lsub {
-        put!(cx.out, "* ", request.name(), " (\\Noselect) \"/\" \"\"\r\n");
+        untagged!(cx.out, r#"{} (\Noselect) "/" """#, request.name());
         return COMPLETED;
     }
     request.is_extended |= cx.session.enabled.rev2 && command == ListCommand::List;
@@ -199,19 +199,12 @@ impl ListRequest {
             .flatten()
             .collect();
         let name = cx.namespace()?.encode(name);
-        put!(
-            cx.out,
-            "* ",
-            self.name(),
-            " (",
-            attributes.join(" "),
-            ") \"/\" ",
-            name
-        );
-        if self.is_extended && self.is_recursive && entry.has_subscribed_children {
-            put!(cx.out, " (\"CHILDINFO\" (\"SUBSCRIBED\"))");
-        }
-        put!(cx.out, "\r\n");
+        let more = match self.is_extended && self.is_recursive && entry.has_subscribed_children {
+            true => r#" ("CHILDINFO" ("SUBSCRIBED"))"#,
+            false => "",
+        };
+        let attributes = attributes.join(" ");
+        untagged!(cx.out, r#"{} ({attributes}) "/" {name}{more}"#, self.name());
         let with_status = readable.filter(|_| !self.status.is_empty() && !is_only_parent);
         match with_status.map(|mailbox| status::write(cx, mailbox, &self.status)) {
             None | Some(Err(ImapError::NoSuchMailbox)) => Ok(()),
@@ -223,11 +216,6 @@ impl ListRequest {
 pub(super) fn namespace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     cx.session.authenticated()?;
     args.end()?;
-    put!(
-        cx.out,
-        "* NAMESPACE ((\"\" \"/\")) ((\"",
-        OTHER_USERS,
-        "/\" \"/\")) NIL\r\n"
-    );
+    untagged!(cx.out, r#"NAMESPACE (("" "/")) (("{OTHER_USERS}/" "/")) NIL"#);
     COMPLETED
 }

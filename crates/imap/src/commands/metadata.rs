@@ -11,7 +11,7 @@ use crate::{
     failure::{Result, bad, no},
     namespace::{Namespace, VisibleMailbox, parents, parse_special_use, require},
     parser::Parser,
-    string::{Astring, put, separate, string},
+    string::{astring, put, separate, string},
 };
 
 /// The entry for the special use of a mailbox. RFC 6154 §4
@@ -77,7 +77,7 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
 
 fn write_entry(name: &str, value: Option<&Bytes>, out: &mut Vec<u8>) {
     separate(out);
-    put!(*out, Astring(name), " ");
+    put!(*out, astring(name), " ");
     match value {
         None => put!(*out, "NIL"),
         Some(value) if value.contains(&0) => put!(*out, "~{", value.len(), "}\r\n", value),

@@ -9,7 +9,7 @@ use crate::{
     namespace::Namespace,
     notify::{MailboxFilter, Notifications, WantedEvents},
     parser::Parser,
-    string::put,
+    string::{put, untagged},
 };
 
 /// Groups of mailboxes in one command.
@@ -56,10 +56,7 @@ pub(crate) fn report(cx: &mut CommandContext<'_>) {
             put!(cx.out, replies);
             cx.session.notifications = Some(notifications);
         }
-        Err(_) => put!(
-            cx.out,
-            "* OK [NOTIFICATIONOVERFLOW] the mailboxes cannot be read\r\n"
-        ),
+        Err(_) => untagged!(cx.out, "OK [NOTIFICATIONOVERFLOW] the mailboxes cannot be read"),
     }
 }
 

@@ -6,7 +6,7 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     failure::{Result, no},
     parser::Parser,
-    string::put,
+    string::{put, untagged},
 };
 
 pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -30,7 +30,7 @@ pub(super) fn get_root(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Co
     let name = namespace.encode(namespace.name(&given)?.as_str());
     match reply {
         Some(reply) => put!(cx.out, "* QUOTAROOT ", name, " \"\"\r\n", reply),
-        None => put!(cx.out, "* QUOTAROOT ", name, "\r\n"),
+        None => untagged!(cx.out, "QUOTAROOT {name}"),
     }
     COMPLETED
 }

@@ -10,7 +10,7 @@ use crate::{
     numbers::NumberSet,
     parser::Parser,
     session::{QueuedReply, SelectedMailbox},
-    string::put,
+    string::untagged,
 };
 
 /// Without any of these rights a mailbox is read-only. RFC 4314 §5.2
@@ -44,7 +44,7 @@ pub(super) fn select(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_exam
 
     // Even if the command fails.
     if cx.session.selected.take().is_some() {
-        put!(cx.out, "* OK [CLOSED] the previous mailbox is closed\r\n");
+        untagged!(cx.out, "OK [CLOSED] the previous mailbox is closed");
     }
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
@@ -94,38 +94,24 @@ fn open(cx: &mut CommandContext<'_>, name: &str, is_examine: bool, qresync: Opti
 
     if cx.session.enabled.rev2 {
         let name = cx.namespace()?.encode(&found.name);
-        put!(
+        untagged!(
             cx.out,
-            "* LIST (",
-            found.special_use.unwrap_or_default(),
-            ") \"/\" ",
-            name,
-            "\r\n"
+            r#"LIST ({}) "/" {name}"#,
+            found.special_use.unwrap_or_default()
         );
     } else if counters.unseen > 0
         && let Some(index) = view.range(1..=u32::MAX).position(|row| row.flags.unseen())
     {
-        put!(cx.out, "* OK [UNSEEN ", index + 1, "] first unseen message\r\n");
+        untagged!(cx.out, "OK [UNSEEN {}] first unseen message", index + 1);
     }
-    put!(
+    untagged!(
         cx.out,
-        "* OK [UIDVALIDITY ",
-        counters.uid_validity,
-        "] UIDs are valid\r\n"
+        "OK [UIDVALIDITY {}] UIDs are valid",
+        counters.uid_validity
     );
-    put!(cx.out, "* OK [UIDNEXT ", counters.uid_next, "] next UID\r\n");
-    put!(
-        cx.out,
-        "* OK [HIGHESTMODSEQ ",
-        counters.modseq,
-        "] highest MODSEQ\r\n"
-    );
-    put!(
-        cx.out,
-        "* OK [MAILBOXID (F",
-        mailbox.id.to_string(),
-        ")] mailbox id\r\n"
-    );
+    untagged!(cx.out, "OK [UIDNEXT {}] next UID", counters.uid_next);
+    untagged!(cx.out, "OK [HIGHESTMODSEQ {}] highest MODSEQ", counters.modseq);
+    untagged!(cx.out, "OK [MAILBOXID (F{})] mailbox id", mailbox.id);
 
     if let Some(known) = qresync.filter(|known| known.uid_validity == counters.uid_validity) {
         cx.report_vanished(&known.uids, known.modseq)?;

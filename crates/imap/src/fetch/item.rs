@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::{
     failure::{Result, bad, no},
     parser::Parser,
-    string::{Astring, put, separate},
+    string::{astring, put, separate},
     summary::{FieldSelection, SectionText},
 };
 
@@ -178,7 +178,7 @@ impl BodySection {
             put!(self.name, " (");
             for name in &names {
                 separate(&mut self.name);
-                put!(self.name, Astring(&name.to_ascii_uppercase()));
+                put!(self.name, astring(&name.to_ascii_uppercase()));
             }
             put!(self.name, ")");
             self.form = SectionForm::Fields(match word.ends_with(".NOT") {
