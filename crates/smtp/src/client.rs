@@ -5,6 +5,7 @@
 //! quit. Whatever the server does, each message ends with [`ClientEvent::Finished`], and a session that fails with
 //! [`ClientEvent::Failed`].
 
+mod dialogue;
 mod extensions;
 mod login;
 mod reply;
@@ -38,7 +39,7 @@ const TEXT_TIMEOUT: Duration = Duration::from_secs(3 * 60);
 const END_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// How long a transaction can take until the end of its text.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2 * 60 * 60);
-/// How long the server can take to say goodbye.
+/// How long the server can take to answer QUIT.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a session needs to know.
@@ -114,7 +115,7 @@ pub enum ClientError {
     /// The server does not follow the protocol.
     #[error("unexpected reply: {0}")]
     Unexpected(ServerReply),
-    /// The server does not send replies.
+    /// What the server sends is not an SMTP reply.
     #[error(transparent)]
     Malformed(#[from] ReplyError),
     /// TLS is required, and STARTTLS is not offered.
@@ -336,126 +337,6 @@ impl SmtpClient {
         self.restart_timeout();
     }
 
-    fn receive_reply(&mut self, reply: ServerReply) {
-        use ClientPhase as Phase;
-        let is_lmtp = self.settings.is_lmtp;
-        let refused = |phase, reply: &ServerReply| Err(DeliveryFailure::Refused(phase, reply.clone()));
-        match (self.phase, reply.code) {
-            (Phase::Quit, _) => self.phase = Phase::Closed,
-            // This server will not read the rest of the text, or take it for commands.
-            (Phase::Text, 400..) | (Phase::EndOfText, 421) => {
-                self.transaction.decide_all(&refused(self.phase, &reply));
-                self.fail(ClientError::Refused(reply));
-            }
-            (_, 421) => self.fail(ClientError::Refused(reply)),
-            (Phase::Greeting, 220) => {
-                self.hello = if is_lmtp { Greeting::Lhlo } else { Greeting::Ehlo };
-                self.greet();
-            }
-            (Phase::Hello, 250) => self.greeted(&reply),
-            // RFC 5321 §3.2
-            (Phase::Hello, 500..) if self.hello == Greeting::Ehlo => {
-                self.hello = Greeting::Helo;
-                self.greet();
-            }
-            (Phase::StartTls, 220) => {
-                self.phase = Phase::Handshake;
-                self.events.push_back(ClientEvent::StartTls);
-            }
-            (Phase::StartTls, 400..) if self.settings.start_tls != StartTls::Required => self.log_in(),
-            (Phase::Login, 334) => match self.login.as_mut().and_then(|login| login.respond(&reply)) {
-                Some(response) => self.command(Phase::Login, &response),
-                None => self.fail(ClientError::LoginUnproven),
-            },
-            (Phase::Login, 235) => match self.login.take() {
-                Some(login) if login.is_complete() => self.become_ready(),
-                _ => self.fail(ClientError::LoginUnproven),
-            },
-            (Phase::Login, 400..) => self.leave(ClientError::LoginRefused(reply)),
-            (Phase::Greeting | Phase::Hello | Phase::StartTls | Phase::Reset, 400..) => {
-                self.leave(ClientError::Refused(reply));
-            }
-            (Phase::Reset | Phase::Mail, 200..300) => self.continue_envelope(),
-            (Phase::Mail | Phase::Data, 400..) => {
-                self.transaction.decide_all(&refused(self.phase, &reply));
-                self.continue_envelope();
-            }
-            (Phase::Recipient, 200..300) => {
-                self.transaction.has_recipients = true;
-                self.continue_envelope();
-            }
-            (Phase::Recipient, 400..) => {
-                self.transaction
-                    .decide(self.recipient, refused(self.phase, &reply));
-                self.continue_envelope();
-            }
-            (Phase::Data, 354) if !self.transaction.is_decided() => {
-                self.phase = Phase::Text;
-                self.events.push_back(ClientEvent::SendText);
-            }
-            // Nobody is left to send the message to: it ends at once. RFC 2920 §3.1. LMTP has no reply to that.
-            (Phase::Data, 354) if !self.transaction.has_recipients && !is_lmtp => {
-                self.command(Phase::EndOfText, ".");
-            }
-            (Phase::EndOfText, 200..300 | 400..) => {
-                let result = match reply.is_positive() {
-                    true => Ok(reply),
-                    false => refused(self.phase, &reply),
-                };
-                if is_lmtp {
-                    self.transaction.decide_next(result);
-                } else {
-                    self.transaction.decide_all(&result);
-                }
-                if self.transaction.is_decided() {
-                    self.needs_reset = false;
-                    self.finish();
-                }
-            }
-            _ => self.fail(ClientError::Unexpected(reply)),
-        }
-    }
-
-    /// Sends EHLO, HELO or LHLO.
-    fn greet(&mut self) {
-        let verb = match self.hello {
-            Greeting::Ehlo => "EHLO",
-            Greeting::Helo => "HELO",
-            Greeting::Lhlo => "LHLO",
-        };
-        let line = format!("{verb} {}", self.settings.hostname);
-        self.command(ClientPhase::Hello, &line);
-    }
-
-    fn greeted(&mut self, reply: &ServerReply) {
-        self.offered = match self.hello {
-            Greeting::Ehlo | Greeting::Lhlo => ServerExtensions::parse(reply),
-            Greeting::Helo => ServerExtensions::default(),
-        };
-        match self.settings.start_tls {
-            _ if self.tls.is_some() => self.log_in(),
-            StartTls::IfOffered | StartTls::Required if self.offered.start_tls => {
-                self.command(ClientPhase::StartTls, "STARTTLS");
-            }
-            StartTls::Required => self.leave(ClientError::TlsNotOffered),
-            StartTls::Never | StartTls::IfOffered => self.log_in(),
-        }
-    }
-
-    fn log_in(&mut self) {
-        let Some(login) = self.settings.login.take() else {
-            return self.become_ready();
-        };
-        let is_private = self.tls.is_some() || self.settings.start_tls == StartTls::Never;
-        match LoginExchange::begin(&login, &self.offered, self.tls.as_ref(), is_private) {
-            Some((exchange, arguments)) => {
-                self.login = Some(exchange);
-                self.command(ClientPhase::Login, &format!("AUTH {arguments}"));
-            }
-            None => self.leave(ClientError::LoginNotOffered),
-        }
-    }
-
     fn become_ready(&mut self) {
         self.phase = ClientPhase::Idle;
         self.events.push_back(ClientEvent::Ready);
@@ -489,12 +370,6 @@ impl SmtpClient {
         self.output.extend_from_slice(line.as_bytes());
         self.output.extend_from_slice(b"\r\n");
         self.phase = phase;
-    }
-
-    /// Ends a session that the client cannot use.
-    fn leave(&mut self, why: ClientError) {
-        self.output.extend_from_slice(b"QUIT\r\n");
-        self.fail(why);
     }
 
     fn fail(&mut self, why: ClientError) {

@@ -1,0 +1,214 @@
+//! The table of commands and stages, and the commands about the session itself: EHLO, STARTTLS and XCLIENT.
+
+use bytes::Bytes;
+use message::Greeting;
+use message::line::CommandLine;
+
+use super::{Expected, Hello, SmtpEvent, SmtpServer, Stage};
+use crate::command::{SmtpCommand, Syntax, Xclient, has_verb};
+use crate::reply::{SmtpReply, table};
+use crate::settings::Mode;
+
+impl<R> SmtpServer<R> {
+    pub(super) fn receive_line(&mut self, input: &Bytes) -> usize {
+        let is_response = self.is_authenticating();
+        let is_auth = is_response || has_verb(input, b"AUTH");
+        let (line, consumed) = self.lines.read(input, self.line_limit(input));
+        self.has_more = consumed < input.len();
+        match line {
+            None => {}
+            Some(CommandLine::Complete(line)) if is_response => self.receive_response(line),
+            Some(CommandLine::Complete(line)) => self.receive_command(line),
+            Some(CommandLine::Endless) => self.close(table::ENDLESS_LINE),
+            Some(_) if !is_response && has_verb(input, b"BDAT") => self.refuse_uncounted(table::BAD_ARGUMENT),
+            Some(refused) => {
+                self.expected = Expected::Command;
+                self.has_crashed = false;
+                match self.exceeded_limit() {
+                    Some(reply) => self.close(reply),
+                    None if refused == CommandLine::BareLineFeed => self.refuse(table::BARE_LINE_FEED),
+                    None if is_auth => self.refuse(table::AUTH_LINE_TOO_LONG),
+                    None => self.refuse(table::LINE_TOO_LONG),
+                }
+            }
+        }
+        // Input after QUIT is ignored. Input between STARTTLS and the handshake could come from an attacker.
+        if self.has_ended() || self.awaits_tls() {
+            return input.len();
+        }
+        consumed
+    }
+
+    fn receive_command(&mut self, line: &[u8]) {
+        if let Some(reply) = self.exceeded_limit() {
+            return self.close(reply);
+        }
+        if std::mem::take(&mut self.has_crashed) && !line.eq_ignore_ascii_case(b"QUIT") {
+            // Parsing the line can be what has crashed. The length of a chunk is needed, though.
+            if !has_verb(line, b"BDAT") {
+                self.refuse(table::LOCAL_ERROR);
+                return self.check_synchronized(line);
+            }
+            if self.body().is_none() {
+                self.refuse_chunks(table::LOCAL_ERROR);
+            }
+        }
+        let syntax = Syntax {
+            settings: &self.settings,
+            is_extended: self
+                .hello
+                .as_ref()
+                .is_none_or(|hello| hello.greeting != Greeting::Helo),
+            has_tls: self.has_tls(),
+            has_auth: self.login.is_some()
+                || self.settings.mechanisms.offered(self.security).next().is_some(),
+            is_utf8: self.is_utf8(),
+        };
+        match SmtpCommand::parse(line, syntax) {
+            Ok(command) => self.execute(command),
+            Err(reply) if has_verb(line, b"BDAT") => self.refuse_uncounted(reply),
+            Err(reply) => self.refuse(reply),
+        }
+        self.check_synchronized(line);
+    }
+
+    /// Closes the session if a client that must wait for the reply to DATA has already sent its message, and DATA was refused:
+    /// the message would be executed as commands. RFC 5321 §4.1.1.4
+    fn check_synchronized(&mut self, line: &[u8]) {
+        let is_accepted = matches!(self.events.back(), Some(SmtpEvent::BodyBegin));
+        if self.has_more && has_verb(line, b"DATA") && !is_accepted && !self.has_ended() {
+            self.close(table::UNSYNCHRONIZED);
+        }
+    }
+
+    fn stage(&self) -> Stage {
+        match (&self.hello, &self.transaction) {
+            (None, _) => Stage::Greeted,
+            (Some(_), None) => Stage::Ready,
+            (Some(_), Some(transaction)) if transaction.body.is_none() => Stage::Envelope,
+            (Some(_), Some(_)) => Stage::Chunks,
+        }
+    }
+
+    fn execute(&mut self, command: SmtpCommand<'_>) {
+        match (self.stage(), command) {
+            (_, SmtpCommand::Hello { name, greeting }) => self.answer_hello(name, greeting),
+            (_, SmtpCommand::Noop) => self.send(&table::OK),
+            (_, SmtpCommand::Help) => self.send(&table::HELP),
+            (_, SmtpCommand::Verify) => self.send(&table::CANNOT_VERIFY),
+            (_, SmtpCommand::Reset) => {
+                self.end_transaction();
+                self.send(&table::OK);
+            }
+            (_, SmtpCommand::Quit) => self.close(table::BYE),
+            (_, SmtpCommand::OtherProtocol) => self.close(table::NOT_SMTP),
+            (_, SmtpCommand::Xclient(argument)) => self.xclient(argument),
+            (stage, SmtpCommand::Chunk(chunk)) => self.begin_chunk(chunk, &stage),
+            (Stage::Greeted, _) => self.refuse(table::HELLO_FIRST),
+            (Stage::Chunks, SmtpCommand::Mail(_)) => self.refuse(table::MAIL_GIVEN),
+            (Stage::Chunks, _) => self.refuse(table::CHUNKS_BEGUN),
+            (_, SmtpCommand::StartTls) => self.start_tls(),
+            (Stage::Ready, SmtpCommand::Auth { mechanism, initial }) => self.authenticate(mechanism, initial),
+            (Stage::Envelope, SmtpCommand::Auth { .. }) => self.refuse(table::AUTH_IN_TRANSACTION),
+            (Stage::Ready, SmtpCommand::Mail(mail)) => self.mail(mail),
+            (Stage::Envelope, SmtpCommand::Mail(_)) => self.refuse(table::MAIL_GIVEN),
+            (Stage::Ready, SmtpCommand::Recipient(_) | SmtpCommand::Data) => self.refuse(table::MAIL_FIRST),
+            (Stage::Envelope, SmtpCommand::Recipient(named)) => self.recipient(named),
+            (Stage::Envelope, SmtpCommand::Data) => self.data(),
+        }
+    }
+
+    /// RFC 5321 §4.3.1
+    pub(super) fn greet(&mut self) {
+        let protocol = if self.settings.mode == Mode::Lmtp {
+            "LMTP"
+        } else {
+            "ESMTP"
+        };
+        self.send(&SmtpReply::new(
+            "220",
+            &format!("{} {protocol}", self.settings.hostname),
+        ));
+        self.expected = Expected::Command;
+        self.restart_timeout();
+    }
+
+    fn answer_hello(&mut self, name: &str, greeting: Greeting) {
+        match greeting {
+            Greeting::Lhlo if self.settings.mode != Mode::Lmtp => return self.refuse(table::UNKNOWN_COMMAND),
+            Greeting::Helo | Greeting::Ehlo if self.settings.mode == Mode::Lmtp => {
+                return self.refuse(table::LHLO_FIRST);
+            }
+            Greeting::Helo => self.send(&SmtpReply::new("250", &self.settings.hostname)),
+            Greeting::Ehlo | Greeting::Lhlo => self.send(&SmtpReply::extensions(&self.extensions())),
+        }
+        self.end_transaction();
+        self.hello = Some(Hello {
+            name: name.into(),
+            greeting,
+        });
+    }
+
+    fn extensions(&self) -> Vec<String> {
+        let settings = &self.settings;
+        let mechanisms = settings.mechanisms.names(self.security);
+        let future_release = settings.future_release.as_ref().map(|limits| {
+            let (interval, until) = (limits.max_interval.as_secs(), limits.max_until.rfc3339());
+            format!("FUTURERELEASE {interval} {until}")
+        });
+        let limits = format!(
+            "LIMITS MAILMAX={} RCPTMAX={}",
+            settings.max_transactions, settings.max_recipients
+        );
+        let offered = |is_offered: bool, line: &str| is_offered.then(|| line.to_owned());
+        let lines = [
+            Some(settings.hostname.clone()),
+            offered(true, "PIPELINING"),
+            Some(format!("SIZE {}", settings.max_message_size)),
+            offered(true, "8BITMIME"),
+            offered(settings.starttls && !self.has_tls(), "STARTTLS"),
+            offered(!mechanisms.is_empty(), &format!("AUTH {mechanisms}")),
+            offered(true, "CHUNKING"),
+            offered(self.allows_xclient(), Xclient::EXTENSION),
+            offered(settings.binary_mime, "BINARYMIME"),
+            offered(settings.utf8, "SMTPUTF8"),
+            offered(settings.dsn, "DSN"),
+            offered(settings.mode == Mode::Submission && self.login.is_some(), "XVERP"),
+            future_release,
+            offered(settings.require_tls && self.has_tls(), "REQUIRETLS"),
+            Some(limits),
+            offered(true, "ENHANCEDSTATUSCODES"),
+        ];
+        lines.into_iter().flatten().collect()
+    }
+
+    /// XCLIENT is allowed once: after it the proxy may pass on what its client sends.
+    fn allows_xclient(&self) -> bool {
+        self.settings.xclient && !self.is_proxied
+    }
+
+    fn xclient(&mut self, argument: &[u8]) {
+        if !self.allows_xclient() {
+            self.counters.has_forged_xclient = true;
+            self.refuse(table::XCLIENT_DENIED);
+            self.close(table::UNTRUSTED);
+        } else if self.transaction.is_some() {
+            self.refuse(table::XCLIENT_IN_TRANSACTION);
+        } else if let Some(client) = Xclient::parse(argument) {
+            self.events.push_back(SmtpEvent::Xclient(client));
+        } else {
+            self.refuse(table::BAD_ARGUMENT);
+        }
+    }
+
+    fn start_tls(&mut self) {
+        if self.has_tls() {
+            self.refuse(table::TLS_ALREADY);
+        } else if self.settings.starttls {
+            self.send(&table::TLS_READY);
+            self.expected = Expected::TlsHandshake;
+        } else {
+            self.refuse(table::NOT_IMPLEMENTED);
+        }
+    }
+}
