@@ -1,4 +1,4 @@
-//! ConnectionState: what the session actor and the I/O task of a connection share.
+//! What the session actor and the I/O task of a connection share.
 //!
 //! The session stores the result of each turn here as a whole. The I/O task takes from it what to do, and a restarted
 //! session begins with its checkpoint. So wherever the session crashes, both agree on whether a turn has happened.

@@ -1,4 +1,5 @@
-//! Traces of sessions for administrators, without passwords and message texts.
+//! Shows the commands and replies of live sessions to administrators, without passwords and message texts. Nothing is stored,
+//! unlike the trail of a message, which is its history in the store.
 //!
 //! Without a trace a new connection only reads an atomic number. A connection is traced from its start or not at all,
 //! because hiding passwords depends on what was sent before. Connections never wait for a trace: lines that are not

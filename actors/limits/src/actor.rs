@@ -1,11 +1,6 @@
-//! LimitsActor: bans offenders, keeps the bans in memory equal to those in the store, and saves the counters.
+//! Bans offenders, keeps the bans in memory equal to those in the store, and saves the counters.
 //!
-//! Owner:    / (static, permanent)
-//! Accepts:  Msg::{BanChanged, ReadBans, Ban, Minute}
-//! Calls:    the store
-//! Owns:     the file with the counters
-//! On death: limits and bans stay in force; offenders are not banned until it has restarted
-//! Limits:   config.limits, SAVE_EVERY, MAX_BANS
+//! Supervised by the root. If it dies, limits and bans stay in force; new offenders are not banned until it has restarted.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -43,8 +38,8 @@ pub enum Msg {
     ReadBans,
     /// Ban a network for this offence.
     Ban(Network, Offence),
-    /// It is time to save.
-    Minute,
+    /// Sent by its timer: save the counters and forget expired bans.
+    Save,
 }
 
 /// What it needs to start.
@@ -76,7 +71,7 @@ impl Actor for LimitsActor {
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
         let _ = args.limits.shared.actor.set(ctx.address());
         let state = State {
-            timer: ctx.after(SAVE_EVERY, Msg::Minute),
+            timer: ctx.after(SAVE_EVERY, Msg::Save),
             // Bans may change before this actor can receive messages.
             _read_again: ctx.after(Duration::ZERO, Msg::ReadBans),
             args,
@@ -92,10 +87,10 @@ impl Actor for LimitsActor {
             Msg::BanChanged(network, ban) => state.ban_changed(network, ban.as_ref()),
             Msg::ReadBans => state.read_bans().await?,
             Msg::Ban(network, offence) => state.ban(network, offence).await,
-            Msg::Minute => {
+            Msg::Save => {
                 state.remove_expired();
                 state.save().await?;
-                state.timer = ctx.after(SAVE_EVERY, Msg::Minute);
+                state.timer = ctx.after(SAVE_EVERY, Msg::Save);
             }
         }
         Ok(())
@@ -230,7 +225,7 @@ mod tests {
     use supervision::{Address, alone};
 
     use super::*;
-    use crate::MessageSource;
+    use crate::MailSender;
 
     const PEER: &str = "192.0.2.7";
 
@@ -359,7 +354,7 @@ mod tests {
         let network = "192.0.2.0/24".parse().unwrap();
         bench.ban(network).await;
         until(|| is_banned(&bench.limits, peer())).await;
-        let source = MessageSource {
+        let source = MailSender {
             peer: "198.51.100.1".parse().unwrap(),
             account: None,
             tenant: None,
@@ -367,7 +362,7 @@ mod tests {
         };
         assert!(bench.limits.message(source).is_ok());
         assert!(bench.limits.message(source).is_ok());
-        bench.actor.cast(Msg::Minute).unwrap();
+        bench.actor.cast(Msg::Save).unwrap();
         let file = bench.fixture.config.server.data.join(FILE);
         until(|| file.exists()).await;
         let limits = Limits::new(&bench.fixture.config, bench.fixture.clock);
@@ -386,7 +381,7 @@ mod tests {
         std::fs::write(&file, b"damaged").unwrap();
         let limits = Limits::new(&bench.fixture.config, bench.fixture.clock);
         let next = start(&bench.fixture, &limits).await;
-        next.cast(Msg::Minute).unwrap();
+        next.cast(Msg::Save).unwrap();
         until(|| matches!(SavedCounters::read(&file), Ok(Some(saved)) if saved.at > Timestamp::default()))
             .await;
     }

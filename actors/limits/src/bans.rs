@@ -1,4 +1,4 @@
-//! Bans: the bans of the store in memory, for a look-up at each connection.
+//! The bans of the store in memory, for a look-up at each connection.
 
 use std::{
     collections::{BTreeMap, HashMap},

@@ -1,4 +1,4 @@
-//! CounterTable: counters for many addresses, networks or accounts in memory of limited size.
+//! Counters for many addresses, networks or accounts in memory of limited size.
 //!
 //! The table is a set-associative cache: a keyed hash, which clients cannot predict, assigns each key to a set of eight
 //! entries. In a full set the least important entry is replaced: idle ones first, then those with little traffic.

@@ -67,7 +67,7 @@ struct LimitsState {
 
 /// Where a message comes from.
 #[derive(Clone, Copy, Debug)]
-pub struct MessageSource<'a> {
+pub struct MailSender<'a> {
     /// The address of the client.
     pub peer: IpAddr,
     /// The account that has logged in.
@@ -139,7 +139,7 @@ impl Limits {
     ///
     /// # Errors
     /// [`Exceeded::Messages`], or [`Exceeded::Banned`] if the address was banned after it has connected.
-    pub fn message(&self, source: MessageSource<'_>) -> Result<(), Exceeded> {
+    pub fn message(&self, source: MailSender<'_>) -> Result<(), Exceeded> {
         let policy = self.shared.policy.load();
         if self.is_banned_by(&policy, source.peer) {
             return Err(self.refuse(Exceeded::Banned));
@@ -160,7 +160,7 @@ impl Limits {
     ///
     /// # Errors
     /// [`Exceeded::Recipients`].
-    pub fn recipient(&self, source: MessageSource<'_>) -> Result<(), Exceeded> {
+    pub fn recipient(&self, source: MailSender<'_>) -> Result<(), Exceeded> {
         let policy = self.shared.policy.load();
         let limits = &policy.limits;
         let maxima = [
@@ -194,7 +194,7 @@ impl Limits {
     fn count_source(
         &self,
         policy: &Policy,
-        source: MessageSource<'_>,
+        source: MailSender<'_>,
         maxima: [u32; 5],
         window: impl Fn(&mut Counters) -> &mut SlidingWindow,
     ) -> Result<(), Duration> {

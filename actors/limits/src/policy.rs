@@ -1,4 +1,4 @@
-//! Policy: the limits of the configuration, and the counters in the size that it wants.
+//! The limits of the configuration, and the counters in the size that it wants.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 

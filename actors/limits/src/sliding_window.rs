@@ -1,4 +1,4 @@
-//! SlidingWindow: counts events in a window of time, in twelve bytes.
+//! Counts events in a window of time, in twelve bytes.
 //!
 //! It has two buckets, each as long as the window: the current one, and the previous one, of which the part that is
 //! still in the window counts. See `docs/decisions/0026-counting-in-windows.md`.

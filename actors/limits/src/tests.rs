@@ -18,8 +18,8 @@ fn ip(text: &str) -> IpAddr {
     text.parse().unwrap()
 }
 
-fn source(peer: &str) -> MessageSource<'static> {
-    MessageSource {
+fn source(peer: &str) -> MailSender<'static> {
+    MailSender {
         peer: ip(peer),
         account: None,
         tenant: None,
@@ -87,12 +87,12 @@ async fn refused_messages_and_recipients_are_not_counted() {
     });
     let account = AccountId::new(Id::from_bytes([9; 16]));
     let domain = DomainName::parse_utf8("example.org").unwrap();
-    let from = |peer, account, domain| MessageSource {
+    let from = |peer, account, domain| MailSender {
         account,
         domain,
         ..source(peer)
     };
-    let sent = |source: MessageSource<'_>| (0..10).filter(|_| limits.message(source).is_ok()).count();
+    let sent = |source: MailSender<'_>| (0..10).filter(|_| limits.message(source).is_ok()).count();
     assert_eq!(sent(from("192.0.2.1", None, Some(&domain))), 2);
     assert_eq!(sent(from("192.0.2.1", Some(account), None)), 2);
     assert_eq!(sent(from("198.51.100.1", Some(account), None)), 1);

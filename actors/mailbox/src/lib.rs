@@ -2,6 +2,8 @@
 //!
 //! Supervised by `/tenants/<tenant>/mailboxes`, which starts it when the mailbox is used; it ends after a minute without use. If it
 //! dies, the lock is lost: another session may open the mailbox, and both may delete the same messages at QUIT, which does no harm.
+//!
+//! [`upload`] needs no actor: it receives a message that is added to a mailbox without a delivery, as by IMAP APPEND.
 
 pub mod upload;
 

@@ -6,7 +6,7 @@ use store::record::script::{MailRule, MailRules, RuleAction, RuleField, Vacation
 
 const REQUIRE: &str = r#"require ["date", "fileinto", "mailbox", "relational", "special-use", "vacation"];"#;
 
-/// No rule takes a message out of Junk whose author is forged.
+/// Tests for junk with a forged author, which no rule may take out of Junk.
 const IS_FORGED: &str = r#"allof (exists "X-Angarium-Junk",
     header :contains "Authentication-Results" ["dmarc=fail", "dmarc=permerror"])"#;
 

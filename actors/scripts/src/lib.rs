@@ -1,4 +1,6 @@
 //! The Sieve scripts and the rules of accounts: ManageSieve sessions, and the operations of shell and REST API. The queue runs them.
+//!
+//! [`session`] and [`operations`] edit scripts. [`rules`] edits rules and the vacation reply, from which `generate.rs` makes a script.
 
 mod generate;
 pub mod operations;

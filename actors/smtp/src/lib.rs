@@ -50,7 +50,7 @@ pub use self::{settings::settings, text::header_limits};
 #[derive(Clone, Debug)]
 struct Checkpoint {
     server: SmtpServer<Routes>,
-    /// The address of the client, which a trusted proxy can have told.
+    /// The address of the client, or the one that a trusted proxy has given with XCLIENT.
     peer: SocketAddr,
     /// Recipients of the transaction after the expansion of aliases.
     addressees: usize,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use auth::Login;
 use connection::listener::refusal::RefusalReplies;
-use limits::{Exceeded, MessageSource, Offence};
+use limits::{Exceeded, MailSender, Offence};
 use message::{address::ReversePath, id::TenantId};
 use smtp::{Mail, SessionCounters, SmtpReply, reply::table};
 use telemetry::{INBOUND_CLIENTS_EARLY, SECURITY_STRANGERS_XCLIENT};
@@ -78,9 +78,9 @@ impl SmtpSession {
         limits.offences(peer, Offence::EarlyTalker, is_early.into());
     }
 
-    fn sender<'m>(&self, mail: &'m Mail) -> MessageSource<'m> {
+    fn sender<'m>(&self, mail: &'m Mail) -> MailSender<'m> {
         let server = &self.state.server;
-        MessageSource {
+        MailSender {
             peer: server.peer(),
             account: server.login().map(|login| login.account),
             tenant: self.state.tenant.filter(|_| server.login().is_some()),

@@ -1,4 +1,4 @@
-//! Log-ins: the name that a client gives, and what comes of it.
+//! Log-ins: the name that a client gives, and the result.
 
 use std::fmt::{self, Write};
 use std::sync::Arc;

@@ -1,11 +1,7 @@
-//! Acceptor: accepts the connections of a listener and starts a session for each.
+//! Accepts the connections of a listener and starts a session for each.
 //!
-//! Owner:    /listeners/<name> (static, permanent)
-//! Accepts:  Msg::Failed
-//! Calls:    the rate limits, the supervisor of the connections
-//! Owns:     a task for each address. The listening sockets belong to the process
-//! On death: open connections continue; new ones wait in the kernel's backlog until it has restarted
-//! Limits:   config.listeners.<name>.{max_connections, backlog}, config.limits; for proxies those in proxy.rs
+//! Supervised by `/listeners/<name>`. It has a task for each address; the listening sockets belong to the process. If it dies,
+//! open connections continue, and new ones wait in the kernel's backlog until it has restarted.
 
 use std::{net::SocketAddr, sync::Arc};
 

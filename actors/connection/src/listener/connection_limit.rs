@@ -1,4 +1,4 @@
-//! ConnectionLimit: limits how many connections are open at the same time, over several listeners.
+//! Limits how many connections are open at the same time, over several listeners.
 
 use std::sync::{
     Arc,

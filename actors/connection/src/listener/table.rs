@@ -1,4 +1,4 @@
-//! ListenerTable: the listening sockets and the TLS configuration of all listeners.
+//! The listening sockets and the TLS configuration of all listeners.
 //!
 //! It belongs to the process, so a restarted acceptor uses the same sockets. A reload prepares a second set: sockets
 //! that both configurations have are in both, new addresses are bound, certificates are read again. Switching to it

@@ -1,4 +1,4 @@
-//! Certificate: a certificate chain with its key, parsed once.
+//! A certificate chain with its key, parsed once.
 
 use std::sync::Arc;
 

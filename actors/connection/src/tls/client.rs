@@ -1,4 +1,4 @@
-//! ClientIdentity: the names in the verified certificate of a client.
+//! The names in the verified certificate of a client.
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName, prelude::FromDer as _};

@@ -1,4 +1,4 @@
-//! Handshake: what was negotiated in a TLS handshake.
+//! What was negotiated in a TLS handshake.
 
 use std::borrow::Cow;
 

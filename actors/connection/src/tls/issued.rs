@@ -1,4 +1,4 @@
-//! IssuedCertificates: certificates that are obtained and replaced while the server runs.
+//! Certificates that are obtained and replaced while the server runs.
 
 use std::{
     collections::HashMap,

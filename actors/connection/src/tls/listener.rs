@@ -1,4 +1,4 @@
-//! ListenerTls: the TLS configuration of a listener.
+//! The TLS configuration of a listener.
 
 use std::{
     collections::HashMap,

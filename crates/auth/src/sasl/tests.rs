@@ -47,7 +47,7 @@ fn mechanisms_have_names() {
 }
 
 #[test]
-fn plain_has_two_nulls_and_acts_for_nobody_else() {
+fn plain_refuses_malformed_messages_and_other_identities() {
     let check = |message: &[u8], expected: Result<(&str, &str), Option<Refusal>>| {
         let step = begin(Mechanism::Plain, message);
         match (&step, expected) {
@@ -88,8 +88,8 @@ fn plain_has_two_nulls_and_acts_for_nobody_else() {
 }
 
 #[test]
-fn names_that_only_look_alike_are_others() {
-    // SASLprep would make one of all; a name is compared in NFC and lower case and no further.
+fn names_that_look_alike_are_different_accounts() {
+    // SASLprep would make these equal, but names are only normalised to NFC and lower case.
     for name in ["ａda", "a\u{ad}da", "ad\u{430}", "ada\u{200b}"] {
         let message = format!("\0{name}\0secret");
         let ExchangeStep::Password(name, _) = begin(Mechanism::Plain, message.as_bytes()) else {
@@ -109,7 +109,7 @@ fn login_asks_for_name_and_password() {
         matches!(&step, ExchangeStep::Password(name, password) if name.key() == "ada@example.org" && password.expose() == b"secret"),
         "{step:?}"
     );
-    // It is over.
+    // The exchange has ended.
     assert!(matches!(
         refused(&exchange.receive(b"secret")),
         Refusal::Malformed(_)
@@ -141,7 +141,7 @@ fn external_names_an_account_or_none() {
     assert!(matches!(late.receive(b""), ExchangeStep::Certificate(None)));
 }
 
-/// A client of SCRAM-SHA-256 that says what a test wants it to say.
+/// A client of SCRAM-SHA-256 that can send incorrect headers and bindings.
 struct Client {
     header: String,
     bare: String,
@@ -239,19 +239,19 @@ fn scram_proves_a_password_that_is_never_sent() {
 }
 
 #[test]
-fn scram_is_not_talked_down() {
+fn scram_refuses_downgrades_and_wrong_bindings() {
     use Mechanism::{ScramSha256, ScramSha256Plus};
     let check = |mechanism, header: &str, bound: &[u8], expected: Refusal| {
         let ran = run(mechanism, &Client::new(header, bound), "secret");
         assert_eq!(ran, Err(expected), "{header}");
     };
     let other = Refusal::Malformed("channel binding flag of another mechanism");
-    // It could bind, and was told that we cannot.
+    // The client supports binding, and an attacker has removed our offer.
     check(ScramSha256, "y,,", b"", Refusal::Downgrade);
     check(ScramSha256Plus, "y,,", b"", Refusal::Downgrade);
     check(ScramSha256Plus, "n,,", b"", other);
     check(ScramSha256, "p=tls-exporter,,", &EXPORTER, other);
-    // Bound to another connection, to none, or in a way that we have not.
+    // Bound to another connection, to none, or with an unsupported type of binding.
     check(ScramSha256Plus, "p=tls-exporter,,", &[6; 32], Refusal::Binding);
     check(ScramSha256Plus, "p=tls-exporter,,", b"", Refusal::Binding);
     check(
@@ -266,7 +266,7 @@ fn scram_is_not_talked_down() {
 }
 
 #[test]
-fn where_no_binding_was_offered_nobody_was_lied_to() {
+fn scram_without_an_offer_of_binding_is_no_downgrade() {
     let context = ExchangeContext {
         plus_offered: false,
         bindings: Bindings::default(),
@@ -278,7 +278,7 @@ fn where_no_binding_was_offered_nobody_was_lied_to() {
 }
 
 #[test]
-fn a_proof_is_good_once_and_unchanged() {
+fn replayed_and_modified_proofs_are_refused() {
     let client = Client::new("n,,", b"");
     let answer = |change: &dyn Fn(String) -> String| {
         let mut exchange = Exchange::new(Mechanism::ScramSha256, context());
@@ -310,7 +310,7 @@ fn a_proof_is_good_once_and_unchanged() {
 }
 
 #[test]
-fn nothing_is_proven_out_of_turn() {
+fn steps_out_of_order_are_refused() {
     let client = Client::new("n,,", b"");
     let mut exchange = Exchange::new(Mechanism::ScramSha256, context());
     assert!(matches!(
