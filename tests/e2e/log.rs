@@ -27,6 +27,10 @@ async fn each_step_of_a_message_is_logged_with_its_id() -> Result<()> {
     client.begin("other@client.example", &[ALICE]).await?;
     client.send("a\nb\r\n.\r\n").await?;
     client.expect("550 5.6.0").await?;
+    client.ask("MAIL FROM:<>", "250 ").await?;
+    client.ask("RCPT TO:<nobody@example.org>", "550 ").await?;
+    let mut user = server.submission(ALICE, "secret").await?;
+    user.ask("MAIL FROM:<bob@example.org>", "553 ").await?;
     let log = server.stop().await?;
     let lines = log
         .lines()
@@ -35,12 +39,16 @@ async fn each_step_of_a_message_is_logged_with_its_id() -> Result<()> {
         .filter(|line| line["target"] == "angarium::message")
         .collect();
     let texts: Vec<_> = steps.iter().map(|step| step["text"].as_str().unwrap()).collect();
-    assert_eq!(texts, ["accepted", "appended", "refused"], "{log}");
+    assert_eq!(texts[..3], ["accepted", "appended", "refused"], "{log}");
+    assert_eq!(texts[3..], ["a recipient was refused", "a sender was refused"]);
     for (step, field, value) in [
         (0, "message", &*message),
         (0, "from", "<a@client.example>"),
         (1, "message", &message),
         (2, "from", "<other@client.example>"),
+        (3, "recipient", "nobody@example.org"),
+        (3, "reason", "550 5.1.1 No such mailbox here"),
+        (4, "login", ALICE),
     ] {
         assert_eq!(steps[step][field], value, "{}", steps[step]);
     }

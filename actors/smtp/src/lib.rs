@@ -41,7 +41,6 @@ use runtime::node::Node;
 use smtp::{FutureRelease, Mail, Mode, SmtpEvent, SmtpReply, SmtpServer, SmtpSettings, reply::table};
 use store::{command::DEFAULT_TENANT, record::directory::Protocol, space::Space};
 use supervision::{ActorError, Inspection, Settings};
-use telemetry::SMTP_SENDERS_REFUSED;
 use tokio::time::Instant;
 
 pub use self::{settings::settings, text::header_limits};
@@ -272,7 +271,7 @@ impl SmtpSession {
                 match self.check_sender(&mail).await {
                     Ok(()) => self.state.server.begin_transaction(mail),
                     Err(reply) => {
-                        SMTP_SENDERS_REFUSED.count(1);
+                        self.log_refused_sender(&mail, &reply);
                         self.state.server.reply(reply);
                     }
                 }

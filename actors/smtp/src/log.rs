@@ -2,12 +2,39 @@
 //! and in the lines about its deliveries.
 
 use message::{address::ReversePath, id::MessageId};
-use smtp::SmtpReply;
+use smtp::{Mail, RecipientPath, SmtpReply};
 use telemetry::{SMTP_MESSAGES_ACCEPTED, SMTP_MESSAGES_REFUSED, SMTP_MESSAGES_SIZE};
 
 use super::SmtpSession;
 
 impl SmtpSession {
+    pub(super) fn log_refused_sender(&self, mail: &Mail, reply: &SmtpReply) {
+        telemetry::SMTP_SENDERS_REFUSED.count(1);
+        tracing::info!(
+            target: "angarium::message",
+            connection = %self.connection.id,
+            peer = %self.state.peer,
+            from = %mail.reverse_path,
+            login = self.login().map(|login| &*login.name),
+            reason = reply.wire().trim_end(),
+            "a sender was refused",
+        );
+    }
+
+    pub(super) fn log_refused_recipient(&self, recipient: &RecipientPath, reply: &SmtpReply) {
+        telemetry::SMTP_RECIPIENTS_REFUSED.count(1);
+        tracing::info!(
+            target: "angarium::message",
+            connection = %self.connection.id,
+            peer = %self.state.peer,
+            from = self.mail().map(|mail| display(&mail.reverse_path)),
+            recipient = self.address(recipient).map(display),
+            login = self.login().map(|login| &*login.name),
+            reason = reply.wire().trim_end(),
+            "a recipient was refused",
+        );
+    }
+
     /// Logs the reply to a message.
     pub(super) fn log_end(&self, reply: &SmtpReply, octets: Option<u64>) {
         if reply.is_positive() {

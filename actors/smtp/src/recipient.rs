@@ -15,7 +15,6 @@ use store::{
     record::spool::{MAX_RECIPIENTS, Route},
 };
 use supervision::Settings;
-use telemetry::{SMTP_RECIPIENTS_ACCEPTED, SMTP_RECIPIENTS_REFUSED};
 
 use super::SmtpSession;
 
@@ -28,11 +27,10 @@ impl SmtpSession {
         {
             route = Err(refusal);
         }
-        let counter = match &route {
-            Ok(_) => &SMTP_RECIPIENTS_ACCEPTED,
-            Err(_) => &SMTP_RECIPIENTS_REFUSED,
-        };
-        counter.count(1);
+        match &route {
+            Ok(_) => telemetry::SMTP_RECIPIENTS_ACCEPTED.count(1),
+            Err(reply) => self.log_refused_recipient(&named, reply),
+        }
         self.state.server.answer_recipient(named, route);
     }
 
@@ -50,7 +48,9 @@ impl SmtpSession {
             Resolution::Local(other, routes) => {
                 let own = *tenant.get_or_insert(other);
                 if own != other && self.login().is_none() {
-                    return Err(self.defer_to_next_transaction(&address));
+                    // A message from another server belongs to one tenant. The client sends it again to the recipients that
+                    // get this reply. RFC 5321 §4.5.3.1.10
+                    return Err(table::OTHER_TENANT);
                 }
                 self.check_quota(other, &routes).await?;
                 match own == other {
@@ -90,13 +90,10 @@ impl SmtpSession {
         &self,
         address: &EmailAddress,
     ) -> Result<Option<(TenantId, EmailAddress)>, SmtpReply> {
-        let parts = &self.parts;
-        let directory = self.directory();
-        let transaction = self.state.server.transaction();
-        match directory.forwarded_sender(&parts.node, address).await {
+        match self.directory().forwarded_sender(&self.parts.node, address).await {
             Err(RewriteError::Ordinary) => Ok(None),
             // Else everybody who has seen such an address could send through it.
-            Ok(_) if transaction.is_none_or(|it| it.mail.reverse_path != ReversePath::Null) => {
+            Ok(_) if self.mail().is_none_or(|it| it.reverse_path != ReversePath::Null) => {
                 Err(table::ONLY_BOUNCES)
             }
             Ok(sender) => Ok(Some(sender)),
@@ -159,17 +156,6 @@ impl SmtpSession {
             }
         }
         Ok(routes)
-    }
-
-    /// A message from another server belongs to one tenant. The client sends it again to the recipients that get this reply.
-    /// RFC 5321 §4.5.3.1.10
-    fn defer_to_next_transaction(&self, recipient: &EmailAddress) -> SmtpReply {
-        tracing::info!(
-            target: "angarium::message",
-            connection = %self.connection.id, peer = %self.state.peer, %recipient,
-            "a recipient of another tenant must be sent in another transaction",
-        );
-        table::OTHER_TENANT
     }
 
     /// The address of a recipient.

@@ -37,14 +37,7 @@ impl SmtpSession {
                 ))
             }
         };
-        let checked = Box::pin(screener.check_recipient(checks, tenant, recipient)).await;
-        checked.inspect_err(|reply| {
-            tracing::info!(
-                target: "angarium::message",
-                connection = %self.connection.id, %peer, from = %sender, %recipient, reason = reply.wire().trim_end(),
-                "a recipient was refused",
-            );
-        })
+        Box::pin(screener.check_recipient(checks, tenant, recipient)).await
     }
 
     pub(super) async fn screen_message(
