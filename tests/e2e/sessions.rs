@@ -240,3 +240,17 @@ async fn a_client_that_never_finishes_delays_a_stop_until_the_deadline() -> Resu
     node.has("alice", 0).await?;
     node.stop().await
 }
+
+#[tokio::test]
+async fn a_pop3_session_closes_a_large_message_after_top() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let text = format!("Subject: x\r\n\r\n{}", "0123456789abcd\r\n".repeat(1 << 17));
+    node.smtp().await?.deliver(ALICE, &text).await?;
+    node.has("alice", 1).await?;
+    let mut client = node.mailbox_of("alice").await?;
+    client.ask("TOP 1 0", "+OK").await?;
+    let path = session(&node, "pop3", &client).await?;
+    let state = node.server.tree.inspect(&path).await.unwrap();
+    assert_eq!(state.value("state").unwrap(), "waits for a command");
+    node.stop().await
+}
