@@ -83,8 +83,8 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 /// # Errors
 /// What is wrong with the line.
 pub fn parse_line(line: &str) -> Result<operations::protocol::Request, String> {
-    let words = operations::words::cut(line).map_err(|why| why.message)?;
-    let matches = arguments::of_shell().try_get_matches_from(words.iter().map(|word| &word.text));
+    let words = operations::words::split(line).map_err(|why| why.message)?;
+    let matches = arguments::of_shell().try_get_matches_from(words);
     let matches = matches.map_err(|why| why.to_string())?;
     let (invocation, _) = arguments::invocation(&matches).ok_or("not an operation")?;
     Ok(invocation.request)

@@ -285,7 +285,7 @@ pub(super) struct Completion {
 
 /// Completes the text before the cursor.
 pub(super) fn complete(shell: &Command, before: &str) -> Option<Completion> {
-    let mut words = words::cut(before).ok()?;
+    let mut words = words::split_partial(before).ok()?;
     let is_typed = |word: &words::ParsedWord| word.open.is_some() || !before.ends_with(char::is_whitespace);
     let last = words.pop_if(|word| is_typed(word));
     let (start, begun) = last.map_or((before.len(), String::new()), |word| (word.start, word.text));
@@ -342,8 +342,8 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<Invocation, String> {
-        let words = words::cut(line).unwrap();
-        let matches = of_shell().try_get_matches_from(words.iter().map(|word| &word.text));
+        let words = words::split(line).unwrap();
+        let matches = of_shell().try_get_matches_from(words);
         let matches = matches.map_err(|why| why.to_string())?;
         Ok(invocation(&matches).unwrap().0)
     }

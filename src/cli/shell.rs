@@ -111,14 +111,14 @@ impl Shell {
 }
 
 fn perform_line(site: &Site, line: &str) -> anyhow::Result<Exit> {
-    let words = match words::cut(line) {
+    let words = match words::split(line) {
         Ok(words) => words,
         Err(problem) => {
             eprintln!("angarium: {problem}");
             return Ok(problem.exit());
         }
     };
-    match arguments::of_shell().try_get_matches_from(words.iter().map(|word| &word.text)) {
+    match arguments::of_shell().try_get_matches_from(words) {
         Ok(matches) => match (arguments::invocation(&matches), matches.subcommand()) {
             (Some((invocation, _)), _) => perform(site, &invocation),
             (None, Some(("watch", matches))) => watch(site, matches),

@@ -22,8 +22,20 @@ pub struct ParsedWord {
 /// Splits a line at spaces outside of quotes. A backslash quotes the next character, except between `'`.
 ///
 /// # Errors
-/// When the line has too many bytes or words. An open quote is not an error.
-pub fn cut(line: &str) -> Result<Vec<ParsedWord>, Problem> {
+/// When the line has too many bytes or words, or a quote is not closed.
+pub fn split(line: &str) -> Result<Vec<String>, Problem> {
+    let closed = |word: ParsedWord| match word.open {
+        None => Ok(word.text),
+        Some(_) => Err(Problem::usage("a quote is not closed")),
+    };
+    split_partial(line)?.into_iter().map(closed).collect()
+}
+
+/// Splits a line that is still being typed, and so may end within quotes.
+///
+/// # Errors
+/// When the line has too many bytes or words.
+pub fn split_partial(line: &str) -> Result<Vec<ParsedWord>, Problem> {
     if line.len() > MAX_LINE {
         return Err(Problem::usage(format!(
             "the line is longer than {MAX_LINE} bytes"
@@ -88,12 +100,8 @@ mod tests {
 
     use super::*;
 
-    fn texts(line: &str) -> Vec<String> {
-        cut(line).unwrap().into_iter().map(|word| word.text).collect()
-    }
-
     #[test]
-    fn lines_are_cut_at_spaces_outside_of_quotes() {
+    fn lines_are_split_at_spaces_outside_of_quotes() {
         for (line, expected) in [
             ("", &[][..]),
             ("  tree \t /a  ", &["tree", "/a"]),
@@ -103,30 +111,31 @@ mod tests {
             ("a\\", &["a\\"]),
             ("J\u{fc}rgen\u{a0}x", &["J\u{fc}rgen", "x"]),
         ] {
-            assert_eq!(texts(line), expected, "{line:?}");
+            assert_eq!(split(line).unwrap(), expected, "{line:?}");
         }
-        let open = cut("a 'b").unwrap();
+        assert!(split("a 'b").is_err());
+        let open = split_partial("a 'b").unwrap();
         assert_eq!((open[1].open, open[1].start), (Some('\''), 2));
     }
 
     #[test]
-    fn limits_hold() {
-        assert!(cut(&"a".repeat(MAX_LINE + 1)).is_err());
-        assert!(cut(&"a ".repeat(MAX_WORDS)).is_ok());
-        assert!(cut(&"a ".repeat(MAX_WORDS + 1)).is_err());
-        assert!(cut(&format!("{}a", "a ".repeat(MAX_WORDS))).is_err());
+    fn length_and_words_are_limited() {
+        assert!(split(&"a".repeat(MAX_LINE + 1)).is_err());
+        assert!(split(&"a ".repeat(MAX_WORDS)).is_ok());
+        assert!(split(&"a ".repeat(MAX_WORDS + 1)).is_err());
+        assert!(split(&format!("{}a", "a ".repeat(MAX_WORDS))).is_err());
     }
 
     proptest! {
         #[test]
-        fn what_is_quoted_is_cut_to_itself(words in prop::collection::vec("\\PC{0,12}", 0..6)) {
+        fn splitting_undoes_quoting(words in prop::collection::vec("\\PC{0,12}", 0..6)) {
             let line: Vec<String> = words.iter().map(|word| quoted(word)).collect();
-            prop_assert_eq!(texts(&line.join(" ")), words);
+            prop_assert_eq!(split(&line.join(" ")).unwrap(), words);
         }
 
         #[test]
-        fn no_line_breaks_it(line in ".*") {
-            drop(cut(&line));
+        fn no_line_causes_a_panic(line in ".*") {
+            drop(split(&line));
         }
     }
 }

@@ -8,7 +8,7 @@ use operations::{
     Problem,
     command::Kind,
     text::{self, Style},
-    words::cut,
+    words::split,
 };
 use serde_json::{Value, json};
 use store::{read::audit, record::audit::AuditOutcome};
@@ -75,11 +75,8 @@ pub(super) async fn undo(client: &ApiClient, request: &Request, receipt: &str) -
 }
 
 fn parse(endpoints: &Endpoints, line: &str) -> Result<Invocation, Problem> {
-    let words = cut(line)?;
-    if words.iter().any(|word| word.open.is_some()) {
-        return Err(Problem::usage("a quote is not closed"));
-    }
-    let words: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
+    let words = split(line)?;
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let words = words.strip_prefix(&["angarium"]).unwrap_or(&words);
     let named = endpoints.0.iter().filter_map(|endpoint| {
         let name: Vec<&str> = endpoint.name().split(' ').collect();
