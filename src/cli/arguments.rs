@@ -1,26 +1,14 @@
 //! The command line of all operations, for the program and for the shell, and its completion.
 
-use clap::{
-    Arg, ArgAction, ArgMatches, Args as _, Command,
-    builder::{PossibleValuesParser, ValueParser},
-    value_parser,
-};
-use operations::{
-    Effect, Server,
-    command::{FILE, Field, Kind},
-    protocol::Request,
-    words,
-};
+use clap::{Arg, ArgAction, ArgMatches, Args as _, Command};
+use operations::{Effect, Server, command::FILE, grammar, protocol::Request, words};
 use runtime::admin::{Call, Caller, Output};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use shell::table::OPERATIONS;
 
 use super::offline;
 use crate::sources::Overrides;
 
-/// Options of every change.
-const REASON: &str = "reason";
-const DRY_RUN: &str = "dry-run";
 /// An option of every operation.
 const JSON: &str = "json";
 
@@ -153,29 +141,22 @@ fn add(
 /// The arguments and options of an operation.
 fn fill(command: Command, operation: operations::Command) -> Command {
     let spec = operation.spec;
-    let mut command = command
+    let with_input = |arg: Arg| match arg.get_help().filter(|_| arg.get_id() == spec.input) {
+        Some(about) => {
+            let help = format!("{about}: a file, or else standard input");
+            arg.required(false).value_name("FILE").help(help)
+        }
+        None => arg,
+    };
+    let arguments = grammar::arguments(spec, &operation.fields());
+    let command = command
         .about(operation.summary())
         .hide(spec.is_hidden)
         .subcommand_required(false)
         .arg_required_else_help(false)
         .args_conflicts_with_subcommands(true)
         .infer_long_args(true)
-        .args(operation.fields().iter().map(|field| {
-            match field.name == spec.input {
-                true => argument(field)
-                    .required(false)
-                    .value_name("FILE")
-                    .help(format!("{}: a file, or else standard input", field.about)),
-                false => argument(field),
-            }
-        }));
-    if spec.effect != Effect::Reads {
-        let reason = Arg::new(REASON).long(REASON).value_name("TEXT");
-        let dry_run = Arg::new(DRY_RUN).long(DRY_RUN).action(ArgAction::SetTrue);
-        command = command
-            .arg(reason.help("The reason, for the audit log"))
-            .arg(dry_run.help("Only check and show what would be changed"));
-    }
+        .args(arguments.into_iter().map(with_input));
     let json = Arg::new(JSON).long(JSON).action(ArgAction::SetTrue);
     let mut notes = Vec::new();
     match spec.effect {
@@ -197,31 +178,6 @@ fn fill(command: Command, operation: operations::Command) -> Command {
         .after_help(notes.join("\n"))
 }
 
-fn argument(field: &Field) -> Arg {
-    let parser: ValueParser = match &field.kind {
-        Kind::Number => value_parser!(u64).into(),
-        Kind::Choice(choices) => PossibleValuesParser::new(choices.clone()).into(),
-        Kind::Switch | Kind::Text(_) => value_parser!(String),
-    };
-    let mut arg = Arg::new(field.name.clone())
-        .help(field.about.clone())
-        .value_parser(parser);
-    arg = match field.is_argument {
-        true => arg.required(field.is_required),
-        false => arg.long(field.option_name()),
-    };
-    if let Kind::Text(Some(format)) = &field.kind {
-        // Completion looks the values up by this name.
-        arg = arg.value_name(format.to_uppercase());
-    }
-    match (&field.kind, field.is_many) {
-        (Kind::Switch, _) => arg.value_parser(value_parser!(bool)).action(ArgAction::SetTrue),
-        (_, true) if field.is_argument => arg.num_args(1..),
-        (_, true) => arg.action(ArgAction::Append),
-        (_, false) => arg,
-    }
-}
-
 /// The operation that a command line means; `None` for other commands.
 pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatches)> {
     let (mut name, mut matches) = (Vec::new(), matches);
@@ -233,16 +189,15 @@ pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatche
     let operation = operations()
         .into_iter()
         .find(|operation| operation.spec.name == name)?;
-    let mut request = Map::new();
-    for field in operation.fields() {
-        if let Some(value) = value(matches, &field) {
-            request.insert(field.name, value);
+    let fields = operation.fields();
+    let mut request = grammar::request(operation.spec, &fields, matches);
+    // The server has another working directory.
+    for field in fields.iter().filter(|field| field.has_format(FILE)) {
+        if let Some(Value::String(path)) = request.request.get_mut(&field.name)
+            && let Ok(absolute) = std::path::absolute(&path)
+        {
+            *path = absolute.display().to_string();
         }
-    }
-    let mut request = Request::new(&name, request);
-    if operation.spec.effect != Effect::Reads {
-        request.reason = matches.get_one::<String>(REASON).cloned();
-        request.dry_run = matches.get_flag(DRY_RUN);
     }
     let invocation = Invocation {
         operation,
@@ -250,26 +205,6 @@ pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatche
         is_json: matches.get_flag(JSON),
     };
     Some((invocation, matches))
-}
-
-fn value(matches: &ArgMatches, field: &Field) -> Option<Value> {
-    let texts = || matches.get_many::<String>(&field.name).into_iter().flatten();
-    match field.kind {
-        Kind::Switch => matches.get_flag(&field.name).then_some(Value::Bool(true)),
-        Kind::Number => matches.get_one::<u64>(&field.name).map(|number| (*number).into()),
-        _ if field.is_many => {
-            let values: Vec<Value> = texts().map(|text| text.as_str().into()).collect();
-            (!values.is_empty()).then_some(Value::Array(values))
-        }
-        _ => texts().next().map(|text| {
-            // The server has another working directory.
-            let path = field
-                .has_format(FILE)
-                .then(|| std::path::absolute(text).ok())
-                .flatten();
-            path.map_or_else(|| text.as_str().into(), |path| path.display().to_string().into())
-        }),
-    }
 }
 
 /// How the last word of a line can be completed.

@@ -183,6 +183,31 @@ async fn a_wrong_request_gets_a_problem_that_names_its_field() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_command_line_has_the_grammar_of_the_shell_and_may_have_a_password() -> Result<()> {
+    let (node, api) = start().await?;
+    for (line, status, expected) in [
+        (
+            "account add -x@example.org --dry-run --password hidden",
+            200,
+            "would",
+        ),
+        ("account add -x@example.org --password hidden", 200, "done"),
+        ("audit list --limit=1", 200, "-x@example.org"),
+        ("account add y@example.org", 422, "password is required"),
+        ("tenant add --dryrun", 422, "unexpected argument '--dryrun'"),
+        ("tenant add a --reason 'b --dry-run", 422, "not closed"),
+    ] {
+        let answer = api.post("/api/v1/commands", json!({"line": line})).await?;
+        let answer = answer.expect(status)?.to_string();
+        assert!(
+            answer.contains(expected) && !answer.contains("hidden"),
+            "{line}: {answer}"
+        );
+    }
+    node.stop().await
+}
+
+#[tokio::test]
 async fn of_two_changes_with_the_same_etag_one_is_made() -> Result<()> {
     let (node, api) = start().await?;
     let read = api.get(ALICE).await?;

@@ -165,9 +165,6 @@ impl Command {
     pub fn fields(&self) -> Vec<Field> {
         let mut fields = self.request_fields();
         fields.retain(|field| !field.is_secret());
-        for field in &mut fields {
-            field.is_argument = field.is_required || field.name == self.spec.argument;
-        }
         fields.sort_by_key(|field| !field.is_argument);
         fields
     }
@@ -228,9 +225,12 @@ impl Command {
             required.into_iter().any(|required| required == name)
         };
         let properties = schema["properties"].as_object().into_iter().flatten();
-        properties
-            .map(|(name, property)| Field::of(name, property, is_required(name)))
-            .collect()
+        let field = |(name, property): (&String, _)| {
+            let mut field = Field::of(name, property, is_required(name));
+            field.is_argument = !field.is_secret() && (field.is_required || name == self.spec.argument);
+            field
+        };
+        properties.map(field).collect()
     }
 }
 

@@ -2,6 +2,7 @@
 //! answer. Arguments, help, completion and the text of answers are made from these.
 
 pub mod command;
+pub mod grammar;
 mod problem;
 pub mod protocol;
 mod route;

@@ -43,7 +43,7 @@ impl Input {
     }
 
     /// Adds a value that is given as text.
-    pub(super) fn add_word(&mut self, fields: &[Field], name: &str, word: &str) -> Result<(), Problem> {
+    fn add_word(&mut self, fields: &[Field], name: &str, word: &str) -> Result<(), Problem> {
         let kind = match name {
             "dry_run" => &Kind::Switch,
             "reason" => &Kind::Text(None),

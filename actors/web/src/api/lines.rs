@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use message::id::ReceiptId;
 use operations::{
-    Problem,
-    command::Kind,
+    Problem, grammar,
     text::{self, Style},
     words::split,
 };
@@ -85,40 +84,13 @@ fn parse(endpoints: &Endpoints, line: &str) -> Result<Invocation, Problem> {
     let (endpoint, rest) = named.min_by_key(|(_, rest)| rest.len()).ok_or_else(|| {
         Problem::usage("there is no such command, or it works only in the shell of the server")
     })?;
-
-    let (fields, mut input) = (&endpoint.fields, Input::default());
-    let mut arguments = endpoint
-        .operation
-        .command
-        .fields()
-        .into_iter()
-        .filter(|field| field.is_argument)
-        .peekable();
-    let (mut rest, mut has_options) = (rest.iter().copied(), true);
-    while let Some(word) = rest.next() {
-        match word.strip_prefix("--").filter(|_| has_options) {
-            Some("") => has_options = false,
-            Some(option) => {
-                let (name, value) = option
-                    .split_once('=')
-                    .map_or((option, None), |(name, value)| (name, Some(value)));
-                let name = name.replace('-', "_");
-                let takes_value = name == "reason"
-                    || fields
-                        .iter()
-                        .any(|field| field.name == name && field.kind != Kind::Switch);
-                let value = value.or_else(|| if takes_value { rest.next() } else { Some("true") });
-                input.add_word(fields, &name, value.ok_or_else(|| wrong(&name, "needs a value"))?)?;
-            }
-            None => {
-                let field = arguments
-                    .peek()
-                    .ok_or_else(|| Problem::usage(format!("unexpected argument {word:?}")))?;
-                input.add_word(fields, &field.name, word)?;
-                arguments.next_if(|field| !field.is_many);
-            }
-        }
-    }
+    let request = grammar::parse(endpoint.operation.command.spec, &endpoint.fields, rest)?;
+    let input = Input {
+        fields: request.request,
+        reason: request.reason,
+        is_dry_run: request.dry_run,
+        ..Input::default()
+    };
     Ok(Invocation {
         endpoint: Arc::clone(endpoint),
         input,

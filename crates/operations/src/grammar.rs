@@ -1,0 +1,106 @@
+//! The arguments and options of an operation, for clap. The program, the shell and the REST API all parse command lines with these.
+
+use clap::{
+    Arg, ArgAction, ArgMatches,
+    builder::{PossibleValuesParser, ValueParser},
+    value_parser,
+};
+use serde_json::Value;
+
+use crate::{
+    Effect, Problem, Spec,
+    command::{Field, Kind},
+    protocol::Request,
+};
+
+/// Options of every change.
+const REASON: &str = "reason";
+const DRY_RUN: &str = "dry-run";
+
+/// An argument or option for each field, and for a change `--reason` and `--dry-run`.
+#[must_use]
+pub fn arguments(spec: &Spec, fields: &[Field]) -> Vec<Arg> {
+    let mut arguments: Vec<Arg> = fields.iter().map(argument).collect();
+    if spec.effect != Effect::Reads {
+        let reason = Arg::new(REASON).long(REASON).value_name("TEXT");
+        let dry_run = Arg::new(DRY_RUN).long(DRY_RUN).action(ArgAction::SetTrue);
+        arguments.push(reason.help("The reason, for the audit log"));
+        arguments.push(dry_run.help("Only check and show what would be changed"));
+    }
+    arguments
+}
+
+/// The request for a command line that was parsed with [`arguments`].
+#[must_use]
+pub fn request(spec: &Spec, fields: &[Field], matches: &ArgMatches) -> Request {
+    let given = |field: &Field| Some((field.name.clone(), value(matches, field)?));
+    let mut request = Request::new(spec.name, fields.iter().filter_map(given).collect());
+    if spec.effect != Effect::Reads {
+        request.reason = matches.get_one::<String>(REASON).cloned();
+        request.dry_run = matches.get_flag(DRY_RUN);
+    }
+    request
+}
+
+/// Parses the words after the name of an operation, where no help can be printed.
+///
+/// # Errors
+/// What is wrong with them, in one line.
+pub fn parse(spec: &Spec, fields: &[Field], words: &[&str]) -> Result<Request, Problem> {
+    // There are no short options, so a word such as `-old` is a name, as in the command that undoes a change.
+    let has_dash = words
+        .iter()
+        .any(|word| word.starts_with('-') && !word.starts_with("--"));
+    let with_dash = |arg: Arg| {
+        let has_one_value = arg.get_action().takes_values() && arg.get_num_args().is_none();
+        arg.allow_hyphen_values(has_dash && has_one_value)
+    };
+    let command = clap::Command::new(spec.name)
+        .no_binary_name(true)
+        .disable_help_flag(true)
+        .args(arguments(spec, fields).into_iter().map(with_dash));
+    let matches = command.try_get_matches_from(words).map_err(|error| {
+        let text = error.to_string();
+        let lines = text.trim_start_matches("error: ").lines().map(str::trim);
+        Problem::usage(Vec::from_iter(lines.take_while(|line| !line.is_empty())).join(" "))
+    })?;
+    Ok(request(spec, fields, &matches))
+}
+
+fn argument(field: &Field) -> Arg {
+    let parser: ValueParser = match &field.kind {
+        Kind::Number => value_parser!(u64).into(),
+        Kind::Choice(choices) => PossibleValuesParser::new(choices.clone()).into(),
+        Kind::Switch => value_parser!(bool),
+        Kind::Text(_) => value_parser!(String),
+    };
+    let mut arg = Arg::new(field.name.clone())
+        .help(field.about.clone())
+        .value_parser(parser);
+    arg = match field.is_argument {
+        true => arg.required(field.is_required),
+        false => arg.long(field.option_name()),
+    };
+    // Completion looks the values up by this name.
+    arg = match &field.kind {
+        Kind::Switch => arg,
+        Kind::Text(Some(format)) => arg.value_name(format.to_uppercase()),
+        _ => arg.value_name(field.name.to_uppercase()),
+    };
+    match (&field.kind, field.is_many) {
+        (Kind::Switch, _) => arg.action(ArgAction::SetTrue),
+        (_, true) if field.is_argument => arg.num_args(1..),
+        (_, true) => arg.action(ArgAction::Append),
+        (_, false) => arg,
+    }
+}
+
+fn value(matches: &ArgMatches, field: &Field) -> Option<Value> {
+    let name = &field.name;
+    match field.kind {
+        Kind::Switch => matches.get_flag(name).then_some(Value::Bool(true)),
+        Kind::Number => matches.get_one::<u64>(name).copied().map(Value::from),
+        _ if field.is_many => Some(matches.get_many::<String>(name)?.cloned().collect()),
+        _ => matches.get_one::<String>(name).cloned().map(Value::from),
+    }
+}
