@@ -1,4 +1,5 @@
-//! The command line.
+//! The command line. A few commands, such as `serve`, are defined here and have a module each. All others are operations
+//! from [`::shell::table`]: `arguments` parses them, `commands` runs them, and `printer` prints their answers.
 
 mod arguments;
 mod bench;
@@ -6,8 +7,10 @@ mod check;
 mod client;
 mod commands;
 mod filter;
+mod input;
 mod offline;
 mod password;
+mod printer;
 mod sendmail;
 mod serve;
 mod shell;
@@ -16,11 +19,8 @@ use std::{ffi::OsString, path::Path, process::ExitCode};
 
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use self::commands::{Site, perform, watch};
+use self::commands::{Installation, perform, watch};
 use crate::sources::{ConfigErrors, Overrides};
-
-/// The exit code for errors in the configuration; clap uses it for errors in the command line.
-const EXIT_USAGE: u8 = 2;
 
 /// A self-hosted mail server
 #[derive(Parser)]
@@ -69,7 +69,7 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     run_matches(&matches).unwrap_or_else(|why| match why.downcast_ref::<ConfigErrors>() {
         Some(errors) => {
             eprintln!("angarium: the configuration has errors\n{errors}");
-            ExitCode::from(EXIT_USAGE)
+            ExitCode::from(operations::Exit::USAGE.0)
         }
         None => {
             eprintln!("angarium: {why:#}");
@@ -91,10 +91,10 @@ pub fn parse_line(line: &str) -> Result<operations::protocol::Request, String> {
 }
 
 fn run_matches(matches: &ArgMatches) -> anyhow::Result<ExitCode> {
-    let site = |matches| anyhow::Ok(Site::of(Overrides::from_arg_matches(matches)?));
+    let target = |matches| anyhow::Ok(Installation::of(Overrides::from_arg_matches(matches)?));
     let exit = match (arguments::invocation(matches), matches.subcommand()) {
-        (Some((invocation, matches)), _) => perform(&site(matches)?, &invocation)?,
-        (None, Some(("watch", matches))) => watch(&site(matches)?, matches)?,
+        (Some((invocation, matches)), _) => perform(&target(matches)?, &invocation)?,
+        (None, Some(("watch", matches))) => watch(&target(matches)?, matches)?,
         _ => {
             return match Arguments::from_arg_matches(matches)?.command {
                 Command::Serve(serve) => serve.run(),

@@ -62,11 +62,13 @@ pub struct Shortcuts {
 }
 
 /// The sources of a process: its options, the environment, and the file that they name.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, clap::Args)]
 pub struct Sources {
     /// Options of all commands.
+    #[command(flatten)]
     pub overrides: Overrides,
     /// Further options.
+    #[command(flatten)]
     pub shortcuts: Shortcuts,
 }
 

@@ -1,8 +1,7 @@
-//! The command line of all operations, for the program and for the shell, and its completion.
+//! The command line of all operations, for the program and for the shell.
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command};
-use operations::{Effect, Server, command::FILE, grammar, protocol::Request, words};
-use runtime::admin::{Call, Caller, Output};
+use operations::{Effect, Server, command::FILE, grammar, protocol::Request};
 use serde_json::Value;
 use shell::table::OPERATIONS;
 
@@ -37,15 +36,10 @@ impl Invocation {
         self.operation.spec.effect != Effect::Reads && !self.request.dry_run
     }
 
-    pub(super) fn call(&self, caller: Caller, output: Output) -> Call {
-        Call {
-            caller,
-            line: self.line(),
-            reason: self.request.reason.clone(),
-            is_dry_run: self.request.dry_run,
-            output,
-            bodies: None,
-        }
+    /// The name of the password that the user must be asked for.
+    pub(super) fn secret(&self) -> Option<String> {
+        let field = self.operation.secret_for(&self.request.request)?;
+        (!self.request.dry_run).then_some(field.name)
     }
 }
 
@@ -207,69 +201,6 @@ pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatche
     Some((invocation, matches))
 }
 
-/// How the last word of a line can be completed.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Completion {
-    /// Where the word starts.
-    pub(super) start: usize,
-    /// What it may become.
-    pub(super) candidates: Vec<String>,
-    /// The format of the value and its beginning, for the server to complete.
-    pub(super) value: Option<(String, String)>,
-}
-
-/// Completes the text before the cursor.
-pub(super) fn complete(shell: &Command, before: &str) -> Option<Completion> {
-    let mut words = words::split_partial(before).ok()?;
-    let is_typed = |word: &words::ParsedWord| word.open.is_some() || !before.ends_with(char::is_whitespace);
-    let last = words.pop_if(|word| is_typed(word));
-    let (start, begun) = last.map_or((before.len(), String::new()), |word| (word.start, word.text));
-    let (mut command, mut arguments, mut option) = (shell, 0, None);
-    for word in &words {
-        let below = command.find_subcommand(&word.text);
-        let options = || command.get_arguments().filter(|arg| arg.get_long().is_some());
-        if option.take().is_some() {
-        } else if let Some(name) = word.text.strip_prefix("--") {
-            option = options().find(|arg| arg.get_long() == Some(name) && arg.get_action().takes_values());
-        } else if let Some(below) = below.filter(|_| arguments == 0) {
-            command = below;
-        } else {
-            arguments += 1;
-        }
-    }
-    let positionals: Vec<&Arg> = command.get_positionals().collect();
-    let many = positionals
-        .last()
-        .filter(|arg| arg.get_num_args().is_some_and(|range| range.max_values() > 1));
-    let argument = option.or_else(|| positionals.get(arguments).or(many).copied());
-    let mut candidates: Vec<String> = Vec::new();
-    let mut value = None;
-    if begun.starts_with('-') && option.is_none() {
-        candidates.extend(
-            command
-                .get_arguments()
-                .filter_map(|arg| arg.get_long())
-                .map(|long| format!("--{long}")),
-        );
-    } else if let Some(argument) = argument {
-        let values = argument.get_possible_values();
-        candidates.extend(values.iter().map(|value| value.get_name().to_owned()));
-        let format = argument.get_value_names().and_then(<[_]>::first);
-        value = format.map(|format| (format.to_lowercase(), begun.clone()));
-    }
-    if arguments == 0 && option.is_none() {
-        let below = command.get_subcommands().filter(|below| !below.is_hide_set());
-        candidates.extend(below.map(|below| below.get_name().to_owned()));
-    }
-    candidates.retain(|candidate| candidate.starts_with(&begun));
-    candidates.sort();
-    Some(Completion {
-        start,
-        candidates,
-        value,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -277,7 +208,7 @@ mod tests {
     use super::*;
 
     fn parse(line: &str) -> Result<Invocation, String> {
-        let words = words::split(line).unwrap();
+        let words = operations::words::split(line).unwrap();
         let matches = of_shell().try_get_matches_from(words);
         let matches = matches.map_err(|why| why.to_string())?;
         Ok(invocation(&matches).unwrap().0)
@@ -339,23 +270,5 @@ mod tests {
             let error = parse(line).map(|_| ()).unwrap_err();
             assert!(error.contains(expected), "{line}: {error}");
         }
-    }
-
-    #[test]
-    fn ends_of_lines_are_completed() {
-        let shell = of_shell();
-        let found = |line: &str| complete(&shell, line).unwrap();
-        let candidates = |line: &str| found(line).candidates;
-        assert!(candidates("").contains(&"account".to_owned()));
-        assert_eq!(candidates("tre"), ["tree"]);
-        assert_eq!(candidates("account app-"), ["app-password"]);
-        assert_eq!(candidates("tree --de"), ["--depth"]);
-        assert_eq!(candidates("account app-password add x y --protocol p"), ["pop3"]);
-        let value = |format: &str, beginning: &str| Some((format.to_owned(), beginning.to_owned()));
-        assert_eq!(found("account show al").value, value("account", "al"));
-        assert_eq!(found("who --listener ").value, value("listener", ""));
-        assert_eq!(found("queue release a b").value, value("message", "b"));
-        assert_eq!(found("account show x ").value, None);
-        assert_eq!(found("account show \"a b").start, 13);
     }
 }

@@ -10,10 +10,7 @@ use config::{Config, Explained, Origin};
 use runtime::secret::read_secret;
 use serde_json::json;
 
-use crate::{
-    certificate,
-    sources::{Overrides, Shortcuts, Sources},
-};
+use crate::{certificate, sources::Sources};
 
 #[derive(Subcommand)]
 pub(super) enum Check {
@@ -24,9 +21,7 @@ pub(super) enum Check {
 #[derive(clap::Args)]
 pub(super) struct ConfigCheck {
     #[command(flatten)]
-    overrides: Overrides,
-    #[command(flatten)]
-    shortcuts: Shortcuts,
+    sources: Sources,
     /// Print every setting with its value and where that comes from, as TOML or as JSON objects
     #[arg(long, value_name = "FORMAT", num_args = 0..=1, require_equals = true, default_missing_value = "toml")]
     explain: Option<Explain>,
@@ -41,11 +36,7 @@ enum Explain {
 impl Check {
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
         let Self::Config(check) = self;
-        let sources = Sources {
-            overrides: check.overrides.clone(),
-            shortcuts: check.shortcuts.clone(),
-        };
-        let sourced = sources.read()?;
+        let sourced = check.sources.read()?;
         let Some(format) = check.explain else {
             return check_files(&sourced.config);
         };

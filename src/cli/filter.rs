@@ -1,16 +1,12 @@
 //! Reads the files of `filter learn` and `filter score`. The server gets only their tokens.
 
-use std::{
-    fs::File,
-    io::{self, Read as _},
-};
+use std::io;
 
-use anyhow::Context as _;
 use classifier::{MAX_MESSAGE_OCTETS, Sample};
 use operations::protocol::{MAX_REQUEST, MAX_TEXT};
 use serde_json::{Value, json};
 
-use super::arguments::Invocation;
+use super::{arguments::Invocation, input::read};
 
 /// Octets of a request that are for messages. The rest is for options.
 const MAX_BATCH_OCTETS: usize = MAX_REQUEST - 4 * MAX_TEXT;
@@ -19,7 +15,12 @@ const MAX_BATCH_OCTETS: usize = MAX_REQUEST - 4 * MAX_TEXT;
 pub(super) fn score(invocation: &Invocation) -> anyhow::Result<Invocation> {
     let mut invocation = invocation.clone();
     let fields = &mut invocation.request.request;
-    let message = read(fields.remove("file").as_ref().and_then(Value::as_str))?;
+    let file = fields.remove("file");
+    let message = read(file.as_ref(), MAX_MESSAGE_OCTETS)?;
+    if file.is_none() && message.len() == MAX_MESSAGE_OCTETS {
+        // The writer of a pipe fails if the rest is not read.
+        io::copy(&mut io::stdin(), &mut io::sink())?;
+    }
     fields.insert(
         "tokens".to_owned(),
         Sample::of_file(&message).tokens().hashes().into(),
@@ -45,7 +46,7 @@ pub(super) fn learn(invocation: &Invocation, is_for_socket: bool) -> anyhow::Res
     };
     let (mut batches, mut batch, mut octets) = (Vec::new(), Vec::new(), 0);
     for path in files.as_array().into_iter().flatten() {
-        let file = read(path.as_str())?;
+        let file = read(Some(path), MAX_MESSAGE_OCTETS)?;
         let message = json!([
             blake3::hash(&file).as_bytes().first_chunk::<16>(),
             Sample::of_file(&file).tokens().hashes()
@@ -60,19 +61,4 @@ pub(super) fn learn(invocation: &Invocation, is_for_socket: bool) -> anyhow::Res
     }
     batches.push(with(batch));
     Ok(batches)
-}
-
-/// The beginning of a file, or of standard input. That is read to its end, so that its writer does not fail.
-fn read(path: Option<&str>) -> anyhow::Result<Vec<u8>> {
-    let (mut message, limit) = (Vec::new(), MAX_MESSAGE_OCTETS as u64);
-    if let Some(path) = path {
-        let read = File::open(path).and_then(|file| file.take(limit).read_to_end(&mut message));
-        read.with_context(|| format!("cannot read {path}"))?;
-    } else {
-        io::stdin().take(limit).read_to_end(&mut message)?;
-        if message.len() == MAX_MESSAGE_OCTETS {
-            io::copy(&mut io::stdin(), &mut io::sink())?;
-        }
-    }
-    Ok(message)
 }

@@ -19,16 +19,14 @@ use super::check;
 use crate::{
     boot::{Clock, Reloads, Server, Setup, add_account, open_store},
     limits, log, privileges,
-    sources::{Overrides, Shortcuts, Sources},
+    sources::Sources,
     systemd,
 };
 
 #[derive(Args)]
 pub(super) struct Serve {
     #[command(flatten)]
-    overrides: Overrides,
-    #[command(flatten)]
-    shortcuts: Shortcuts,
+    sources: Sources,
     /// Only check the configuration, like "check config"
     #[arg(long)]
     validate_only: bool,
@@ -39,11 +37,7 @@ pub(super) struct Serve {
 
 impl Serve {
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
-        let sources = Sources {
-            overrides: self.overrides.clone(),
-            shortcuts: self.shortcuts.clone(),
-        };
-        let loaded = sources.initial()?;
+        let loaded = self.sources.initial()?;
         let config = &loaded.sourced.config;
         if self.validate_only {
             return check::check_files(config);
@@ -68,7 +62,7 @@ impl Serve {
         let is_new = report.sequence == 0;
         let setup = Setup {
             loaded,
-            loader: Arc::new(sources),
+            loader: Arc::new(self.sources.clone()),
             subscribers: vec![log],
             clock: Clock::system(),
         };
@@ -195,11 +189,6 @@ async fn create_account(config: &Config, store: &Store) -> anyhow::Result<String
 /// 20 letters and digits that are not easily confused: 100 bits.
 fn random_password() -> String {
     const ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
-    let random = |_| {
-        ALPHABET
-            .get(usize::from(rand::random::<u8>() % 32))
-            .copied()
-            .unwrap_or(b'a')
-    };
-    (0..20).map(random).map(char::from).collect()
+    let letters = (0..20).filter_map(|_| ALPHABET.get(usize::from(rand::random::<u8>() % 32)));
+    letters.copied().map(char::from).collect()
 }

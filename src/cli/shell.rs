@@ -1,10 +1,10 @@
 //! `angarium shell`: runs commands that are typed, or given with `--command`.
 
+mod completion;
 mod editor;
 
 use std::{
     io::{self, IsTerminal as _},
-    path::PathBuf,
     process::{Command, ExitCode},
 };
 
@@ -16,41 +16,31 @@ use self::editor::Editor;
 use super::{
     arguments,
     client::Client,
-    commands::{Site, perform, usage, watch},
+    commands::{Installation, perform, usage, watch},
     runtime,
 };
 use crate::sources::Overrides;
 
 /// Run commands interactively, with history and completion
 #[derive(clap::Args)]
+#[command(mut_arg("config", |config| config.short(None)))]
 pub(super) struct Shell {
     /// Run this command and exit; may be repeated, and stops at the first that fails
     #[arg(short = 'c', long = "command", value_name = "LINE")]
     lines: Vec<String>,
-    /// The configuration file
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// The data directory of the server
-    #[arg(long, value_name = "DIRECTORY")]
-    data: Option<PathBuf>,
-    /// Override a setting, such as smtp.max_errors=5; may be repeated
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    set: Vec<String>,
+    #[command(flatten)]
+    overrides: Overrides,
 }
 
 impl Shell {
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
-        let site = Site::of(Overrides {
-            config: self.config.clone(),
-            data: self.data.clone(),
-            set: self.set.clone(),
-        });
+        let target = Installation::of(self.overrides.clone());
         let mut exit = Exit::DONE;
         if self.lines.is_empty() {
-            exit = self.interactive(&site)?;
+            exit = self.interactive(&target)?;
         }
         for line in &self.lines {
-            exit = perform_line(&site, line)?;
+            exit = perform_line(&target, line)?;
             if exit != Exit::DONE {
                 break;
             }
@@ -59,9 +49,9 @@ impl Shell {
     }
 
     /// Reads lines until the end of input or `quit`.
-    fn interactive(&self, site: &Site) -> anyhow::Result<Exit> {
-        if let Err(why) = Client::connect(&site.data) {
-            let problem = why.problem(&site.data);
+    fn interactive(&self, target: &Installation) -> anyhow::Result<Exit> {
+        if let Err(why) = Client::connect(&target.data) {
+            let problem = why.problem(&target.data);
             eprintln!("angarium: {problem}");
             return Ok(problem.exit());
         }
@@ -69,7 +59,7 @@ impl Shell {
         let runtime = runtime()?;
         let _entered = runtime.enter();
         let _handled = signal(SignalKind::interrupt())?;
-        let mut editor = Editor::new(&site.data)?;
+        let mut editor = Editor::new(&target.data)?;
         let mut exit = Exit::DONE;
         loop {
             let line = match editor.read("angarium> ") {
@@ -87,7 +77,7 @@ impl Shell {
                 self.spawn(&line)?
             } else {
                 // The command may read a password from the next line.
-                perform_line(site, &line)?
+                perform_line(target, &line)?
             };
         }
     }
@@ -96,21 +86,22 @@ impl Shell {
     fn spawn(&self, line: &str) -> io::Result<Exit> {
         let mut command = Command::new("/proc/self/exe");
         command.args(["shell", "--command", line]);
-        for (option, value) in [("--config", &self.config), ("--data", &self.data)] {
+        let Overrides { config, data, set } = &self.overrides;
+        for (option, value) in [("--config", config), ("--data", data)] {
             command.args(
                 value
                     .iter()
                     .flat_map(|value| [option.as_ref(), value.as_os_str()]),
             );
         }
-        command.args(self.set.iter().flat_map(|set| ["--set", set]));
+        command.args(set.iter().flat_map(|set| ["--set", set]));
         let code = command.status()?.code().and_then(|code| u8::try_from(code).ok());
         // It has no exit code if it was interrupted.
         Ok(code.map_or(Exit::DONE, Exit))
     }
 }
 
-fn perform_line(site: &Site, line: &str) -> anyhow::Result<Exit> {
+fn perform_line(target: &Installation, line: &str) -> anyhow::Result<Exit> {
     let words = match words::split(line) {
         Ok(words) => words,
         Err(problem) => {
@@ -120,8 +111,8 @@ fn perform_line(site: &Site, line: &str) -> anyhow::Result<Exit> {
     };
     match arguments::of_shell().try_get_matches_from(words) {
         Ok(matches) => match (arguments::invocation(&matches), matches.subcommand()) {
-            (Some((invocation, _)), _) => perform(site, &invocation),
-            (None, Some(("watch", matches))) => watch(site, matches),
+            (Some((invocation, _)), _) => perform(target, &invocation),
+            (None, Some(("watch", matches))) => watch(target, matches),
             _ => Ok(Exit::DONE),
         },
         Err(why) => usage(&why),

@@ -4,6 +4,7 @@
 mod arguments;
 mod audit;
 mod body;
+mod call;
 mod caller;
 mod change;
 mod context;
@@ -15,8 +16,9 @@ pub use self::{
     arguments::{Arg, Limit, Word},
     audit::{AuditList, AuditShow},
     body::{Bodies, ByteStream, Download},
+    call::{Call, Output},
     caller::{Caller, Reach},
     change::{Change, Changed, Notes},
     context::{AdminContext, RunningServices},
-    operation::{Call, Operation, Output, Registered, WAITING_PARTS},
+    operation::{Operation, Registered},
 };

@@ -5,7 +5,7 @@
 //! Calls:    what the operations need
 //! Owns:     a task that accepts connections, and one for each of them
 //! On death: connections are closed; a change in progress is completed and recorded. New connections wait in the kernel's backlog
-//! Limits:   MAX_CONNECTIONS, IDLE_LIMIT, WRITE_LIMIT, protocol::MAX_REQUEST, admin::WAITING_PARTS
+//! Limits:   MAX_CONNECTIONS, IDLE_LIMIT, WRITE_LIMIT, protocol::MAX_REQUEST
 
 use std::{
     io,

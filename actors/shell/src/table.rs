@@ -272,14 +272,7 @@ pub async fn execute(
                 return Err(Problem::usage(format!("no {} was given", field.name)));
             }
         }
-        let call = Call {
-            caller,
-            line: command.line(&request.request, request.reason.as_deref(), request.dry_run),
-            reason: request.reason,
-            is_dry_run: request.dry_run,
-            output: output.clone(),
-            bodies: None,
-        };
+        let call = Call::of_request(&command, &request, caller, output.clone());
         (operation.run)(context, &call, Value::Object(request.request)).await
     };
     match run.await {

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use supervision::{Actor as _, Phase, Row};
 
-/// Rows of one part of a tree. At most `admin::WAITING_PARTS` of them wait for a slow reader.
+/// Rows of one part of a tree.
 const ROWS: usize = 200;
 
 /// Show the supervision tree, or the part below an actor

@@ -12,10 +12,8 @@ use rustyline::{
     hint::Hinter, history::FileHistory, validate::Validator,
 };
 
-use crate::cli::{
-    arguments::{complete, of_shell},
-    commands::values,
-};
+use super::completion::{complete, values};
+use crate::cli::arguments::of_shell;
 
 /// Lines in the history.
 const HISTORY: usize = 5000;

@@ -10,9 +10,6 @@ use futures_util::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
-use operations::Problem;
-
-use super::Call;
 
 /// Bytes that arrive in pieces.
 pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
@@ -55,6 +52,10 @@ impl Bodies {
         Self { upload, download }
     }
 
+    pub(super) fn set_download(&self, download: Download) {
+        *self.download.lock().unwrap_or_else(PoisonError::into_inner) = Some(download);
+    }
+
     /// What the operation has answered.
     #[must_use]
     pub fn take_download(&self) -> Option<Download> {
@@ -68,33 +69,5 @@ impl Bodies {
 impl fmt::Debug for Bodies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Bodies")
-    }
-}
-
-impl Call {
-    /// The body of the request: as large as a message for routes that send mail, else as any request.
-    ///
-    /// # Errors
-    /// In the shell.
-    pub fn upload(&self) -> Result<Bytes, Problem> {
-        Ok(self.bodies()?.upload.clone())
-    }
-
-    /// Answers with this instead of JSON.
-    ///
-    /// # Errors
-    /// In the shell.
-    pub fn download(&self, download: Download) -> Result<(), Problem> {
-        *self
-            .bodies()?
-            .download
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(download);
-        Ok(())
-    }
-
-    fn bodies(&self) -> Result<&Bodies, Problem> {
-        let bodies = self.bodies.as_ref();
-        bodies.ok_or_else(|| Problem::usage("this works only in the REST API"))
     }
 }

@@ -1,20 +1,16 @@
-//! Operations and how they are called.
+//! Operations and their entries in the table of all operations.
 
 use std::pin::Pin;
 
 use operations::{
     Command, Exit, HttpRoute, Level, Problem, Scope, Spec,
-    protocol::{self, Answer, Frame, Progress, to_line},
+    protocol::{self, Answer},
 };
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
-use tokio::sync::mpsc;
 
-use super::{AdminContext, Bodies, Caller};
-
-/// Parts of an answer that wait for a slow reader before the operation does.
-pub const WAITING_PARTS: usize = 16;
+use super::{AdminContext, Call};
 
 /// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and
 /// options.
@@ -126,79 +122,5 @@ impl Registered {
             produces: None,
         });
         self
-    }
-}
-
-/// One call of an operation.
-#[derive(Clone, Debug)]
-pub struct Call {
-    /// Who calls.
-    pub caller: Caller,
-    /// The command line, without passwords.
-    pub line: String,
-    /// Why, if a reason was given.
-    pub reason: Option<String>,
-    /// Whether a change is only to be checked.
-    pub is_dry_run: bool,
-    /// Where parts of a long answer go.
-    pub output: Output,
-    /// The bodies of a call over HTTP.
-    pub bodies: Option<Bodies>,
-}
-
-/// Where parts of an answer and progress reports go. It waits for slow readers, and so does the operation.
-#[derive(Clone, Debug)]
-pub struct Output(mpsc::Sender<String>);
-
-/// The client has closed the connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the client has gone")]
-pub struct Gone;
-
-impl Output {
-    /// An output and its reading end.
-    #[must_use]
-    pub fn channel() -> (Self, mpsc::Receiver<String>) {
-        let (sender, receiver) = mpsc::channel(WAITING_PARTS);
-        (Self(sender), receiver)
-    }
-
-    /// Sends a part of the answer; it has the type of the answer.
-    ///
-    /// # Errors
-    /// When the client has disconnected.
-    pub async fn part(&self, part: impl Serialize) -> Result<(), Gone> {
-        self.send(&Frame::Part(part)).await
-    }
-
-    /// Sends a part from a thread that may block.
-    ///
-    /// # Errors
-    /// As [`Self::part`].
-    pub fn part_blocking(&self, part: impl Serialize) -> Result<(), Gone> {
-        self.send_blocking(&Frame::Part(part))
-    }
-
-    /// Reports the progress of long work; a slow client misses some of it. Returns false when the client has gone.
-    pub fn progress(&self, what: &str, done: u64, total: Option<u64>) -> bool {
-        let what = what.to_owned();
-        drop(
-            self.0
-                .try_send(to_line(&Frame::<()>::Progress(Progress { what, done, total }))),
-        );
-        !self.0.is_closed()
-    }
-
-    async fn send(&self, frame: &Frame<impl Serialize>) -> Result<(), Gone> {
-        self.0.send(to_line(frame)).await.map_err(|_| Gone)
-    }
-
-    fn send_blocking(&self, frame: &Frame<impl Serialize>) -> Result<(), Gone> {
-        self.0.blocking_send(to_line(frame)).map_err(|_| Gone)
-    }
-
-    /// Waits until the client has gone.
-    pub async fn closed(&self) {
-        self.0.closed().await;
     }
 }

@@ -1,0 +1,119 @@
+//! One call of an operation: who makes it, and where a long answer goes.
+
+use bytes::Bytes;
+use operations::{
+    Command, Problem,
+    protocol::{Frame, Progress, Request, to_line},
+};
+use serde::Serialize;
+use tokio::sync::mpsc;
+
+use super::{Bodies, Caller, Download};
+
+/// Parts of an answer that wait for a slow reader before the operation has to wait.
+const WAITING_PARTS: usize = 16;
+
+/// One call of an operation.
+#[derive(Clone, Debug)]
+pub struct Call {
+    /// Who calls.
+    pub caller: Caller,
+    /// The command line, without passwords.
+    pub line: String,
+    /// Why, if a reason was given.
+    pub reason: Option<String>,
+    /// Whether a change is only to be checked.
+    pub is_dry_run: bool,
+    /// Where parts of a long answer go.
+    pub output: Output,
+    /// The bodies of a call over HTTP.
+    pub bodies: Option<Bodies>,
+}
+
+impl Call {
+    /// A call from the command line or the shell.
+    #[must_use]
+    pub fn of_request(command: &Command, request: &Request, caller: Caller, output: Output) -> Self {
+        Self {
+            caller,
+            line: command.line(&request.request, request.reason.as_deref(), request.dry_run),
+            reason: request.reason.clone(),
+            is_dry_run: request.dry_run,
+            output,
+            bodies: None,
+        }
+    }
+
+    /// The body of the request: as large as a message for routes that send mail, else as any request.
+    ///
+    /// # Errors
+    /// In the shell.
+    pub fn upload(&self) -> Result<Bytes, Problem> {
+        Ok(self.bodies()?.upload.clone())
+    }
+
+    /// Answers with this instead of JSON.
+    ///
+    /// # Errors
+    /// In the shell.
+    pub fn download(&self, download: Download) -> Result<(), Problem> {
+        self.bodies()?.set_download(download);
+        Ok(())
+    }
+
+    fn bodies(&self) -> Result<&Bodies, Problem> {
+        let bodies = self.bodies.as_ref();
+        bodies.ok_or_else(|| Problem::usage("this works only in the REST API"))
+    }
+}
+
+/// Where parts of an answer and progress reports go. It waits for slow readers, and so does the operation.
+#[derive(Clone, Debug)]
+pub struct Output(mpsc::Sender<String>);
+
+/// The client has closed the connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the client has disconnected")]
+pub struct Disconnected;
+
+impl Output {
+    /// An output and its reading end.
+    #[must_use]
+    pub fn channel() -> (Self, mpsc::Receiver<String>) {
+        let (sender, receiver) = mpsc::channel(WAITING_PARTS);
+        (Self(sender), receiver)
+    }
+
+    /// Sends a part of the answer; it has the type of the answer.
+    ///
+    /// # Errors
+    /// When the client has disconnected.
+    pub async fn part(&self, part: impl Serialize) -> Result<(), Disconnected> {
+        let line = to_line(&Frame::Part(part));
+        self.0.send(line).await.map_err(|_| Disconnected)
+    }
+
+    /// Sends a part from a thread that may block.
+    ///
+    /// # Errors
+    /// As [`Self::part`].
+    pub fn part_blocking(&self, part: impl Serialize) -> Result<(), Disconnected> {
+        let line = to_line(&Frame::Part(part));
+        self.0.blocking_send(line).map_err(|_| Disconnected)
+    }
+
+    /// Reports the progress of long work; a slow client misses some of it. Returns false when the client has disconnected.
+    pub fn progress(&self, what: &str, done: u64, total: Option<u64>) -> bool {
+        let what = what.to_owned();
+        drop(
+            self.0
+                .try_send(to_line(&Frame::<()>::Progress(Progress { what, done, total }))),
+        );
+        !self.0.is_closed()
+    }
+
+    /// Waits until the client has disconnected.
+    pub async fn closed(&self) {
+        self.0.closed().await;
+    }
+}

@@ -1,0 +1,36 @@
+//! Reads the files that commands name. The client does that, because the server may lack the permission.
+
+use std::{
+    fs::File,
+    io::{self, Read as _},
+};
+
+use anyhow::{Context as _, ensure};
+use operations::protocol::{MAX_REQUEST, Request};
+use serde_json::Value;
+
+use super::arguments::Invocation;
+
+/// The request with the text of its [input file](operations::Spec::input) instead of the file name.
+pub(super) fn request(invocation: &Invocation) -> anyhow::Result<Request> {
+    let (mut request, field) = (invocation.request.clone(), invocation.operation.spec.input);
+    if !field.is_empty() {
+        let content = read(request.request.get(field), MAX_REQUEST)?;
+        ensure!(content.len() < MAX_REQUEST, "the {field} is too large");
+        let text = String::from_utf8(content).with_context(|| format!("cannot read the {field}"))?;
+        request.request.insert(field.to_owned(), text.into());
+    }
+    Ok(request)
+}
+
+/// At most `limit` bytes of the file that an argument names, or of standard input if there is none or it is `-`.
+pub(super) fn read(argument: Option<&Value>, limit: usize) -> anyhow::Result<Vec<u8>> {
+    let (mut content, limit) = (Vec::new(), limit as u64);
+    match argument.and_then(Value::as_str) {
+        None | Some("-") => io::stdin().take(limit).read_to_end(&mut content)?,
+        Some(path) => File::open(path)
+            .and_then(|file| file.take(limit).read_to_end(&mut content))
+            .with_context(|| format!("cannot read {path}"))?,
+    };
+    Ok(content)
+}

@@ -1,0 +1,157 @@
+//! Prints the answer of an operation, as text or JSON, and its progress.
+
+use std::{
+    env,
+    io::{self, IsTerminal as _, Write as _},
+    time::{Duration, Instant},
+};
+
+use operations::{
+    Exit,
+    protocol::{End, Frame, Progress, join},
+    text::{self, Style},
+};
+use rustix::termios::tcgetwinsize;
+use serde_json::Value;
+
+use super::arguments::Invocation;
+
+/// How often progress is printed.
+const PROGRESS: Duration = Duration::from_millis(300);
+
+/// Prints an answer, in parts or at its end.
+pub(super) struct Printer<'i> {
+    invocation: &'i Invocation,
+    /// The title of an answer that replaces the screen.
+    title: Option<&'i str>,
+    /// Whether parts are printed as they come.
+    follows: bool,
+    has_heading: bool,
+    progress: Option<Instant>,
+    answer: Value,
+}
+
+impl<'i> Printer<'i> {
+    pub(super) fn new(invocation: &'i Invocation, title: Option<&'i str>) -> Self {
+        Self {
+            invocation,
+            title: title.filter(|_| io::stdout().is_terminal()),
+            follows: invocation.operation.spec.follows || invocation.request.request.contains_key("follow"),
+            has_heading: false,
+            progress: None,
+            answer: Value::Null,
+        }
+    }
+
+    pub(super) fn frame(&mut self, frame: Frame) -> io::Result<()> {
+        match frame {
+            Frame::Part(part) if self.follows => return self.follow(&part),
+            Frame::Part(part) => join(&mut self.answer, part),
+            Frame::Progress(progress) => return self.progress(&progress),
+            Frame::End(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Prints rows as they come: JSON objects one a line, or text with one heading.
+    fn follow(&mut self, part: &Value) -> io::Result<()> {
+        if self.invocation.is_json {
+            let rows = part.as_array().into_iter().flatten();
+            return rows.into_iter().try_for_each(|row| print(&format!("{row}\n")));
+        }
+        // The next rows may be wider, so columns are not fitted to the terminal.
+        let style = match style() {
+            Style::Terminal { colour, .. } => Style::Terminal {
+                width: usize::MAX,
+                colour,
+            },
+            Style::Plain => Style::Plain,
+        };
+        let schema = self.invocation.operation.answer();
+        let text = text::answer(part, &schema, style);
+        let rows = schema.get("items");
+        let is_table = rows.is_none_or(|rows| rows.get(text::RECORDS).is_none());
+        let text = match text.split_once('\n') {
+            Some((_, rows)) if self.has_heading && is_table && style != Style::Plain => rows,
+            _ => &text,
+        };
+        self.has_heading = true;
+        print(text)
+    }
+
+    /// Prints progress in one line of the terminal, which the next one replaces.
+    fn progress(&mut self, progress: &Progress) -> io::Result<()> {
+        let is_due = self.progress.is_none_or(|last| last.elapsed() >= PROGRESS);
+        let mut errors = io::stderr();
+        if !is_due || !errors.is_terminal() {
+            return Ok(());
+        }
+        self.progress = Some(Instant::now());
+        let Progress { what, done, total } = progress;
+        let total = total.map(|total| format!(" of {total}")).unwrap_or_default();
+        write!(errors, "\r\u{1b}[K{what}: {done}{total}")
+    }
+
+    pub(super) fn end(mut self, end: End) -> anyhow::Result<Exit> {
+        if self.progress.is_some() {
+            eprint!("\r\u{1b}[K");
+        }
+        let is_json = self.invocation.is_json;
+        if let Some(message) = end.error {
+            if is_json {
+                let error = serde_json::json!({"error": message, "exit": end.exit});
+                print(&format!("{error}\n"))?;
+            }
+            eprintln!("angarium: {message}");
+            return Ok(end.exit);
+        }
+        let last = end.answer.unwrap_or_default();
+        if self.follows {
+            self.follow(&last)?;
+            return Ok(end.exit);
+        }
+        join(&mut self.answer, last);
+        if is_json {
+            print(&format!("{}\n", self.answer))?;
+            return Ok(end.exit);
+        }
+        let text = match self.answer.as_f64() {
+            // Without an exponent, which not all tools read.
+            Some(number) => format!("{number}\n"),
+            None => text::answer(&self.answer, &self.invocation.operation.answer(), style()),
+        };
+        let Some(title) = self.title else {
+            print(&text)?;
+            if let Some(next) = self.answer.get("next").filter(|next| next.is_string()) {
+                let mut more = self.invocation.clone();
+                more.request.request.insert("after".to_owned(), next.clone());
+                // On standard error, because scripts read rows from standard output.
+                eprintln!("there may be more: {}", more.line());
+            }
+            return Ok(end.exit);
+        };
+        let rows = tcgetwinsize(io::stdout()).map_or(24, |size| usize::from(size.ws_row));
+        let lines: Vec<&str> = text.lines().take(rows.saturating_sub(3)).collect();
+        print(&format!("\u{1b}[H\u{1b}[2J{title}\n\n{}\n", lines.join("\n")))?;
+        Ok(end.exit)
+    }
+}
+
+fn print(text: &str) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    out.write_all(text.as_bytes())?;
+    out.flush()
+}
+
+/// The style for standard output.
+fn style() -> Style {
+    let out = io::stdout();
+    if !out.is_terminal() {
+        return Style::Plain;
+    }
+    let width = tcgetwinsize(&out).map_or(0, |size| usize::from(size.ws_col));
+    Style::Terminal {
+        width: if width == 0 { 80 } else { width },
+        colour: env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
+    }
+}
