@@ -64,6 +64,10 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if name.is_some_and(|name| name == "sendmail") {
         arguments.insert(1, "sendmail".into());
     }
+    // clap removes a leading `--`, after which sendmail would take a recipient that begins with a dash for an option.
+    if matches!(arguments.as_slice(), [_, command, next, ..] if command == "sendmail" && next == "--") {
+        arguments.insert(2, "--".into());
+    }
     let first = arguments.get(1).and_then(|first| first.to_str());
     let matches = arguments::of_program(Arguments::command(), first).get_matches_from(&arguments);
     run_matches(&matches).unwrap_or_else(|why| match why.downcast_ref::<ConfigErrors>() {

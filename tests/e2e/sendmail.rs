@@ -35,6 +35,8 @@ async fn users_send_as_the_account_of_their_name() -> Result<()> {
     shell
         .run(&format!("alias add {user}@example.org alice@example.org"))
         .await?;
+    let (code, why) = sendmail(&["--", "-t"], CRON).await?;
+    assert!(code == 67 && why.contains("-t@"), "{code}: {why}");
     // As Debian's cron does it.
     let sent = sendmail(&["-i", "-FCronDaemon", "-B8BITMIME", "-oem", &user], CRON).await?;
     assert_eq!(sent, (0, String::new()));
