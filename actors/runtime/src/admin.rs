@@ -20,5 +20,5 @@ pub use self::{
     caller::{Caller, Reach},
     change::{Change, Changed, Notes},
     context::{AdminContext, RunningServices},
-    operation::{Operation, Registered},
+    operation::{Operation, OperationFuture, Registered},
 };

@@ -273,7 +273,7 @@ pub async fn execute(
             }
         }
         let call = Call::of_request(&command, &request, caller, output.clone());
-        (operation.run)(context, &call, Value::Object(request.request)).await
+        operation.start(context, &call, &request.request)?.await
     };
     match run.await {
         Ok((exit, answer)) => End::of(exit, answer),

@@ -235,6 +235,7 @@ fn is_logo(image: &[u8]) -> bool {
 
 /// Download the logo of a domain
 #[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
 pub struct LogoShow(BrandingShow);
 
 impl Operation for LogoShow {
@@ -252,6 +253,7 @@ impl Operation for LogoShow {
 
 /// Remove the logo of a domain
 #[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
 pub struct LogoRemove(BrandingShow);
 
 impl Operation for LogoRemove {

@@ -295,6 +295,7 @@ impl Operation for DomainVerify {
 
 /// Forget a pending domain
 #[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
 pub struct DomainWithdraw(DomainVerify);
 
 impl Operation for DomainWithdraw {

@@ -120,6 +120,7 @@ impl Operation for TenantUsage {
 
 /// Show what a tenant has used on each day, as CSV
 #[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
 pub struct TenantUsageCsv(TenantUsage);
 
 impl Operation for TenantUsageCsv {

@@ -63,7 +63,7 @@ impl Call {
     }
 }
 
-impl Change<'_> {
+impl<'c> Change<'c> {
     /// Sets the command that undoes it.
     #[must_use]
     pub fn undone_by(mut self, undo: impl Into<String>) -> Self {
@@ -89,10 +89,19 @@ impl Change<'_> {
     ///
     /// # Errors
     /// What `apply` returns, which is recorded; or that the change cannot be recorded, and is not made.
-    pub async fn make<A: Send + 'static>(
+    pub fn make<A: Send + 'static>(
+        self,
+        context: &'c AdminContext,
+        apply: impl Future<Output = Result<A, Problem>> + Send + 'static,
+    ) -> BoxFuture<'c, Result<Changed<A>, Problem>> {
+        self.make_typed(context, Box::pin(apply)).boxed()
+    }
+
+    /// Generic only over the answer, which most changes have in common.
+    async fn make_typed<A: Send + 'static>(
         self,
         context: &AdminContext,
-        apply: impl Future<Output = Result<A, Problem>> + Send + 'static,
+        apply: BoxFuture<'static, Result<A, Problem>>,
     ) -> Result<Changed<A>, Problem> {
         let apply = Box::pin(apply.map_ok(|answer| Box::new(answer) as AnyValue));
         let Changed { receipt, answer } = self.make_boxed(context, apply).boxed().await?;

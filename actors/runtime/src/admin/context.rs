@@ -9,12 +9,17 @@ use std::{
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use config::{Config, Explained};
+use futures_util::future::BoxFuture;
 use message::{id::TenantId, time::Timestamp};
 use operations::Problem;
 use store::store::Store;
 use supervision::Running;
 
-use crate::{clock::Clock, node::Node};
+use crate::{
+    blocking_pool::{AnyValue, unbox},
+    clock::Clock,
+    node::Node,
+};
 
 /// What an operation may use. Copies share everything.
 #[derive(Clone)]
@@ -141,12 +146,23 @@ impl AdminContext {
     ///
     /// # Errors
     /// What the reading returns, or that it panicked.
-    pub async fn read<T: Send + 'static, E: Into<Problem> + Send + 'static>(
+    pub fn read<T: Send + 'static, E: Into<Problem>>(
         &self,
         read: impl FnOnce(&Store) -> Result<T, E> + Send + 'static,
-    ) -> Result<T, Problem> {
-        self.node.read(read).await?.map_err(Into::into)
+    ) -> BoxFuture<'_, Result<T, Problem>> {
+        typed(self.read_boxed(Box::new(|store| Ok(Box::new(read(store).map_err(Into::into)?)))))
     }
+
+    /// Not generic, so that the program has it once, not for each read of each operation.
+    fn read_boxed(&self, read: BoxedRead) -> BoxFuture<'_, Result<AnyValue, Problem>> {
+        Box::pin(async { self.node.read(read).await? })
+    }
+}
+
+type BoxedRead = Box<dyn FnOnce(&Store) -> Result<AnyValue, Problem> + Send>;
+
+fn typed<T: 'static>(read: BoxFuture<'_, Result<AnyValue, Problem>>) -> BoxFuture<'_, Result<T, Problem>> {
+    Box::pin(async { Ok(unbox(read.await?)?) })
 }
 
 impl Deref for AdminContext {

@@ -1,19 +1,18 @@
 //! Operations and their entries in the table of all operations.
 
-use std::pin::Pin;
-
+use futures_util::future::BoxFuture;
 use operations::{
     Command, Exit, HttpRoute, Level, Problem, Scope, Spec,
     protocol::{self, Answer},
 };
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{AdminContext, Call};
 
 /// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and
-/// options.
+/// options. One that wraps the request of another needs `#[serde(transparent)]`.
 pub trait Operation: DeserializeOwned + JsonSchema + Send + 'static {
     /// Its words, effect and permissions.
     const SPEC: Spec;
@@ -40,11 +39,15 @@ pub struct Registered {
     pub command: Command,
     /// Its place in the REST API, if it has one.
     pub route: Option<HttpRoute>,
-    /// Runs it with a request as JSON.
-    pub run: for<'a> fn(&'a AdminContext, &'a Call, Value) -> OperationFuture<'a>,
+    start: for<'a> fn(
+        &'a AdminContext,
+        &'a Call,
+        &Map<String, Value>,
+    ) -> serde_json::Result<OperationFuture<'a>>,
 }
 
-type OperationFuture<'a> = Pin<Box<dyn Future<Output = Result<(Exit, Answer), Problem>> + Send + 'a>>;
+/// An operation in progress.
+pub type OperationFuture<'a> = BoxFuture<'a, Result<(Exit, Answer), Problem>>;
 
 impl Registered {
     /// The entry of an operation.
@@ -53,15 +56,28 @@ impl Registered {
         Self {
             command: Command::of::<O, O::Answer>(const { &O::SPEC }),
             route: None,
-            run: |context, call, request| {
-                Box::pin(async move {
-                    let request: O =
-                        serde_json::from_value(request).map_err(|error| Problem::usage(error.to_string()))?;
+            // This exists once for each operation. For an owned `Value`, serde would add code for arrays and for dropping it.
+            start: |context, call, request| {
+                let request = O::deserialize(request)?;
+                Ok(Box::pin(async move {
                     let answer = request.run(context, call).await?;
                     Ok((O::exit(&answer), protocol::answer(&answer)?))
-                })
+                }))
             },
         }
+    }
+
+    /// Parses a request. The operation runs when the result is awaited.
+    ///
+    /// # Errors
+    /// When a field is missing or has a wrong value.
+    pub fn start<'a>(
+        &self,
+        context: &'a AdminContext,
+        call: &'a Call,
+        request: &Map<String, Value>,
+    ) -> Result<OperationFuture<'a>, Problem> {
+        (self.start)(context, call, request).map_err(|error| Problem::usage(error.to_string()))
     }
 
     /// With a route for GET.

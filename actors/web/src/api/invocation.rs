@@ -21,7 +21,7 @@ use operations::{
     protocol::{Frame, join},
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use runtime::admin::{Bodies, Call, Caller, Download, Output, Reach};
+use runtime::admin::{Bodies, Call, Caller, Download, OperationFuture, Output, Reach};
 use serde_json::{Map, Value};
 
 use super::{
@@ -118,10 +118,13 @@ impl Invocation {
         if let Some(address) = account.filter(|_| is_mail) {
             record_mail_access(client, &call, &endpoint, &address).await?;
         }
-        let given = short_fields(&endpoint, &fields);
-        let running = (endpoint.operation.run)(&client.context, &call, fields.into());
-        let answered = collect(running, parts, page).await;
-        let answered = answered.map_err(|problem| name_field(problem, &given))?;
+        let running = endpoint.operation.start(&client.context, &call, &fields);
+        // The operation has its own copy of the content, which may be a whole message.
+        for content in endpoint.fields.iter().filter(|field| field.has_format(TEXT)) {
+            fields.remove(&content.name);
+        }
+        let answered = async { collect(running?, parts, page).await };
+        let answered = answered.await.map_err(|problem| name_field(problem, &fields))?;
         // It may have waited for a message.
         if is_mail && endpoint.is_read() {
             client.credential.current().ok_or_else(revoked)?;
@@ -237,7 +240,7 @@ impl MailAccesses {
 
 /// Joins the parts of an answer. A list is ended as soon as the page is full.
 async fn collect(
-    mut running: impl Future<Output = Result<(Exit, operations::protocol::Answer), Problem>> + Unpin,
+    mut running: OperationFuture<'_>,
     mut parts: tokio::sync::mpsc::Receiver<String>,
     mut page: Option<PageCollector>,
 ) -> Result<Answered, Problem> {
@@ -267,16 +270,8 @@ async fn collect(
     ))
 }
 
-/// The fields of a request without long content.
-fn short_fields(endpoint: &Endpoint, fields: &Map<String, Value>) -> Vec<(String, Value)> {
-    let short = endpoint.fields.iter().filter(|field| !field.has_format(TEXT));
-    short
-        .filter_map(|field| Some((field.name.clone(), fields.get(&field.name)?.clone())))
-        .collect()
-}
-
 /// The error for a word that cannot be parsed begins with this word, in quotes.
-fn name_field(problem: Problem, given: &[(String, Value)]) -> Problem {
+fn name_field(problem: Problem, given: &Map<String, Value>) -> Problem {
     let is_quoted = |word: &str| problem.message.starts_with(&format!("{word:?}"));
     match given.iter().find(|(_, value)| words(value).any(is_quoted)) {
         Some((name, _)) if matches!(problem.kind, ProblemKind::Usage) && problem.field.is_none() => {
