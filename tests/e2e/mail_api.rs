@@ -92,3 +92,15 @@ async fn newest(api: &Http, list: &str) -> Result<String> {
 fn letter(subject: &str) -> String {
     format!("From: Ann <ann@client.example>\r\nSubject: {subject}\r\n\r\nA body.\r\n")
 }
+
+#[tokio::test]
+async fn mail_commands_of_the_shell_are_audited_without_their_arguments() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut shell = node.shell().await?;
+    shell.run("mail list alice@example.org --search salary").await?;
+    let receipts = column(&shell.run("audit list").await?["items"], "receipt");
+    let entry = shell.run(&format!("audit show {}", receipts[0])).await?;
+    assert_eq!(entry["what"], "use the mail of alice@example.org (mail:read)");
+    assert_eq!(entry["line"], "mail list");
+    node.stop().await
+}

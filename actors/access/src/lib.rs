@@ -3,6 +3,7 @@
 //! There is no actor. The directory has the records in memory, and the rights of a credential are worked out from its current
 //! snapshot at every use, so that a change applies to the next request.
 
+mod audit;
 mod credential;
 pub mod link;
 mod rights;
@@ -22,6 +23,7 @@ use store::{
 };
 
 pub use self::{
+    audit::audit_mail_access,
     credential::{Credential, CredentialSecret, Presented},
     rights::check_rank,
     role::{GrantDetails, RoleName},

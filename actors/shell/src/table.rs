@@ -12,8 +12,9 @@ use directory::{
     suppressions::*,
 };
 use limits::operations::{BanAdd, BanList, BanRemove};
+use message::EmailAddress;
 use operations::{
-    Level, Problem,
+    Effect, Level, Problem,
     Scope::*,
     Server, Spec,
     protocol::{Answer, End, Frame, Request},
@@ -236,49 +237,62 @@ pub static OPERATIONS: &[Registered] = &[
     of::<CrashShow>().get("/crashes/{crash}", ServerRead, Level::Server),
 ];
 
-/// Whether a field of an operation holds content, such as a script.
-pub(crate) fn is_content(operation: &str, name: &str) -> bool {
-    let named = OPERATIONS
-        .iter()
-        .filter(|known| known.command.spec.name == operation);
-    named
-        .flat_map(|known| known.command.request_fields())
-        .any(|field| field.name == name && field.has_format(operations::command::TEXT))
+fn find(name: &str) -> Option<&'static Registered> {
+    OPERATIONS.iter().find(|known| known.command.spec.name == name)
 }
 
-/// Runs what is requested. The role, the state of the server and the password are checked here, for all operations.
+/// Whether a field of an operation holds content, such as a script.
+pub(crate) fn is_content(operation: &str, name: &str) -> bool {
+    let mut fields = find(operation).into_iter().flat_map(|it| it.command.fields());
+    fields.any(|field| field.name == name && field.has_format(operations::command::TEXT))
+}
+
+/// Runs a request. The role, the state of the server and the password are checked here, for all operations.
 pub async fn execute(
+    context: &AdminContext,
+    caller: Caller,
+    request: Request,
+    output: &Output,
+) -> End<Answer> {
+    run(context, caller, request, output)
+        .await
+        .unwrap_or_else(End::from)
+}
+
+async fn run(
     context: &AdminContext,
     caller: Caller,
     mut request: Request,
     output: &Output,
-) -> End<Answer> {
-    let run = async {
-        let name = &request.operation;
-        let operation = OPERATIONS
-            .iter()
-            .find(|operation| operation.command.spec.name == name)
-            .ok_or_else(|| Problem::usage(format!("there is no operation {name:?}")))?;
-        let (command, spec) = (operation.command, operation.command.spec);
-        if caller.role < spec.role {
-            return Err(Problem::not_allowed(format!("{name} is only for administrators")));
-        }
-        if spec.server == Server::Running {
-            context.running()?;
-        }
-        if let Some(field) = command.secret_for(&request.request) {
-            let secret = request.request.entry(&field.name).or_insert("".into());
-            if *secret == "" && !request.dry_run {
-                return Err(Problem::usage(format!("no {} was given", field.name)));
-            }
-        }
-        let call = Call::of_request(&command, &request, caller, output.clone());
-        operation.start(context, &call, &request.request)?.await
-    };
-    match run.await {
-        Ok((exit, answer)) => End::of(exit, answer),
-        Err(problem) => problem.into(),
+) -> Result<End<Answer>, Problem> {
+    let name = &request.operation;
+    let operation = find(name).ok_or_else(|| Problem::usage(format!("there is no operation {name:?}")))?;
+    let (command, spec) = (operation.command, operation.command.spec);
+    if caller.role < spec.role {
+        return Err(Problem::not_allowed(format!("{name} is only for administrators")));
     }
+    if spec.server == Server::Running {
+        context.running()?;
+    }
+    // An operation that only reads does so in a dry run, too.
+    request.dry_run &= spec.effect != Effect::Reads;
+    if let Some(field) = command.secret_for(&request.request) {
+        let secret = request.request.entry(&field.name).or_insert("".into());
+        if *secret == "" && !request.dry_run {
+            return Err(Problem::usage(format!("no {} was given", field.name)));
+        }
+    }
+    let call = Call::of_request(&command, &request, caller, output.clone());
+    let running = operation.start(context, &call, &request.request)?;
+    // These write no entries of their own, because the REST API lets owners use them, too.
+    if let Some(route) = operation.route.filter(|_| name.starts_with("mail "))
+        && let Some(Value::String(address)) = request.request.get("address")
+    {
+        let address = EmailAddress::parse_utf8(address)?;
+        access::audit_mail_access(context, &call, name, &address, route.scope).await?;
+    }
+    let (exit, answer) = running.await?;
+    Ok(End::of(exit, answer))
 }
 
 /// List values of a format that begin with this text, for completion
@@ -360,7 +374,7 @@ async fn first_column(context: &AdminContext, call: &Call, request: Request) -> 
 mod tests {
     use std::collections::BTreeSet;
 
-    use operations::{Effect, Role, command::Field};
+    use operations::{Role, command::Field};
 
     use super::*;
 

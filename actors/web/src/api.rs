@@ -9,6 +9,7 @@ mod input;
 mod invocation;
 mod limits;
 mod lines;
+mod mail_access;
 mod openapi;
 mod pages;
 
@@ -28,8 +29,9 @@ use self::{
     endpoints::{Endpoints, Resource, Target},
     idempotency::{IdempotencyKey, RunningKeys},
     input::Input,
-    invocation::{Invocation, MailAccesses},
+    invocation::Invocation,
     limits::RequestLimits,
+    mail_access::MailAccesses,
 };
 use crate::{
     Site, events,

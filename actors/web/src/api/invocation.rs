@@ -1,20 +1,13 @@
 //! The one place where a request over HTTP becomes a call of an operation: scope, tenant and rank are checked here.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
-};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{
     StatusCode,
     header::{CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, ETAG},
 };
-use message::{
-    address::{DomainName, EmailAddress},
-    id::AccountId,
-};
+use message::address::{DomainName, EmailAddress};
 use operations::{
     Exit, Level, Problem, ProblemKind, Scopes,
     command::TEXT,
@@ -35,9 +28,6 @@ use crate::http::{self, JSON, Response};
 /// Fields with an address or a domain that the caller must be responsible for.
 const OBJECT_FIELDS: [&str; 4] = ["domain", "address", "new_address", "identity"];
 
-/// How long one entry of the audit log stands for the use of another's mail.
-const MAIL_ACCESS_PERIOD: Duration = Duration::from_hours(1);
-
 /// An operation with its request.
 pub(super) struct Invocation {
     pub(super) endpoint: Arc<Endpoint>,
@@ -49,12 +39,6 @@ pub(super) enum Answered {
     Json(Exit, String),
     File(Download),
 }
-
-/// When the use of another's mail was written to the audit log, by credential, account and scope.
-#[derive(Default)]
-pub(super) struct MailAccesses(Mutex<HashMap<MailAccess, Instant>>);
-
-type MailAccess = (String, AccountId, &'static str);
 
 impl Invocation {
     pub(super) async fn respond(self, client: &ApiClient) -> Result<Response, Problem> {
@@ -116,7 +100,8 @@ impl Invocation {
             bodies: Some(bodies.clone()),
         };
         if let Some(address) = account.filter(|_| is_mail) {
-            record_mail_access(client, &call, &endpoint, &address).await?;
+            let accesses = &client.api()?.mail_accesses;
+            Box::pin(accesses.record(client, &call, &endpoint, &address)).await?;
         }
         let running = endpoint.operation.start(&client.context, &call, &fields);
         // The operation has its own copy of the content, which may be a whole message.
@@ -190,52 +175,6 @@ fn includes(reach: &Reach, word: &str) -> bool {
     reach.level() >= Level::Tenant
         || EmailAddress::parse_utf8(word).is_ok_and(|address| reach.has_address(&address))
         || domain().is_ok_and(|domain| reach.has_domain(&domain))
-}
-
-/// Writes to the audit log, once an hour, that somebody uses the mail of another account. If that fails, so does the request.
-async fn record_mail_access(
-    client: &ApiClient,
-    call: &Call,
-    endpoint: &Endpoint,
-    address: &EmailAddress,
-) -> Result<(), Problem> {
-    if client.credential.is_made_by(address) {
-        return Ok(());
-    }
-    let account = directory::accounts::find(&client.context, address).await?;
-    let (recorded, scope) = (&client.api()?.mail_accesses, endpoint.route.scope.name());
-    let access = (client.credential.id.clone(), account.id, scope);
-    if call.is_dry_run || recorded.is_recent(&access) {
-        return Ok(());
-    }
-    let change = call
-        .change(format!("use the mail of {address} ({scope})"))
-        .touching(0);
-    change
-        .make(&client.context.of_tenant(Some(account.tenant)), async { Ok(()) })
-        .await?;
-    recorded.add(access);
-    Ok(())
-}
-
-impl MailAccesses {
-    fn lock(&self) -> MutexGuard<'_, HashMap<MailAccess, Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn is_recent(&self, access: &MailAccess) -> bool {
-        self.lock()
-            .get(access)
-            .is_some_and(|at| at.elapsed() < MAIL_ACCESS_PERIOD)
-    }
-
-    fn add(&self, access: MailAccess) {
-        let mut recorded = self.lock();
-        if recorded.len() == recorded.capacity() {
-            recorded.retain(|_, at| at.elapsed() < MAIL_ACCESS_PERIOD);
-        }
-        recorded.insert(access, Instant::now());
-    }
 }
 
 /// Joins the parts of an answer. A list is ended as soon as the page is full.

@@ -1,0 +1,26 @@
+//! Records in the audit log that somebody uses the mail of another person.
+
+use message::EmailAddress;
+use operations::{Problem, Scope};
+use runtime::admin::{AdminContext, Call};
+
+/// Writes an entry that the tenant of the account sees, too. It has only the name of the operation: subjects and search terms
+/// do not belong in the audit log.
+///
+/// # Errors
+/// When there is no such account, or the entry cannot be written. The mail must not be used then.
+pub async fn audit_mail_access(
+    context: &AdminContext,
+    call: &Call,
+    operation: &str,
+    address: &EmailAddress,
+    scope: Scope,
+) -> Result<(), Problem> {
+    let account = directory::accounts::find(context, address).await?;
+    let context = context.of_tenant(Some(account.tenant));
+    let mut call = call.clone();
+    operation.clone_into(&mut call.line);
+    let change = call.change(format!("use the mail of {address} ({scope})"));
+    change.touching(0).make(&context, async { Ok(()) }).await?;
+    Ok(())
+}

@@ -1,0 +1,55 @@
+//! The use of another person's mail is written to the audit log once an hour, because programs ask for mail all the time.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use message::{AccountId, EmailAddress};
+use operations::Problem;
+use runtime::admin::Call;
+
+use super::{ApiClient, endpoints::Endpoint};
+
+const PERIOD: Duration = Duration::from_hours(1);
+
+/// When the last entry was written.
+#[derive(Default)]
+pub(super) struct MailAccesses(Mutex<HashMap<MailAccess, Instant>>);
+
+/// Credential, account and scope.
+type MailAccess = (String, AccountId, &'static str);
+
+impl MailAccesses {
+    /// Writes an entry if one is due. If that fails, so does the request.
+    pub(super) async fn record(
+        &self,
+        client: &ApiClient,
+        call: &Call,
+        endpoint: &Endpoint,
+        address: &EmailAddress,
+    ) -> Result<(), Problem> {
+        if call.is_dry_run || client.credential.is_made_by(address) {
+            return Ok(());
+        }
+        let (directory, scope) = (&client.site.logins.directory, endpoint.route.scope);
+        let account = directory.snapshot().account(&address.lookup_key());
+        let key = account.map(|account| (client.credential.id.clone(), account, scope.name()));
+        let last = key.as_ref().and_then(|key| self.lock().get(key).copied());
+        if last.is_some_and(|at| at.elapsed() < PERIOD) {
+            return Ok(());
+        }
+        access::audit_mail_access(&client.context, call, endpoint.name(), address, scope).await?;
+        let mut recorded = self.lock();
+        if recorded.len() == recorded.capacity() {
+            recorded.retain(|_, at| at.elapsed() < PERIOD);
+        }
+        recorded.extend(key.map(|key| (key, Instant::now())));
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<MailAccess, Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
