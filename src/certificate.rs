@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::{self, Read as _},
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::Arc,
@@ -15,7 +14,7 @@ use connection::{
     listener::table::TlsFiles,
     tls::{Certificate, Certificates, RootCertStore, TlsSettings, Validity, roots},
 };
-use runtime::clock::Clock;
+use runtime::{clock::Clock, file::read_file};
 use store::disk::write_file;
 
 /// Protocol names in ALPN (RFC 7301). There is no registered name for SMTP; Exim uses these, too.
@@ -102,7 +101,7 @@ pub fn contents(config: &Config) -> BTreeMap<String, [u8; 32]> {
         files.push((format!("listeners.{name}.client_ca"), &listener.client_ca));
     }
     let hash = |(setting, file): (String, &Option<PathBuf>)| {
-        let content = read_file(file.as_ref()?).ok()?;
+        let content = read_file(file.as_ref()?, MAX_FILE).ok()?;
         Some((setting, *blake3::hash(&content).as_bytes()))
     };
     files.into_iter().filter_map(hash).collect()
@@ -167,23 +166,7 @@ fn read_pair(section: &str, certificate: &Path, key: &Path) -> anyhow::Result<Ce
 }
 
 fn read_setting(setting: &str, file: &Path) -> anyhow::Result<Vec<u8>> {
-    read_file(file).with_context(|| format!("{setting}: cannot read {}", file.display()))
-}
-
-/// Reads a file of limited size. A pipe is an error, because it could block all further reloads.
-fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let error = |kind, message: &str| Err(io::Error::new(kind, message));
-    if !fs::metadata(path)?.is_file() {
-        return error(io::ErrorKind::InvalidInput, "not a file");
-    }
-    let mut content = Vec::new();
-    fs::File::open(path)?
-        .take(MAX_FILE + 1)
-        .read_to_end(&mut content)?;
-    match content.len() as u64 > MAX_FILE {
-        true => error(io::ErrorKind::FileTooLarge, "larger than 1 MiB"),
-        false => Ok(content),
-    }
+    read_file(file, MAX_FILE).with_context(|| format!("{setting}: cannot read {}", file.display()))
 }
 
 fn client_roots(name: &str, listener: &Listener) -> anyhow::Result<Option<Arc<RootCertStore>>> {
@@ -261,11 +244,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pipes_directories_and_what_is_too_large_are_errors() {
+    fn pipes_directories_and_large_files_are_errors() {
         let dir = tempfile::tempdir().unwrap();
         let whole = dir.path().join("whole");
         fs::write(&whole, vec![b'x'; MAX_FILE as usize]).unwrap();
-        assert_eq!(read_file(&whole).unwrap().len() as u64, MAX_FILE);
+        assert_eq!(read_setting("tls.key", &whole).unwrap().len() as u64, MAX_FILE);
         let larger = dir.path().join("larger");
         fs::write(&larger, vec![b'x'; MAX_FILE as usize + 1]).unwrap();
         let pipe = dir.path().join("pipe");
@@ -277,9 +260,9 @@ mod tests {
             &dir.path().to_path_buf(),
             &dir.path().join("none"),
         ] {
-            assert!(read_file(path).is_err(), "{}", path.display());
+            assert!(read_setting("tls.key", path).is_err(), "{}", path.display());
         }
-        assert!(read_file(Path::new("/dev/zero")).is_err());
+        assert!(read_setting("tls.key", Path::new("/dev/zero")).is_err());
     }
 
     #[test]

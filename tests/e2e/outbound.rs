@@ -369,6 +369,8 @@ async fn decisions_about_mail_are_shown_without_sending_it() -> Result<()> {
         .ask(&format!("whatif --from {ALICE} --to {FRIEND} {}", file.display()))
         .await?;
     assert_eq!(forged.exit, 1);
+    let device = format!("whatif --to {ALICE} /dev/null");
+    shell.refused(&device, "not a file").await?;
     assert_eq!(shell.run("queue list").await?["items"], serde_json::json!([]));
     node.stop().await
 }

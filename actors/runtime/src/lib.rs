@@ -9,6 +9,7 @@ pub mod admin;
 pub mod blocking_pool;
 pub mod clock;
 pub mod events;
+pub mod file;
 pub mod id_generator;
 pub mod inspect;
 pub mod log_levels;

@@ -1,6 +1,6 @@
 //! `whatif`: what the server would do with a message.
 
-use std::{fs, path::PathBuf};
+use std::{io::ErrorKind, path::PathBuf};
 
 use auth::Login;
 use bytes::Bytes;
@@ -9,7 +9,10 @@ use directory::{Directory, DirectorySnapshot, Resolution};
 use message::address::{EmailAddress, ReversePath};
 use operations::{Exit, Problem, Server, Spec};
 use queue::remote::pool::ConnectionPool;
-use runtime::admin::{AdminContext, Arg, Call, Operation};
+use runtime::{
+    admin::{AdminContext, Arg, Call, Operation},
+    file::read_file,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use smtp_server::direct::{DirectMail, ListenerParts, Refused, with_crlf};
@@ -67,7 +70,7 @@ impl Operation for WhatIf {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Decisions, Problem> {
         if self.to.is_empty() {
-            return Err(Problem::usage("who is the recipient? --to ADDRESS"));
+            return Err(Problem::usage("--to is required"));
         }
         let from = self.from.map_or(ReversePath::Null, |from| from.0);
         let config = context.config();
@@ -144,13 +147,10 @@ fn login(directory: &DirectorySnapshot, from: &ReversePath) -> Option<Login> {
 /// Reads a message, whose lines may end as is usual on this system.
 async fn read(context: &AdminContext, path: PathBuf, limit: u64) -> Result<Bytes, Problem> {
     let read = move |_: &_| {
-        let failed = |why| Problem::failed(format!("cannot read {}: {why}", path.display()));
-        if fs::metadata(&path).map_err(failed)?.len() > limit {
-            return Err(Problem::failed(
-                "the message is larger than smtp.max_message_size",
-            ));
-        }
-        fs::read(&path).map_err(failed)
+        read_file(&path, limit).map_err(|why| match why.kind() {
+            ErrorKind::FileTooLarge => Problem::failed("the message is larger than smtp.max_message_size"),
+            _ => Problem::failed(format!("cannot read {}: {why}", path.display())),
+        })
     };
     Ok(with_crlf(&context.read(read).await?).into())
 }
