@@ -1,33 +1,84 @@
 //! Health checks and metrics over HTTP. Off unless `http.bind` has an address.
+//!
+//! [`branch`] starts the same acceptor as that of any listener, and the actor in `readiness`. Each connection is a task that
+//! runs `endpoints`. Bans and the connection limit of the server do not apply, and the branch stops after the listeners, so a
+//! server that is overloaded or draining still answers.
 
-pub mod acceptor;
-pub mod readiness;
+mod endpoints;
+mod readiness;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use config::Config;
-use connection::listener::socket::ListeningSocket;
+use connection::listener::{
+    acceptor::{Acceptor, AcceptorConfig, Connect, MakeConfig},
+    connection_limit::ConnectionLimit,
+    proxy::Proxies,
+    refusal::RefusalReplies,
+    socket::ListeningSocket,
+};
 use runtime::{admin::AdminContext, reload::Switch};
 use supervision::{Restart, Strategy, Supervisor, child};
+use telemetry::{HTTP_CONNECTIONS_CUT, HTTP_CONNECTIONS_REFUSED};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+use self::{endpoints::HealthEndpoints, readiness::Readiness};
 
 /// The supervisor of the HTTP actors. Many restarts are allowed: no other part of the server depends on them.
 #[must_use]
 pub fn branch(context: &AdminContext, sockets: &HttpSockets) -> Supervisor {
     let node = context.node.clone();
-    let (readiness, address) =
-        child::<readiness::Readiness>("readiness", Restart::Permanent, move |_| node.clone());
-    let (context, sockets) = (context.clone(), sockets.clone());
-    let (acceptor, _) =
-        child::<acceptor::HttpAcceptor>("acceptor", Restart::Permanent, move |_| acceptor::Args {
-            sockets: sockets.clone(),
-            context: context.clone(),
-            readiness: address.clone(),
-        });
+    let (readiness, address) = child::<Readiness>("readiness", Restart::Permanent, move |_| node.clone());
+    let endpoints = HealthEndpoints {
+        context: context.clone(),
+        readiness: address,
+    };
+    let (sockets, limit) = (sockets.clone(), ConnectionLimit::new(0));
+    let make_config: MakeConfig = Arc::new(move |settings| {
+        Some(AcceptorConfig {
+            sockets: sockets.open(),
+            connect: connect(endpoints.clone(), limit.clone(), settings.of()),
+            proxies: Proxies::in_networks(&[]),
+            limits: None,
+            replies: RefusalReplies::default(),
+        })
+    });
+    let (acceptor, _) = child::<Acceptor>("acceptor", Restart::Permanent, move |_| Arc::clone(&make_config));
     Supervisor::new("http", Strategy::OneForOne)
         .intensity(1_000, Duration::from_secs(60))
         .child(readiness)
         .child(acceptor)
+}
+
+/// Starts the tasks of connections. When the acceptor drops this, at a reload or its end, they have `server.drain_deadline` left.
+fn connect(endpoints: HealthEndpoints, limit: ConnectionLimit, config: &Config) -> Connect {
+    limit.resize(config.http.max_connections as usize);
+    let (time_limit, drain_deadline) = (config.http.timeout, config.server.drain_deadline);
+    let in_use = watch::Sender::new(());
+    Arc::new(move |stream, _, _| {
+        let Some(permit) = limit.acquire() else {
+            HTTP_CONNECTIONS_REFUSED.count(1);
+            return Ok(());
+        };
+        let (endpoints, mut in_use) = (endpoints.clone(), in_use.subscribe());
+        tokio::spawn(async move {
+            let drained = async {
+                let _ = in_use.changed().await;
+                sleep(drain_deadline).await;
+            };
+            let is_cut = tokio::select! {
+                served = timeout(time_limit, endpoints.serve(stream)) => !matches!(served, Ok(Ok(()))),
+                () = drained => true,
+            };
+            HTTP_CONNECTIONS_CUT.count(is_cut.into());
+            drop(permit);
+        });
+        Ok(())
+    })
 }
 
 /// Connections that the kernel queues for the acceptor.
@@ -74,7 +125,7 @@ impl HttpSockets {
         unused.for_each(|open| open.socket.close());
     }
 
-    pub(crate) fn open(&self) -> Vec<ListeningSocket> {
+    fn open(&self) -> Vec<ListeningSocket> {
         self.0.load().iter().map(|open| open.socket.clone()).collect()
     }
 

@@ -1,11 +1,7 @@
-//! Readiness: tests whether the store commits, once for all requests that arrive at the same time.
+//! Tests whether the store commits. Requests that arrive during a test wait in the mailbox and share its result; there are at
+//! most `http.max_connections` of them.
 //!
-//! Owner:    /http (static, permanent)
-//! Accepts:  Msg::{Test, Tested}
-//! Calls:    the store
-//! Owns:     the requests that wait, and the last result
-//! On death: requests that wait get no answer
-//! Limits:   config.http.ready_timeout, VALID_FOR; the connection limit of HTTP limits how many can wait
+//! Supervised by `/http` (permanent). When it dies, waiting requests get 503.
 
 use std::time::Duration;
 
@@ -14,42 +10,28 @@ use message::id::CommandId;
 use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
-    command::{Command, Proposal, Sweep, SweepRows},
+    command::{Command, Sweep, SweepRows},
     key::SYSTEM_TENANT,
 };
 use supervision::{Actor, ActorError, Context, Reply};
-use tokio::{
-    task::JoinSet,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 /// How long a result is valid. The store is tested at most this often.
 const VALID_FOR: Duration = Duration::from_secs(1);
 
 /// Nothing if the store commits, or the reason why not.
-pub type TestResult = Result<(), String>;
+type TestResult = Result<(), String>;
 
-/// Its messages.
 #[derive(RactorMessage)]
-pub enum Msg {
-    /// Asks whether the store commits.
-    Test {
-        /// Receives the result.
-        reply: Reply<TestResult>,
-    },
-    /// A test has ended.
-    Tested(TestResult),
+pub(crate) enum Msg {
+    Test(Reply<TestResult>),
 }
 
-/// The actor.
-pub struct Readiness;
+pub(crate) struct Readiness;
 
-/// Its state.
-pub struct State {
+pub(crate) struct State {
     node: Node,
-    waiting: Vec<Reply<TestResult>>,
     last: Option<(Instant, TestResult)>,
-    running: JoinSet<()>,
 }
 
 impl Actor for Readiness {
@@ -59,69 +41,43 @@ impl Actor for Readiness {
     type State = State;
 
     async fn pre_start(_: &Context<Msg>, node: Node) -> Result<State, ActorError> {
-        Ok(State {
-            node,
-            waiting: Vec::new(),
-            last: None,
-            running: JoinSet::new(),
-        })
+        Ok(State { node, last: None })
     }
 
-    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        match msg {
-            Msg::Test { reply } => state.test(ctx, reply),
-            Msg::Tested(result) => state.tested(&result),
-        }
+    async fn handle(ctx: &Context<Msg>, Msg::Test(reply): Msg, state: &mut State) -> Result<(), ActorError> {
+        let limit = ctx.settings().of::<Config>().http.ready_timeout;
+        reply.send(state.test(limit).await);
         Ok(())
     }
 }
 
 impl State {
-    fn test(&mut self, ctx: &Context<Msg>, reply: Reply<TestResult>) {
+    async fn test(&mut self, limit: Duration) -> TestResult {
         if let Some((at, result)) = &self.last
             && at.elapsed() < VALID_FOR
         {
-            return reply.send(result.clone());
+            return result.clone();
         }
-        self.waiting.push(reply);
-        if self.waiting.len() > 1 {
-            return;
-        }
-        while self.running.try_join_next().is_some() {}
-        let (store, proposal, address) = (self.node.store.clone(), self.proposal(), ctx.address());
-        let limit = ctx.settings().of::<Config>().http.ready_timeout;
-        self.running.spawn(async move {
-            let started = Instant::now();
-            let result = match timeout(limit, store.propose(proposal)).await {
-                Ok(Ok(_)) => Ok(()),
-                Ok(Err(why)) => Err(format!("the store does not commit: {why}")),
-                Err(_) => Err("the store does not commit in time".to_owned()),
-            };
-            telemetry::HTTP_READINESS_TIME.took(started.elapsed());
-            let _ = address.cast(Msg::Tested(result));
-        });
+        let started = Instant::now();
+        let result = match timeout(limit, self.node.propose(self.command())).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(why)) => Err(format!("the store does not commit: {why}")),
+            Err(_) => Err("the store does not commit in time".to_owned()),
+        };
+        telemetry::HTTP_READINESS_TIME.took(started.elapsed());
+        telemetry::HTTP_READINESS_FAILED.count(result.is_err().into());
+        self.last = Some((Instant::now(), result.clone()));
+        result
     }
 
     /// The smallest command that is written and synced: it removes the result of a command that does not exist.
-    fn proposal(&self) -> Proposal {
-        let (id, unused): (CommandId, CommandId) = (self.node.ids.id(), self.node.ids.id());
-        let now = self.node.clock.timestamp();
-        let sweep = Sweep {
+    fn command(&self) -> Command {
+        let unused: CommandId = self.node.ids.id();
+        Command::Sweep(Sweep {
             tenant: SYSTEM_TENANT,
-            before: now + VALID_FOR,
+            before: self.node.clock.timestamp() + VALID_FOR,
             rows: SweepRows::Results(vec![unused]),
-        };
-        Proposal::new(id, now, Command::Sweep(sweep))
-    }
-
-    fn tested(&mut self, result: &TestResult) {
-        if result.is_err() {
-            telemetry::HTTP_READINESS_FAILED.count(1);
-        }
-        self.last = Some((Instant::now(), result.clone()));
-        self.waiting
-            .drain(..)
-            .for_each(|reply| reply.send(result.clone()));
+        })
     }
 }
 
@@ -130,6 +86,7 @@ mod tests {
     use std::sync::Arc;
 
     use supervision::{Address, Settings, alone};
+    use tokio::task::JoinSet;
 
     use super::*;
     use fixture::Fixture;
@@ -141,7 +98,7 @@ mod tests {
     }
 
     async fn test(readiness: &Address<Msg>) -> TestResult {
-        let result = readiness.call(Duration::from_secs(60), |reply| Msg::Test { reply });
+        let result = readiness.call(Duration::from_secs(60), Msg::Test);
         result.await.unwrap()
     }
 

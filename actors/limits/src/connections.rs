@@ -28,6 +28,7 @@ pub struct ListenerLimits {
 }
 
 /// Counts as an open connection of its address and network until it is dropped. Empty if the client has no limits.
+#[derive(Default)]
 pub struct AddressPermit(Option<(Arc<LimitsState>, Key, Key)>);
 
 impl Limits {

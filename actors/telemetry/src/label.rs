@@ -54,7 +54,6 @@ pub const CLASSES: &[&str] = &[
     "dmarc_reporter",
     "event_hub",
     "event_stream",
-    "http_acceptor",
     "imap_session",
     "indexer",
     "limits",

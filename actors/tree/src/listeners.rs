@@ -292,7 +292,7 @@ impl ListenerBranch {
             Some(AcceptorConfig {
                 connect: connect(&self.factory, config, listener, &open.security),
                 proxies: Proxies::in_networks(&listener.proxy_from),
-                limits: self.factory.shared.limits.listener(&self.name),
+                limits: Some(self.factory.shared.limits.listener(&self.name)),
                 replies,
                 sockets: open.sockets,
             })

@@ -40,8 +40,8 @@ pub struct AcceptorConfig {
     pub connect: Connect,
     /// Hosts that send a PROXY header first.
     pub proxies: Proxies,
-    /// Rate limits and bans.
-    pub limits: ListenerLimits,
+    /// Rate limits and bans; health checks have none.
+    pub limits: Option<ListenerLimits>,
     /// Replies to refused clients.
     pub replies: RefusalReplies,
 }
@@ -205,7 +205,8 @@ async fn read_proxy_header(
 
 /// Starts the session of a connection, or refuses it.
 fn connect(stream: TcpStream, peer: SocketAddr, config: &AcceptorConfig, refusals: &RefusalLog) {
-    let (stream, why) = match config.limits.admit(peer.ip()) {
+    let admitted = config.limits.as_ref().map(|limits| limits.admit(peer.ip()));
+    let (stream, why) = match admitted.transpose().map(Option::unwrap_or_default) {
         Err(why) => (stream, RefusalReason::Client(why)),
         Ok(permit) => {
             // Replies are written whole, so Nagle's algorithm would only delay them.
@@ -247,7 +248,7 @@ mod tests {
                     Ok(())
                 }),
                 proxies: Proxies::in_networks(&[]),
-                limits: limits.listener("mx"),
+                limits: Some(limits.listener("mx")),
                 replies: RefusalReplies {
                     too_busy: b"",
                     banned: b"",

@@ -15,7 +15,7 @@ use tokio::{net::TcpStream, time::Instant};
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// What a protocol replies to refused clients; complete lines.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct RefusalReplies {
     /// A connection limit or rate limit is reached.
     pub too_busy: &'static [u8],

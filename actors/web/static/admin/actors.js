@@ -19,7 +19,6 @@ export const CLASSES = {
   directory: ['index of domains and accounts', 'The index is read again from the store.'],
   dynamic_supervisor: ['started on demand', CHILDREN],
   event_hub: ['passes events to streams'],
-  http_acceptor: ['health and metrics'],
   imap_session: ['IMAP session', SESSION],
   indexer: ['writes the search index'],
   limits: ['rate limits and bans', 'At most a minute of counting is lost.'],
