@@ -17,7 +17,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use hyper::{
-    Method, StatusCode,
+    StatusCode,
     header::{ALLOW, CONTENT_TYPE, ETAG},
 };
 use operations::{Problem, ProblemKind, protocol::MAX_REQUEST};
@@ -63,41 +63,31 @@ struct ApiClient {
 }
 
 /// Answers a request whose path begins with [`PREFIX`].
-pub async fn respond(site: &Site, request: Request) -> Response {
-    let response = dispatch(site, request).await;
-    response.unwrap_or_else(|problem| http::problem(&problem))
-}
-
-async fn dispatch(site: &Site, mut request: Request) -> Result<Response, Problem> {
+pub(crate) async fn respond(site: &Site, mut request: Request) -> Result<Response, Problem> {
     let api = site.admin.service::<Api>()?;
     let endpoints = api.endpoints.get_or_init(|| Endpoints::new(site.operations));
     let path = request.head.uri.path().strip_prefix(PREFIX).unwrap_or_default();
-    let is_read = matches!(request.head.method, Method::GET | Method::HEAD);
+    let is_read = request.is_read();
     if path == "openapi.json" && is_read {
         let description = api.description.get_or_init(|| openapi::describe(endpoints));
         return Ok(http::whole(StatusCode::OK, JSON, description.clone()));
     }
     if path == "events" && is_read {
-        let credential = authenticate(site, &request).await?;
+        let credential = authenticate(site, &request)?;
         api.limits.admit(site, &credential)?;
         return Box::pin(events::respond(site, request, credential)).await;
     }
     let resource = endpoints.resource(path)?;
-    let Some(target) = resource.target(if is_read {
+    let method = if is_read {
         "GET"
     } else {
         request.head.method.as_str()
-    }) else {
-        let allowed = resource.methods().join(", ");
-        let mut response = http::problem(&Problem::new(
-            ProblemKind::WrongMethod,
-            format!("this path takes {allowed}"),
-        ));
-        http::set(&mut response, ALLOW, &allowed);
-        return Ok(response);
+    };
+    let Some(target) = resource.target(method) else {
+        return Ok(wrong_method(&resource));
     };
 
-    let credential = authenticate(site, &request).await?;
+    let credential = authenticate(site, &request)?;
     let mut admission = api.limits.admit(site, &credential)?;
     let mut context = site.admin.of_tenant(credential.caller.reach.tenant());
     context.node.reads = admission.threads();
@@ -130,6 +120,14 @@ async fn dispatch(site: &Site, mut request: Request) -> Result<Response, Problem
         }
     });
     change.await?
+}
+
+fn wrong_method(resource: &Resource) -> Response {
+    let allowed = resource.methods().join(", ");
+    let problem = Problem::new(ProblemKind::WrongMethod, format!("this path takes {allowed}"));
+    let mut response = http::problem(&problem);
+    http::set(&mut response, ALLOW, &allowed);
+    response
 }
 
 /// The context for the tenant that a path names.

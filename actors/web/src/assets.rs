@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use bytes::Bytes;
 use config::Network;
 use hyper::{
-    Method, StatusCode,
+    StatusCode,
     header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, VARY},
 };
 use operations::Problem;
@@ -27,11 +27,9 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
 
 /// Answers with a page or a file, or that there is none.
 pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, Problem> {
-    let not_found = || Problem::not_found("there is nothing at this path");
     let (settings, path) = (&site.config.web, request.head.uri.path());
     let prefix = settings.assets.as_ref().map_or(PREFIX, |_| DIRECTORY_PREFIX);
     let name = match path.strip_prefix(prefix).and_then(|rest| rest.strip_prefix('/')) {
-        _ if !matches!(request.head.method, Method::GET | Method::HEAD) => return Err(not_found()),
         Some(name) if is_file_name(name) => name,
         _ if path == "/api/v1/docs" => "api.html",
         _ if !is_console_page(path) => return Err(not_found()),
@@ -57,6 +55,10 @@ pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, 
         );
     }
     Ok(response)
+}
+
+pub(crate) fn not_found() -> Problem {
+    Problem::not_found("there is nothing at this path")
 }
 
 /// Whether it stays within the directory, and is not a page. Nothing is decoded.

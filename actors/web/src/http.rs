@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
-    StatusCode,
+    Method, StatusCode,
     body::Frame,
     header::{CONTENT_TYPE, HeaderValue, IntoHeaderName, RETRY_AFTER, WWW_AUTHENTICATE},
     http::request::Parts,
@@ -54,13 +54,24 @@ impl Request {
         form_urlencoded::parse(self.head.uri.query().unwrap_or_default().as_bytes())
     }
 
-    /// Whether the body has this media type.
-    #[must_use]
-    pub fn has_type(&self, wanted: &str) -> bool {
-        let given = self
-            .header("content-type")
-            .and_then(|value| value.split(';').next());
-        given.is_some_and(|given| given.trim().eq_ignore_ascii_case(wanted))
+    /// The host without its port, in lower case.
+    pub(crate) fn host(&self) -> String {
+        let host = self.authority().and_then(|it| it.split(':').next());
+        host.unwrap_or_default().to_ascii_lowercase()
+    }
+
+    pub(crate) fn is_read(&self) -> bool {
+        matches!(self.head.method, Method::GET | Method::HEAD)
+    }
+
+    /// Checks the media type of the body.
+    pub(crate) fn require_type(&self, wanted: &str) -> Result<(), Problem> {
+        let given = self.header("content-type").and_then(|it| it.split(';').next());
+        if given.is_some_and(|given| given.trim().eq_ignore_ascii_case(wanted)) {
+            return Ok(());
+        }
+        let why = format!("the body needs Content-Type: {wanted}");
+        Err(Problem::new(ProblemKind::WrongType, why))
     }
 
     /// The length of the body, if the client has announced it.
@@ -127,6 +138,11 @@ pub fn set(response: &mut Response, name: impl IntoHeaderName, value: &str) {
     }
 }
 
+/// The error for a field of a request. `why` continues a sentence that begins with its name.
+pub(crate) fn invalid(name: &str, why: &str) -> Problem {
+    Problem::usage(format!("{name} {why}")).in_field(name)
+}
+
 /// The response for an error (RFC 9457).
 #[must_use]
 pub fn problem(problem: &Problem) -> Response {
@@ -163,8 +179,7 @@ pub fn problem_with(problem: &Problem, answer: Option<Value>) -> Response {
 }
 
 /// The status of an error, and the name of its type.
-#[must_use]
-pub fn classify(problem: &Problem) -> (StatusCode, &'static str) {
+fn classify(problem: &Problem) -> (StatusCode, &'static str) {
     const CONFLICT: (StatusCode, &str) = (StatusCode::CONFLICT, "conflict");
     const UNAVAILABLE: (StatusCode, &str) = (StatusCode::SERVICE_UNAVAILABLE, "unavailable");
     const INTERNAL: (StatusCode, &str) = (StatusCode::INTERNAL_SERVER_ERROR, "internal");

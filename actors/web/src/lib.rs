@@ -1,7 +1,12 @@
 //! The web listener: REST, events, log-in and the console.
+//!
+//! [`listener`] runs connections and passes each [`http::Request`] to [`router`], which is the place to start reading. Its
+//! handlers are [`api`] (operations as REST), [`login`] (sessions and tokens), `assets` (the console, from `static/`),
+//! `autoconfig` (settings for mail programs), `branding` and [`discovery`]. [`events`] has the streams that the API starts.
 
 pub mod api;
 mod assets;
+mod autoconfig;
 mod branding;
 pub mod discovery;
 pub mod events;

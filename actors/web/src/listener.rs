@@ -9,7 +9,7 @@ mod activity;
 mod exchange;
 mod transport;
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use connection::{
@@ -18,6 +18,7 @@ use connection::{
 };
 use futures_util::future::BoxFuture;
 use message::id::ConnectionId;
+use operations::Problem;
 use ractor_cluster_derive::RactorMessage;
 use supervision::{Actor, ActorError, Context, Drained, Dynamic, Inspection, Reply, Settings};
 use tokio::time::Instant;
@@ -27,6 +28,9 @@ use crate::{
     Site,
     http::{Request, Response},
 };
+
+/// How long a connection that is closing waits for its client.
+const GRACE: Duration = Duration::from_secs(2);
 
 const UNAVAILABLE: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
@@ -39,7 +43,7 @@ pub const REFUSALS: RefusalReplies = RefusalReplies {
 };
 
 /// Answers requests.
-pub type Handler = fn(&Site, Request) -> BoxFuture<'_, Response>;
+pub type Handler = fn(&Site, Request) -> BoxFuture<'_, Result<Response, Problem>>;
 
 /// What the connections of a listener share.
 pub struct WebListener {

@@ -20,7 +20,7 @@ use crate::{
     http::{self, Request, Response},
 };
 
-/// Where the paths of [`handle`] begin.
+/// Where the paths of [`respond`] begin.
 const PATH: &str = "/api/v1/session";
 
 /// When a client whose address is throttled may try again.
@@ -30,7 +30,7 @@ const RETRY: Duration = Duration::from_secs(60);
 ///
 /// # Errors
 /// When there is no valid one, or another site has made the browser send the request.
-pub async fn authenticate(site: &Site, request: &Request) -> Result<Credential, Problem> {
+pub(crate) fn authenticate(site: &Site, request: &Request) -> Result<Credential, Problem> {
     if !request.head.headers.contains_key("authorization") {
         let secret = Cookie::SESSION.of(request);
         let secret = secret.ok_or_else(|| Problem::unauthorized("log in, or send a bearer token"))?;
@@ -85,22 +85,12 @@ fn refuse(site: &Site, peer: SocketAddr, mechanism: &str, account: &str, reason:
     Problem::unauthorized(reason)
 }
 
-/// Whether [`handle`] answers a path.
-#[must_use]
-pub fn has_path(path: &str) -> bool {
-    path.strip_prefix(PATH)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
 /// Answers a request for `/api/v1/session` or a path below it.
-///
-/// # Errors
-/// Why it is refused.
-pub async fn handle(site: &Site, mut request: Request) -> Result<Response, Problem> {
+pub(crate) async fn respond(site: &Site, mut request: Request) -> Result<Response, Problem> {
     let (method, uri) = (request.head.method.clone(), request.head.uri.clone());
     let (request, has_oidc) = (&mut request, site.config.oidc.issuer.is_some());
     match (method.as_str(), uri.path().strip_prefix(PATH).unwrap_or_default()) {
-        ("GET", "") => match authenticate(site, request).await {
+        ("GET", "") => match authenticate(site, request) {
             Err(_) if parameter(request, "optional") == "true" => Ok(http::json(&Value::Null)),
             credential => Ok(http::json(&describe(site, &credential?))),
         },

@@ -78,7 +78,7 @@ async fn start(home: &Home, max_connections: usize) -> Result<(Http, Running)> {
             logins,
         })
         .into(),
-        handler: |_, request| Box::pin(respond(request)),
+        handler: |_, request| Box::pin(async { Ok(respond(request).await) }),
         connections,
         limit: ConnectionLimit::new(max_connections),
     };

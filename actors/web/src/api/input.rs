@@ -9,7 +9,7 @@ use operations::{
 use serde_json::{Map, Value};
 
 use super::endpoints::{Endpoint, Resource};
-use crate::http::{JSON, Request};
+use crate::http::{JSON, Request, invalid};
 
 /// Values in a JSON body. Parsed, one takes up to 40 times the bytes of its text.
 const MAX_VALUES: usize = 10_000;
@@ -53,7 +53,9 @@ impl Input {
             Kind::Switch => word.parse::<bool>().map_or(word.into(), Value::from),
             Kind::Number => word.parse::<u64>().map_or(word.into(), Value::from),
             // Proxies log URLs.
-            Kind::Text(Some(format)) if format == PASSWORD => return Err(wrong(name, "must be in the body")),
+            Kind::Text(Some(format)) if format == PASSWORD => {
+                return Err(invalid(name, "must be in the body"));
+            }
             Kind::Choice(_) | Kind::Text(_) => word.into(),
         };
         match self.fields.get_mut(name) {
@@ -74,7 +76,7 @@ impl Input {
     ) -> Result<(), Problem> {
         if let Some(media_type) = endpoint.route.consumes {
             self.upload = body;
-            return need_type(request, media_type);
+            return request.require_type(media_type);
         }
         let mut members = json_object(request, &body)?.into_iter();
         members.try_for_each(|(name, value)| self.add(&name, value))
@@ -83,9 +85,9 @@ impl Input {
     fn add(&mut self, name: &str, value: Value) -> Result<(), Problem> {
         match (name, value) {
             ("dry_run", Value::Bool(is_dry_run)) => self.is_dry_run |= is_dry_run,
-            ("dry_run", _) => return Err(wrong(name, "must be true or false")),
+            ("dry_run", _) => return Err(invalid(name, "must be true or false")),
             ("reason", Value::String(reason)) => self.reason = Some(reason),
-            _ if self.fields.contains_key(name) => return Err(wrong(name, "is given twice")),
+            _ if self.fields.contains_key(name) => return Err(invalid(name, "is given twice")),
             (_, value) => drop(self.fields.insert(name.to_owned(), value)),
         }
         Ok(())
@@ -107,7 +109,7 @@ impl Input {
                 Value::Array(values) if field.is_many => {
                     values.iter().try_for_each(|value| check_type(field, value))?
                 }
-                _ if field.is_many => return Err(wrong(name, "must be a list")),
+                _ if field.is_many => return Err(invalid(name, "must be a list")),
                 value => check_type(field, value)?,
             }
         }
@@ -116,7 +118,7 @@ impl Input {
             Some(value) => value == "" || value.as_array().is_some_and(Vec::is_empty),
         };
         match fields.iter().filter(|field| field.is_required).find(is_missing) {
-            Some(field) => Err(wrong(&field.name, "is required")),
+            Some(field) => Err(invalid(&field.name, "is required")),
             None => Ok(()),
         }
     }
@@ -135,8 +137,8 @@ fn field<'f>(fields: &'f [Field], name: &str) -> Result<&'f Field, Problem> {
         let known: Vec<&str> = fields.iter().map(|field| field.name.as_str()).collect();
         let name: String = name.chars().take(64).collect();
         match known.is_empty() {
-            true => wrong(&name, "is unknown; this request has no fields"),
-            false => wrong(&name, &format!("is unknown; the fields are {}", known.join(", "))),
+            true => invalid(&name, "is unknown; this request has no fields"),
+            false => invalid(&name, &format!("is unknown; the fields are {}", known.join(", "))),
         }
     })
 }
@@ -151,21 +153,7 @@ fn check_type(field: &Field, value: &Value) -> Result<(), Problem> {
         Kind::Text(_) if !value.is_string() && !value.is_object() => "a string",
         _ => return Ok(()),
     };
-    Err(wrong(&field.name, &format!("must be {expected}")))
-}
-
-pub(super) fn wrong(name: &str, why: &str) -> Problem {
-    Problem::usage(format!("{name} {why}")).in_field(name)
-}
-
-fn need_type(request: &Request, media_type: &str) -> Result<(), Problem> {
-    match request.has_type(media_type) {
-        true => Ok(()),
-        false => Err(Problem::new(
-            ProblemKind::WrongType,
-            format!("the body needs Content-Type: {media_type}"),
-        )),
-    }
+    Err(invalid(&field.name, &format!("must be {expected}")))
 }
 
 /// The members of a JSON body, which may be empty.
@@ -173,7 +161,7 @@ pub(super) fn json_object(request: &Request, body: &[u8]) -> Result<Map<String, 
     if body.is_empty() {
         return Ok(Map::new());
     }
-    need_type(request, JSON)?;
+    request.require_type(JSON)?;
     if count_values(body) > MAX_VALUES {
         return Err(Problem::new(
             ProblemKind::TooLarge,

@@ -51,10 +51,10 @@ impl Invocation {
         Ok(match self.run(client).await? {
             Answered::File(download) => file(download),
             Answered::Json(exit, answer) if exit == Exit::DONE || is_read => {
-                let tag = format!("\"{:.32}\"", blake3::hash(answer.as_bytes()).to_hex().as_str());
+                let hash = is_read.then(|| blake3::hash(answer.as_bytes()).to_hex());
                 let mut response = http::whole(status, JSON, Bytes::from(answer));
-                if is_read {
-                    http::set(&mut response, ETAG, &tag);
+                if let Some(hash) = hash {
+                    http::set(&mut response, ETAG, &format!("\"{:.32}\"", hash.as_str()));
                 }
                 response
             }

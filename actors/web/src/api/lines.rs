@@ -15,11 +15,11 @@ use store::{read::audit, record::audit::AuditOutcome};
 use super::{
     ApiClient,
     endpoints::Endpoints,
-    input::{Input, json_object, wrong},
+    input::{Input, json_object},
     invocation::{Answered, Invocation},
     openapi::answer_schema,
 };
-use crate::http::{self, Request, Response};
+use crate::http::{self, Request, Response, invalid};
 
 /// How the answer to a command line is printed.
 const STYLE: Style = Style::Terminal {
@@ -34,7 +34,7 @@ pub(super) async fn command(client: &ApiClient, request: &Request, body: &[u8]) 
         .get("line")
         .and_then(Value::as_str)
         .filter(|_| body.len() == 1);
-    let line = line.ok_or_else(|| wrong("line", "is required, and is the only field"))?;
+    let line = line.ok_or_else(|| invalid("line", "is required, and is the only field"))?;
     let mut invocation = parse(client.endpoints()?, line)?;
     invocation.input.add_query(&[], request)?;
     let schema = answer_schema(&invocation.endpoint);

@@ -6,7 +6,7 @@ use operations::{
 };
 use serde_json::{Map, Value, json};
 
-use super::input::wrong;
+use crate::http::invalid;
 
 /// Items of a page if no number is given, and at most.
 const DEFAULT_LIMIT: u64 = 100;
@@ -82,7 +82,7 @@ impl Paging {
             .and_then(|limit| limit.as_u64())
             .unwrap_or(DEFAULT_LIMIT);
         if !(1..=MAX_LIMIT).contains(&limit) {
-            return Err(wrong("limit", &format!("must be between 1 and {MAX_LIMIT}")));
+            return Err(invalid("limit", &format!("must be between 1 and {MAX_LIMIT}")));
         }
         let mut start = 0_u32;
         if matches!(self, Self::Position { .. })
@@ -90,7 +90,7 @@ impl Paging {
         {
             start = after
                 .parse()
-                .map_err(|_| wrong("after", "must be the value of next in a page"))?;
+                .map_err(|_| invalid("after", "must be the value of next in a page"))?;
         }
         let needed = match self {
             Self::Own => Some(limit),

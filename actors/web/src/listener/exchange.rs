@@ -3,7 +3,6 @@
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    panic::AssertUnwindSafe,
     sync::Arc,
 };
 
@@ -16,14 +15,13 @@ use hyper::{
     header::{self, HeaderName, HeaderValue},
 };
 use operations::{Problem, ProblemKind};
-use supervision::{Actor as _, ActorError, Address};
+use supervision::{Actor as _, ActorError, Address, catching};
 use telemetry::{WEB_REQUESTS_ANSWERED, WEB_REQUESTS_FAILED, WEB_REQUESTS_REFUSED, WEB_REQUESTS_TIME};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    Msg, State, WebConnection,
+    GRACE, Msg, State, WebConnection,
     activity::{WatchedBody, with_time_limit},
-    transport::GRACE,
 };
 use crate::{
     Site,
@@ -129,25 +127,24 @@ async fn handle(
     if site.logins.limits.is_banned(request.peer.ip()) {
         return Err(Problem::not_allowed("your address is banned"));
     }
-    // A request that waits for news must not delay a shutdown. One that changes something is finished.
+    // A request that waits for mail must not delay a shutdown. One that changes something is finished.
     let is_read = request.head.method.is_safe();
+    let mut handler = (state.listener.handler)(site, request);
     let handled = tokio::select! {
         biased;
-        handled = AssertUnwindSafe((state.listener.handler)(site, request)).catch_unwind() => handled,
+        handled = catching(handler.as_mut()) => handled,
         () = state.activity.draining().then(|()| sleep(GRACE)), if is_read => {
             return Err(Problem::new(ProblemKind::Unavailable, "the listener is closing"));
         }
     };
-    let panic = match handled {
-        Ok(response) => return Ok(response),
+    let why = match handled {
+        Ok(response) => return response,
         Err(panic) => panic,
     };
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    let why = text.or(panic.downcast_ref().copied()).unwrap_or("no message");
     // A call, because the actor may still be starting.
     let _ = actor
         .call(WebConnection::START_LIMIT, |reply| {
-            Msg::Panicked(why.to_owned(), reply)
+            Msg::Panicked(why.clone(), reply)
         })
         .await;
     Err(ActorError::because(why).into())

@@ -29,7 +29,7 @@ use tokio::{
 };
 use tokio_rustls::{LazyConfigAcceptor, rustls::server::Acceptor, server::TlsStream};
 
-use super::{Msg, State, exchange};
+use super::{GRACE, Msg, State, exchange};
 
 /// The largest header of a request, and the most output that waits for a response, in bytes.
 const MAX_BUFFER: u32 = 32 << 10;
@@ -39,8 +39,6 @@ const MAX_STREAMS: u32 = 100;
 const MAX_RESETS: usize = 100;
 /// Bytes of bodies that a client of HTTP/2 may send ahead.
 const WINDOW: u32 = 256 << 10;
-/// How long a connection that is to end waits for its client.
-pub(super) const GRACE: Duration = Duration::from_secs(2);
 /// How long input is discarded after the last response.
 const LINGER: Duration = Duration::from_secs(10);
 

@@ -43,7 +43,7 @@ struct LoginForm(Value);
 
 impl LoginForm {
     async fn read(request: &mut Request) -> Result<Self, Problem> {
-        browser::require_json(request)?;
+        request.require_type(http::JSON)?;
         let body = serde_json::from_slice(&request.read(MAX_BODY).await?);
         body.map(Self)
             .map_err(|why| Problem::new(ProblemKind::Malformed, format!("the body is not JSON: {why}")))
@@ -55,7 +55,7 @@ impl LoginForm {
             .get(name)
             .and_then(Value::as_str)
             .filter(|text| !text.is_empty());
-        text.ok_or_else(|| Problem::usage(format!("{name} is required, as a string")).in_field(name))
+        text.ok_or_else(|| http::invalid(name, "is required, as a string"))
     }
 }
 
@@ -149,8 +149,8 @@ struct OwnRequest {
 }
 
 impl OwnRequest {
-    async fn of(site: &Site, request: &Request) -> Result<Self, Problem> {
-        let credential = authenticate(site, request).await?;
+    fn of(site: &Site, request: &Request) -> Result<Self, Problem> {
+        let credential = authenticate(site, request)?;
         let owner = credential.caller.account.filter(|_| credential.is_session());
         let owner = owner
             .ok_or_else(|| Problem::not_allowed("this needs a log-in with the password of an account"))?;
@@ -175,7 +175,7 @@ impl OwnRequest {
         request: &mut Request,
         field: &str,
     ) -> Result<(Self, LoginForm), Problem> {
-        let own = Self::of(site, request).await?;
+        let own = Self::of(site, request)?;
         let form = LoginForm::read(request).await?;
         let name = LoginName::new(&own.call.caller.name, None);
         if check_password(site, request, &name, form.text(field)?).await? != Some(own.owner.1) {
@@ -199,7 +199,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
         .await
         .map_err(|why| invalid(why.message))?;
     // Hashing takes time, in which an administrator may have set another password.
-    authenticate(site, request).await?;
+    authenticate(site, request)?;
     let (at, set) = (
         context.clone(),
         SetPassword {
@@ -221,7 +221,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
 
 /// Nothing is stored before the user sends the secret back with a code.
 pub(super) async fn propose_totp(site: &Site, request: &Request) -> Result<Response, Problem> {
-    let own = OwnRequest::of(site, request).await?;
+    let own = OwnRequest::of(site, request)?;
     let (secret, issuer) = (totp::new_secret(), &site.config.server.hostname);
     let name = utf8_percent_encode(&own.call.caller.name, NON_ALPHANUMERIC);
     let uri = format!("otpauth://totp/{issuer}:{name}?secret={secret}&issuer={issuer}");

@@ -5,7 +5,7 @@ use hyper::{
     StatusCode,
     header::{COOKIE, HeaderValue, LOCATION, SET_COOKIE},
 };
-use operations::{Problem, ProblemKind};
+use operations::Problem;
 
 use crate::http::{self, JSON, Request, Response};
 
@@ -90,19 +90,9 @@ pub(super) fn check_forgery(request: &Request) -> Result<(), Problem> {
         ));
     }
     if has("content-type") || has("transfer-encoding") || request.length().is_some_and(|length| length > 0) {
-        return require_json(request);
+        return request.require_type(JSON);
     }
     Ok(())
-}
-
-pub(super) fn require_json(request: &Request) -> Result<(), Problem> {
-    match request.has_type(JSON) {
-        true => Ok(()),
-        false => Err(Problem::new(
-            ProblemKind::WrongType,
-            "the body must be application/json",
-        )),
-    }
 }
 
 pub(super) fn redirect(location: &str, mut response: Response) -> Response {
