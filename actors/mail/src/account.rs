@@ -13,7 +13,7 @@ use message::{
     AccountId, EmailAddress, MailboxId, TenantId,
     mailbox::{Flags, MailboxName},
 };
-use operations::{Problem, ProblemKind};
+use operations::Problem;
 use runtime::{
     admin::{AdminContext, Word},
     node::Node,
@@ -162,6 +162,6 @@ pub(crate) fn no_message() -> Problem {
 pub(crate) fn unreadable(why: ImapError) -> Problem {
     match why {
         ImapError::Expunged => no_message(),
-        _ => Problem::new(ProblemKind::Unavailable, "a message cannot be read"),
+        _ => Problem::unavailable("a message cannot be read"),
     }
 }

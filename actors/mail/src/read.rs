@@ -227,10 +227,10 @@ pub struct MailRaw {
 }
 
 impl Operation for MailRaw {
-    const SPEC: Spec = Spec {
-        is_hidden: true,
-        ..Spec::read("mail raw").on(Server::Running).administrators()
-    };
+    const SPEC: Spec = Spec::read("mail raw")
+        .on(Server::Running)
+        .administrators()
+        .hidden();
     type Answer = ();
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {
@@ -257,10 +257,10 @@ pub struct MailPart {
 }
 
 impl Operation for MailPart {
-    const SPEC: Spec = Spec {
-        is_hidden: true,
-        ..Spec::read("mail part").on(Server::Running).administrators()
-    };
+    const SPEC: Spec = Spec::read("mail part")
+        .on(Server::Running)
+        .administrators()
+        .hidden();
     type Answer = ();
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {

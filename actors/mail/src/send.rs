@@ -63,10 +63,9 @@ pub struct SentMail {
 }
 
 impl Operation for MailSendRaw {
-    const SPEC: Spec = Spec {
-        is_hidden: true,
-        ..Spec::permanent("mail send-raw", "sent mail cannot be recalled").on(Server::Running)
-    };
+    const SPEC: Spec = Spec::permanent("mail send-raw", "sent mail cannot be recalled")
+        .on(Server::Running)
+        .hidden();
     type Answer = SentMail;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<SentMail, Problem> {

@@ -320,10 +320,7 @@ const SOURCES: [(&str, &str); 10] = [
 ];
 
 impl Operation for Complete {
-    const SPEC: Spec = Spec {
-        is_hidden: true,
-        ..Spec::read("complete").argument("beginning")
-    };
+    const SPEC: Spec = Spec::read("complete").argument("beginning").hidden();
     type Answer = Vec<String>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<String>, Problem> {

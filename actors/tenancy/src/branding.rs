@@ -206,10 +206,7 @@ pub struct LogoSet {
 }
 
 impl Operation for LogoSet {
-    const SPEC: Spec = Spec {
-        is_hidden: true,
-        ..Spec::permanent("domain logo set", "the old logo is not kept")
-    };
+    const SPEC: Spec = Spec::permanent("domain logo set", "the old logo is not kept").hidden();
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
@@ -239,10 +236,7 @@ fn is_logo(image: &[u8]) -> bool {
 pub struct LogoShow(BrandingShow);
 
 impl Operation for LogoShow {
-    const SPEC: Spec = Spec {
-        is_hidden: true,
-        ..Spec::read("domain logo show")
-    };
+    const SPEC: Spec = Spec::read("domain logo show").hidden();
     type Answer = ();
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {

@@ -11,7 +11,7 @@ use std::{
 
 use directory::{Directory, DirectorySnapshot};
 use message::id::{AccountId, Id};
-use operations::{Problem, ProblemKind};
+use operations::Problem;
 use queue::events::EventTypes;
 use runtime::{
     admin::{Reach, Word as _},
@@ -69,7 +69,7 @@ pub(crate) async fn respond(
     let (interest, path) = read_query(&request, &credential, &directory.snapshot())?;
     let (response, transport) = transport::accept(&mut request)?;
     let EventStreams { hub, streams } = site.admin.service()?;
-    let unavailable = || Problem::new(ProblemKind::Unavailable, "no event stream can be started now");
+    let unavailable = || Problem::unavailable("no event stream can be started now");
     let subscribed = hub
         .call(CALL_LIMIT, |reply| hub::Msg::Subscribe(interest, reply))
         .await;

@@ -96,9 +96,7 @@ impl Request {
         }
         let mut whole = BytesMut::new();
         while let Some(piece) = self.body.get_mut().next().await {
-            let piece = piece.map_err(|why| {
-                Problem::new(ProblemKind::Malformed, format!("the body is incomplete: {why}"))
-            })?;
+            let piece = piece.map_err(|why| Problem::malformed(format!("the body is incomplete: {why}")))?;
             if whole.len() + piece.len() > limit {
                 return Err(too_large());
             }

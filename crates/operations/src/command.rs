@@ -112,6 +112,13 @@ impl Spec {
         Self { server, ..self }
     }
 
+    /// Left out of help and completion.
+    #[must_use]
+    pub const fn hidden(mut self) -> Self {
+        self.is_hidden = true;
+        self
+    }
+
     /// Only for administrators.
     #[must_use]
     pub const fn administrators(self) -> Self {

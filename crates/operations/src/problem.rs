@@ -107,13 +107,25 @@ impl Problem {
         Self::new(ProblemKind::Unauthorized, message)
     }
 
-    /// A rate limit was reached, for so long.
+    /// The request cannot be parsed.
+    #[must_use]
+    pub fn malformed(message: impl Into<String>) -> Self {
+        Self::new(ProblemKind::Malformed, message)
+    }
+
+    /// Nothing was changed, and it may work later.
+    #[must_use]
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(ProblemKind::Unavailable, message)
+    }
+
+    /// A rate limit was reached; the caller should wait for this time.
     #[must_use]
     pub fn too_many(message: impl Into<String>, wait: Duration) -> Self {
         Self::new(ProblemKind::TooMany(wait.as_secs_f64().ceil() as u64), message)
     }
 
-    /// The same about a field of the request.
+    /// Names the field of the request that is wrong.
     #[must_use]
     pub fn in_field(self, field: &str) -> Self {
         let field = Some(field.to_owned());

@@ -2,7 +2,7 @@
 
 use futures_util::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
 use message::id::ReceiptId;
-use operations::{Problem, ProblemKind, Receipt};
+use operations::{Problem, Receipt};
 use schemars::JsonSchema;
 use serde::Serialize;
 use store::{
@@ -149,10 +149,9 @@ impl<'c> Change<'c> {
         if let Err(why) = begun {
             tracing::error!(target: "angarium::audit", %why, "cannot write the audit log");
             if self.needs_record {
-                return Err(Problem::new(
-                    ProblemKind::Unavailable,
-                    format!("nothing was changed, because the audit log cannot be written: {why}"),
-                ));
+                return Err(Problem::unavailable(format!(
+                    "nothing was changed, because the audit log cannot be written: {why}"
+                )));
             }
         }
         // In a task, so that it is not cancelled with the client's connection; in a second one, so that a panic is recorded.

@@ -168,11 +168,10 @@ pub(super) fn json_object(request: &Request, body: &[u8]) -> Result<Map<String, 
             format!("the body may have at most {MAX_VALUES} values"),
         ));
     }
-    let malformed = |why| Problem::new(ProblemKind::Malformed, why);
     match serde_json::from_slice(body) {
         Ok(Value::Object(members)) => Ok(members),
-        Ok(_) => Err(malformed("the body must be a JSON object".to_owned())),
-        Err(why) => Err(malformed(format!("the body is not JSON: {why}"))),
+        Ok(_) => Err(Problem::malformed("the body must be a JSON object")),
+        Err(why) => Err(Problem::malformed(format!("the body is not JSON: {why}"))),
     }
 }
 

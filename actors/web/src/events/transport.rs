@@ -7,7 +7,7 @@ use data_encoding::BASE64;
 use futures_util::{SinkExt as _, StreamExt as _, future::BoxFuture, stream};
 use hyper::{StatusCode, header, upgrade::OnUpgrade};
 use hyper_util::rt::TokioIo;
-use operations::{Problem, ProblemKind};
+use operations::Problem;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use tokio::{
     sync::mpsc,
@@ -61,7 +61,7 @@ pub(super) fn accept(request: &mut Request) -> Result<(Response, Transport), Pro
     let (Some(upgrade), Some(key), Some("13")) = (upgrade, key, request.header("sec-websocket-version"))
     else {
         let why = "a WebSocket needs HTTP/1.1, Sec-WebSocket-Key and Sec-WebSocket-Version: 13";
-        return Err(Problem::new(ProblemKind::Malformed, why));
+        return Err(Problem::malformed(why));
     };
     let proof = digest(&SHA1_FOR_LEGACY_USE_ONLY, format!("{key}{KEY_SUFFIX}").as_bytes());
     let mut response = Response::default();

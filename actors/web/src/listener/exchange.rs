@@ -14,7 +14,7 @@ use hyper::{
     body::{Body as _, Incoming},
     header::{self, HeaderName, HeaderValue},
 };
-use operations::{Problem, ProblemKind};
+use operations::Problem;
 use supervision::{Actor as _, ActorError, Address, catching};
 use telemetry::{WEB_REQUESTS_ANSWERED, WEB_REQUESTS_FAILED, WEB_REQUESTS_REFUSED, WEB_REQUESTS_TIME};
 use tokio::time::{Instant, sleep};
@@ -134,7 +134,7 @@ async fn handle(
         biased;
         handled = catching(handler.as_mut()) => handled,
         () = state.activity.draining().then(|()| sleep(GRACE)), if is_read => {
-            return Err(Problem::new(ProblemKind::Unavailable, "the listener is closing"));
+            return Err(Problem::unavailable("the listener is closing"));
         }
     };
     let why = match handled {
@@ -155,18 +155,12 @@ fn check_header(request: &Request) -> Result<(), Problem> {
     let headers = &request.head.headers;
     let hosts = headers.get_all(header::HOST).iter().count();
     if hosts > 1 || (hosts == 0 && request.head.version == Version::HTTP_11) {
-        return Err(Problem::new(
-            ProblemKind::Malformed,
-            "there must be one Host field",
-        ));
+        return Err(Problem::malformed("there must be one Host field"));
     }
     let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
     let is_other = |coding: &HeaderValue| !coding.as_bytes().eq_ignore_ascii_case(b"chunked");
     if codings.next().is_some_and(is_other) || codings.next().is_some() {
-        return Err(Problem::new(
-            ProblemKind::Malformed,
-            "the only transfer coding is chunked",
-        ));
+        return Err(Problem::malformed("the only transfer coding is chunked"));
     }
     Ok(())
 }

@@ -46,7 +46,7 @@ impl LoginForm {
         request.require_type(http::JSON)?;
         let body = serde_json::from_slice(&request.read(MAX_BODY).await?);
         body.map(Self)
-            .map_err(|why| Problem::new(ProblemKind::Malformed, format!("the body is not JSON: {why}")))
+            .map_err(|why| Problem::malformed(format!("the body is not JSON: {why}")))
     }
 
     fn text(&self, name: &str) -> Result<&str, Problem> {
@@ -120,9 +120,7 @@ async fn check_password(
                 Ok(None)
             }
             Ok(PasswordResult::Throttled) => Err(Problem::too_many("too many failed log-ins", RETRY)),
-            Ok(PasswordResult::Busy) | Err(_) => {
-                Err(Problem::new(ProblemKind::Unavailable, "too many log-ins at once"))
-            }
+            Ok(PasswordResult::Busy) | Err(_) => Err(Problem::unavailable("too many log-ins at once")),
         }
     });
     checked
