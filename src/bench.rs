@@ -36,7 +36,7 @@ const RETRY: Duration = Duration::from_millis(50);
 
 /// How TLS starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Tls {
+pub enum TlsStart {
     /// With STARTTLS or STLS.
     Starttls,
     /// Immediately.
@@ -55,7 +55,7 @@ pub struct Load {
     /// Messages after which a session connects again.
     pub per_connection: Option<u32>,
     /// TLS, if it is used.
-    pub tls: Option<(Tls, Trust)>,
+    pub tls: Option<(TlsStart, Trust)>,
     /// User name and password.
     pub login: Option<(String, Secret)>,
     /// What the sessions do.
@@ -191,11 +191,11 @@ impl Load {
 async fn send(load: &Load, message: &Message, end: Instant, measured: &mut Measured) -> anyhow::Result<()> {
     let start = Instant::now();
     let mut smtp = match &load.tls {
-        Some((Tls::Implicit, trust)) => Smtp::connect_tls(load.to, trust).await?,
+        Some((TlsStart::Implicit, trust)) => Smtp::connect_tls(load.to, trust).await?,
         _ => Smtp::connect(load.to).await?,
     };
     smtp.hello().await?;
-    if let Some((Tls::Starttls, trust)) = &load.tls {
+    if let Some((TlsStart::Starttls, trust)) = &load.tls {
         smtp = smtp.start_tls(trust).await?;
     }
     if let Some((user, password)) = &load.login {
@@ -218,8 +218,8 @@ async fn send(load: &Load, message: &Message, end: Instant, measured: &mut Measu
 async fn read(load: &Load, end: Instant, measured: &mut Measured) -> anyhow::Result<()> {
     let start = Instant::now();
     let mut pop3 = match &load.tls {
-        Some((Tls::Implicit, trust)) => Pop3::connect_tls(load.to, trust).await?,
-        Some((Tls::Starttls, trust)) => Pop3::connect(load.to).await?.start_tls(trust).await?,
+        Some((TlsStart::Implicit, trust)) => Pop3::connect_tls(load.to, trust).await?,
+        Some((TlsStart::Starttls, trust)) => Pop3::connect(load.to).await?.start_tls(trust).await?,
         None => Pop3::connect(load.to).await?,
     };
     let (user, password) = load.login.as_ref().context("POP3 needs a user")?;

@@ -28,7 +28,7 @@ const HTTP_NAMES: &[&str] = &["h2", "http/1.1", "http/1.0"];
 const MAX_FILE: u64 = 1 << 20;
 
 /// A certificate of the configuration.
-struct Found {
+struct ConfiguredCertificate {
     /// The section: `tls` or `certificates.NAME`.
     section: String,
     key: PathBuf,
@@ -138,7 +138,10 @@ fn configured(config: &Config) -> anyhow::Result<Option<(PathBuf, PathBuf)>> {
 }
 
 /// Reads the main certificate and all others.
-fn read_all(config: &Config, main: Option<(PathBuf, PathBuf)>) -> (Vec<Found>, Vec<anyhow::Error>) {
+fn read_all(
+    config: &Config,
+    main: Option<(PathBuf, PathBuf)>,
+) -> (Vec<ConfiguredCertificate>, Vec<anyhow::Error>) {
     let main = main.map(|(certificate, key)| ("tls".to_owned(), certificate, key));
     let others = config.certificates.iter().filter_map(|(name, pair)| {
         let (certificate, key) = (pair.certificate.clone()?, pair.key.clone()?);
@@ -147,7 +150,7 @@ fn read_all(config: &Config, main: Option<(PathBuf, PathBuf)>) -> (Vec<Found>, V
     let (mut found, mut errors) = (Vec::new(), Vec::new());
     for (section, certificate, key) in main.into_iter().chain(others) {
         match read_pair(&section, &certificate, &key) {
-            Ok(certificate) => found.push(Found {
+            Ok(certificate) => found.push(ConfiguredCertificate {
                 section,
                 key,
                 certificate,
@@ -180,11 +183,11 @@ fn client_roots(name: &str, listener: &Listener) -> anyhow::Result<Option<Arc<Ro
 }
 
 /// What is probably a mistake.
-fn warnings(config: &Config, found: &[Found]) -> Vec<String> {
+fn warnings(config: &Config, found: &[ConfiguredCertificate]) -> Vec<String> {
     let now = Clock::system().timestamp();
     let hostname = config.server.hostname.as_str();
     let mut warnings = Vec::new();
-    for Found {
+    for ConfiguredCertificate {
         section,
         key,
         certificate,

@@ -1,5 +1,8 @@
 //! Angarium, a self-hosted mail server. This crate puts the parts together: [`boot`] starts a server, and [`cli`] has the
 //! commands of the program.
+//!
+//! [`sources`] and [`certificate`] read the configuration and its files. [`log`], [`limits`], [`privileges`] and [`systemd`] set up
+//! the process. [`mod@bench`] is the load generator, which shares [`client`] with the tests.
 
 pub mod bench;
 pub mod boot;

@@ -25,7 +25,7 @@ use tracing_subscriber::{
 
 use self::{
     line::{Format, line},
-    output::{Journal, LogFile, Output},
+    output::{Journal, LogFile, LogOutput},
 };
 
 pub use levels::{Levels, levels};
@@ -35,13 +35,13 @@ pub use levels::{Levels, levels};
 pub struct Logging(Arc<Outputs>);
 
 struct Outputs {
-    outputs: ArcSwap<Vec<Output>>,
+    outputs: ArcSwap<Vec<LogOutput>>,
     settings: Mutex<Log>,
 }
 
 impl Drop for Logging {
     fn drop(&mut self) {
-        self.0.outputs.load().iter().for_each(Output::finish);
+        self.0.outputs.load().iter().for_each(LogOutput::finish);
     }
 }
 
@@ -64,7 +64,7 @@ pub fn start(log: &Log) -> anyhow::Result<(Logging, ConfigSubscriber)> {
     Ok((Logging(outputs), Arc::new(subscriber)))
 }
 
-fn open(log: &Log) -> anyhow::Result<Vec<Output>> {
+fn open(log: &Log) -> anyhow::Result<Vec<LogOutput>> {
     let format = match log.format {
         LogFormat::Text => Format::Text { colour: false },
         LogFormat::Json => Format::Json,
@@ -73,12 +73,12 @@ fn open(log: &Log) -> anyhow::Result<Vec<Output>> {
     if let Some(path) = &log.file {
         let file = LogFile::open(path, log.file_size.as_bytes(), log.file_count)
             .with_context(|| format!("cannot log to {} (log.file)", path.display()))?;
-        outputs.push(Output::start("log-file", format, file)?);
+        outputs.push(LogOutput::start("log-file", format, file)?);
     }
     if log.journald {
         let journal = Journal::open(output::JOURNAL)
             .with_context(|| format!("cannot log to {} (log.journald)", output::JOURNAL))?;
-        outputs.push(Output::start("log-journal", Format::Journal, journal)?);
+        outputs.push(LogOutput::start("log-journal", Format::Journal, journal)?);
     }
     if log.stderr {
         // See no-color.org.
@@ -89,7 +89,7 @@ fn open(log: &Log) -> anyhow::Result<Vec<Output>> {
             },
             format => format,
         };
-        outputs.push(Output::start("log-stderr", format, io::stderr())?);
+        outputs.push(LogOutput::start("log-stderr", format, io::stderr())?);
     }
     Ok(outputs)
 }

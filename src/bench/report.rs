@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::{Load, Measured, Tls, Work};
+use super::{Load, Measured, TlsStart, Work};
 
 /// The result of a load, as `--json` prints it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -80,8 +80,8 @@ impl Report {
             protocol,
             sessions: load.sessions,
             tls: load.tls.as_ref().map(|(tls, _)| match tls {
-                Tls::Starttls => "starttls",
-                Tls::Implicit => "implicit",
+                TlsStart::Starttls => "starttls",
+                TlsStart::Implicit => "implicit",
             }),
             message_octets,
             seconds,

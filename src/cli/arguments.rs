@@ -14,7 +14,7 @@ const JSON: &str = "json";
 /// An operation with its request.
 #[derive(Clone)]
 pub(super) struct Invocation {
-    pub(super) operation: operations::Command,
+    pub(super) operation: operations::CommandSchema,
     pub(super) request: Request,
     pub(super) is_json: bool,
 }
@@ -43,7 +43,7 @@ impl Invocation {
     }
 }
 
-fn operations() -> Vec<operations::Command> {
+fn operations() -> Vec<operations::CommandSchema> {
     let of_server = OPERATIONS.iter().map(|operation| operation.command);
     of_server.chain(offline::COMMANDS.iter().copied()).collect()
 }
@@ -63,7 +63,7 @@ pub(super) fn of_shell() -> Command {
 pub(super) fn of_program(program: Command, first: Option<&str>) -> Command {
     let program = program.subcommand(watch(Overrides::augment_args(Command::new("watch"))));
     let mut operations = operations();
-    let is_first = |operation: &operations::Command| operation.spec.name.split(' ').next() == first;
+    let is_first = |operation: &operations::CommandSchema| operation.spec.name.split(' ').next() == first;
     let is_known = first.is_some_and(|first| program.find_subcommand(first).is_some());
     if is_known || operations.iter().any(is_first) {
         operations.retain(is_first);
@@ -92,10 +92,10 @@ fn watch(watch: Command) -> Command {
 fn add(
     command: Command,
     words: &str,
-    operations: &[operations::Command],
+    operations: &[operations::CommandSchema],
     begin: fn(Command) -> Command,
 ) -> Command {
-    let rest = |operation: &operations::Command| operation.spec.name.strip_prefix(words);
+    let rest = |operation: &operations::CommandSchema| operation.spec.name.strip_prefix(words);
     let mut next: Vec<&str> = operations
         .iter()
         .filter_map(|operation| rest(operation)?.split(' ').next())
@@ -133,7 +133,7 @@ fn add(
 }
 
 /// The arguments and options of an operation.
-fn fill(command: Command, operation: operations::Command) -> Command {
+fn fill(command: Command, operation: operations::CommandSchema) -> Command {
     let spec = operation.spec;
     let with_input = |arg: Arg| match arg.get_help().filter(|_| arg.get_id() == spec.input) {
         Some(about) => {

@@ -9,7 +9,7 @@ use config::{ByteSize, parse_duration};
 
 use super::password;
 use crate::{
-    bench::{self, Load, MAX_SESSIONS, MAX_SIZE, Message, Tls, Work},
+    bench::{self, Load, MAX_SESSIONS, MAX_SIZE, Message, TlsStart, Work},
     client::Trust,
     limits,
 };
@@ -58,7 +58,7 @@ pub(super) struct Common {
     per_connection: Option<u32>,
     /// Use TLS
     #[arg(long, value_enum, requires = "trust")]
-    tls: Option<Tls>,
+    tls: Option<TlsStart>,
     /// The certificate of the server, or of its authority (PEM)
     #[arg(long, value_name = "FILE", requires = "tls")]
     trust: Option<PathBuf>,

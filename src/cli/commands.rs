@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use clap::ArgMatches;
 use operations::{
     Exit, Problem, Role, Server,
-    protocol::{Answer, End, Request},
+    protocol::{End, JsonAnswer, Request},
 };
 use runtime::admin::{AdminContext, Call, Caller, Output};
 use rustix::process::geteuid;
@@ -139,7 +139,7 @@ fn without_server(
     let caller = Caller::local(uid, format!("uid {uid}"), Role::Administrator);
     let (output, mut frames) = Output::channel();
     let runtime = runtime()?;
-    let work: tokio::task::JoinHandle<anyhow::Result<End<Answer>>> = match spec.server {
+    let work: tokio::task::JoinHandle<anyhow::Result<End<JsonAnswer>>> = match spec.server {
         Server::Stopped => {
             let call = Call::of_request(&invocation.operation, &request, caller, output);
             runtime.spawn(offline::run(sourced.config, call, request))

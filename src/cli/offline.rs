@@ -5,9 +5,9 @@ use std::{cell::RefCell, mem, ops::ControlFlow, path::Path};
 use anyhow::Context as _;
 use config::Config;
 use operations::{
-    Command, Exit, Problem, Server, Spec,
+    CommandSchema, Exit, Problem, Server, Spec,
     command::FILE,
-    protocol::{self, Answer, End, Request},
+    protocol::{self, End, JsonAnswer, Request},
 };
 use runtime::admin::{AdminContext, Call, Changed};
 use schemars::JsonSchema;
@@ -50,13 +50,13 @@ static RESTORE: Spec =
     Spec::permanent("restore", "delete the data directory to start again").on(Server::Stopped);
 static SALVAGE: Spec = Spec::permanent("salvage", "delete the new directory").on(Server::Stopped);
 
-pub(super) static COMMANDS: &[Command] = &[
-    Command::of::<Restore, Changed<NewDataDirectory>>(&RESTORE),
-    Command::of::<Salvage, Changed<NewDataDirectory>>(&SALVAGE),
+pub(super) static COMMANDS: &[CommandSchema] = &[
+    CommandSchema::of::<Restore, Changed<NewDataDirectory>>(&RESTORE),
+    CommandSchema::of::<Salvage, Changed<NewDataDirectory>>(&SALVAGE),
 ];
 
 /// Runs one of these operations, and records it in the audit log of the new store.
-pub(super) async fn run(mut config: Config, call: Call, request: Request) -> anyhow::Result<End<Answer>> {
+pub(super) async fn run(mut config: Config, call: Call, request: Request) -> anyhow::Result<End<JsonAnswer>> {
     let written = tokio::task::spawn_blocking(move || {
         let arguments = Value::Object(request.request);
         let (result, lost) = match request.operation == RESTORE.name {

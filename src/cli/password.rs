@@ -20,7 +20,7 @@ pub(super) fn ask(name: &str) -> anyhow::Result<String> {
     let mut line = Vec::new();
     if input.is_terminal() {
         eprint!("{name}: ");
-        let hidden = Hidden::new(&input)?;
+        let hidden = EchoOff::new(&input)?;
         // A terminal returns one line, already edited.
         line.resize(MAX_PASSWORD, 0);
         let length = input.lock().read(&mut line)?;
@@ -42,9 +42,9 @@ pub(super) fn ask(name: &str) -> anyhow::Result<String> {
 
 /// Hides what is typed until it is dropped. Ctrl-C ends the line instead of the program, so that the terminal is always
 /// restored.
-struct Hidden<'t>(&'t io::Stdin, Termios);
+struct EchoOff<'t>(&'t io::Stdin, Termios);
 
-impl<'t> Hidden<'t> {
+impl<'t> EchoOff<'t> {
     fn new(terminal: &'t io::Stdin) -> io::Result<Self> {
         let before = tcgetattr(terminal)?;
         let mut hidden = before.clone();
@@ -55,7 +55,7 @@ impl<'t> Hidden<'t> {
     }
 }
 
-impl Drop for Hidden<'_> {
+impl Drop for EchoOff<'_> {
     fn drop(&mut self) {
         let _ = tcsetattr(self.0, OptionalActions::Now, &self.1);
     }

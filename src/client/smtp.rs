@@ -18,24 +18,18 @@ pub enum Sent {
     Refused(ServerReply),
 }
 
-/// An SMTP session.
+/// An SMTP session. Its methods fail when the connection fails or a reply is not the expected one.
 pub struct Smtp {
     connection: Connection,
 }
 
 impl Smtp {
     /// Connects and reads the greeting.
-    ///
-    /// # Errors
-    /// When the connection fails, or there is no greeting.
     pub async fn connect(to: SocketAddr) -> anyhow::Result<Self> {
         Self::greeted(Connection::open(to).await?).await
     }
 
     /// Connects with implicit TLS and reads the greeting.
-    ///
-    /// # Errors
-    /// As [`Self::connect`].
     pub async fn connect_tls(to: SocketAddr, trust: &Trust) -> anyhow::Result<Self> {
         Self::greeted(Connection::open(to).await?.secure(trust).await?).await
     }
@@ -48,9 +42,6 @@ impl Smtp {
     }
 
     /// Logs in with AUTH PLAIN (RFC 4616).
-    ///
-    /// # Errors
-    /// When the server refuses.
     pub async fn login(&mut self, user: &str, password: &Secret) -> anyhow::Result<()> {
         let message = [b"\0", user.as_bytes(), b"\0", password.expose()].concat();
         self.expect(&format!("AUTH PLAIN {}", Base64::encode_string(&message)), 235)
@@ -58,17 +49,11 @@ impl Smtp {
     }
 
     /// Sends EHLO.
-    ///
-    /// # Errors
-    /// When the server refuses.
     pub async fn hello(&mut self) -> anyhow::Result<()> {
         self.expect("EHLO sender.example", 250).await
     }
 
     /// Starts TLS and sends EHLO again.
-    ///
-    /// # Errors
-    /// When the server refuses, or cannot be trusted.
     pub async fn start_tls(mut self, trust: &Trust) -> anyhow::Result<Self> {
         self.expect("STARTTLS", 220).await?;
         let connection = self.connection.secure(trust).await?;
@@ -84,17 +69,11 @@ impl Smtp {
     }
 
     /// Sends data.
-    ///
-    /// # Errors
-    /// When the connection fails.
     pub async fn write(&mut self, data: &[u8]) -> anyhow::Result<()> {
         self.connection.write(data).await
     }
 
     /// Reads a reply.
-    ///
-    /// # Errors
-    /// When the connection fails, or it is not a reply.
     pub async fn reply(&mut self) -> anyhow::Result<ServerReply> {
         let mut reader = ReplyReader::default();
         loop {
@@ -105,9 +84,6 @@ impl Smtp {
     }
 
     /// Sends a command and reads its reply.
-    ///
-    /// # Errors
-    /// As [`Self::reply`].
     pub async fn command(&mut self, line: &str) -> anyhow::Result<ServerReply> {
         self.write(format!("{line}\r\n").as_bytes()).await?;
         self.reply().await
@@ -142,9 +118,6 @@ impl Smtp {
     }
 
     /// Ends the session.
-    ///
-    /// # Errors
-    /// When the server refuses, or sends further data.
     pub async fn quit(mut self) -> anyhow::Result<()> {
         self.expect("QUIT", 221).await?;
         self.connection.end().await

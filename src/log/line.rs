@@ -73,7 +73,7 @@ impl LogFields {
     fn add(&mut self, name: &str, value: fmt::Arguments<'_>, is_text: bool) {
         self.value.clear();
         // Writing to a string cannot fail, and a long value is cut.
-        let _ = Cut(&mut self.value).write_fmt(value);
+        let _ = Truncating(&mut self.value).write_fmt(value);
         let _ = match self.format {
             Format::Json if RESERVED.contains(&name) => write!(self.fields, ",\"{name}_\":"),
             Format::Json => write!(self.fields, ",\"{name}\":"),
@@ -155,7 +155,7 @@ impl Visit for LogFields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         // The text of an event is its first field, also called `message`.
         if field.index() == 0 && field.name() == "message" {
-            let _ = write!(Cut(&mut self.text), "{value:?}");
+            let _ = write!(Truncating(&mut self.text), "{value:?}");
         } else {
             self.add(field.name(), format_args!("{value:?}"), true);
         }
@@ -163,9 +163,9 @@ impl Visit for LogFields {
 }
 
 /// A string that takes at most [`MAX_VALUE`] bytes.
-struct Cut<'a>(&'a mut String);
+struct Truncating<'a>(&'a mut String);
 
-impl fmt::Write for Cut<'_> {
+impl fmt::Write for Truncating<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         let room = MAX_VALUE.saturating_sub(self.0.len());
         if text.len() <= room {

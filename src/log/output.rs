@@ -27,7 +27,7 @@ const COLLECT: Duration = Duration::from_millis(10);
 const FINISH_LIMIT: Duration = Duration::from_secs(2);
 
 /// An output. Its thread writes what waits and ends when this is dropped.
-pub(super) struct Output {
+pub(super) struct LogOutput {
     pub(super) format: Format,
     queue: Arc<LineQueue>,
 }
@@ -52,7 +52,7 @@ impl LineQueue {
     }
 }
 
-impl Output {
+impl LogOutput {
     /// Starts the thread. The writer gets one or more whole lines at a time.
     pub(super) fn start(name: &str, format: Format, writer: impl Write + Send + 'static) -> io::Result<Self> {
         let queue = Arc::<LineQueue>::default();
@@ -95,7 +95,7 @@ impl Output {
     }
 }
 
-impl Drop for Output {
+impl Drop for LogOutput {
     fn drop(&mut self) {
         self.close();
     }
@@ -264,7 +264,7 @@ mod tests {
     fn a_slow_output_drops_lines_and_says_how_many() {
         let (go, wait) = mpsc::channel();
         let (written, lines) = mpsc::channel();
-        let output = Output::start("test", Format::Text { colour: false }, Slow(wait, written)).unwrap();
+        let output = LogOutput::start("test", Format::Text { colour: false }, Slow(wait, written)).unwrap();
         let line = format!("{}\n", "x".repeat(1023));
         let count = 4 * MAX_WAITING / line.len();
         for _ in 0..count {

@@ -17,8 +17,8 @@ use store::{
 };
 
 use crate::{
+    grants::{GrantDetails, RoleName},
     rights::{Rights, chain},
-    role::{GrantDetails, RoleName},
 };
 
 /// The last use is written once in each period of so many seconds.

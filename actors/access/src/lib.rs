@@ -2,12 +2,15 @@
 //!
 //! There is no actor. The directory has the records in memory, and the rights of a credential are worked out from its current
 //! snapshot at every use, so that a change applies to the next request.
+//!
+//! Start with [`Credential::verify`]. `grants` defines the roles, and `rights` decides what a credential may do and pass on. The
+//! public modules have the operations.
 
 mod audit;
 mod credential;
+mod grants;
 pub mod link;
 mod rights;
-mod role;
 pub mod roles;
 pub mod sessions;
 pub mod tokens;
@@ -25,12 +28,12 @@ use store::{
 pub use self::{
     audit::audit_mail_access,
     credential::{Credential, CredentialSecret, Presented},
+    grants::{GrantDetails, RoleName},
     rights::check_rank,
-    role::{GrantDetails, RoleName},
 };
 
 /// Commits a compare and swap. Returns false if the record was changed meanwhile.
-async fn swap(context: &AdminContext, save: Save) -> Result<bool, Problem> {
+async fn compare_and_swap(context: &AdminContext, save: Save) -> Result<bool, Problem> {
     match commit(context, Command::Save(save)).await {
         Ok(_) => Ok(true),
         Err(ProposeError::Rejected(Rejected::Stale(_))) => Ok(false),

@@ -13,7 +13,7 @@ use operations::{Problem, Scope, Scopes};
 use runtime::admin::{AdminContext, Arg, Caller, Reach};
 use store::record::access::{CredentialKind, Grant, Maker};
 
-use crate::role::{RoleName, includes, role_of, unknown_domain};
+use crate::grants::{RoleName, includes, role_of, unknown_domain};
 
 /// A session ends when it is not used for so long.
 const OWNER_IDLE: Duration = Duration::from_hours(12);

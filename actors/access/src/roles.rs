@@ -15,8 +15,8 @@ use store::{
 };
 
 use crate::{
+    grants::{GrantDetails, RoleName, grant},
     rights::Principal,
-    role::{GrantDetails, RoleName, grant},
 };
 
 /// Set the role of an account in the web console and the REST API

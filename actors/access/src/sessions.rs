@@ -22,10 +22,10 @@ use store::{
 };
 
 use crate::{
+    compare_and_swap,
     credential::{CredentialSecret, id_of, save},
+    grants::{RoleName, grant, in_tenant},
     rights::{Principal, Rights, newest_first, password_digest},
-    role::{RoleName, grant, in_tenant},
-    swap,
 };
 
 /// How long the session of an account lasts if it is used all the time.
@@ -77,7 +77,7 @@ impl SessionUser {
         let StoredCredential {
             name, grant, maker, ..
         } = link.record.clone();
-        Ok(swap(context, delete).await?.then_some(Self {
+        Ok(compare_and_swap(context, delete).await?.then_some(Self {
             name,
             grant,
             maker,

@@ -19,8 +19,8 @@ use store::record::{
 
 use crate::{
     credential::{CredentialSecret, id_of, save},
+    grants::{GrantDetails, RoleName, grant, in_tenant, includes},
     rights::{MAX_CHAIN, Principal, Rights, chain, grantable, newest_first, overlap, require_api},
-    role::{GrantDetails, RoleName, grant, in_tenant, includes},
 };
 
 const MAX_NAME_OCTETS: usize = 64;
@@ -92,7 +92,7 @@ impl Operation for TokenAdd {
             networks: self.networks(parent)?,
             made_by: call.caller.name.clone(),
         };
-        check_room(&principal, &grant)?;
+        check_token_limits(&principal, &grant)?;
         let refusal = grant
             .tenant()
             .and_then(|tenant| require_api(&principal.snapshot, tenant).err());
@@ -233,7 +233,7 @@ impl TokenAdd {
 }
 
 /// Whether another token may be created.
-fn check_room(principal: &Principal<'_>, grant: &Grant) -> Result<(), Problem> {
+fn check_token_limits(principal: &Principal<'_>, grant: &Grant) -> Result<(), Problem> {
     let snapshot = &principal.snapshot;
     if let Some(tenant) = principal.grant.tenant() {
         require_api(snapshot, tenant)?;

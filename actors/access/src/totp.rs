@@ -22,7 +22,7 @@ use store::{
 };
 use subtle::ConstantTimeEq as _;
 
-use crate::{rights::Principal, swap};
+use crate::{compare_and_swap, rights::Principal};
 
 const STEP_SECONDS: u64 = 30;
 const RECOVERY_CODES: usize = 10;
@@ -121,7 +121,7 @@ pub async fn verify(
     let mut new = old.clone();
     let is_right = attempt(&mut new, code, now);
     let save = Save::new(&SECOND_FACTORS, tenant, &name, &new)?.replacing(Some(&old))?;
-    match swap(context, save).await? {
+    match compare_and_swap(context, save).await? {
         true if is_right => Ok(CodeResult::Passed),
         true => Ok(CodeResult::Wrong),
         false => Err(Problem::too_many(
@@ -171,7 +171,7 @@ pub async fn enable(
         return Err(Problem::not_allowed("the code is wrong").in_field("code"));
     }
     let save = Save::new(&SECOND_FACTORS, tenant, &account.to_string(), &factor)?;
-    match swap(context, save.replacing::<SecondFactor>(None)?).await? {
+    match compare_and_swap(context, save.replacing::<SecondFactor>(None)?).await? {
         true => Ok(codes),
         false => Err(Problem::failed("the account has a second factor already")),
     }

@@ -222,7 +222,7 @@ controls! {
     ActorSuspend: "suspend", Spec::change("actor suspend", "actor resume"), Some("resume"), Running::suspend;
     /// Resume an actor that was suspended
     ActorResume: "resume", Spec::change("actor resume", "actor suspend"), Some("suspend"), Running::resume;
-    /// Stop an actor in order and start it again, with all below it
+    /// Stop an actor gracefully and start it again, with all below it
     ActorRestart: "restart", Spec::permanent("actor restart", STARTED_AGAIN), None, Running::restart;
     /// Kill an actor at once, whatever it is doing; this counts as a crash
     ActorKill: "kill", Spec::permanent("actor kill", STARTED_AGAIN), None, Running::kill;

@@ -15,14 +15,14 @@ use tokio::{
 
 use crate::admin::{AdminContext, Call, Changed, Notes, Operation};
 
-/// Sessions that are asked at the same time, and at all.
+/// Sessions that are asked for their state at the same time, and in total.
 const ASKED_AT_ONCE: usize = 64;
 const MAX_ASKED: usize = 20_000;
 
 /// Sessions that are listed unless a number is given.
 const LISTED: u64 = 1000;
 
-/// How long a session may take to end in order.
+/// How long a session may take to end gracefully.
 const END_LIMIT: Duration = Duration::from_secs(5);
 
 /// How often ending sessions are looked at.
@@ -159,7 +159,7 @@ async fn sessions(
     Ok(sessions)
 }
 
-/// End sessions in order, and by force after five seconds
+/// End sessions gracefully, and by force after five seconds
 #[derive(Deserialize, JsonSchema)]
 pub struct Kick {
     /// Id of a session, address of an account, or IP address of a client
@@ -218,7 +218,7 @@ pub async fn end_those_of(context: &AdminContext, is_meant: &(dyn Fn(AccountId) 
         .count()
 }
 
-/// Ends sessions; returns how many did not end in order.
+/// Ends sessions; returns how many did not end gracefully.
 async fn end(running: &Running, mut paths: Vec<String>, now: bool) -> usize {
     if !now {
         let deadline = Instant::now() + END_LIMIT;

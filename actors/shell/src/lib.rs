@@ -1,4 +1,7 @@
-//! The shell: a Unix socket on which administrators run operations. [`table`] lists them.
+//! The table of all administration operations, and the Unix socket on which administrators run them.
+//!
+//! Start with [`table`]. The actor in [`server`] reads requests from the [`socket`], and [`role`] decides what a local user
+//! may do. Operations are defined in the crate of their area; those that span areas are here: [`today`], `tree` and `whatif`.
 
 pub mod role;
 pub mod server;

@@ -25,7 +25,7 @@ impl PeerUser {
     /// The user who connected.
     ///
     /// # Errors
-    /// When the system does not tell.
+    /// When the credentials of the peer cannot be read.
     pub fn of(stream: &UnixStream) -> io::Result<Self> {
         let peer = stream.peer_cred()?;
         Ok(Self {
@@ -33,10 +33,8 @@ impl PeerUser {
             gid: peer.gid(),
         })
     }
-}
 
-impl PeerUser {
-    /// Its name, if the system says it in time.
+    /// Its name, unless the lookup fails or takes too long.
     pub async fn name(self) -> Option<String> {
         let looked_up = tokio::task::spawn_blocking(move || User::from_uid(Uid::from_raw(self.uid)));
         let user = timeout(LOOK_UP_LIMIT, looked_up).await.ok()?.ok()?.ok()?;
@@ -53,7 +51,7 @@ pub async fn caller(peer: PeerUser, settings: &Shell) -> Option<Caller> {
     // Root and the user of the server are administrators even if the name service is down.
     let known = match timeout(LOOK_UP_LIMIT, looked_up).await {
         Ok(Ok(known)) => known,
-        Ok(Err(_)) | Err(_) => KnownUser::default(),
+        Ok(Err(_)) | Err(_) => SystemUser::default(),
     };
     let is_ours = uid == 0 || uid == geteuid().as_raw();
     let name = known.name.unwrap_or_else(|| format!("uid {uid}"));
@@ -63,12 +61,12 @@ pub async fn caller(peer: PeerUser, settings: &Shell) -> Option<Caller> {
 
 /// A user as the system knows it.
 #[derive(Default)]
-struct KnownUser {
+struct SystemUser {
     name: Option<String>,
     role: Option<Role>,
 }
 
-fn look_up(uid: u32, gid: u32, settings: &Shell) -> KnownUser {
+fn look_up(uid: u32, gid: u32, settings: &Shell) -> SystemUser {
     let user = User::from_uid(Uid::from_raw(uid)).ok().flatten();
     let name = user.as_ref().map(|user| user.name.as_str());
     let is_named = |administrator: &String| {
@@ -81,7 +79,7 @@ fn look_up(uid: u32, gid: u32, settings: &Shell) -> KnownUser {
     } else {
         None
     };
-    KnownUser {
+    SystemUser {
         name: name.map(str::to_owned),
         role,
     }

@@ -1,11 +1,7 @@
-//! Shell: serves the Unix socket of administrators.
+//! Serves the administration socket, with a task for each connection.
 //!
-//! Owner:    / (static, permanent)
-//! Accepts:  Msg::Failed
-//! Calls:    what the operations need
-//! Owns:     a task that accepts connections, and one for each of them
-//! On death: connections are closed; a change in progress is completed and recorded. New connections wait in the kernel's backlog
-//! Limits:   MAX_CONNECTIONS, IDLE_LIMIT, WRITE_LIMIT, protocol::MAX_REQUEST
+//! Supervised by the root (permanent). When it dies, connections are closed, but a change in progress is completed and
+//! recorded. New connections wait in the kernel's backlog.
 
 use std::{
     io,
@@ -19,7 +15,7 @@ use std::{
 use connection::listener::socket::{is_exhausted, is_transient};
 use operations::{
     Problem,
-    protocol::{Answer, End, Frame, MAX_REQUEST, Request, to_line},
+    protocol::{End, Frame, JsonAnswer, MAX_REQUEST, Request, to_line},
 };
 use ractor_cluster_derive::RactorMessage;
 use runtime::admin::{AdminContext, Output};
@@ -238,7 +234,7 @@ async fn answer(
     request: Request,
     reader: &mut BufReader<OwnedReadHalf>,
     writer: &mut OwnedWriteHalf,
-) -> io::Result<End<Answer>> {
+) -> io::Result<End<JsonAnswer>> {
     let mut config = context.config();
     let not_allowed = || Problem::not_allowed("you may not use this server");
     let Some(caller) = role::caller(peer, &config.shell).await else {

@@ -1,4 +1,4 @@
-//! LocalSocket: the Unix sockets of the shell and of sendmail. They belong to the process and outlive the actors.
+//! The Unix sockets of the shell and of sendmail. They belong to the process and outlive the actors.
 
 use std::{
     fs, io,
@@ -88,7 +88,7 @@ impl LocalSocket {
     /// Changes the group that may connect.
     ///
     /// # Errors
-    /// What the system says.
+    /// When the group or the mode of the file cannot be changed.
     pub fn permit(&self, readers: Option<u32>) -> io::Result<()> {
         permit(&self.bound.path, readers)
     }

@@ -17,7 +17,7 @@ use operations::{
     Effect, Level, Problem,
     Scope::*,
     Server, Spec,
-    protocol::{Answer, End, Frame, Request},
+    protocol::{End, Frame, JsonAnswer, Request},
 };
 use queue::{
     changes::*,
@@ -253,7 +253,7 @@ pub async fn execute(
     caller: Caller,
     request: Request,
     output: &Output,
-) -> End<Answer> {
+) -> End<JsonAnswer> {
     run(context, caller, request, output)
         .await
         .unwrap_or_else(End::from)
@@ -264,7 +264,7 @@ async fn run(
     caller: Caller,
     mut request: Request,
     output: &Output,
-) -> Result<End<Answer>, Problem> {
+) -> Result<End<JsonAnswer>, Problem> {
     let name = &request.operation;
     let operation = find(name).ok_or_else(|| Problem::usage(format!("there is no operation {name:?}")))?;
     let (command, spec) = (operation.command, operation.command.spec);
@@ -325,7 +325,7 @@ impl Operation for Complete {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<String>, Problem> {
         /// The most values that are returned.
-        const MOST: usize = 200;
+        const MAX_VALUES: usize = 200;
         let Self { format, beginning } = self;
         let mut values: Vec<String> = if format == "listener" {
             context.config().listeners.keys().cloned().collect()
@@ -341,7 +341,7 @@ impl Operation for Complete {
             Vec::new()
         };
         values.retain(|value| value.starts_with(&beginning) && value != "/");
-        values.truncate(MOST);
+        values.truncate(MAX_VALUES);
         Ok(values)
     }
 }

@@ -1,9 +1,8 @@
-//! WebConnection: the actor of a connection of a web listener. A task beside it owns the socket and answers requests.
+//! The actor of a web connection. A task beside it owns the socket (`transport`), answers requests (`exchange`), and limits how
+//! long it waits for the client (`activity`).
 //!
-//! Owner:    /listeners/<name>/connections (dynamic, transient)
-//! Accepts:  Msg::Panicked, with which it crashes, so that the panic of a handler is reported like any other
-//! On death: the connection continues
-//! Limits:   config.web.timeout, and the constants in transport.rs
+//! Supervised by `/listeners/<name>/connections` (transient). It crashes when a handler panics, so that this is reported like
+//! any other crash; the connection continues.
 
 mod activity;
 mod exchange;

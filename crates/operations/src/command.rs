@@ -131,14 +131,14 @@ impl Spec {
 
 /// A command with the schemas of its request and its answer.
 #[derive(Debug, Clone, Copy)]
-pub struct Command {
+pub struct CommandSchema {
     /// What is not in the types.
     pub spec: &'static Spec,
     request: fn() -> Value,
     answer: fn() -> Value,
 }
 
-impl Command {
+impl CommandSchema {
     /// The command with a request of type `R` and an answer of type `A`.
     #[must_use]
     pub const fn of<R: JsonSchema, A: JsonSchema>(spec: &'static Spec) -> Self {
@@ -182,7 +182,7 @@ impl Command {
         self.request_fields().into_iter().find(Field::is_secret)
     }
 
-    /// The same, unless the request says where the password is, in a field such as `password_from`.
+    /// That field, unless the request says where the password is, in a field such as `password_from`.
     #[must_use]
     pub fn secret_for(&self, request: &Map<String, Value>) -> Option<Field> {
         self.secret()
@@ -406,7 +406,7 @@ mod tests {
     #[test]
     fn a_type_becomes_arguments_and_options() {
         static ADD: Spec = Spec::change("account add", "account delete").argument("others");
-        let command = Command::of::<Add, ()>(&ADD);
+        let command = CommandSchema::of::<Add, ()>(&ADD);
         assert_eq!(command.summary(), "Add a password");
         assert_eq!(command.secret().unwrap().name, "password");
         let fields = command.fields();

@@ -1,5 +1,8 @@
-//! Administration commands, whatever they administer. A command has a [`Spec`] and the JSON schemas of its request and its
-//! answer. Arguments, help, completion and the text of answers are made from these.
+//! Describes administration commands, without running them. A [`CommandSchema`] is a [`Spec`] with the JSON schemas of a request
+//! and its answer; everything else is derived from it.
+//!
+//! [`words`] splits a command line, [`grammar`] makes a request of it, [`protocol`] carries that to the server, and [`text`]
+//! formats the answer. An error is a [`Problem`]. [`HttpRoute`] places a command in the REST API.
 
 pub mod command;
 pub mod grammar;
@@ -11,7 +14,7 @@ pub mod text;
 pub mod units;
 pub mod words;
 
-pub use command::{Command, Effect, Role, Server, Spec};
+pub use command::{CommandSchema, Effect, Role, Server, Spec};
 pub use problem::{Exit, Problem, ProblemKind};
 pub use route::{HttpRoute, Level, Scope, Scopes};
 pub use units::{Milliseconds, Octets, Page, Receipt, Time};

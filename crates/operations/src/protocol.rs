@@ -128,7 +128,7 @@ impl Request {
         }
         request.reason.iter().try_for_each(|reason| check(reason))?;
         for (field, value) in &request.request {
-            if let Err(problem) = check_all(value)
+            if let Err(problem) = check_texts(value)
                 && !is_content(&request.operation, field)
             {
                 return Err(problem);
@@ -142,11 +142,11 @@ impl Request {
 ///
 /// # Errors
 /// When one is too long, or has control characters.
-pub fn check_all(value: &Value) -> Result<(), Problem> {
+pub fn check_texts(value: &Value) -> Result<(), Problem> {
     match value {
         Value::String(text) => check(text),
-        Value::Array(values) => values.iter().try_for_each(check_all),
-        Value::Object(fields) => fields.values().try_for_each(check_all),
+        Value::Array(values) => values.iter().try_for_each(check_texts),
+        Value::Object(fields) => fields.values().try_for_each(check_texts),
         Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
     }
 }
@@ -171,13 +171,13 @@ impl fmt::Debug for Request {
 }
 
 /// A serialised answer.
-pub type Answer = Box<RawValue>;
+pub type JsonAnswer = Box<RawValue>;
 
 /// Serialises an answer.
 ///
 /// # Errors
 /// When the type cannot be serialised, such as a map whose keys are not strings.
-pub fn answer(answer: &impl Serialize) -> Result<Answer, Problem> {
+pub fn answer(answer: &impl Serialize) -> Result<JsonAnswer, Problem> {
     Ok(serde_json::value::to_raw_value(answer)?)
 }
 

@@ -97,7 +97,7 @@ pub(crate) fn fitted(rows: &[Value], schema: &Value, limit: usize, colour: bool)
     }
     if !left_out.is_empty() {
         let note = format!("not shown: {}", left_out.join(", "));
-        text += &paint(cut(&note, limit), DIM);
+        text += &paint(truncate(&note, limit), DIM);
         text.push('\n');
     }
     text
@@ -142,7 +142,7 @@ fn narrow(columns: &mut [Column], limit: usize) -> bool {
 
 fn line<'t>(columns: &'t [Column], text: impl Fn(&'t Column) -> &'t str) -> String {
     let cell = |column| {
-        let text = cut(text(column), column.width);
+        let text = truncate(text(column), column.width);
         let space = " ".repeat(column.width.saturating_sub(text.width()));
         if column.is_number {
             space + &text
@@ -164,7 +164,7 @@ fn colour_of(cell: &str) -> Option<&'static str> {
 }
 
 /// Cuts a text to a width. Of a path the end is kept.
-fn cut(text: &str, width: usize) -> String {
+fn truncate(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
     }

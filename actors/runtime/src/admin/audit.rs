@@ -12,8 +12,8 @@ use store::{
 use super::{AdminContext, Arg, Call, Operation};
 
 /// Entries of a page if no number is given, and at most: an entry may have 200 KiB.
-const USUAL: u64 = 50;
-const MOST: u64 = 1000;
+const DEFAULT_LIMIT: u64 = 50;
+const MAX_LIMIT: u64 = 1000;
 
 /// List the changes that administrators made, the newest first
 #[derive(Deserialize, JsonSchema)]
@@ -42,7 +42,7 @@ impl Operation for AuditList {
     type Answer = Page<AuditRow>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let limit = self.limit.unwrap_or(USUAL).clamp(1, MOST) as usize;
+        let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
         let after = self.after.map(|after| after.0);
         let page = context
             .read(move |store| audit::newest(&store.snapshot(), after, limit))

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use operations::{
-    Command, Problem,
+    CommandSchema, Problem,
     protocol::{Frame, Progress, Request, to_line},
 };
 use serde::Serialize;
@@ -33,7 +33,7 @@ pub struct Call {
 impl Call {
     /// A call from the command line or the shell.
     #[must_use]
-    pub fn of_request(command: &Command, request: &Request, caller: Caller, output: Output) -> Self {
+    pub fn of_request(command: &CommandSchema, request: &Request, caller: Caller, output: Output) -> Self {
         Self {
             caller,
             line: command.line(&request.request, request.reason.as_deref(), request.dry_run),

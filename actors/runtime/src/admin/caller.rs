@@ -19,7 +19,7 @@ pub struct Caller {
     pub role: Role,
     /// What the caller may do over HTTP.
     pub scopes: Scopes,
-    /// To what the caller may do it.
+    /// The tenant, domains or account to which the scopes apply.
     pub reach: Reach,
     /// The caller's own account, if there is one.
     pub account: Option<(TenantId, AccountId)>,
@@ -70,7 +70,7 @@ impl fmt::Display for Caller {
 }
 
 impl Reach {
-    /// How much it is.
+    /// Its level, to compare with that of a route.
     #[must_use]
     pub const fn level(&self) -> Level {
         match self {

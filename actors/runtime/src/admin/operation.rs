@@ -2,8 +2,8 @@
 
 use futures_util::future::BoxFuture;
 use operations::{
-    Command, Exit, HttpRoute, Level, Problem, Scope, Spec,
-    protocol::{self, Answer},
+    CommandSchema, Exit, HttpRoute, Level, Problem, Scope, Spec,
+    protocol::{self, JsonAnswer},
 };
 use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
@@ -14,12 +14,12 @@ use super::{AdminContext, Call};
 /// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and
 /// options. One that wraps the request of another needs `#[serde(transparent)]`.
 pub trait Operation: DeserializeOwned + JsonSchema + Send + 'static {
-    /// Its words, effect and permissions.
+    /// Its name, effect and permissions.
     const SPEC: Spec;
     /// What it answers.
     type Answer: Serialize + JsonSchema + Send;
 
-    /// Does it. Changes go through [`Call::change`].
+    /// Runs it. Changes go through [`Call::change`].
     fn run(
         self,
         context: &AdminContext,
@@ -36,7 +36,7 @@ pub trait Operation: DeserializeOwned + JsonSchema + Send + 'static {
 #[derive(Clone, Copy)]
 pub struct Registered {
     /// Its description.
-    pub command: Command,
+    pub command: CommandSchema,
     /// Its place in the REST API, if it has one.
     pub route: Option<HttpRoute>,
     start: for<'a> fn(
@@ -47,14 +47,14 @@ pub struct Registered {
 }
 
 /// An operation in progress.
-pub type OperationFuture<'a> = BoxFuture<'a, Result<(Exit, Answer), Problem>>;
+pub type OperationFuture<'a> = BoxFuture<'a, Result<(Exit, JsonAnswer), Problem>>;
 
 impl Registered {
     /// The entry of an operation.
     #[must_use]
     pub const fn of<O: Operation>() -> Self {
         Self {
-            command: Command::of::<O, O::Answer>(const { &O::SPEC }),
+            command: CommandSchema::of::<O, O::Answer>(const { &O::SPEC }),
             route: None,
             // This exists once for each operation. For an owned `Value`, serde would add code for arrays and for dropping it.
             start: |context, call, request| {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use operations::{
     Problem, ProblemKind,
     command::{Field, Kind, PASSWORD, TEXT},
-    protocol::check_all,
+    protocol::check_texts,
 };
 use serde_json::{Map, Value};
 
@@ -95,14 +95,14 @@ impl Input {
 
     /// Checks what the schema says. The operation checks the rest.
     pub(super) fn check(&mut self, fields: &[Field]) -> Result<(), Problem> {
-        check_all(&self.reason.clone().into()).map_err(|problem| problem.in_field("reason"))?;
+        check_texts(&self.reason.clone().into()).map_err(|problem| problem.in_field("reason"))?;
         for (name, value) in &mut self.fields {
             let field = field(fields, name)?;
             if field.has_format(LIMIT) && value.is_u64() {
                 *value = value.to_string().into();
             }
             if !field.has_format(TEXT) {
-                check_all(value).map_err(|problem| problem.in_field(name))?;
+                check_texts(value).map_err(|problem| problem.in_field(name))?;
             }
             match value {
                 Value::Null => {}

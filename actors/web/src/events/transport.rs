@@ -36,13 +36,13 @@ const MAX_OUTPUT: usize = 1 << 20;
 /// RFC 6455 §1.3
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/// The way to a client.
+/// How events are sent to a client.
 pub(super) enum Transport {
     Body(mpsc::Sender<Bytes>),
     WebSocket(OnUpgrade),
 }
 
-/// The response with which a stream begins, and the way for the rest.
+/// The response with which a stream begins, and the transport for its events.
 pub(super) fn accept(request: &mut Request) -> Result<(Response, Transport), Problem> {
     if !request
         .header("upgrade")

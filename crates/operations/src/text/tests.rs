@@ -3,7 +3,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::*;
-use crate::{Milliseconds, Octets, Page, Receipt, Role, Spec, Time, command::Command};
+use crate::{Milliseconds, Octets, Page, Receipt, Role, Spec, Time, command::CommandSchema};
 
 #[derive(Serialize, JsonSchema)]
 struct Row {
@@ -19,7 +19,7 @@ struct Row {
 fn schema<T: JsonSchema>() -> Value {
     static ANY: Spec = Spec::read("any");
     assert_eq!(ANY.role, Role::Reader);
-    Command::of::<(), T>(&ANY).answer()
+    CommandSchema::of::<(), T>(&ANY).answer()
 }
 
 fn print<T: Serialize + JsonSchema>(value: &T, style: Style) -> String {
