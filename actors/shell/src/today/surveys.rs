@@ -84,13 +84,50 @@ struct StuckMail {
     why: String,
 }
 
+#[derive(Default)]
+struct StuckGroups(BTreeMap<GroupKey, StuckMail>);
+
+/// The kind of problem, the domain or webhook, and whether that webhook is the operator's.
+type GroupKey = (AttentionKind, Option<String>, bool);
+
+impl StuckGroups {
+    /// Adds a recipient. Those of one message follow each other, and count once.
+    fn add(&mut self, mut key: GroupKey, message: MessageId, why: &str) {
+        if self.0.len() >= MAX_GROUPS && !self.0.contains_key(&key) {
+            key.1 = None;
+        }
+        let group = self.0.entry(key).or_insert_with(|| StuckMail {
+            first: message,
+            last: message,
+            messages: 1,
+            why: why.to_owned(),
+        });
+        group.messages += usize::from(group.last != message);
+        group.last = message;
+    }
+
+    /// Reports the largest groups first.
+    fn report(self, result: &mut SurveyResult) {
+        let mut groups = Vec::from_iter(self.0);
+        groups.sort_unstable_by_key(|(_, group)| std::cmp::Reverse(group.messages));
+        for ((kind, object, is_of_server), group) in groups {
+            let list = if is_of_server {
+                &mut result.of_server
+            } else {
+                &mut result.found
+            };
+            list.add(group.problem(kind, object, result.at));
+        }
+    }
+}
+
 fn queue(
     store: &Store,
     tenant: TenantId,
     mut result: SurveyResult,
     budget: &mut usize,
 ) -> Result<Option<SurveyResult>, Problem> {
-    let mut groups = BTreeMap::new();
+    let mut groups = StuckGroups::default();
     for partition in spool::partitions_with_messages(&store.snapshot(), tenant)? {
         let mut after = None;
         loop {
@@ -107,45 +144,24 @@ fn queue(
                         .any(|(_, it)| !matches!(it.route, Route::Webhook(_))),
                 );
                 for (_, recipient) in &recipients {
-                    let pause = recipient
-                        .route
-                        .remote_domain()
-                        .map(|domain| spool::pause(&view, tenant, domain))
-                        .transpose()?
-                        .flatten();
-                    let Some((kind, object, why)) = obstacle(&message, recipient, pause.as_ref(), result.at)
-                    else {
-                        continue;
+                    let pause = match recipient.route.remote_domain() {
+                        Some(domain) => spool::pause(&view, tenant, domain)?,
+                        None => None,
                     };
-                    let is_of_server =
-                        matches!(&recipient.route, Route::Webhook(route) if route.owner != tenant);
-                    let mut key = (kind, object.map(str::to_owned), is_of_server);
-                    if groups.len() >= MAX_GROUPS && !groups.contains_key(&key) {
-                        key.1 = None;
+                    if let Some((kind, object, why)) =
+                        obstacle(&message, recipient, pause.as_ref(), result.at)
+                    {
+                        let is_of_server =
+                            matches!(&recipient.route, Route::Webhook(route) if route.owner != tenant);
+                        groups.add((kind, object.map(str::to_owned), is_of_server), id, why);
                     }
-                    let group = groups.entry(key).or_insert_with(|| StuckMail {
-                        first: id,
-                        last: id,
-                        messages: 1,
-                        why: why.to_owned(),
-                    });
-                    group.messages += usize::from(std::mem::replace(&mut group.last, id) != id);
                 }
             }
             let Some(next) = page.next else { break };
             after = Some(next);
         }
     }
-    let mut groups = Vec::from_iter(groups);
-    groups.sort_unstable_by_key(|(_, group)| std::cmp::Reverse(group.messages));
-    for ((kind, object, is_of_server), group) in groups {
-        let list = if is_of_server {
-            &mut result.of_server
-        } else {
-            &mut result.found
-        };
-        list.add(group.problem(kind, object, result.at));
-    }
+    groups.report(&mut result);
     Ok(Some(result))
 }
 
