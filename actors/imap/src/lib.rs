@@ -211,7 +211,7 @@ impl ImapSession {
             (output, Arc::new(server), backend)
         });
         let (output, server, mut backend) = match self.state.server.user() {
-            Some(_) => self.parts.node.reads.drive(turn).await?,
+            Some(account) => self.parts.node.drive_for(account, turn).await?,
             None => turn.await,
         };
         backend.commits.end_turn();

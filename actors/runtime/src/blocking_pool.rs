@@ -52,22 +52,25 @@ impl BlockingPool {
             .map_err(|why| ActorError::because(format!("blocking work failed: {why}")))
     }
 
-    /// Runs a future that may block between its `.await`s. It has a thread only while it is polled. If the caller is cancelled,
-    /// it is dropped at its next `.await`.
+    /// Runs a future that may block between its `.await`s. It has a thread and a permit of `share` only while it is polled. If the
+    /// caller is cancelled, it is dropped at its next `.await`.
     ///
     /// # Errors
     /// [`ActorError`] when the future panicked.
     pub async fn drive<T: Send + 'static>(
         &self,
+        share: Arc<Semaphore>,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, ActorError> {
         let (mut work, woken) = (Box::pin(work), Arc::new(Woken::default()));
         loop {
             let waker = Waker::from(Arc::clone(&woken));
-            match self
-                .run(move || (work.as_mut().poll(&mut Context::from_waker(&waker)), work))
-                .await?
-            {
+            let permit = Arc::clone(&share).acquire_owned().await;
+            let poll = move || {
+                let _permit = permit;
+                (work.as_mut().poll(&mut Context::from_waker(&waker)), work)
+            };
+            match self.run(poll).await? {
                 (Poll::Ready(output), _) => return Ok(output),
                 (Poll::Pending, unfinished) => work = unfinished,
             }

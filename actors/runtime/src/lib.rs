@@ -12,6 +12,7 @@ pub mod events;
 pub mod file;
 pub mod id_generator;
 pub mod inspect;
+pub mod keyed_semaphore;
 pub mod log_levels;
 pub mod node;
 pub mod reload;

@@ -177,9 +177,9 @@ async fn execute(
 ) -> Result<ScriptAnswer, ScriptRefusal> {
     let tenant = parts.logins.directory.snapshot().tenant(account);
     let tenant = tenant.ok_or(ScriptRefusal::Temporary)?;
-    let prepared = parts
-        .node
-        .read(move |store| prepare(&store.snapshot(), tenant, account, request));
+    let prepared = parts.node.read_for(account, move |store| {
+        prepare(&store.snapshot(), tenant, account, request)
+    });
     let change = match prepared.await.map_err(temporary)?? {
         Prepared::Answer(answer) => return Ok(answer),
         Prepared::Change(change) => change,

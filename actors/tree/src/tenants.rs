@@ -24,7 +24,7 @@ use queue::{
 use runtime::node::Node;
 use supervision::{
     Address, Branches, Child, Dynamic, Intensity, REMOVAL_DEADLINE, Restart, Settings, Strategy, Supervisor,
-    permanent,
+    child, permanent,
 };
 use tokio::time::Instant;
 
@@ -175,7 +175,12 @@ impl TenantBranches {
             deliveries: deliveries.clone(),
             is_branch_used: Arc::new(move || mailboxes.count() > 0 || has_remote_mail.load(Relaxed)),
         };
-        let (queue, address) = permanent::<LocalQueue>("queue", args);
+        // A large message is parsed for each of its recipients. That must not delay sessions or other tenants.
+        let args = move |settings: &Settings| local::Args {
+            node: args.node.with_own_pool(settings.of()),
+            ..args.clone()
+        };
+        let (queue, address) = child::<LocalQueue>("queue", Restart::Permanent, args);
         // The queue starts the deliveries, and knows only those that it has started.
         let local = Supervisor::new("local", Strategy::OneForAll)
             .child(&deliveries)

@@ -171,7 +171,7 @@ impl State {
         let decision = self
             .args
             .node
-            .read(move |store| job.decide(store))
+            .read_for(job.account, move |store| job.decide(store))
             .await
             .map_err(Interruption::Crash)??;
         let mut notes = decision.plan.notes.clone();
