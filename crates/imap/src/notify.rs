@@ -7,12 +7,15 @@ use message::{AccountId, MailboxId, mailbox::Rights};
 
 use crate::{
     backend::MailboxRef,
-    failure::{ImapError, Result},
+    failure::{ImapError, Result, no},
     fetch::item::FetchItem,
     namespace::{Namespace, OTHER_USERS, parents},
     string::{astring, put, untagged},
     view::MailboxCounters,
 };
+
+/// Octets of the metadata that a session watches. It keeps the names, and reads the values at every change.
+const MAX_METADATA_OCTETS: usize = 512 << 10;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notifications {
@@ -149,8 +152,13 @@ impl Notifications {
             self.owners.insert(mailbox.owner);
             new.names.insert(mailbox.id, found.name);
         }
+        let mut octets = 0;
         for mailbox in annotated {
             for (entry, value) in namespace.backend.metadata(mailbox)? {
+                octets += entry.len() + value.len();
+                if octets > MAX_METADATA_OCTETS {
+                    return Err(no("[NOTIFICATIONOVERFLOW] too much metadata"));
+                }
                 new.metadata.insert((
                     mailbox.map(|mailbox| mailbox.id),
                     entry,
