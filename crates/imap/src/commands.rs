@@ -13,7 +13,7 @@ mod enable;
 mod expunge;
 mod fetch;
 pub(crate) mod idle;
-mod list;
+pub(crate) mod list;
 mod metadata;
 pub(crate) mod notify;
 mod quota;
@@ -74,9 +74,9 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
         ("RENAME", _) => rename::rename(cx, args).await,
         ("SUBSCRIBE", _) => subscribe::subscribe(cx, args, true).await,
         ("UNSUBSCRIBE", _) => subscribe::subscribe(cx, args, false).await,
-        ("LIST", _) => list::list(cx, args, ListCommand::List).await,
-        ("LSUB", _) => list::list(cx, args, ListCommand::Lsub).await,
-        ("XLIST", _) => list::list(cx, args, ListCommand::Xlist).await,
+        ("LIST", _) => list::list(cx, args, ListCommand::List),
+        ("LSUB", _) => list::list(cx, args, ListCommand::Lsub),
+        ("XLIST", _) => list::list(cx, args, ListCommand::Xlist),
         ("NAMESPACE", _) => list::namespace(cx, args),
         ("STATUS", _) => status::status(cx, args),
         ("NOTIFY", _) => notify::notify(cx, args),

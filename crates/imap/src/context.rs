@@ -1,6 +1,6 @@
 //! What a command works with, and the steps that commands on the selected mailbox share.
 
-use std::{borrow::Cow, sync::Arc, task::Poll};
+use std::{borrow::Cow, sync::Arc};
 
 use message::mailbox::{MAX_MAILBOX_KEYWORDS, Rights};
 
@@ -212,17 +212,4 @@ impl CommandContext<'_> {
         self.session.replies.clear();
         self.session.then = AfterTurn::Close;
     }
-}
-
-/// Lets other sessions use the thread during a long command.
-pub(crate) async fn yield_now() {
-    let mut has_yielded = false;
-    std::future::poll_fn(|task| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        task.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

@@ -3,13 +3,14 @@
 //! The matcher is the bit-parallel shift-and algorithm. It reads each octet of a name once and never backtracks.
 
 /// A compiled pattern. Bit `n` of a state means that `n` literal octets have matched.
+#[derive(Debug)]
 pub(crate) struct Pattern {
     words: Vec<Masks>,
     literals: usize,
 }
 
 /// The transitions of 64 states.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 struct Masks {
     /// For each octet, the states to which it leads.
     octets: [u64; 256],

@@ -29,10 +29,8 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
             }
             QueuedReply::Fetch(replies) => write_fetch(cx, replies),
             QueuedReply::Unsolicited(replies) => replies.write(cx.backend, &mut cx.out),
-            QueuedReply::Query(query) => query::step(cx, query).or_else(|why| {
-                cx.session.completion = Some(Err(why));
-                Ok(true)
-            }),
+            QueuedReply::Query(query) => query::step(cx, query).or_else(|why| fail(cx, why)),
+            QueuedReply::List { replies, done } => replies.write(cx, done).or_else(|why| fail(cx, why)),
             QueuedReply::Octets(rest) => {
                 put!(cx.out, rest.split_to(rest.len().min(TURN_OCTETS)));
                 Ok(rest.is_empty())
@@ -60,6 +58,12 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
         None => {}
     }
     true
+}
+
+/// Ends the current command with an error, between two of its replies.
+fn fail(cx: &mut CommandContext<'_>, why: ImapError) -> Result<bool> {
+    cx.session.completion = Some(Err(why));
+    Ok(true)
 }
 
 fn write_fetch(cx: &mut CommandContext<'_>, replies: &mut FetchReplies) -> Result<bool> {

@@ -14,6 +14,7 @@ use message::{AccountId, Tick, mailbox::Rights};
 
 use crate::{
     backend::MailboxRef,
+    commands::list::ListReplies,
     failure::{ImapError, Result, bad},
     fetch::FetchReplies,
     notify::{Notifications, WantedEvents},
@@ -138,6 +139,8 @@ pub(crate) enum QueuedReply {
     Unsolicited(Box<FetchReplies>),
     /// SEARCH, SORT or THREAD while it examines messages.
     Query(Arc<Mutex<Query>>),
+    /// LIST, and how many of its names are done.
+    List { replies: Arc<ListReplies>, done: usize },
     /// The rest of a long reply.
     Octets(Bytes),
     /// EXPUNGE for these sequence numbers, the highest first.

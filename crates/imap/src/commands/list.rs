@@ -1,16 +1,17 @@
 //! LIST with its options, its older forms LSUB and XLIST, and NAMESPACE. RFC 9051 §6.3.9, §6.3.10, RFC 6154
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use message::mailbox::Rights;
+use message::mailbox::{MailboxName, Rights};
 
 use super::status::{self, StatusItem};
 use crate::{
-    context::{COMPLETED, CommandContext, Completion, yield_now},
+    context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, Result, bad, no},
     namespace::{OTHER_USERS, VisibleMailbox, parents},
     parser::Parser,
     pattern::Pattern,
+    session::QueuedReply,
     string::untagged,
 };
 
@@ -18,10 +19,10 @@ use crate::{
 const MAX_PATTERNS: usize = 64;
 /// Octets of all of them.
 const MAX_PATTERN_OCTETS: usize = 8192;
-/// Names that are matched before other sessions get the thread.
+/// Names that are matched and written in one turn.
 const BATCH: usize = 128;
 
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ListCommand {
     #[default]
     List,
@@ -30,7 +31,7 @@ pub(super) enum ListCommand {
     Xlist,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct ListRequest {
     command: ListCommand,
     /// Each with the reference before it.
@@ -45,19 +46,26 @@ struct ListRequest {
 }
 
 /// A name in the hierarchy.
-#[derive(Default)]
-struct ListEntry<'m> {
-    mailbox: Option<&'m VisibleMailbox>,
+#[derive(Debug, Default)]
+struct ListEntry {
+    /// The name is the first `length` octets of `path`, which a mailbox shares with its parents.
+    path: Arc<str>,
+    length: usize,
+    mailbox: Option<Arc<VisibleMailbox>>,
     is_subscribed: bool,
     has_children: bool,
     has_subscribed_children: bool,
 }
 
-pub(super) async fn list(
-    cx: &mut CommandContext<'_>,
-    args: &mut Parser<'_>,
-    command: ListCommand,
-) -> Completion {
+/// The replies to a LIST, which may be too long for one turn.
+#[derive(Debug)]
+pub(crate) struct ListReplies {
+    request: ListRequest,
+    patterns: Vec<Pattern>,
+    entries: Vec<ListEntry>,
+}
+
+pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: ListCommand) -> Completion {
     let namespace = cx.namespace()?;
     let mut request = ListRequest::parse(args, command)?;
     if request.patterns.is_empty() && !request.is_extended && command != ListCommand::Lsub {
@@ -71,27 +79,62 @@ pub(super) async fn list(
         .map(|pattern| Ok(Pattern::new(&namespace.decode(pattern)?)));
     let patterns: Vec<Pattern> = patterns.collect::<Result<_>>()?;
 
-    let (mailboxes, subscriptions) = (namespace.list()?, cx.backend.subscriptions()?);
-    let mut entries: BTreeMap<&str, ListEntry<'_>> = BTreeMap::new();
-    for mailbox in &mailboxes {
-        entries.entry(&mailbox.name).or_default().mailbox = Some(mailbox);
-        parents(&mailbox.name).for_each(|parent| entries.entry(parent).or_default().has_children = true);
-    }
-    for name in &subscriptions {
-        entries.entry(name.as_str()).or_default().is_subscribed = true;
-        parents(name.as_str())
-            .for_each(|parent| entries.entry(parent).or_default().has_subscribed_children = true);
-    }
-    let inbox = entries.remove_entry("INBOX");
-    for (count, (name, entry)) in (1..).zip(inbox.into_iter().chain(entries)) {
-        if request.selects(&entry) && patterns.iter().any(|pattern| pattern.matches(name)) {
-            request.write(cx, name, &entry)?;
-        }
-        if count % BATCH == 0 {
-            yield_now().await;
-        }
-    }
+    let mut entries = hierarchy(namespace.list()?, &cx.backend.subscriptions()?);
+    entries.retain(|entry| request.selects(entry));
+    let replies = Arc::new(ListReplies {
+        request,
+        patterns,
+        entries,
+    });
+    cx.session
+        .replies
+        .push_back(QueuedReply::List { replies, done: 0 });
     COMPLETED
+}
+
+/// The mailboxes, the subscriptions and their parents by name, but INBOX first.
+fn hierarchy(mailboxes: Vec<VisibleMailbox>, subscriptions: &[MailboxName]) -> Vec<ListEntry> {
+    let mailboxes: Vec<_> = mailboxes.into_iter().map(Arc::new).collect();
+    let existing = mailboxes
+        .iter()
+        .map(|mailbox| (mailbox.name.as_str(), Some(mailbox)));
+    let subscribed = subscriptions.iter().map(|name| (name.as_str(), None));
+    let mut entries = BTreeMap::new();
+    for (whole, mailbox) in existing.chain(subscribed) {
+        let path = Arc::from(whole);
+        for name in parents(whole).chain([whole]) {
+            let entry = entries.entry(name).or_insert_with(|| ListEntry {
+                path: Arc::clone(&path),
+                length: name.len(),
+                ..ListEntry::default()
+            });
+            match mailbox {
+                Some(_) if name == whole => entry.mailbox = mailbox.cloned(),
+                Some(_) => entry.has_children = true,
+                None if name == whole => entry.is_subscribed = true,
+                None => entry.has_subscribed_children = true,
+            }
+        }
+    }
+    let inbox = entries.remove("INBOX");
+    inbox.into_iter().chain(entries.into_values()).collect()
+}
+
+impl ListReplies {
+    /// Writes the replies for the next names after `done`, and returns whether that was all.
+    pub(crate) fn write(&self, cx: &mut CommandContext<'_>, done: &mut usize) -> Result<bool> {
+        if cx.session.has_crashed {
+            return Err(ImapError::Crashed);
+        }
+        for entry in self.entries.iter().skip(*done).take(BATCH) {
+            let (name, _) = entry.path.split_at(entry.length);
+            if self.patterns.iter().any(|pattern| pattern.matches(name)) {
+                self.request.write(cx, name, entry)?;
+            }
+        }
+        *done += BATCH;
+        Ok(*done >= self.entries.len())
+    }
 }
 
 impl ListRequest {
@@ -159,8 +202,13 @@ impl ListRequest {
         }
     }
 
-    fn selects(&self, entry: &ListEntry<'_>) -> bool {
-        if self.only_special && entry.mailbox.is_none_or(|mailbox| mailbox.special_use.is_none()) {
+    fn selects(&self, entry: &ListEntry) -> bool {
+        if self.only_special
+            && entry
+                .mailbox
+                .as_ref()
+                .is_none_or(|mailbox| mailbox.special_use.is_none())
+        {
             return false;
         }
         match self.only_subscribed {
@@ -169,9 +217,12 @@ impl ListRequest {
         }
     }
 
-    fn write(&self, cx: &mut CommandContext<'_>, name: &str, entry: &ListEntry<'_>) -> Result<()> {
+    fn write(&self, cx: &mut CommandContext<'_>, name: &str, entry: &ListEntry) -> Result<()> {
         let is_only_parent = self.only_subscribed && !entry.is_subscribed;
-        let readable = entry.mailbox.filter(|mailbox| mailbox.rights.has(Rights::READ));
+        let readable = entry
+            .mailbox
+            .as_ref()
+            .filter(|mailbox| mailbox.rights.has(Rights::READ));
         let existence = match readable {
             None if entry.mailbox.is_none() && self.is_extended && !entry.has_children => {
                 Some("\\NonExistent")
@@ -182,7 +233,7 @@ impl ListRequest {
         };
         let special_use = match (
             self.command,
-            entry.mailbox.and_then(|mailbox| mailbox.special_use),
+            entry.mailbox.as_ref().and_then(|mailbox| mailbox.special_use),
         ) {
             (ListCommand::Xlist, Some("\\Junk")) => Some("\\Spam"),
             (ListCommand::Xlist, _) if name == "INBOX" => Some("\\Inbox"),

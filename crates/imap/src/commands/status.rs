@@ -11,7 +11,7 @@ use crate::{
     string::{put, separate},
 };
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StatusItem {
     Messages,
     Recent,
