@@ -21,16 +21,15 @@ use hyper::{
     header::{ALLOW, CONTENT_TYPE, ETAG},
 };
 use operations::{Problem, ProblemKind, protocol::MAX_REQUEST};
-use runtime::admin::AdminContext;
+use runtime::{admin::AdminContext, keyed_semaphore::KeyedSemaphore};
 use store::read::directory::find_tenant;
-use tokio::sync::Mutex;
 
 use self::{
     endpoints::{Endpoints, Resource, Target},
-    idempotency::{IdempotencyKey, RunningKeys},
+    idempotency::IdempotencyKey,
     input::Input,
     invocation::Invocation,
-    limits::RequestLimits,
+    limits::{Admission, RequestLimits},
     mail_access::MailAccesses,
 };
 use crate::{
@@ -48,10 +47,11 @@ pub struct Api {
     endpoints: OnceLock<Endpoints>,
     description: OnceLock<Bytes>,
     limits: RequestLimits,
-    running_keys: RunningKeys,
+    /// Requests with the same `Idempotency-Key` run one after the other.
+    running_keys: KeyedSemaphore<String, 1>,
     mail_accesses: MailAccesses,
-    /// Changes with `If-Match` take the lock that their ETag selects.
-    conditional: [Mutex<()>; 32],
+    /// Changes with the same `If-Match` run one after the other.
+    conditional: KeyedSemaphore<String, 1>,
 }
 
 /// A client whose credential is valid.
@@ -60,6 +60,7 @@ struct ApiClient {
     credential: Credential,
     /// Its store shows only the tenant of the client, or that in the path.
     context: AdminContext,
+    admission: Admission,
 }
 
 /// Answers a request whose path begins with [`PREFIX`].
@@ -88,7 +89,7 @@ pub(crate) async fn respond(site: &Site, mut request: Request) -> Result<Respons
     };
 
     let credential = authenticate(site, &request)?;
-    let mut admission = api.limits.admit(site, &credential)?;
+    let admission = api.limits.admit(site, &credential)?;
     let mut context = site.admin.of_tenant(credential.caller.reach.tenant());
     context.node.reads = admission.threads();
     let context = narrow(context, resource.tenant.clone()).await?;
@@ -96,28 +97,29 @@ pub(crate) async fn respond(site: &Site, mut request: Request) -> Result<Respons
         site: site.clone(),
         credential,
         context,
+        admission,
     };
     if is_read {
         let response = client.answer(&request, &resource, target, Bytes::new()).await?;
-        return Ok(unless_cached(&request, response));
+        return Ok(client.admission.attach(unless_cached(&request, response)));
     }
 
     let mut limit = MAX_REQUEST;
     if target.sends_mail() && request.length().is_none_or(|length| length > limit) {
         // Base64 in JSON is no larger than in the message; escapes in texts are.
         limit += site.config.smtp.max_message_size.as_bytes() as usize;
-        admission.take_large_body(&api.limits).await?;
+        client.admission.take_large_body(&api.limits).await?;
     }
     let body = request.read(limit).await?;
     let key = IdempotencyKey::of(&client.credential, &request, &body)?;
     // In a task, so that a change is finished and its response remembered when the client goes away.
     let change = tokio::spawn(async move {
-        let _admission = admission;
         let change = Box::pin(client.change(&request, &resource, target, body));
-        match key {
+        let response = match key {
             Some(key) => key.once(&client.context, change).await,
             None => change.await,
-        }
+        };
+        Ok(client.admission.attach(response?))
     });
     change.await?
 }
@@ -164,10 +166,16 @@ impl ApiClient {
             return self.answer(request, resource, target, body).await;
         };
         let wanted = wanted.to_str().unwrap_or_default();
-        let locks = &self.api()?.conditional;
-        let _locked = match locks.get(wanted.bytes().map(usize::from).sum::<usize>() % locks.len()) {
-            Some(lock) => Some(lock.lock().await),
-            None => None,
+        let _locked = match wanted {
+            // It matches every state, and all tenants would wait for the same lock.
+            "*" => None,
+            tags => Some(
+                self.api()?
+                    .conditional
+                    .of(tags.to_owned())
+                    .acquire_owned()
+                    .await?,
+            ),
         };
         let outdated = |why| Problem::new(ProblemKind::Outdated, why);
         let reader = self.endpoints()?.reader(resource);

@@ -3,11 +3,7 @@
 //! The key is durable before the change begins. If the server dies before the response is durable, too, a repeated request is
 //! told that the outcome is unknown.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
-    time::Duration,
-};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -33,6 +29,8 @@ use crate::{
 const RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// Bytes of a key.
 const MAX_KEY: usize = 255;
+/// Bytes by which a remembered response may be larger than its request. These records count for no quota.
+const MAX_GROWTH: usize = 8 << 10;
 
 /// The key of a request.
 pub(super) struct IdempotencyKey {
@@ -40,20 +38,7 @@ pub(super) struct IdempotencyKey {
     digest: [u8; 32],
     /// Comes from the client's credential: the store alone does not reveal a new token in a response.
     secret: [u8; 32],
-}
-
-/// Locks of the keys whose requests are in progress.
-#[derive(Default)]
-pub(super) struct RunningKeys(Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>);
-
-impl RunningKeys {
-    fn lock_of(&self, name: &str) -> Arc<tokio::sync::Mutex<()>> {
-        let mut locks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        locks.retain(|_, lock| lock.strong_count() > 0);
-        let lock = locks.get(name).and_then(Weak::upgrade).unwrap_or_default();
-        locks.insert(name.to_owned(), Arc::downgrade(&lock));
-        lock
-    }
+    max_response: usize,
 }
 
 impl IdempotencyKey {
@@ -87,6 +72,7 @@ impl IdempotencyKey {
             name: hash("name", key.as_bytes()).to_string(),
             digest: hash(&format!("{} {target}", request.head.method), body).into(),
             secret: hash("secret", key.as_bytes()).into(),
+            max_response: target.len() + body.len() + MAX_GROWTH,
         }))
     }
 
@@ -96,8 +82,8 @@ impl IdempotencyKey {
         context: &AdminContext,
         change: BoxFuture<'_, Result<Response, Problem>>,
     ) -> Result<Response, Problem> {
-        let lock = context.service::<Api>()?.running_keys.lock_of(&self.name);
-        let _locked = lock.lock().await;
+        let lock = context.service::<Api>()?.running_keys.of(self.name.clone());
+        let _locked = lock.acquire().await?;
         let (tenant, now) = (
             context.store.tenant().unwrap_or(SYSTEM_TENANT),
             context.clock.timestamp(),
@@ -122,6 +108,9 @@ impl IdempotencyKey {
         let (last, response) = match response.status() {
             status if status.is_success() => {
                 let body = response.into_body().collect().await?.to_bytes();
+                if body.len() > self.max_response {
+                    return Ok(http::whole(status, JSON, body));
+                }
                 (save(self.seal(status, &body))?, http::whole(status, JSON, body))
             }
             StatusCode::INTERNAL_SERVER_ERROR => return Ok(response),
@@ -141,7 +130,7 @@ impl IdempotencyKey {
             ));
         }
         let mut response = known.response.and_then(|sealed| self.open(&sealed)).ok_or_else(|| {
-            Problem::failed("the first request with this Idempotency-Key was interrupted and may have taken effect; check that, then use a new key")
+            Problem::failed("the first request with this Idempotency-Key may have taken effect, but it was interrupted or its response was too large to keep; check that, then use a new key")
         })?;
         http::set(&mut response, "idempotent-replayed", "true");
         Ok(response)

@@ -114,6 +114,11 @@ impl Invocation {
         if is_mail && endpoint.is_read() {
             client.credential.current().ok_or_else(revoked)?;
         }
+        if let Answered::Json(_, answer) = &answered
+            && endpoint.is_read()
+        {
+            client.admission.take_answer(answer.len())?;
+        }
         Ok(bodies.take_download().map_or(answered, Answered::File))
     }
 

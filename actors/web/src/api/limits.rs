@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use http_body_util::BodyExt as _;
 use message::id::TenantId;
 use operations::Problem;
 use runtime::blocking_pool::BlockingPool;
@@ -14,17 +15,21 @@ use tokio::{
     time::Instant,
 };
 
-use crate::{Site, login::Credential};
+use crate::{Site, http::Response, login::Credential};
 
 /// The time in which requests are counted.
 const WINDOW: Duration = Duration::from_secs(1);
-/// Requests of a tenant in progress, including those that wait for a message.
+/// Requests of a tenant in progress, including those that wait for a message and those whose response is not sent yet.
 const MAX_REQUESTS: usize = 1024;
 /// Threads on which the requests of a tenant read the store and hash passwords.
 const THREADS: usize = 4;
 /// Bodies of the size of a message that are in memory: of a tenant, and of all.
 const LARGE_BODIES_OF_TENANT: usize = 2;
 const LARGE_BODIES: usize = 8;
+/// Bytes of large answers that the clients of a tenant have not read yet.
+const UNREAD_BYTES: usize = 64 << 20;
+/// Smaller answers are bounded by the number of requests.
+const LARGE_ANSWER: usize = UNREAD_BYTES / MAX_REQUESTS;
 
 pub(super) struct RequestLimits {
     counts: Mutex<RequestCounts>,
@@ -41,13 +46,14 @@ struct RequestCounts {
 /// Each request in progress has a reference to it.
 struct TenantShare {
     threads: BlockingPool,
+    unread_bytes: Arc<Semaphore>,
     large_bodies: Arc<Semaphore>,
 }
 
 /// A request that may go on.
 pub(super) struct Admission {
     share: Arc<TenantShare>,
-    permits: Vec<OwnedSemaphorePermit>,
+    permits: Mutex<Vec<OwnedSemaphorePermit>>,
 }
 
 impl Default for RequestLimits {
@@ -68,6 +74,7 @@ impl Default for TenantShare {
         Self {
             threads: BlockingPool::new(THREADS),
             large_bodies: Arc::new(Semaphore::new(LARGE_BODIES_OF_TENANT)),
+            unread_bytes: Arc::new(Semaphore::new(UNREAD_BYTES)),
         }
     }
 }
@@ -111,7 +118,7 @@ impl RequestLimits {
             *of_tenant += 1;
             return Ok(Admission {
                 share: Arc::clone(share),
-                permits: Vec::new(),
+                permits: Mutex::default(),
             });
         };
         Err(Problem::too_many(exceeded, WINDOW))
@@ -124,11 +131,41 @@ impl Admission {
     }
 
     /// Waits until there is room for a body of the size of a message.
-    pub(super) async fn take_large_body(&mut self, limits: &RequestLimits) -> Result<(), Problem> {
+    pub(super) async fn take_large_body(&self, limits: &RequestLimits) -> Result<(), Problem> {
         for bodies in [&self.share.large_bodies, &limits.large_bodies] {
-            self.permits.push(Arc::clone(bodies).acquire_owned().await?);
+            self.keep(Arc::clone(bodies).acquire_owned().await?);
         }
         Ok(())
+    }
+
+    /// Refuses a large answer while too many others are in memory.
+    pub(super) fn take_answer(&self, bytes: usize) -> Result<(), Problem> {
+        if bytes > LARGE_ANSWER {
+            let permit =
+                Arc::clone(&self.share.unread_bytes).try_acquire_many_owned(bytes.min(UNREAD_BYTES) as u32);
+            self.keep(
+                permit.map_err(|_| {
+                    Problem::too_many("too many large answers have not been read yet", WINDOW)
+                })?,
+            );
+        }
+        Ok(())
+    }
+
+    fn keep(&self, permit: OwnedSemaphorePermit) {
+        self.permits
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(permit);
+    }
+
+    /// Keeps the request in progress until its response is sent.
+    pub(super) fn attach(self, response: Response) -> Response {
+        let owner = move |error| {
+            let _admission = &self;
+            error
+        };
+        response.map(|body| body.map_err(owner).boxed_unsync())
     }
 }
 
