@@ -244,8 +244,16 @@ impl QueueChange {
             return Ok(None);
         };
         let (action, context) = (&self.action, &self.context);
+        // The queue of a tenant also has events for the operator's webhooks, which the tenant must not suppress.
+        let tenant = self.call.caller.reach.tenant();
+        let may_change = |recipient: &SpoolRecipient| match &recipient.route {
+            Route::Webhook(route) => tenant.is_none_or(|tenant| tenant == route.owner),
+            _ => true,
+        };
         part.retain_mut(|queued| {
-            queued.retain(|queued, recipient| action.concerns(context, queued, recipient))
+            queued.retain(|queued, recipient| {
+                may_change(recipient) && action.concerns(context, queued, recipient)
+            })
         });
         Ok(Some(part))
     }
