@@ -15,15 +15,6 @@ const TOKENS: &str = "/api/v1/tokens";
 const ALICE: &str = "alice@example.org";
 const BOB: &str = "bob@example.org";
 
-async fn run(node: &Node, line: &str) -> Result<Value> {
-    node.shell().await?.run(line).await
-}
-
-/// A client with a token that root has made with these arguments.
-async fn token(node: &Node, arguments: &str) -> Result<Http> {
-    bearer(node, &run(node, &format!("token add {arguments}")).await?)
-}
-
 /// A client with a token that another client has made.
 async fn mint(node: &Node, maker: &Http, request: Value) -> Result<Http> {
     bearer(node, &maker.post(TOKENS, request).await?.expect(201)?)
@@ -71,16 +62,7 @@ async fn column(client: &Http, path: &str, field: &str) -> Result<Vec<String>> {
 
 /// Adds the tenant acme with the account `ada@acme.test`.
 async fn add_acme(node: &Node) -> Result<()> {
-    run(node, "tenant add acme").await?;
-    run(node, "domain add acme.test --tenant acme").await?;
-    add_account(node, "ada@acme.test").await
-}
-
-async fn add_account(node: &Node, address: &str) -> Result<()> {
-    let operator = token(node, "setup").await?;
-    operator
-        .post("/api/v1/accounts", login(address))
-        .await?
-        .expect(201)?;
-    run(node, "token delete setup").await.map(drop)
+    node.run("tenant add acme").await?;
+    node.run("domain add acme.test --tenant acme").await?;
+    node.run("account add ada@acme.test").await.map(drop)
 }

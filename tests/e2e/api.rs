@@ -12,12 +12,6 @@ use testkit::{Http, Node};
 
 const ALICE: &str = "/api/v1/accounts/alice@example.org";
 
-/// Runs `token add` with these arguments.
-pub(crate) async fn token(node: &Node, arguments: &str) -> Result<String> {
-    let answer = node.shell().await?.run(&format!("token add {arguments}")).await?;
-    text(&answer, "/token")
-}
-
 pub(crate) fn text(value: &Value, pointer: &str) -> Result<String> {
     let found = value.pointer(pointer).and_then(Value::as_str);
     Ok(found
@@ -27,7 +21,7 @@ pub(crate) fn text(value: &Value, pointer: &str) -> Result<String> {
 
 async fn start() -> Result<(Node, Http)> {
     let node = Node::new(&[]).await?;
-    let api = node.web()?.bearer(&token(&node, "test").await?);
+    let api = node.api("test").await?;
     Ok((node, api))
 }
 
@@ -167,9 +161,7 @@ async fn a_wrong_request_gets_a_problem_that_names_its_field() -> Result<()> {
         .await?
         .expect(415)?;
     node.web()?.get(ALICE).await?.expect(401)?;
-    let reader = node
-        .web()?
-        .bearer(&token(&node, "reader --scope accounts:read").await?);
+    let reader = node.api("reader --scope accounts:read").await?;
     reader.get(ALICE).await?.expect(200)?;
     reader.delete(ALICE).await?.expect(403)?;
     reader
@@ -276,7 +268,7 @@ async fn a_change_is_checked_made_recorded_and_undone() -> Result<()> {
 #[tokio::test]
 async fn a_repeated_request_gets_the_first_response_also_after_a_restart() -> Result<()> {
     let node = Node::new(&[]).await?;
-    let (token, home) = (token(&node, "test").await?, node.home.clone());
+    let (token, home) = (node.token("test").await?, node.home.clone());
     let add = async |node: &Node, name: &str| {
         let api = node.web()?.bearer(&token).header("idempotency-key", "one");
         api.post(&format!("{ALICE}/app-passwords"), json!({"name": name}))
@@ -336,9 +328,7 @@ async fn a_domain_administrator_and_an_owner_reach_only_their_own() -> Result<()
     )
     .await?
     .expect(201)?;
-    let admin = node
-        .web()?
-        .bearer(&token(&node, "admin --domain other.example").await?);
+    let admin = node.api("admin --domain other.example").await?;
     assert_eq!(
         column(&admin, "accounts?limit=1", "address").await?,
         ["carol@other.example"]
@@ -369,18 +359,14 @@ async fn a_domain_administrator_and_an_owner_reach_only_their_own() -> Result<()
         )
         .await?
         .expect(201)?;
-    let desk = node
-        .web()?
-        .bearer(&token(&node, "desk --role help-desk --tenant default").await?);
+    let desk = node.api("desk --role help-desk --tenant default").await?;
     for (client, status) in [(&desk, 403), (&admin, 201)] {
         client
             .post(&format!("{carol}/app-passwords"), json!({"name": "x"}))
             .await?
             .expect(status)?;
     }
-    let owner = node
-        .web()?
-        .bearer(&token(&node, "owner --account alice@example.org").await?);
+    let owner = node.api("owner --account alice@example.org").await?;
     for (path, status) in [(ALICE, 200), (carol, 404), ("/api/v1/accounts", 403)] {
         owner.get(path).await?.expect(status)?;
     }

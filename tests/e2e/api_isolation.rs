@@ -6,7 +6,7 @@ use operations::Scope;
 use serde_json::{Map, Value, json};
 use testkit::{Http, Node, message_id};
 
-use crate::api::{text, token};
+use crate::api::text;
 
 /// The objects of a tenant, each with its kind.
 type Objects = Vec<(&'static str, String)>;
@@ -185,8 +185,8 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
     });
     let scopes: String = scopes.map(|scope| format!(" --scope {scope}")).collect();
     let api = node
-        .web()?
-        .bearer(&token(node, &format!("all --tenant {name} --expires 1d{scopes}")).await?);
+        .api(&format!("all --tenant {name} --expires 1d{scopes}"))
+        .await?;
     let add = async |path: &str, body| api.post(&format!("/api/v1/{path}"), body).await?.expect(201);
     let first = async |path: &str| {
         text(

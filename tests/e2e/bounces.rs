@@ -5,6 +5,8 @@ use message::id::MessageId;
 use store::record::trail::{Settlement, TrailEvent};
 use testkit::{Node, PASSWORD, eventually, message_id};
 
+use crate::has;
+
 const ALICE: &str = "alice@example.org";
 const BOB: &str = "bob@example.org";
 /// It reads what is due when it starts.
@@ -15,12 +17,6 @@ const TEXT: &str = "From: <alice@example.org>\r\nSubject: lunch\r\n\r\nToday?\r\
 async fn newest(node: &Node, count: usize) -> Result<String> {
     let mail = node.mail("alice", count).await?.pop().unwrap_or_default();
     Ok(String::from_utf8(mail)?)
-}
-
-fn has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "no {part:?} in {text}");
-    }
 }
 
 async fn settled(node: &Node, message: MessageId, expected: fn(&Settlement) -> bool) -> Result<()> {

@@ -1,7 +1,6 @@
 //! Event streams. tests/interop/events.py has an independent client for WebSocket.
 
 use anyhow::{Context as _, Result};
-use message::EmailAddress;
 use serde_json::{Value, json};
 use testkit::{Http, HttpStream, Node, PASSWORD, eventually, message_id};
 
@@ -11,27 +10,9 @@ pub(crate) const TEXT: &str = "Subject: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\n\r\nA bod
 const BOB: &str = "bob@example.org";
 const OWNER: &str = "--account alice@example.org --scope mail:read --expires 1d";
 
-/// Adds the tenant `acme` with [`CAROL`].
-pub(crate) async fn add_acme(node: &Node) -> Result<()> {
-    let mut shell = node.shell().await?;
-    shell.run("tenant add acme --tier professional").await?;
-    shell.run("domain add acme.example --tenant acme").await?;
-    let address = EmailAddress::parse(CAROL.as_bytes())?;
-    angarium::boot::add_account(&node.home.config()?, &node.server.store, address, PASSWORD).await?;
-    // This waits until the directory has all changes.
-    shell
-        .run("domain add other.example --tenant acme")
-        .await
-        .map(drop)
-}
-
 /// A client with a new token, and the id of that.
 pub(crate) async fn client(node: &Node, options: &str) -> Result<(Http, String)> {
-    let added = node
-        .shell()
-        .await?
-        .run(&format!("token add events {options}"))
-        .await?;
+    let added = node.run(&format!("token add events {options}")).await?;
     let [token, id] = ["token", "id"].map(|name| added[name].as_str().unwrap());
     Ok((node.web()?.bearer(token), id.to_owned()))
 }
@@ -69,7 +50,8 @@ impl Events {
 #[tokio::test]
 async fn everybody_sees_only_what_is_in_their_reach() -> Result<()> {
     let node = Node::new(&[]).await?;
-    add_acme(&node).await?;
+    node.add_acme("--tier professional").await?;
+    node.run("domain add other.example --tenant acme").await?;
     let ((owner, token), (acme, _)) = (client(&node, OWNER).await?, client(&node, "--tenant acme").await?);
     let (operator, _) = client(&node, "").await?;
     let (domain, _) = client(&node, "--domain other.example").await?;
@@ -97,7 +79,7 @@ async fn everybody_sees_only_what_is_in_their_reach() -> Result<()> {
     );
     assert_eq!(owner.get(link).await?.expect(200)?["subject"], "Gr\u{fc}\u{df}e");
 
-    node.shell().await?.run(&format!("token delete {token}")).await?;
+    node.run(&format!("token delete {token}")).await?;
     smtp.deliver(ALICE, TEXT).await?;
     assert_eq!(of_owner.next().await?, None);
     smtp.deliver(CAROL, TEXT).await?;
@@ -138,10 +120,7 @@ async fn a_client_continues_after_its_last_event() -> Result<()> {
         .into_iter()
         .find(|row| row.class == "event_stream")
         .unwrap();
-    node.shell()
-        .await?
-        .run(&format!("actor restart {}", stream.path))
-        .await?;
+    node.run(&format!("actor restart {}", stream.path)).await?;
     assert_eq!(events.next().await?, None);
 
     let missed = smtp.deliver(ALICE, TEXT).await?;

@@ -8,8 +8,7 @@ const TEXT: &str = "From: <a@client.example>\r\nSubject: lunch\r\n\r\nToday?\r\n
 
 async fn servers() -> Result<(Node, MailServer)> {
     let other = MailServer::start(0, |_| None).await?;
-    let settings = MailServer::settings(other.port);
-    Ok((Node::new(&settings.each_ref().map(String::as_str)).await?, other))
+    Ok((Node::relaying_to(other.port, &[]).await?, other))
 }
 
 #[tokio::test]

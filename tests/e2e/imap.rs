@@ -160,9 +160,7 @@ async fn an_idle_session_sees_pop3_and_ends_with_a_suspension() -> Result<()> {
     pop3.ask("DELE 2", "+OK").await?;
     pop3.ask("QUIT", "+OK").await?;
     assert_eq!(imap.read().await?, b"* 2 EXPUNGE\r\n");
-    node.shell()
-        .await?
-        .run("account suspend alice@example.org --reason test")
+    node.run("account suspend alice@example.org --reason test")
         .await?;
     assert!(imap.read().await?.starts_with(b"* BYE "));
     node.stop().await

@@ -1,10 +1,12 @@
 //! Checks of mail from other servers. XCLIENT gives the clients their addresses.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use dkim::{Algorithm, MessageSigner, SignatureIdentity, SigningKey};
 use runtime::clock::Clock;
 use testdns::DnsServer;
 use testkit::{Client, MailServer, Node, eventually, message_id};
+
+use crate::has;
 
 const ALICE: &str = "alice@example.org";
 /// The server of `strict.test`.
@@ -85,15 +87,6 @@ async fn recipient(node: &Node, address: &str, sender: &str, expected: &str) -> 
     Ok(client)
 }
 
-fn has(text: impl ToString, parts: &[&str]) -> Result<()> {
-    let text = text.to_string();
-    ensure!(
-        parts.iter().all(|part| text.contains(part)),
-        "not all of {parts:?} in {text}"
-    );
-    Ok(())
-}
-
 async fn junk(node: &Node, name: &str) -> Result<String> {
     let mut imap = node.imap(name).await?;
     imap.select("Junk").await?;
@@ -137,12 +130,12 @@ async fn results_are_delivered_and_forged_ones_removed() -> Result<()> {
     {
         let copy = String::from_utf8(copy)?;
         let added = copy.strip_suffix(&signed).unwrap_or_default();
-        has(added, &passed)?;
+        has(added, &passed);
         assert_eq!(added.matches("Authentication-Results: example.org").count(), 1);
         assert!(!added.contains("invented"), "{added}");
     }
-    has(shell.run(&format!("trace {id}")).await?, &passed)?;
-    has(shell.run(&format!("trail {id}")).await?, &passed)?;
+    has(shell.run(&format!("trace {id}")).await?, &passed);
+    has(shell.run(&format!("trail {id}")).await?, &passed);
 
     // Nothing is checked or removed for a trusted client.
     node.smtp().await?.deliver("bob@example.org", &sent).await?;
@@ -163,24 +156,24 @@ async fn the_policy_is_that_of_tenant_listener_or_sender() -> Result<()> {
                 .send_message(sender, &[ALICE], &text("strict.test"))
                 .await?,
             &[expected],
-        )?;
+        );
     }
-    has(send(&node, STRANGER, "servfail.test").await?, &["451 4.4.3"])?;
+    has(send(&node, STRANGER, "servfail.test").await?, &["451 4.4.3"]);
     message_id(&send(&node, STRANGER, "unknown.test").await?)?;
     message_id(&send(&node, STRANGER, "mild.test").await?)?;
     node.has("alice", 3).await?;
     has(
         junk(&node, "alice").await?,
         &["X-Angarium-Junk: the message fails the DMARC policy of mild.test"],
-    )?;
+    );
 
     node.reload(&["listeners.mx.inbound_policy=note"]).await?;
     message_id(&send(&node, STRANGER, "servfail.test").await?)?;
     let mut shell = node.shell().await?;
     for (policy, expected) in [("reject", "550 5.7.26"), ("default", "250 2.0.0")] {
         shell.run(&format!("tenant policy set default {policy}")).await?;
-        has(shell.run("tenant policy show default").await?, &[policy])?;
-        has(send(&node, STRANGER, "strict.test").await?, &[expected])?;
+        has(shell.run("tenant policy show default").await?, &[policy]);
+        has(send(&node, STRANGER, "strict.test").await?, &[expected]);
     }
     node.stop().await
 }
@@ -204,12 +197,12 @@ async fn quarantine_ends_only_by_an_explicit_release() -> Result<()> {
     has(
         shell.run("queue list --why quarantined").await?,
         &[&id.to_string(), "DMARC policy of strict.test"],
-    )?;
+    );
     shell.run(&format!("queue release {id}")).await?;
     has(
         String::from_utf8(node.mail("alice", 2).await?.concat())?,
         &["dmarc=fail"],
-    )?;
+    );
     node.stop().await
 }
 
@@ -235,11 +228,11 @@ async fn only_proven_senders_get_a_bounce() -> Result<()> {
             internet.signed(signer, &text(signer))?,
         );
         let id = message_id(&client.send_message(sender, &["old@example.org"], &text).await?)?;
-        has(node.arrival(id)?.verdicts.concat(), &["dkim=pass"])?;
+        has(node.arrival(id)?.verdicts.concat(), &["dkim=pass"]);
         if is_proven {
             let bounce = other.next().await?;
-            has(bounce.envelope.concat(), &["MAIL FROM:<>", sender])?;
-            has(bounce.text, &["Action: failed", "postmaster@example.org"])?;
+            has(bounce.envelope.concat(), &["MAIL FROM:<>", sender]);
+            has(bounce.text, &["Action: failed", "postmaster@example.org"]);
         } else {
             eventually("it is held", async || {
                 Ok(format!("{:?}", node.trail(id)?).contains("was not verified"))
@@ -266,7 +259,7 @@ async fn clients_with_a_bad_reputation_reach_only_the_postmaster() -> Result<()>
     has(
         node.arrival(id)?.verdicts.concat(),
         &["bad=temperror slow=temperror", "iprev=pass", "helo=pass"],
-    )?;
+    );
     recipient(&node, "192.0.2.99", "", "550 5.7.25").await?;
     let refusal = "550 5.7.1 Refused: the client is listed by bad";
     recipient(&node, "IPV6:2001:db8::1", "", refusal).await?;
@@ -276,7 +269,7 @@ async fn clients_with_a_bad_reputation_reach_only_the_postmaster() -> Result<()>
         .deliver("postmaster@example.org", &text("unknown.test"))
         .await?;
     node.has("postmaster", 1).await?;
-    has(junk(&node, "postmaster").await?, &["listed by bad"])?;
+    has(junk(&node, "postmaster").await?, &["listed by bad"]);
     node.stop().await
 }
 
@@ -305,7 +298,7 @@ async fn greylisting_survives_a_restart_and_knows_providers() -> Result<()> {
         .await?
         .ask("RCPT TO:<bob@example.org>", "250")
         .await?;
-    node.shell().await?.run("check store").await?;
+    node.run("check store").await?;
     node.stop().await
 }
 
@@ -332,7 +325,7 @@ async fn a_check_that_hangs_or_crashes_costs_one_message() -> Result<()> {
     stuck.ask("NOOP", "250").await?;
 
     node.reload(&["inbound.dns_timeout=1s"]).await?;
-    has(send(&node, STRANGER, "strict.test").await?, &["451 4.4.3"])?;
+    has(send(&node, STRANGER, "strict.test").await?, &["451 4.4.3"]);
     node.has("alice", 1).await?;
     node.stop().await
 }
@@ -357,9 +350,10 @@ async fn dmarc_reports_of_proven_authors_are_summarised() -> Result<()> {
         )?;
     }
     node.mail("alice", 2).await?;
-    let summary = node.shell().await?.run("dmarc reports example.org").await?;
+    let summary = node.run("dmarc reports example.org").await?;
     has(
         summary,
         &[r#""reporters":["strict.test"],"passed":0,"failed":7"#, STRANGER],
-    )
+    );
+    Ok(())
 }

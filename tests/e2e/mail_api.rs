@@ -17,12 +17,7 @@ const MESSAGES: &str = "/api/v1/accounts/alice@example.org/messages";
 
 /// A client with a new token.
 async fn client(node: &Node, options: &str) -> Result<Http> {
-    let token = node
-        .shell()
-        .await?
-        .run(&format!("token add test {options}"))
-        .await?;
-    Ok(node.web()?.bearer(token["token"].as_str().unwrap()))
+    node.api(&format!("test {options}")).await
 }
 
 async fn owner(node: &Node, address: &str) -> Result<Http> {
@@ -33,30 +28,12 @@ async fn owner(node: &Node, address: &str) -> Result<Http> {
     .await
 }
 
-/// Runs commands; an account gets the usual password.
+/// Runs administration commands that must succeed.
 async fn run(node: &Node, lines: &[&str]) -> Result<()> {
-    let mut shell = node.shell().await?;
     for line in lines {
-        let mut request = angarium::cli::parse_line(line).unwrap();
-        if line.starts_with("account add") {
-            request.request.insert("password".to_owned(), PASSWORD.into());
-        }
-        shell.send(operations::protocol::to_line(&request)).await?;
-        assert_eq!(shell.answer().await?.error, "", "{line}");
+        node.run(line).await?;
     }
     Ok(())
-}
-
-async fn add_acme(node: &Node) -> Result<()> {
-    run(
-        node,
-        &[
-            "tenant add acme",
-            "domain add acme.example --tenant acme",
-            "account add carol@acme.example",
-        ],
-    )
-    .await
 }
 
 async fn get(api: &Http, path: &str) -> Result<Value> {

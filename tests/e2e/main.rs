@@ -57,3 +57,12 @@ use testkit::Program;
 fn program(settings: &[&str]) -> anyhow::Result<Program> {
     Program::new(env!("CARGO_BIN_EXE_angarium"), settings)
 }
+
+/// Asserts that a text contains all these parts.
+#[track_caller]
+fn has(text: impl ToString, parts: &[&str]) {
+    let text = text.to_string();
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in {text}");
+    }
+}

@@ -20,8 +20,7 @@ async fn servers(
     refuse: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
 ) -> Result<(Node, MailServer)> {
     let other = MailServer::start(0, refuse).await?;
-    let settings = MailServer::settings(other.port);
-    Ok((Node::new(&settings.each_ref().map(String::as_str)).await?, other))
+    Ok((Node::relaying_to(other.port, &[]).await?, other))
 }
 
 #[tokio::test]
@@ -170,7 +169,7 @@ async fn users_cannot_write_to_recipients_who_are_gone_or_have_complained() -> R
 #[tokio::test]
 async fn mail_waits_for_a_server_that_is_down() -> Result<()> {
     let port = MailServer::free_port().await?;
-    let node = Node::new(&MailServer::settings(port).each_ref().map(String::as_str)).await?;
+    let node = Node::relaying_to(port, &[]).await?;
     let mut alice = node.submission(ALICE, PASSWORD).await?;
     let submit = async |client: &mut Client| message_id(&client.send_message(ALICE, &[FRIEND], TEXT).await?);
     let (id, held) = (submit(&mut alice).await?, submit(&mut alice).await?);

@@ -5,8 +5,6 @@ use message::time::Timestamp;
 use serde_json::json;
 use testkit::{Client, Http, Node, PASSWORD, eventually, plain};
 
-use crate::api::token;
-
 const ALICE: &str = "alice@example.org";
 const MAIL_SCOPES: &str = "--scope mail:read --scope mail:write --scope mail:send";
 const SORTING: &str = r#"require ["fileinto", "mailbox"]; fileinto :create "Script";"#;
@@ -24,8 +22,8 @@ fn put(name: &str, script: &str) -> String {
 }
 
 async fn owner(node: &Node, scopes: &str) -> Result<Http> {
-    let token = token(node, &format!("test --account {ALICE} --expires 1d {scopes}")).await?;
-    Ok(node.web()?.bearer(&token))
+    node.api(&format!("test --account {ALICE} --expires 1d {scopes}"))
+        .await
 }
 
 fn at(path: &str) -> String {
@@ -97,7 +95,7 @@ async fn scripts_are_managed_over_managesieve() -> Result<()> {
 
     let mut other = log_in(&node, "bob@example.org", PASSWORD, "OK").await?;
     other.ask("GETSCRIPT \"c\"", "NO (NONEXISTENT)").await?;
-    node.shell().await?.run("account suspend bob@example.org").await?;
+    node.run("account suspend bob@example.org").await?;
     other.expect("BYE (TRYLATER) \"your log-in has ended").await?;
     node.stop().await
 }
@@ -131,7 +129,7 @@ async fn app_passwords_for_imap_open_managesieve() -> Result<()> {
     let node = Node::new(&[]).await?;
     for (protocol, reply) in [("imap", "OK"), ("smtp", "NO")] {
         let line = format!("account app-password add {ALICE} {protocol} --protocol {protocol}");
-        let added = node.shell().await?.run(&line).await?;
+        let added = node.run(&line).await?;
         log_in(&node, ALICE, added["app_password"].as_str().unwrap(), reply).await?;
     }
     node.stop().await
@@ -268,7 +266,7 @@ async fn the_first_rule_decides_and_the_script_gets_the_rest() -> Result<()> {
             .expect(200)?;
     }
     goes_into(&node, "From: sales@shop.example", "Script", 2).await?;
-    let audit = node.shell().await?.run("audit list").await?.to_string();
+    let audit = node.run("audit list").await?.to_string();
     assert!(audit.contains("add a rule") && !audit.contains("shop"), "{audit}");
     node.stop().await
 }
@@ -281,7 +279,7 @@ async fn the_vacation_reply_is_sent_on_its_days() -> Result<()> {
     client.ask("SETACTIVE \"a\"", "OK").await?;
     let days = "--first-day 2099-07-01 --last-day 2099-07-20 --zone +0500";
     let set = format!("vacation set {ALICE} 'I am \"away\".' --subject Holiday {days}");
-    node.shell().await?.run(&set).await?;
+    node.run(&set).await?;
     let send = async |time: &str, replies| {
         node.set_time(Timestamp::parse_rfc3339(&format!("2099-{time}:00:00Z")).unwrap());
         let from = "bob@example.org";

@@ -61,10 +61,7 @@ async fn results_are_the_same_whatever_happens_to_the_index() -> Result<()> {
 
     imap.append("Archive", "\r\nlatecomer\r\n").await?;
     assert_eq!(imap.ok("SEARCH BODY come").await?.data, [b"* SEARCH 21\r\n"]);
-    node.shell()
-        .await?
-        .run("mailbox reindex alice@example.org")
-        .await?;
+    node.run("mailbox reindex alice@example.org").await?;
     indexed(&node, "LATECOMER").await?;
     check(&mut imap).await?;
     node.stop().await

@@ -18,7 +18,7 @@ use tokio::{io::AsyncWriteExt as _, net::UnixStream, time::timeout};
 
 /// The shell answers, and mail is accepted.
 async fn is_fine(node: &Node) -> Result<()> {
-    let tree = node.shell().await?.run("tree /shell").await?;
+    let tree = node.run("tree /shell").await?;
     assert_eq!(tree[0]["path"], "/shell");
     node.smtp().await?.ask("QUIT", "221 ").await.map(drop)
 }

@@ -7,15 +7,15 @@ use serde_json::json;
 use store::record::trail::TrailEvent;
 use testkit::{MailServer, Node, PASSWORD, eventually};
 
+use crate::has;
+
 const ALICE: &str = "alice@example.org";
 const TEXT: &str = "From: <a@client.example>\r\nTo: <alice@example.org>\r\nSubject: lunch\r\n\r\nToday?\r\n";
 
 async fn servers(more: &[&str]) -> Result<(Node, MailServer)> {
     let other = MailServer::start(0, |_| None).await?;
-    let settings = MailServer::settings(other.port);
-    let settings = [&settings.each_ref().map(String::as_str), more].concat();
-    let node = Node::new(&settings).await?;
-    node.shell().await?.run("domain key add example.org").await?;
+    let node = Node::relaying_to(other.port, more).await?;
+    node.run("domain key add example.org").await?;
     Ok((node, other))
 }
 
@@ -37,27 +37,13 @@ async fn noted(node: &Node, message: MessageId, parts: &[&str]) -> Result<()> {
     })
     .await?;
     for command in ["trace", "trail"] {
-        has(
-            &node
-                .shell()
-                .await?
-                .run(&format!("{command} {message}"))
-                .await?
-                .to_string(),
-            parts,
-        );
+        has(node.run(&format!("{command} {message}")).await?, parts);
     }
     Ok(())
 }
 
 async fn deliver(node: &Node, notes: &[&str]) -> Result<()> {
     noted(node, node.smtp().await?.deliver(ALICE, TEXT).await?, notes).await
-}
-
-fn has(text: &str, parts: &[&str]) {
-    for part in parts {
-        assert!(text.contains(part), "no {part:?} in {text}");
-    }
 }
 
 #[tokio::test]
@@ -85,7 +71,7 @@ async fn mail_is_filed_edited_discarded_or_kept_after_an_error() -> Result<()> {
     ] {
         assert_eq!(imap.select(mailbox).await?.len(), 1);
         has(
-            &imap.ok("UID FETCH 1 (FLAGS ENVELOPE BODY.PEEK[])").await?.text(),
+            imap.ok("UID FETCH 1 (FLAGS ENVELOPE BODY.PEEK[])").await?.text(),
             &parts,
         );
     }
@@ -104,7 +90,7 @@ async fn redirects_have_srs_and_end_at_limits_and_loops() -> Result<()> {
     deliver(&node, &["redirect to <me@elsewhere.test> sent"]).await?;
     let mail = other.next().await?;
     has(
-        &mail.envelope.concat(),
+        mail.envelope.concat(),
         &["MAIL FROM:<SRS0=", "RCPT TO:<me@elsewhere.test>"],
     );
     assert!(
@@ -127,11 +113,11 @@ async fn redirects_have_srs_and_end_at_limits_and_loops() -> Result<()> {
     activate(&node, "bob", r#"redirect "alice@example.org";"#).await?;
     deliver(&node, &[]).await?;
     has(
-        &String::from_utf8_lossy(&node.mail("alice", 2).await?[1]),
+        String::from_utf8_lossy(&node.mail("alice", 2).await?[1]),
         &["X-Sieve-Redirected-From: bob@"],
     );
 
-    node.shell().await?.run("tenant limit default --sent 0").await?;
+    node.run("tenant limit default --sent 0").await?;
     deliver(&node, &["daily limit", "stored in INBOX"]).await?;
     node.stop().await
 }
@@ -141,7 +127,7 @@ async fn replies_and_notifications_are_signed() -> Result<()> {
     let (node, mut other) = servers(&[]).await?;
     let mut sent = async |to: &str, part: &str| {
         let mail = other.next().await?;
-        has(&mail.envelope.concat(), &["MAIL FROM:<>", to]);
+        has(mail.envelope.concat(), &["MAIL FROM:<>", to]);
         has(
             &mail.text,
             &["DKIM-Signature:", "d=example.org", "Message-ID:", part],

@@ -7,10 +7,7 @@ use serde_json::{Value, json};
 use store::read::filter::{each_training, next_forget};
 use testkit::{Home, Node, Program, eventually};
 
-use crate::{
-    api::{text, token},
-    program,
-};
+use crate::{api::text, program};
 
 const ALICE: &str = "alice@example.org";
 const SPAM: &str = "From: x@remote.example\r\nSubject: refinance\r\n\r\ncheap pills\r\n";
@@ -46,7 +43,7 @@ async fn score(program: &Program, account: &str, message: &str) -> Result<f64> {
 }
 
 async fn counts(node: &Node) -> Result<Value> {
-    let shown = node.shell().await?.run(&format!("filter show {ALICE}")).await?;
+    let shown = node.run(&format!("filter show {ALICE}")).await?;
     Ok(json!([shown["ham"], shown["spam"]]))
 }
 
@@ -79,16 +76,14 @@ async fn files_train_it_and_junk_is_filed_with_its_reasons() -> Result<()> {
 
     // An operator sees the verdict, but needs another scope for the words.
     let path = format!("/api/v1/accounts/{ALICE}/messages/{id}/verdict");
-    let api = node.web()?.bearer(&token(&node, "operator").await?);
+    let api = node.api("operator").await?;
     api.get(&path).await?.expect(403)?;
     let trail = api.get(&format!("/api/v1/messages/{id}/trail")).await?.text();
     assert!(
         trail.contains("takes it for junk") && !trail.contains("pills"),
         "{trail}"
     );
-    let api = node
-        .web()?
-        .bearer(&token(&node, "reader --scope mail:read --expires 1d").await?);
+    let api = node.api("reader --scope mail:read --expires 1d").await?;
     assert_eq!(api.get(&path).await?.expect(200)?["mailbox"], "Junk");
     api.get(&path.replace("alice", "bob")).await?.expect(404)?;
 
@@ -100,10 +95,7 @@ async fn files_train_it_and_junk_is_filed_with_its_reasons() -> Result<()> {
     imap.ok("UID MOVE 2 INBOX").await?;
     assert_eq!(score(&program, ALICE, HAM).await?, before);
 
-    node.shell()
-        .await?
-        .run("tenant limit default --features api")
-        .await?;
+    node.run("tenant limit default --features api").await?;
     smtp.deliver(ALICE, SPAM).await?;
     node.has("alice", 4).await?;
     assert_eq!(imap.select("Junk").await?.len(), 1);
@@ -167,8 +159,8 @@ async fn it_learns_from_the_owner_until_the_account_is_deleted() -> Result<()> {
     drop((imap, bob));
 
     let api = node
-        .web()?
-        .bearer(&token(&node, "mail --scope mail:read --scope mail:write --expires 1d").await?);
+        .api("mail --scope mail:read --scope mail:write --expires 1d")
+        .await?;
     let path = format!("/api/v1/accounts/{ALICE}");
     let newest = text(
         &api.get(&format!("{path}/messages")).await?.expect(200)?,
@@ -203,10 +195,7 @@ async fn it_learns_from_the_owner_until_the_account_is_deleted() -> Result<()> {
         each_training(&node.server.store.snapshot(), |model, _| models.push(model)).map(|()| models)
     };
     let model = models()?[0];
-    node.shell()
-        .await?
-        .run(&format!("account delete {ALICE}"))
-        .await?;
+    node.run(&format!("account delete {ALICE}")).await?;
     // It begins a round when it starts.
     node.kill("/store/sweeper").await?;
     eventually("the training is removed", async || Ok(models()?.is_empty())).await?;

@@ -26,19 +26,9 @@ fn noon(day: u32) -> Timestamp {
 async fn with_acme(settings: &[&str], options: &str) -> Result<(Node, Shell)> {
     let node = Node::new(settings).await?;
     node.set_time(noon(0));
-    let mut shell = node.shell().await?;
-    shell.run(&format!("tenant add acme {options}")).await?;
-    shell.run("domain add acme.example --tenant acme").await?;
-    assert_eq!(add_account(&mut shell, CAROL).await?, "");
+    node.add_acme(options).await?;
+    let shell = node.shell().await?;
     Ok((node, shell))
-}
-
-/// Returns the error, if there is one.
-async fn add_account(shell: &mut Shell, address: &str) -> Result<String> {
-    let mut request = angarium::cli::parse_line(&format!("account add {address}")).unwrap();
-    request.request.insert("password".to_owned(), PASSWORD.into());
-    shell.send(operations::protocol::to_line(&request)).await?;
-    Ok(shell.answer().await?.error)
 }
 
 /// Waits until the keeper has looked at the tenants as they are now; returns whether it is removing data.

@@ -1,10 +1,7 @@
 //! Mail of several tenants on one server.
 
 use anyhow::Result;
-use message::{
-    address::EmailAddress,
-    id::{MessageId, TenantId},
-};
+use message::id::{MessageId, TenantId};
 use serde_json::Value;
 use store::{
     command::DEFAULT_TENANT,
@@ -21,20 +18,8 @@ const TEXT: &str = "From: <a@client.example>\r\nSubject: one\r\n\r\nA body.\r\n"
 
 /// Adds the tenant `acme` with the account `carol@acme.example`, for at most two messages.
 async fn add_acme(node: &Node) -> Result<TenantId> {
-    let (mut shell, store) = (node.shell().await?, &node.server.store);
-    shell.run("tenant add acme --messages 2").await?;
-    shell.run("domain add acme.example --tenant acme").await?;
-    let address = EmailAddress::parse(CAROL.as_bytes())?;
-    angarium::boot::add_account(&node.home.config()?, store, address, PASSWORD).await?;
-    let mut client = node.smtp().await?;
-    eventually("its address is known", async || {
-        client.ask(&format!("MAIL FROM:<{SENDER}>"), "250").await?;
-        let reply = client.command(&format!("RCPT TO:<{CAROL}>")).await?;
-        client.ask("RSET", "250").await?;
-        Ok(reply.starts_with("250"))
-    })
-    .await?;
-    Ok(find_tenant(&store.snapshot(), "acme")?.unwrap().0)
+    node.add_acme("--messages 2").await?;
+    Ok(find_tenant(&node.server.store.snapshot(), "acme")?.unwrap().0)
 }
 
 /// Whether a message was accepted for a tenant.

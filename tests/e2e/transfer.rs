@@ -85,11 +85,7 @@ fn contents(store: &Store, user: &str) -> Result<Vec<String>> {
 }
 
 async fn unsubscribed(node: &Node, user: &str) -> Result<Vec<Value>> {
-    let rows = node
-        .shell()
-        .await?
-        .run(&format!("mailbox list {user}@example.org"))
-        .await?;
+    let rows = node.run(&format!("mailbox list {user}@example.org")).await?;
     let rows = rows
         .as_array()
         .unwrap()
@@ -118,13 +114,11 @@ async fn fill(node: &Node) -> Result<Vec<String>> {
         write(&root.join(name), text)?;
     }
     fs::create_dir_all(root.join(".Empty/cur"))?;
-    node.shell()
-        .await?
-        .run(&format!(
-            "mailbox import maildir alice@example.org {}",
-            root.display()
-        ))
-        .await?;
+    node.run(&format!(
+        "mailbox import maildir alice@example.org {}",
+        root.display()
+    ))
+    .await?;
     let expected = [
         "../a.b () To: d\r\n",
         "Büro/R&D (deleted draft flagged $Forwarded) To: ü\r\n",
@@ -408,10 +402,7 @@ async fn of_the_virtual_folders_of_gmail_only_archived_mail_is_imported() -> Res
     let node = Node::new(&[]).await?;
     let import = with_token(&node.home, &imap_server(folders, |_, _| {}).await?)?;
     for _ in 0..2 {
-        node.shell()
-            .await?
-            .run(&format!("{import} --exclude [Gmail]/Spam"))
-            .await?;
+        node.run(&format!("{import} --exclude [Gmail]/Spam")).await?;
         let expected = [
             "Archive (flagged $Important) To: 2",
             "INBOX () To: 1",

@@ -109,7 +109,7 @@ async fn a_proxy_does_not_make_its_clients_local() -> Result<()> {
         let text = format!("PROXY TCP4 {client} 192.0.2.9 1 443\r\nGET / HTTP/1.0\r\n\r\n");
         assert_eq!(statuses(&web.source("127.0.0.3")?, &text).await?, status);
     }
-    node.shell().await?.run("ban add 10.0.0.1").await?;
+    node.run("ban add 10.0.0.1").await?;
     let banned = web.source("127.0.0.2")?.header("x-forwarded-for", "10.0.0.1");
     eventually("the ban applies", async || {
         Ok(banned.get("/").await?.status == 403)
@@ -288,7 +288,7 @@ async fn the_records_of_the_web_listener_are_checked() -> Result<()> {
     ])
     .await?;
     let states = async || -> Result<_> {
-        let rows = node.shell().await?.run("domain check example.org").await?;
+        let rows = node.run("domain check example.org").await?;
         Ok(
             ["mta-sts", "autoconfig", "autodiscover", "_mta-sts"].map(|label| {
                 let mut rows = rows.as_array().unwrap().iter();
@@ -317,11 +317,7 @@ async fn a_certificate_that_expires_is_reported() -> Result<()> {
     params.not_after = (std::time::SystemTime::now() + Duration::from_secs(3 * 86_400)).into();
     let file = node.home.path().join("old.pem");
     fs::write(&file, params.self_signed(&key)?.pem() + &key.serialize_pem())?;
-    let token = node
-        .shell()
-        .await?
-        .run("token add events --role operator")
-        .await?;
+    let token = node.run("token add events --role operator").await?;
     let api = node.web()?.bearer(token["token"].as_str().unwrap());
     let mut events = api
         .open("GET", "/api/v1/events?type=certificate.expiring", "")

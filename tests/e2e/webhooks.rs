@@ -15,7 +15,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::events::{ALICE, CAROL, TEXT, add_acme, client};
+use crate::events::{ALICE, CAROL, TEXT, client};
 
 /// As a status: requests get no response.
 const SILENT: u16 = 0;
@@ -293,11 +293,35 @@ async fn every_event_of_many_messages_arrives_once() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_tenant_cannot_suppress_events_for_the_operator() -> Result<()> {
+    let (node, receiver) = (
+        Node::new(&["webhooks.retry=1h"]).await?,
+        Receiver::start(500).await?,
+    );
+    let mut shell = node.shell().await?;
+    let own = receiver.add(&mut shell, "--tenant default").await?;
+    let foreign = receiver.add(&mut shell, "").await?;
+    node.smtp().await?.deliver(ALICE, TEXT).await?;
+    let (tenant, operator) = (node.api("a --tenant default").await?, node.api("b").await?);
+    for (api, hook, status) in [
+        (&tenant, &foreign, 409),
+        (&tenant, &own, 200),
+        (&operator, &foreign, 200),
+    ] {
+        for path in ["/api/v1/queue/hold", "/api/v1/queue/delete"] {
+            let selection = json!({"domain": format!("{hook}.webhook.invalid")});
+            api.post(path, selection).await?.expect(status)?;
+        }
+    }
+    node.stop().await
+}
+
+#[tokio::test]
 async fn a_tenant_has_only_its_own_webhooks_and_events() -> Result<()> {
     let node = Node::new(&[]).await?;
     let (mut own, other) = (Receiver::start(200).await?, Receiver::start(200).await?);
     let mut shell = node.shell().await?;
-    add_acme(&node).await?;
+    node.add_acme("--tier professional").await?;
     let hook = own.add(&mut shell, "--tenant acme").await?;
     let foreign = [
         other.add(&mut shell, "--tenant default").await?,

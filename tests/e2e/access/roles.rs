@@ -16,13 +16,13 @@ async fn nobody_gives_or_takes_over_a_wider_role() -> Result<()> {
         ("help-desk", ["", "", "", "t", "pt"]),
         ("owner", ["", "", "", "", ""]),
     ] {
-        run(&node, &format!("role set {ALICE} {own}")).await?;
+        node.run(&format!("role set {ALICE} {own}")).await?;
         assert_eq!(who(&alice).await?["role"], own);
         for (role, expected) in ROLES.into_iter().zip(expected) {
             let give = async |role| alice.put(&format!("{bob}/role"), json!({"role": role})).await;
-            run(&node, &format!("role set {BOB} owner")).await?;
+            node.run(&format!("role set {BOB} owner")).await?;
             let given = give(role).await?;
-            run(&node, &format!("role set {BOB} {role}")).await?;
+            node.run(&format!("role set {BOB} {role}")).await?;
             let password = alice
                 .put(&format!("{bob}/password"), json!({"password": "another one"}))
                 .await?;
@@ -57,11 +57,10 @@ async fn nobody_gives_or_takes_over_a_wider_role() -> Result<()> {
 #[tokio::test]
 async fn few_scopes_or_domains_do_not_become_more() -> Result<()> {
     let node = Node::new(&[]).await?;
-    run(&node, "domain add other.test").await?;
-    run(
-        &node,
-        &format!("role set {ALICE} domain-admin --domain example.org --domain other.test"),
-    )
+    node.run("domain add other.test").await?;
+    node.run(&format!(
+        "role set {ALICE} domain-admin --domain example.org --domain other.test"
+    ))
     .await?;
     let wider = json!({"role": "domain-admin", "domain": ["example.org", "other.test"]});
     for (arguments, refusal) in [
@@ -71,7 +70,7 @@ async fn few_scopes_or_domains_do_not_become_more() -> Result<()> {
         ),
         ("b --domain example.org", 404),
     ] {
-        let api = token(&node, arguments).await?;
+        let api = node.api(arguments).await?;
         let (alice, bob) = (
             format!("/api/v1/accounts/{ALICE}"),
             format!("/api/v1/accounts/{BOB}"),
@@ -102,7 +101,7 @@ async fn few_scopes_or_domains_do_not_become_more() -> Result<()> {
 #[tokio::test]
 async fn a_token_does_not_outlive_the_rights_of_its_maker() -> Result<()> {
     let node = Node::new(&[]).await?;
-    run(&node, &format!("role set {ALICE} tenant-admin")).await?;
+    node.run(&format!("role set {ALICE} tenant-admin")).await?;
     let api = mint(&node, &browser(&node, ALICE).await?, json!({"name": "x"})).await?;
     let of_bob = mint(&node, &api, json!({"name": "y", "account": BOB})).await?;
     for (line, expected) in [
@@ -113,15 +112,15 @@ async fn a_token_does_not_outlive_the_rights_of_its_maker() -> Result<()> {
         (format!("account suspend {ALICE}"), (401, 401)),
         (format!("account delete {ALICE}"), (401, 401)),
     ] {
-        run(&node, &line).await?;
+        node.run(&line).await?;
         assert_eq!((status(&api).await?, status(&of_bob).await?), expected, "{line}");
     }
-    add_account(&node, ALICE).await?;
+    node.run(&format!("account add {ALICE}")).await?;
     assert_eq!(
-        (status(&api).await?, run(&node, "role list").await?),
+        (status(&api).await?, node.run("role list").await?),
         (401, json!([]))
     );
-    run(&node, "check store").await?;
+    node.run("check store").await?;
     node.stop().await
 }
 
@@ -129,12 +128,12 @@ async fn a_token_does_not_outlive_the_rights_of_its_maker() -> Result<()> {
 async fn the_credentials_of_others_look_unknown() -> Result<()> {
     let node = Node::new(&[]).await?;
     add_acme(&node).await?;
-    run(&node, "role set ada@acme.test tenant-admin").await?;
-    run(&node, &format!("role set {ALICE} help-desk")).await?;
+    node.run("role set ada@acme.test tenant-admin").await?;
+    node.run(&format!("role set {ALICE} help-desk")).await?;
     let (ada, bob) = (browser(&node, "ada@acme.test").await?, browser(&node, BOB).await?);
     for (path, victim) in [
-        (TOKENS, token(&node, "a").await?),
-        (TOKENS, token(&node, "b --tenant default").await?),
+        (TOKENS, node.api("a").await?),
+        (TOKENS, node.api("b --tenant default").await?),
         ("/api/v1/sessions", browser(&node, ALICE).await?),
     ] {
         let id = who(&victim).await?["id"].as_str().unwrap().to_owned();

@@ -82,7 +82,7 @@ async fn a_session_ends_on_request_by_suspension_and_with_a_new_password() -> Re
 
     let (alice, bob) = (browser(&node, ALICE).await?, browser(&node, BOB).await?);
     for verb in ["suspend", "resume"] {
-        run(&node, &format!("account {verb} {ALICE}")).await?;
+        node.run(&format!("account {verb} {ALICE}")).await?;
         assert_eq!((status(&alice).await?, status(&bob).await?), (401, 200));
     }
 
@@ -120,7 +120,7 @@ async fn a_session_ends_on_request_by_suspension_and_with_a_new_password() -> Re
 #[tokio::test]
 async fn idle_sessions_end_those_of_administrators_sooner() -> Result<()> {
     let node = Node::new(&[]).await?;
-    run(&node, &format!("role set {ALICE} help-desk")).await?;
+    node.run(&format!("role set {ALICE} help-desk")).await?;
     let (alice, bob) = (browser(&node, ALICE).await?, browser(&node, BOB).await?);
     for (minutes, expected) in [
         (50, (200, 200)),
@@ -142,7 +142,7 @@ async fn idle_sessions_end_those_of_administrators_sooner() -> Result<()> {
 #[tokio::test]
 async fn administrators_are_only_owners_outside_the_networks_of_the_console() -> Result<()> {
     let node = Node::new(&["web.console=[\"127.0.0.1/32\"]"]).await?;
-    run(&node, &format!("role set {ALICE} operator")).await?;
+    node.run(&format!("role set {ALICE} operator")).await?;
     let far = browser(&node, ALICE).await?.source("127.0.0.2")?;
     assert_eq!(who(&far).await?["role"], "owner");
     far.post(TOKENS, json!({"name": "x", "role": "operator"}))
@@ -158,7 +158,7 @@ async fn administrators_are_only_owners_outside_the_networks_of_the_console() ->
 
 /// The path of a new link.
 async fn link(node: &Node) -> Result<String> {
-    let created = run(node, "web").await?;
+    let created = node.run("web").await?;
     let path = created["link"]
         .as_str()
         .unwrap()
@@ -173,7 +173,7 @@ async fn a_link_logs_in_once() -> Result<()> {
     let (start, code) = path.split_once('=').unwrap();
     assert_eq!(status(&web.bearer(code)).await?, 401);
     assert_eq!(status(&web.cookie(&format!("angarium={code}"))).await?, 401);
-    let token = run(&node, "token add narrow --scope audit:read").await?;
+    let token = node.run("token add narrow --scope audit:read").await?;
     web.get(&format!("{start}={}", token["token"].as_str().unwrap()))
         .await?
         .expect(401)?;

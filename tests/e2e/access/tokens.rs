@@ -8,9 +8,9 @@ use super::*;
 #[tokio::test]
 async fn a_token_is_shown_once_and_lasts_until_it_is_deleted() -> Result<()> {
     let node = Node::new(&[]).await?;
-    let created = run(&node, "token add billing").await?;
+    let created = node.run("token add billing").await?;
     let secret = created["token"].as_str().unwrap().strip_prefix("ang_").unwrap();
-    assert!(run(&node, "token list").await?[0]["last_used"].is_null());
+    assert!(node.run("token list").await?[0]["last_used"].is_null());
     let stored = || {
         let view = node.server.store.snapshot();
         view.get(&keys(&view).unwrap()[0]).unwrap().unwrap()
@@ -23,14 +23,14 @@ async fn a_token_is_shown_once_and_lasts_until_it_is_deleted() -> Result<()> {
     let home = node.home.clone();
     node.stop().await?;
     let node = Node::start(&home).await?;
-    let list = run(&node, "token list").await?;
+    let list = node.run("token list").await?;
     assert!(!list[0]["last_used"].is_null() && !list.to_string().contains(secret));
     let api = bearer(&node, &created)?;
     let child = mint(&node, &api, json!({"name": "child"})).await?;
     assert_eq!(status(&child).await?, 200);
-    run(&node, "token delete billing").await?;
+    node.run("token delete billing").await?;
     assert_eq!((status(&api).await?, status(&child).await?), (401, 401));
-    assert_eq!(run(&node, "token list").await?, json!([]));
+    assert_eq!(node.run("token list").await?, json!([]));
     node.stop().await
 }
 
@@ -38,7 +38,7 @@ async fn a_token_is_shown_once_and_lasts_until_it_is_deleted() -> Result<()> {
 async fn a_token_passes_its_limits_on() -> Result<()> {
     let node = Node::new(&[]).await?;
     let limits = "--scope tokens:write --scope accounts:read --network 127.0.0.0/31 --expires 1d";
-    let parent = token(&node, &format!("parent {limits}")).await?;
+    let parent = node.api(&format!("parent {limits}")).await?;
     for wider in [
         json!({"name": "x", "scope": ["domains:read"]}),
         json!({"name": "x", "network": ["127.0.0.0/8"]}),
@@ -64,7 +64,7 @@ async fn a_token_passes_its_limits_on() -> Result<()> {
 #[tokio::test]
 async fn guessing_tokens_or_passwords_ends_in_a_ban() -> Result<()> {
     let node = Node::new(&["limits.allow=[]", "limits.auth_failures=4"]).await?;
-    let created = run(&node, "token add real").await?;
+    let created = node.run("token add real").await?;
     let (real, id) = (
         created["token"].as_str().unwrap(),
         created["id"].as_str().unwrap(),
@@ -86,7 +86,7 @@ async fn guessing_tokens_or_passwords_ends_in_a_ban() -> Result<()> {
         {
             assert!([401, 403, 429].contains(&response.status), "{}", response.status);
         }
-        let bans = run(&node, "ban list").await?.to_string();
+        let bans = node.run("ban list").await?.to_string();
         Ok(bans.contains("127.0.0.2") && bans.contains("127.0.0.3"))
     })
     .await?;
@@ -101,10 +101,10 @@ async fn guessing_tokens_or_passwords_ends_in_a_ban() -> Result<()> {
 #[tokio::test]
 async fn access_to_mail_is_explicit_expires_and_is_shown_to_the_owner() -> Result<()> {
     let node = Node::new(&[]).await?;
-    run(&node, &format!("role set {ALICE} tenant-admin")).await?;
+    node.run(&format!("role set {ALICE} tenant-admin")).await?;
     let (alice, bob) = (browser(&node, ALICE).await?, browser(&node, BOB).await?);
     let has_mail = async |client: &Http| who(client).await.unwrap()["scopes"].to_string().contains("mail:");
-    let operator = token(&node, "operator").await?;
+    let operator = node.api("operator").await?;
     let plain = mint(&node, &alice, json!({"name": "plain", "account": BOB})).await?;
     let mut request = json!({"name": "audit", "account": BOB, "scope": ["mail:read"]});
     alice.post(TOKENS, request.clone()).await?.expect(422)?;
@@ -127,15 +127,15 @@ async fn access_to_mail_is_explicit_expires_and_is_shown_to_the_owner() -> Resul
             .get(&format!("/api/v1/accounts/{BOB}/mailboxes"))
             .await?
             .expect(status)?;
-        let log = run(&node, "audit list").await?.to_string();
+        let log = node.run("audit list").await?.to_string();
         assert_eq!(log.contains("use the mail of"), is_recorded);
     }
-    token(&node, "archive --scope mail:read --expires 1d").await?;
+    node.api("archive --scope mail:read --expires 1d").await?;
     mint(&node, &alice, json!({"name": "of alice", "role": "owner"})).await?;
     let path = format!("/api/v1/accounts/{BOB}/mail-access");
     assert_eq!(column(&bob, &path, "name").await?, ["archive", "audit", "own"]);
 
-    run(&node, &format!("role set {ALICE} help-desk")).await?;
+    node.run(&format!("role set {ALICE} help-desk")).await?;
     assert_eq!(status(&audit).await?, 401);
     alice.post(TOKENS, request).await?.expect(403)?;
     assert_eq!(column(&bob, &path, "name").await?, ["archive", "own"]);
@@ -146,7 +146,7 @@ async fn access_to_mail_is_explicit_expires_and_is_shown_to_the_owner() -> Resul
 async fn the_state_and_the_tier_of_a_tenant_apply_at_once() -> Result<()> {
     let node = Node::new(&[]).await?;
     add_acme(&node).await?;
-    let api = token(&node, "acme --tenant acme").await?;
+    let api = node.api("acme --tenant acme").await?;
     let ada = browser(&node, "ada@acme.test").await?;
     for (line, of_token, of_session, of_adding) in [
         ("tenant limit acme --tier free", 403, 200, 403),
@@ -157,7 +157,7 @@ async fn the_state_and_the_tier_of_a_tenant_apply_at_once() -> Result<()> {
         ("tenant suspend acme", 401, 401, 401),
         ("tenant delete acme", 401, 401, 401),
     ] {
-        run(&node, line).await?;
+        node.run(line).await?;
         let added = ada.post(TOKENS, json!({"name": "x"})).await?.status;
         assert_eq!(
             (status(&api).await?, status(&ada).await?, added),

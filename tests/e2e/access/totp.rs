@@ -112,7 +112,7 @@ async fn mail_programs_need_app_passwords_until_a_reset() -> Result<()> {
     node.stop().await?;
     let node = Node::start(&home).await?;
     assert_eq!(mail_logins(&node).await?, ["535", "535"]);
-    let desk = token(&node, "desk --role help-desk").await?;
+    let desk = node.api("desk --role help-desk").await?;
     desk.delete(&format!("{account}/totp")).await?.expect(200)?;
     assert_eq!(mail_logins(&node).await?, ["235", "235"]);
     node.stop().await

@@ -136,7 +136,7 @@ async fn ids_of_others_are_unknown_even_in_the_same_partition() -> Result<()> {
     home.add_accounts((0..257).map(|number| format!("u{number}")))
         .await?;
     let node = Node::start(&home).await?;
-    add_acme(&node).await?;
+    node.add_acme("").await?;
     let mut partitions = HashMap::<_, Vec<_>>::new();
     directory::accounts(&node.server.store.snapshot(), DEFAULT_TENANT, |entry| {
         partitions

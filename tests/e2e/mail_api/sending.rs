@@ -11,7 +11,7 @@ const RAW: &str = "/api/v1/accounts/alice@example.org/raw-messages";
 #[tokio::test]
 async fn a_composed_message_is_signed_hides_bcc_and_is_kept() -> Result<()> {
     let mut remote = MailServer::start(0, |_| None).await?;
-    let node = Node::new(&MailServer::settings(remote.port).each_ref().map(String::as_str)).await?;
+    let node = Node::relaying_to(remote.port, &[]).await?;
     run(&node, &["domain key add example.org"]).await?;
     let (api, bob) = (owner(&node, ALICE).await?, owner(&node, BOB).await?);
     let file: Vec<u8> = (0..=255).cycle().take(1_200_000).collect();
@@ -131,7 +131,7 @@ async fn what_is_forged_or_refused_reaches_nobody() -> Result<()> {
             .await?
             .expect(status)?;
     }
-    assert_eq!(node.shell().await?.run("find").await?["items"], json!([]));
+    assert_eq!(node.run("find").await?["items"], json!([]));
     node.has("alice", 0).await?;
     node.stop().await
 }
@@ -139,7 +139,7 @@ async fn what_is_forged_or_refused_reaches_nobody() -> Result<()> {
 #[tokio::test]
 async fn limits_are_shared_with_submission_and_not_used_by_dry_runs() -> Result<()> {
     let node = Node::new(&["limits.messages_per_account=1"]).await?;
-    add_acme(&node).await?;
+    node.add_acme("").await?;
     let (api, message) = (owner(&node, ALICE).await?, json!({"to": [BOB], "keep": true}));
     run(&node, &["account limit alice@example.org --messages 0"]).await?;
     api.post(&format!("{MESSAGES}?dry_run=true"), message.clone())
@@ -158,9 +158,6 @@ async fn limits_are_shared_with_submission_and_not_used_by_dry_runs() -> Result<
         .post(&MESSAGES.replace(ALICE, CAROL), message)
         .await?
         .expect(403)?;
-    assert_eq!(
-        column(&node.shell().await?.run("find").await?["items"], "from"),
-        [ALICE]
-    );
+    assert_eq!(column(&node.run("find").await?["items"], "from"), [ALICE]);
     node.stop().await
 }

@@ -39,7 +39,7 @@ fn noon() -> Timestamp {
 async fn a_tenant_sees_only_its_own_problems_and_counts() -> Result<()> {
     let node = Node::new(&[]).await?;
     node.set_time(noon());
-    add_acme(&node).await?;
+    node.add_acme("").await?;
     let (operator, acme) = (client(&node, "").await?, client(&node, "--tenant acme").await?);
     node.smtp().await?.deliver(ALICE, &letter("one")).await?;
     node.has("alice", 1).await?;
@@ -87,14 +87,14 @@ async fn a_tenant_sees_only_its_own_problems_and_counts() -> Result<()> {
     let crash = column(&all["problems"], "command")
         .into_iter()
         .find(|line| line.starts_with("crash show"));
-    assert_eq!(node.shell().await?.run(&crash.unwrap()).await?["path"], "/checks");
+    assert_eq!(node.run(&crash.unwrap()).await?["path"], "/checks");
     node.stop().await
 }
 
 #[tokio::test]
 async fn mail_that_is_not_delivered_needs_attention() -> Result<()> {
     let remote = MailServer::start(0, |line| line.starts_with("RCPT").then_some("450 4.2.0 Later")).await?;
-    let node = Node::new(&MailServer::settings(remote.port).each_ref().map(String::as_str)).await?;
+    let node = Node::relaying_to(remote.port, &[]).await?;
     node.reload(&[
         "routes.\"dead.example\".host=127.0.0.1",
         "routes.\"dead.example\".port=1",

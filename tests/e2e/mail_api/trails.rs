@@ -10,7 +10,7 @@ const FIND: &str = "/api/v1/messages";
 #[tokio::test]
 async fn messages_of_all_tenants_are_found_the_newest_first() -> Result<()> {
     let node = Node::new(&[]).await?;
-    add_acme(&node).await?;
+    node.add_acme("").await?;
     run(&node, &["alias add orders@example.org bob@example.org"]).await?;
     let (api, mut smtp) = (client(&node, "").await?, node.smtp().await?);
     // Longer than a chunk of the store.
@@ -49,10 +49,8 @@ async fn a_trail_tells_of_each_recipient() -> Result<()> {
         line.contains("<late@").then_some("450 4.2.0 Greylisted")
     })
     .await?;
-    let node = Node::new(&MailServer::settings(remote.port).each_ref().map(String::as_str)).await?;
+    let node = Node::relaying_to(remote.port, &[]).await?;
     let sent = node
-        .shell()
-        .await?
         .run("mail send alice@example.org --to bob@example.org --to late@far.example")
         .await?;
     let (api, path) = (
@@ -89,7 +87,7 @@ async fn a_trail_tells_of_each_recipient() -> Result<()> {
 #[tokio::test]
 async fn callers_see_and_find_only_what_is_theirs() -> Result<()> {
     let node = Node::new(&[]).await?;
-    add_acme(&node).await?;
+    node.add_acme("").await?;
     run(
         &node,
         &[

@@ -9,12 +9,7 @@ use super::*;
 
 /// A client with the token of an administrator of a tenant.
 pub(super) async fn administrator(node: &Node, tenant: &str) -> Result<Http> {
-    let added = node
-        .shell()
-        .await?
-        .run(&format!("token add test --tenant {tenant}"))
-        .await?;
-    Ok(node.web()?.bearer(added["token"].as_str().unwrap()))
+    node.api(&format!("test --tenant {tenant}")).await
 }
 
 async fn add(api: &Http, domain: &str, status: u16) -> Result<Value> {

@@ -28,8 +28,8 @@ async fn values_follow_the_tier_unless_they_are_adjusted() -> Result<()> {
             "limit of domains is 1; the operator",
         )
         .await?;
-    assert_eq!(add_account(&mut shell, "dave@acme.example").await?, "");
-    let error = add_account(&mut shell, "eve@acme.example").await?;
+    shell.run("account add dave@acme.example").await?;
+    let error = shell.ask("account add eve@acme.example").await?.error;
     assert!(error.contains("limit of accounts is 2; the operator"), "{error}");
 
     node.reload(&[
@@ -87,7 +87,7 @@ async fn the_daily_limit_holds_for_concurrent_senders_and_after_a_restart() -> R
     assert!(reply.contains("resumes at 2100-01-02T00:00:00"), "{reply}");
     node.smtp().await?.deliver(CAROL, TEXT).await?;
     // A copy for another tenant is not sent by that one.
-    let usage = node.shell().await?.run("tenant usage default").await?;
+    let usage = node.run("tenant usage default").await?;
     has_fields(&usage[0], &json!({"messages_in": 3, "messages_out": 0}));
     node.set_time(noon(1));
     testkit::message_id(&client.send_message(CAROL, &[ALICE], TEXT).await?)?;

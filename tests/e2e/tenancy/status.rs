@@ -40,8 +40,10 @@ async fn a_restricted_tenant_only_receives_and_reads() -> Result<()> {
     client.ask(&format!("{TEXT}."), "550 5.7.1").await?;
     client.ask(&format!("MAIL FROM:<{CAROL}>"), "550 5.7.1").await?;
     assert!(
-        add_account(&mut shell, "dave@acme.example")
+        shell
+            .ask("account add dave@acme.example")
             .await?
+            .error
             .contains("restricted")
     );
     shell

@@ -116,7 +116,7 @@ impl Addresses {
         Ok(client)
     }
 
-    /// Waits until a mailbox has so many messages, and reads them.
+    /// Waits until a mailbox has `count` messages, and reads them.
     pub async fn messages(&self, login: &str, password: &str, count: usize) -> anyhow::Result<Vec<Vec<u8>>> {
         let pop3 = self.of("pop3")?;
         let mut messages = Vec::new();

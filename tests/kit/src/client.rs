@@ -115,12 +115,12 @@ impl Client {
         Ok(())
     }
 
-    /// The multi-line text behind a reply of POP3.
+    /// The multi-line text after a reply of POP3.
     pub async fn text(&mut self) -> anyhow::Result<Vec<u8>> {
         self.connection.text().await
     }
 
-    /// Waits for the server to close the connection, without another word.
+    /// Waits for the server to close the connection without sending anything.
     pub async fn closed(&mut self) -> anyhow::Result<()> {
         self.connection.end().await
     }
@@ -139,14 +139,14 @@ impl Client {
         self.ask("DATA", "354").await.map(drop)
     }
 
-    /// Sends a message whose text needs no dots to be doubled, and gives the reply to its end.
+    /// Sends a message whose text needs no dots to be doubled, and returns the reply to its end.
     pub async fn send_message(&mut self, from: &str, to: &[&str], text: &str) -> anyhow::Result<String> {
         self.begin(from, to).await?;
         self.send(format!("{text}.\r\n")).await?;
         self.reply().await
     }
 
-    /// Sends a message from a stranger that must be accepted, and gives its id.
+    /// Sends a message from a stranger that must be accepted, and returns its id.
     pub async fn deliver(&mut self, to: &str, text: &str) -> anyhow::Result<MessageId> {
         message_id(&self.send_message("a@client.example", &[to], text).await?)
     }

@@ -18,7 +18,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::DEADLINE;
 
-/// What a server does instead of the usual.
+/// What a server does instead of its usual reply.
 #[derive(Clone, Copy, Debug)]
 pub enum Answer {
     /// Replies.
@@ -194,7 +194,7 @@ impl Session {
         Ok(())
     }
 
-    /// Answers a line, and gives the reply.
+    /// Answers a line, and returns the reply.
     async fn answer(&mut self, line: &str, usual: &'static str) -> anyhow::Result<&'static str> {
         let answer = self.answers.lock().unwrap_or_else(PoisonError::into_inner)(line);
         match answer.unwrap_or(Answer::Reply(usual)) {

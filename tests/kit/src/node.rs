@@ -15,6 +15,7 @@ use anyhow::{Context, bail, ensure};
 use config::Config;
 use message::{address::EmailAddress, id::MessageId, time::Timestamp};
 use runtime::reload::{ConfigSubscriber, Loaded, Loader, Reloaded, reloader::ReloadRequest};
+use serde_json::Value;
 use store::{
     command::DEFAULT_TENANT,
     read::{directory, trail},
@@ -24,9 +25,9 @@ use store::{
 use supervision::{Phase, Row};
 use tokio::time::Instant;
 
-use crate::{Addresses, DOMAIN, Home, PASSWORD, Shell, eventually, until};
+use crate::{Addresses, DOMAIN, Home, Http, MailServer, PASSWORD, Shell, eventually, until};
 
-/// An actor is back by then, and the tree is complete again.
+/// The time limit for the restart of a killed actor.
 pub const RECOVERY: Duration = Duration::from_secs(10);
 
 const DAY_MILLIS: i64 = 24 * 60 * 60 * 1000;
@@ -65,12 +66,18 @@ impl Node {
         Self::start(&Home::new(settings).await?).await
     }
 
+    /// The same with a smart host on this port of loopback for all mail to other servers.
+    pub async fn relaying_to(port: u16, settings: &[&str]) -> anyhow::Result<Self> {
+        let route = MailServer::settings(port);
+        Self::new(&[&route.each_ref().map(String::as_str), settings].concat()).await
+    }
+
     /// Starts a server.
     pub async fn start(home: &Home) -> anyhow::Result<Self> {
         Self::start_with(home, home.open_store().await?, Vec::new()).await
     }
 
-    /// Starts a server over an open store, and with something besides that depends on its configuration.
+    /// Starts a server over an open store, and with more subscribers to its configuration.
     pub async fn start_with(
         home: &Home,
         store: Store,
@@ -151,18 +158,42 @@ impl Node {
         Shell::connect(&self.home.socket()).await
     }
 
+    /// Runs an administration command that must succeed.
+    pub async fn run(&self, line: &str) -> anyhow::Result<Value> {
+        self.shell().await?.run(line).await
+    }
+
+    /// Runs `token add` with these arguments, and returns the token.
+    pub async fn token(&self, arguments: &str) -> anyhow::Result<String> {
+        let added = self.run(&format!("token add {arguments}")).await?;
+        let token = added.get("token").and_then(Value::as_str);
+        Ok(token.context("no token")?.to_owned())
+    }
+
+    /// A client of the REST API with such a token.
+    pub async fn api(&self, arguments: &str) -> anyhow::Result<Http> {
+        Ok(self.web()?.bearer(&self.token(arguments).await?))
+    }
+
+    /// Adds the tenant `acme` with these options of `tenant add`, and its account `carol@acme.example`.
+    pub async fn add_acme(&self, options: &str) -> anyhow::Result<()> {
+        self.run(&format!("tenant add acme {options}")).await?;
+        self.run("domain add acme.example --tenant acme").await?;
+        self.run("account add carol@acme.example").await.map(drop)
+    }
+
     /// A connection for POP3 with the mailbox of this account.
     pub async fn mailbox_of(&self, name: &str) -> anyhow::Result<crate::Client> {
         self.mailbox(&format!("{name}@{DOMAIN}"), PASSWORD).await
     }
 
-    /// Waits until an account has so many messages, and reads them.
+    /// Waits until an account has `count` messages, and reads them.
     pub async fn mail(&self, name: &str, count: usize) -> anyhow::Result<Vec<Vec<u8>>> {
         self.has(name, count).await?;
         self.messages(&format!("{name}@{DOMAIN}"), PASSWORD, count).await
     }
 
-    /// Waits until an account has so many messages, whoever has its mailbox open.
+    /// Waits until an account has `count` messages, whoever has its mailbox open.
     pub async fn has(&self, name: &str, count: usize) -> anyhow::Result<()> {
         let address = EmailAddress::parse(format!("{name}@{DOMAIN}").as_bytes())?;
         let mut found = 0;
@@ -170,7 +201,7 @@ impl Node {
             let snapshot = self.server.store.snapshot();
             let owner = directory::address(&snapshot, DEFAULT_TENANT, &address.lookup_key())?;
             let Some(AddressOwner::Account(account)) = owner.map(|found| found.owner) else {
-                bail!("{address} is no account");
+                bail!("{address} is not an account");
             };
             let state = directory::account_state(&snapshot, DEFAULT_TENANT, account)?;
             found = usize::try_from(state.map_or(0, |state| state.usage.messages))?;
@@ -287,11 +318,11 @@ impl Node {
         }
     }
 
-    /// Stops it in order.
+    /// Shuts it down gracefully.
     pub async fn stop(self) -> anyhow::Result<()> {
         self.server
             .stop()
             .await
-            .context("the server did not stop in order")
+            .context("the server did not shut down gracefully")
     }
 }

@@ -61,7 +61,7 @@ impl Program {
         run(self.command(line)?, input).await
     }
 
-    /// Runs a command line that must succeed, with this input. Gives its output.
+    /// Runs a command line that must succeed, with this input. Returns its output.
     pub async fn run_with(&self, line: &str, input: &str) -> anyhow::Result<String> {
         let output = self.output(line, input).await?;
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -80,7 +80,7 @@ impl Program {
         serde_json::from_str(&output).with_context(|| format!("{line:?}: {output}"))
     }
 
-    /// Runs a command line that must end with this code and say this. Gives all that it says.
+    /// Runs a command line that must end with this code and say this. Returns all that it says.
     pub async fn fails(&self, line: &str, code: i32, why: &str) -> anyhow::Result<String> {
         let output = self.output(line, "").await?;
         let text = String::from_utf8([output.stdout, output.stderr].concat())?;
@@ -235,7 +235,7 @@ impl Process {
         ended.context("the server does not end")
     }
 
-    /// Stops it in order, and gives what it has written to standard error.
+    /// Stops it in order, and returns what it has written to standard error.
     pub async fn stop(mut self) -> anyhow::Result<String> {
         self.signal(Signal::TERM)?;
         let status = self.ended().await?;

@@ -11,7 +11,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::DEADLINE;
+use crate::{DEADLINE, PASSWORD};
 
 /// A connection to the administration socket.
 pub struct Shell {
@@ -116,8 +116,11 @@ impl Shell {
     }
 }
 
-/// What a client sends for a command line.
+/// What a client sends for a command line. A new account gets [`PASSWORD`].
 pub fn request(line: &str) -> anyhow::Result<String> {
-    let request = angarium::cli::parse_line(line).map_err(anyhow::Error::msg)?;
+    let mut request = angarium::cli::parse_line(line).map_err(anyhow::Error::msg)?;
+    if line.starts_with("account add ") {
+        request.request.insert("password".to_owned(), PASSWORD.into());
+    }
     Ok(to_line(&request))
 }

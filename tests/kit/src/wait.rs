@@ -14,7 +14,7 @@ const EAGER_CHECKS: u32 = 64;
 /// Between the checks after those.
 const INTERVAL: Duration = Duration::from_millis(1);
 
-/// Checks until there is something; `None` when the time is over.
+/// Repeats a check until it returns a value; `None` when the time is over.
 pub async fn until<T>(
     limit: Duration,
     mut check: impl AsyncFnMut() -> anyhow::Result<Option<T>>,
@@ -51,7 +51,5 @@ pub async fn eventually(
 
 /// Lets time pass between two faults or two messages.
 pub async fn pause(time: Duration) {
-    let nothing = std::future::pending::<()>();
-    // The timeout is the point.
-    let _ = tokio::time::timeout(time, nothing).await;
+    tokio::time::sleep(time).await;
 }
