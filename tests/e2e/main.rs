@@ -17,6 +17,7 @@ mod bench;
 mod bounces;
 mod config;
 mod events;
+mod fairness;
 mod forwarding;
 mod hostile;
 mod http;
