@@ -19,7 +19,7 @@ use crate::{
     run::address,
 };
 
-/// Something that must not happen.
+/// A broken guarantee. Unlike other errors of a session, it is never tolerated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Violation(pub(crate) String);
 
@@ -49,7 +49,7 @@ impl FromStr for UniqueId {
     fn from_str(text: &str) -> anyhow::Result<Self> {
         let (validity, uid) = text
             .split_once('.')
-            .with_context(|| format!("{text:?} is no unique id"))?;
+            .with_context(|| format!("{text:?} is not a unique id"))?;
         Ok(Self {
             validity: validity.parse()?,
             uid: uid.parse()?,
@@ -63,7 +63,7 @@ impl fmt::Display for UniqueId {
     }
 }
 
-/// Compares the messages to one account with its mailbox, and gives the unique id of each.
+/// Compares the messages to one account with its mailbox, and returns the unique id of each.
 pub(crate) fn check_mailbox(
     history: &BTreeMap<u64, Entry>,
     mailbox: &[Stored<UniqueId>],
@@ -125,14 +125,14 @@ pub(crate) fn is_same(stored: &[u8], sent: &[u8]) -> bool {
     })
 }
 
-/// All that was read of one mailbox, also before restarts.
+/// The unique ids that one mailbox has shown so far, across restarts.
 #[derive(Debug, Default)]
-pub(crate) struct Readings {
+pub(crate) struct SeenUids {
     known: BTreeMap<u64, UniqueId>,
     highest: Option<UniqueId>,
 }
 
-impl Readings {
+impl SeenUids {
     /// Checks a listing: unique ids are different, grow, and keep their UIDVALIDITY.
     pub(crate) fn check_listing(&self, uids: &[UniqueId]) -> Result<(), Violation> {
         let unique: BTreeSet<_> = uids.iter().collect();
@@ -168,21 +168,21 @@ impl Readings {
     }
 }
 
-/// A message has so long from the last fault to its mailbox.
-const DELIVERY: Duration = Duration::from_secs(30);
+/// The time limit for delivery after the last fault.
+const DELIVERY_LIMIT: Duration = Duration::from_secs(30);
 
 /// Reads every mailbox until it has what was accepted, and checks what was read.
 pub(crate) async fn check_mailboxes(
     addresses: &Addresses,
     history: &History,
-    readings: &mut [Readings],
+    seen_uids: &mut [SeenUids],
 ) -> anyhow::Result<()> {
-    let end = Instant::now() + DELIVERY;
-    for (account, readings) in readings.iter_mut().enumerate() {
+    let end = Instant::now() + DELIVERY_LIMIT;
+    for (account, seen_uids) in seen_uids.iter_mut().enumerate() {
         let history = history.of(account);
         loop {
             let is_last = Instant::now() >= end;
-            match read_mailbox(addresses, account, &history, readings, is_last).await {
+            match read_mailbox(addresses, account, &history, seen_uids, is_last).await {
                 Ok(true) => break,
                 // The lock of the mailbox may outlive its session for a moment.
                 Err(why) if is_last || why.is::<Violation>() => return Err(why),
@@ -198,7 +198,7 @@ async fn read_mailbox(
     addresses: &Addresses,
     account: usize,
     history: &BTreeMap<u64, Entry>,
-    readings: &mut Readings,
+    seen_uids: &mut SeenUids,
     is_last: bool,
 ) -> anyhow::Result<bool> {
     let mut pop3 = Pop3::login(addresses.of("pop3")?, &address(account), PASSWORD).await?;
@@ -213,14 +213,14 @@ async fn read_mailbox(
     let mailbox: Vec<Stored<UniqueId>> = pop3.all().await?;
     pop3.quit().await?;
     let uids: Vec<_> = mailbox.iter().map(|stored| stored.uid).collect();
-    readings.check_listing(&uids)?;
+    seen_uids.check_listing(&uids)?;
     let numbers = mailbox
         .iter()
         .filter_map(|stored| Some((TestMessage::number_of(&stored.octets)?, stored.uid)));
     if !is_last && missing(history, &numbers.collect()).is_some() {
         return Ok(false);
     }
-    readings.check(&check_mailbox(history, &mailbox)?)?;
+    seen_uids.check(&check_mailbox(history, &mailbox)?)?;
     Ok(true)
 }
 
@@ -228,12 +228,12 @@ async fn read_mailbox(
 pub(crate) fn memory_limit(config: &Config) -> u64 {
     /// The program, its threads and its runtime. A debug build of a fresh server has half.
     const PROGRAM: u64 = 48 << 20;
-    /// The tables in which the engine sorts new records, 43 MiB over all keyspaces (docs/store.md), and as much again while
+    /// The memtables of the engine, 43 MiB over all keyspaces (docs/store.md), and as much again while
     /// full ones are written out.
     const TABLES: u64 = 2 * (43 << 20);
     /// An idle connection under TLS.
     const CONNECTION: u64 = 32 << 10;
-    /// A chunk on its way: as it came, as it is compressed, and what the compressor itself needs.
+    /// Copies of a chunk: the input, the compressed form and the buffers of the compressor.
     const CHUNK_COPIES: u64 = 4;
     /// A recipient in the window of the queue.
     const RECIPIENT: u64 = 1 << 10;
@@ -254,7 +254,7 @@ pub(crate) fn memory_limit(config: &Config) -> u64 {
     parts.iter().sum()
 }
 
-/// The value that so many percent do not exceed.
+/// A percentile, by the nearest-rank method.
 pub(crate) fn percentile(sorted: &[Duration], percent: usize) -> anyhow::Result<Duration> {
     let index = (sorted.len() * percent).div_ceil(100).saturating_sub(1);
     sorted
@@ -331,11 +331,11 @@ mod tests {
     #[test]
     fn violations_are_found_in_unique_ids() {
         let uid = |validity, uid| UniqueId { validity, uid };
-        let mut readings = Readings::default();
-        readings
+        let mut seen_uids = SeenUids::default();
+        seen_uids
             .check(&BTreeMap::from([(1, uid(1, 4)), (2, uid(1, 6))]))
             .unwrap();
-        readings
+        seen_uids
             .check_listing(&[uid(1, 4), uid(1, 6), uid(1, 7)])
             .unwrap();
         for listing in [
@@ -343,12 +343,12 @@ mod tests {
             [uid(1, 6), uid(1, 4)],
             [uid(2, 4), uid(2, 6)],
         ] {
-            readings.check_listing(&listing).unwrap_err();
+            seen_uids.check_listing(&listing).unwrap_err();
         }
         for (number, uid) in [(1, uid(1, 5)), (3, uid(1, 5)), (3, uid(1, 6))] {
-            readings.check(&BTreeMap::from([(number, uid)])).unwrap_err();
+            seen_uids.check(&BTreeMap::from([(number, uid)])).unwrap_err();
         }
-        readings
+        seen_uids
             .check(&BTreeMap::from([(1, uid(1, 4)), (3, uid(1, 7))]))
             .unwrap();
     }

@@ -17,7 +17,7 @@ use crate::{
 pub(crate) const FIRST: usize = 1 << 20;
 
 /// How long the queue may take to become empty when all destinations work.
-const SENDING: Duration = Duration::from_secs(60);
+const SENDING_LIMIT: Duration = Duration::from_secs(60);
 
 /// The domain of an account on another server.
 pub(crate) fn domain(account: usize) -> String {
@@ -60,7 +60,7 @@ impl Destination {
         self.received();
         self.server = None;
         let address = (Ipv4Addr::LOCALHOST, self.port);
-        let freed = until(SENDING, async || Ok(TcpListener::bind(address).await.ok()));
+        let freed = until(SENDING_LIMIT, async || Ok(TcpListener::bind(address).await.ok()));
         drop(freed.await?.context("the port is still in use")?);
         self.server = Some(MailServer::start_at(address.into(), None, answers).await?);
         Ok(())
@@ -74,7 +74,7 @@ impl Destination {
         self.received.len()
     }
 
-    /// Checks what has arrived, and says how many copies were more than one of a message.
+    /// Checks what has arrived, and returns the number of duplicates.
     fn check(&mut self, history: &History) -> Result<usize, Violation> {
         self.received();
         let (sent, mut copies) = (history.of(self.account), BTreeMap::new());
@@ -102,23 +102,23 @@ impl Destination {
     }
 }
 
-/// Waits until the queue is empty, and checks that everything has arrived, with at most so many copies more than one of a message.
-/// All destinations work.
+/// Waits until the queue is empty, and checks that everything has arrived, with at most `max_duplicates` duplicates.
+/// All destinations must be running.
 pub(crate) async fn check_destinations(
     home: &Home,
     history: &History,
     destinations: &mut [Destination],
-    most_copies: usize,
+    max_duplicates: usize,
 ) -> anyhow::Result<()> {
     let mut shell = Shell::connect(&home.socket()).await?;
     for destination in &*destinations {
-        // It may be paused for longer. There may be no mail for it.
+        // Ends a pause of the domain. The command fails if no mail waits for it.
         shell
             .ask(&format!("queue retry --domain {}", domain(destination.account)))
             .await?;
     }
     let mut left = Value::Null;
-    let sent = until(SENDING, async || {
+    let sent = until(SENDING_LIMIT, async || {
         left = shell.run("queue list").await?;
         let is_empty = left
             .get("items")
@@ -131,9 +131,9 @@ pub(crate) async fn check_destinations(
     for destination in destinations {
         copies += destination.check(history)?;
     }
-    match copies > most_copies {
+    match copies > max_duplicates {
         true => Err(Violation(format!(
-            "{copies} copies too many have arrived, {most_copies} are allowed"
+            "{copies} duplicates have arrived, {max_duplicates} are allowed"
         ))
         .into()),
         false => Ok(()),

@@ -12,7 +12,7 @@ use rustix::fs::statvfs;
 
 use crate::run::Run;
 
-/// The file of another program that takes the space.
+/// The file that fills the disk.
 const FILLER: &str = "filler";
 
 /// A small file system. Its content is lost when it is dropped.
@@ -79,7 +79,7 @@ impl Drop for SmallDisk {
     }
 }
 
-/// Runs something with an empty data directory on a small disk of its own, whose content is saved when that fails.
+/// Runs a task with an empty data directory on a small disk of its own, whose content is saved when that fails.
 pub(crate) async fn on_small_disk(
     run: &mut Run,
     name: &str,

@@ -19,7 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The first argument of a process that is to be the server: what follows is the server's command line.
 pub const SERVER: &str = "angarium";
 
-/// Runs the server's command line in this process, which ends with its parent. A file that may grow no more gives an error
+/// Runs the server's command line in this process, which ends with its parent. Exceeding the file size limit gives an error
 /// instead of ending the process, as a full disk does.
 #[must_use]
 pub fn serve(arguments: impl Iterator<Item = OsString>) -> ExitCode {

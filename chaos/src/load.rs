@@ -18,27 +18,27 @@ use testkit::{Addresses, PASSWORD, Shell, pause};
 use tokio::{sync::watch, task::JoinSet};
 
 use crate::{
-    checks::{Readings, Violation, is_same},
+    checks::{SeenUids, Violation, is_same},
     message::{History, Outcome, TestMessage},
     run::address,
 };
 
 /// Messages or commands of a session before it ends and the next begins.
-const SESSION: usize = 25;
+const SESSION_LENGTH: usize = 25;
 
-/// Between two of them, at most.
+/// The longest pause between two of them.
 const PAUSE: Duration = Duration::from_millis(8);
 
-/// The same when there are so many messages that reading them all would take too long.
+/// The pause after `slow_after` messages, which keeps the final check short.
 const LONG_PAUSE: Duration = Duration::from_millis(100);
 
-/// Before the next session when one has failed.
+/// The pause after a failed session.
 const RETRY: Duration = Duration::from_millis(5);
 
 /// Which errors a session may get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tolerance {
-    /// None: what fails is not on its path.
+    /// None: the faults must not affect this session.
     Nothing,
     /// 451 and errors of POP3: an actor on its path is killed.
     Temporary,
@@ -73,12 +73,12 @@ pub(crate) struct Environment {
     pub(crate) server: watch::Receiver<Option<Addresses>>,
     pub(crate) history: Arc<History>,
     pub(crate) errors: Arc<Errors>,
-    /// With it every other session uses TLS.
+    /// If it is set, half of the SMTP sessions use TLS.
     pub(crate) trust: Option<Trust>,
     /// The administration socket.
     pub(crate) socket: PathBuf,
-    /// From so many messages on they are sent slowly.
-    pub(crate) many: u64,
+    /// The number of messages after which senders slow down.
+    pub(crate) slow_after: u64,
     /// Whether messages are sent without pauses.
     pub(crate) is_fast: bool,
 }
@@ -157,7 +157,7 @@ struct Session {
 }
 
 impl Session {
-    /// Holds one session after the other until it is time to stop.
+    /// Runs one session after the other until it is time to stop.
     async fn run(self, mut work: Work) {
         while let Some(server) = self.server().await {
             let (name, ended) = match &mut work {
@@ -193,7 +193,7 @@ impl Session {
         }
     }
 
-    fn goes_on(&self) -> bool {
+    fn is_running(&self) -> bool {
         !*self.stop.borrow()
     }
 
@@ -201,7 +201,7 @@ impl Session {
         let Environment {
             history,
             trust,
-            many,
+            slow_after,
             is_fast,
             ..
         } = &self.environment;
@@ -212,8 +212,8 @@ impl Session {
         {
             smtp = smtp.start_tls(trust).await?;
         }
-        for _ in 0..SESSION {
-            if !self.goes_on() {
+        for _ in 0..SESSION_LENGTH {
+            if !self.is_running() {
                 break;
             }
             let to = rng.random_range(to.clone());
@@ -237,7 +237,7 @@ impl Session {
                     }
                 }
             }
-            pause(match history.sent() > *many {
+            pause(match history.sent() > *slow_after {
                 _ if *is_fast => Duration::ZERO,
                 true => LONG_PAUSE,
                 false => PAUSE.mul_f64(rng.random()),
@@ -254,14 +254,14 @@ impl Session {
             text if text.contains("[AUTH]") => Violation(text).into(),
             _ => why,
         })?;
-        for _ in 0..SESSION {
-            if !self.goes_on() {
+        for _ in 0..SESSION_LENGTH {
+            if !self.is_running() {
                 break;
             }
             let uids = pop3.uids().await?;
             let count = pop3.count().await?;
             ensure!(uids.len() == count, "STAT says {count}, UIDL {}", uids.len());
-            Readings::default().check_listing(&uids)?;
+            SeenUids::default().check_listing(&uids)?;
             if count > 0 {
                 let stored = pop3.retrieve(count).await?;
                 let sent =
@@ -281,14 +281,16 @@ impl Session {
     }
 
     async fn use_imap(&self, server: Addresses, account: usize, rng: &mut StdRng) -> anyhow::Result<()> {
-        let Environment { history, many, .. } = &self.environment;
+        let Environment {
+            history, slow_after, ..
+        } = &self.environment;
         let login = server.imap(&format!("a{account}")).await;
         let mut imap = login.map_err(|why| match format!("{why:#}") {
             text if text.contains("[AUTHENTICATIONFAILED]") => Violation(text).into(),
             _ => why,
         })?;
         imap.ok("SELECT INBOX").await?;
-        for _ in (0..SESSION).take_while(|_| self.goes_on()) {
+        for _ in (0..SESSION_LENGTH).take_while(|_| self.is_running()) {
             let TestMessage { number, octets } =
                 history.add(account, |number| TestMessage::random(number, rng));
             imap.ok(&format!("APPEND INBOX {{{}}}", octets.len())).await?;
@@ -309,7 +311,12 @@ impl Session {
                 return Err(Violation(format!("UID {uid} is not message {number}")).into());
             }
             imap.ok("IDLE").await?;
-            pause(if history.sent() > *many { LONG_PAUSE } else { PAUSE }).await;
+            pause(if history.sent() > *slow_after {
+                LONG_PAUSE
+            } else {
+                PAUSE
+            })
+            .await;
             imap.finish("DONE").await?;
         }
         imap.ok("LOGOUT").await.map(drop)
@@ -320,9 +327,9 @@ impl Session {
         for line in ["status", "tree", "tree /listeners"]
             .into_iter()
             .cycle()
-            .take(SESSION)
+            .take(SESSION_LENGTH)
         {
-            if !self.goes_on() {
+            if !self.is_running() {
                 break;
             }
             ensure!(!shell.run(line).await?.is_null(), "{line:?} has no answer");

@@ -23,7 +23,7 @@ struct Arguments {
     /// The seed of the run; random when it is not given
     #[arg(long)]
     seed: Option<u64>,
-    /// How long the whole run may take, about
+    /// Approximate duration of the whole run
     #[arg(long, default_value_t = 60)]
     seconds: u64,
     /// The least number of actors that kill_any_class_under_load kills, however long that takes

@@ -13,12 +13,12 @@ use rand::{Rng, RngCore as _, rngs::StdRng};
 /// The header field with the number of a message.
 const FIELD: &str = "X-Number: ";
 
-/// Most messages are short; one in so many is longer than a chunk of the store.
+/// Most messages have up to `SHORT` octets. One in `LONG_IN` may be longer than a chunk of the store.
 const SHORT: usize = 8 << 10;
 const LONG: usize = 300 << 10;
 const LONG_IN: u32 = 40;
 
-/// What a large message repeats: more than the store compresses at once.
+/// Octets of the block that a large message repeats: more than the store compresses at once.
 const BLOCK: usize = 256 << 10;
 
 /// A message whose every octet is known. Every attempt to send is a message of its own.
@@ -46,7 +46,7 @@ impl TestMessage {
         Self::of_length(number, length, rng)
     }
 
-    /// A message with about so many octets of random text.
+    /// A message with about `length` octets of random text.
     pub(crate) fn of_length(number: u64, length: usize, rng: &mut StdRng) -> Self {
         Self::new(number, &random_text(length, rng))
     }
@@ -56,7 +56,7 @@ impl TestMessage {
         Self::new(number, &random_text(BLOCK, rng).repeat(length / BLOCK))
     }
 
-    /// A message whose body is the client's half of a session, so many times: if the server reads any of it as commands, its
+    /// A message whose body repeats the commands of an SMTP session: if the server reads any of it as commands, its
     /// replies show it.
     pub(crate) fn of_commands(number: u64, to: &str, times: usize) -> Self {
         let body = format!(

@@ -23,7 +23,7 @@ use tokio::task::{JoinSet, LocalSet};
 use self::recording::{Recording, record, send_new};
 use crate::{
     SERVER,
-    checks::{Readings, check_mailboxes},
+    checks::{SeenUids, check_mailboxes},
 };
 
 /// Cuts that are checked at the same time: a server that starts waits for its disk.
@@ -43,7 +43,7 @@ pub struct PowerCuts {
     recording: Option<PathBuf>,
 }
 
-/// Records a server, or reads a recording, and checks cuts. Prints what failed, and says whether nothing did.
+/// Records a server, or reads a recording, and checks cuts. Prints what failed, and returns whether nothing did.
 ///
 /// # Errors
 /// When there is no recording.
@@ -124,15 +124,15 @@ async fn cut(
     }))
 }
 
-/// The server starts, has what was answered, takes another message, and has all that after it was killed.
+/// The server starts, has all acknowledged messages, takes another message, and has all that after it was killed.
 async fn check(program: &Path, home: &Home, recording: &Recording, moment: usize) -> anyhow::Result<()> {
     let (history, accounts) = recording.answered(moment);
-    let mut readings: Vec<Readings> = (0..accounts).map(|_| Readings::default()).collect();
+    let mut seen_uids: Vec<SeenUids> = (0..accounts).map(|_| SeenUids::default()).collect();
     for _ in 0..2 {
         let mut command = Command::new(program);
         command.args([SERVER, "serve"]).args(arguments(home));
         let server = Process::start(command, home).await?;
-        check_mailboxes(&server, &history, &mut readings).await?;
+        check_mailboxes(&server, &history, &mut seen_uids).await?;
         if accounts > 0 {
             send_new(&server, &history, 0, 0).await?;
         }

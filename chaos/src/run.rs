@@ -15,21 +15,21 @@ use tokio::sync::watch;
 
 use crate::{
     SERVER,
-    checks::{Readings, Violation, check_mailboxes, memory_limit, percentile},
+    checks::{SeenUids, Violation, check_mailboxes, memory_limit, percentile},
     destination,
     load::{Environment, Errors, Load},
     message::{History, Outcome, TestMessage},
     scenario::Scenario,
 };
 
-/// Nobody waits half a minute for a second attempt to deliver.
+/// Short retry and shutdown times, so that a run ends soon.
 const SETTINGS: [&str; 3] = [
     "queue.retry=1s,2s,4s,8s",
     "server.drain_deadline=5s",
     "log.level=warn",
 ];
 
-/// Small limits, so that memory that grows without one is noticed.
+/// Small limits, so that unbounded growth of memory is noticed.
 const SMALL_LIMITS: [&str; 8] = [
     "server.max_connections=64",
     "store.cache=4MiB",
@@ -49,19 +49,19 @@ pub(crate) fn address(account: usize) -> String {
     }
 }
 
-/// How much a run may take.
+/// The length and intensity of a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Effort {
     /// How long faults are injected.
     pub(crate) time: Duration,
-    /// The least number of actors that are killed where every class is.
+    /// The minimum number of kills in `kill_any_class_under_load`.
     pub(crate) kills: u64,
     /// How often a process is killed.
     pub(crate) process_kills: u32,
     /// At how many offsets of a transaction its session is killed; `None` is all.
     pub(crate) offsets: Option<usize>,
-    /// From so many messages on they are sent slowly.
-    pub(crate) messages: u64,
+    /// The number of messages after which senders slow down.
+    pub(crate) slow_after: u64,
 }
 
 /// What is run, and how long.
@@ -75,7 +75,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Scenarios as a whole, within about this time for all of them. `program` is the program `chaos`.
+    /// Full scenarios, which share about this time. `program` is the path of `chaos`.
     #[must_use]
     pub const fn full(program: PathBuf, seed: u64, time: Duration, kills: u64) -> Self {
         let effort = Effort {
@@ -83,7 +83,7 @@ impl Plan {
             kills,
             process_kills: 20,
             offsets: None,
-            messages: 4000,
+            slow_after: 4000,
         };
         Self {
             program,
@@ -101,7 +101,7 @@ impl Plan {
             kills: 0,
             process_kills: 3,
             offsets: Some(40),
-            messages: 300,
+            slow_after: 300,
         };
         Self {
             program,
@@ -112,7 +112,7 @@ impl Plan {
     }
 }
 
-/// Runs scenarios one after the other, prints a line for each, and says whether all checks held.
+/// Runs scenarios one after the other, prints a line for each, and returns whether all checks held.
 ///
 /// # Errors
 /// When a run cannot begin.
@@ -156,16 +156,16 @@ pub(crate) struct Run {
     pub(crate) rng: StdRng,
     pub(crate) effort: Effort,
     pub(crate) history: Arc<History>,
-    /// What else is worth a word in the summary.
+    /// Remarks for the summary line.
     pub(crate) notes: Vec<String>,
     program: PathBuf,
     accounts: usize,
     /// Where the server listens, while there is one.
     server: watch::Sender<Option<Addresses>>,
     errors: Arc<Errors>,
-    readings: Vec<Readings>,
+    seen_uids: Vec<SeenUids>,
     faults: u64,
-    /// How long what was killed took to be back.
+    /// The recovery time after each kill.
     recoveries: Vec<Duration>,
     /// Messages sent and accepted with data directories that are no longer used.
     earlier: (u64, usize),
@@ -183,7 +183,7 @@ impl Run {
             accounts: 0,
             server: watch::Sender::new(None),
             errors: Arc::default(),
-            readings: Vec::new(),
+            seen_uids: Vec::new(),
             faults: 0,
             recoveries: Vec::new(),
             earlier: (0, 0),
@@ -211,19 +211,19 @@ impl Run {
         self.home.set(&SMALL_LIMITS);
     }
 
-    /// Adds accounts, if there are none. No server runs.
+    /// Adds accounts, if there are none. The server must be stopped.
     pub(crate) async fn add_accounts(&mut self, count: usize) -> anyhow::Result<()> {
         if self.accounts == 0 {
             self.home
                 .add_accounts((0..count).map(|account| format!("a{account}")))
                 .await?;
             self.accounts = count;
-            self.readings.resize_with(count, Readings::default);
+            self.seen_uids.resize_with(count, SeenUids::default);
         }
         Ok(())
     }
 
-    /// Starts a server in this process, with so many accounts if there are none.
+    /// Starts a server in this process, and first adds the accounts if there are none.
     pub(crate) async fn start_node(&mut self, accounts: usize) -> anyhow::Result<Node> {
         self.add_accounts(accounts).await?;
         let node = Node::start(&self.home).await?;
@@ -231,7 +231,7 @@ impl Run {
         Ok(node)
     }
 
-    /// Starts a server in a process of its own, with so many accounts if there are none.
+    /// Starts a server in a process of its own, and first adds the accounts if there are none.
     pub(crate) async fn start_process(&mut self, accounts: usize) -> anyhow::Result<Process> {
         self.add_accounts(accounts).await?;
         let mut process = self.spawn_process()?;
@@ -247,24 +247,24 @@ impl Run {
     }
 
     /// Tells all sessions that there is no server.
-    pub(crate) fn server_ends(&self) {
+    pub(crate) fn mark_server_down(&self) {
         self.server.send_replace(None);
     }
 
     /// Uses an empty data directory of this name, with other messages and accounts.
     pub(crate) fn use_data(&mut self, name: &str) -> anyhow::Result<()> {
-        self.server_ends();
+        self.mark_server_down();
         self.errors.check()?;
         self.earlier.0 += self.history.sent();
         self.earlier.1 += self.history.accepted();
         self.history = Arc::default();
-        self.readings.clear();
+        self.seen_uids.clear();
         self.accounts = 0;
         self.home.use_data(name);
         Ok(())
     }
 
-    /// Sessions that are added to it run until it is stopped.
+    /// A load without sessions yet.
     pub(crate) fn load(&self) -> Load {
         Load::new(self.environment())
     }
@@ -284,7 +284,7 @@ impl Run {
             errors: Arc::clone(&self.errors),
             trust: self.trust().ok(),
             socket: self.home.socket(),
-            many: self.effort.messages,
+            slow_after: self.effort.slow_after,
             is_fast: false,
         }
     }
@@ -315,7 +315,7 @@ impl Run {
         self.faults += count;
     }
 
-    /// Sends a message to an account, and gives the reply to it.
+    /// Sends a message to an account, and returns the reply to it.
     pub(crate) async fn send(
         &mut self,
         addresses: &Addresses,
@@ -327,7 +327,7 @@ impl Run {
         Ok((message, reply))
     }
 
-    /// Sends so many messages to all accounts in turn; all must be accepted.
+    /// Sends `count` messages to all accounts in turn; all must be accepted.
     pub(crate) async fn send_many(
         &mut self,
         addresses: &Addresses,
@@ -343,10 +343,10 @@ impl Run {
 
     /// Checks all mailboxes of a server that runs.
     pub(crate) async fn check(&mut self, addresses: &Addresses) -> anyhow::Result<()> {
-        check_mailboxes(addresses, &self.history, &mut self.readings).await
+        check_mailboxes(addresses, &self.history, &mut self.seen_uids).await
     }
 
-    /// Checks the most memory that a server has ever used, and notes it.
+    /// Checks the peak memory of a server, and notes it.
     pub(crate) fn check_memory(&mut self, process: &Process) -> anyhow::Result<()> {
         let (most, limit) = (
             process.memory("VmHWM")? >> 20,
@@ -359,9 +359,9 @@ impl Run {
         Ok(())
     }
 
-    /// Stops a server in order. None of its actors may have crashed.
+    /// Shuts a server down gracefully. None of its actors may have crashed.
     pub(crate) async fn stop_without_crashes(&self, process: Process) -> anyhow::Result<()> {
-        self.server_ends();
+        self.mark_server_down();
         let log = process.stop().await?;
         match log.lines().find(|line| line.contains("crashed: ")) {
             Some(line) => Err(Violation(line.to_owned()).into()),
@@ -373,7 +373,7 @@ impl Run {
     pub(crate) async fn finish(&mut self, node: Node) -> anyhow::Result<()> {
         node.complete().await?;
         self.check(&node).await?;
-        self.server_ends();
+        self.mark_server_down();
         node.stop().await?;
         let node = self.start_node(0).await?;
         self.check(&node).await?;
@@ -385,14 +385,14 @@ impl Run {
         for _ in 0..2 {
             let process = self.start_process(0).await?;
             self.check(&process).await?;
-            self.server_ends();
+            self.mark_server_down();
             process.stop().await?;
         }
         Ok(())
     }
 }
 
-/// Sends a message that is in the history, and records whether it was accepted. Gives the reply that decided it.
+/// Sends a message that is in the history, and records whether it was accepted. Returns the reply that decided it.
 pub(crate) async fn send(
     addresses: &Addresses,
     history: &History,

@@ -77,6 +77,6 @@ scenarios! {
     shell_flood: "floods the administration socket with malformed and unread requests",
     statsd_target_down: "stops and starts the StatsD daemon",
     reload_storm_under_load: "reloads valid and invalid configurations again and again",
-    clock_jumps: "sets the wall clock by years while mail flows",
+    clock_jumps: "moves the wall clock by years while mail flows",
     sync_fails: "makes one sync fail, restarts the server, and mounts the file system again",
 }

@@ -21,7 +21,7 @@ use rand::{Rng, SeedableRng as _, rngs::StdRng};
 
 use super::trace::Call;
 
-/// What the kernel writes back at once.
+/// The page size: the unit in which the kernel writes back.
 const PAGE: u64 = 4096;
 
 /// Paths below the data directory, and the number of the file that each names.
@@ -38,8 +38,8 @@ pub(super) struct Disk {
     changes: Vec<Change>,
     /// How many changes of names are durable.
     durable: usize,
-    opened: Vec<Opened>,
-    /// Which of those that were opened a descriptor is.
+    opened: Vec<OpenFile>,
+    /// For each file descriptor, the position of its open file.
     descriptors: HashMap<i64, usize>,
 }
 
@@ -64,20 +64,20 @@ enum Edit {
 struct Change {
     /// The call that made it.
     call: usize,
-    what: What,
+    what: ChangeKind,
     /// The directories that it changed.
     directories: [Option<usize>; 2],
 }
 
 #[derive(Debug)]
-enum What {
+enum ChangeKind {
     Create(PathBuf, usize),
     Rename(PathBuf, PathBuf),
     Remove(PathBuf),
 }
 
 #[derive(Clone, Debug)]
-struct Opened {
+struct OpenFile {
     call: usize,
     path: PathBuf,
     file: usize,
@@ -99,7 +99,7 @@ impl Disk {
         self.changes.iter().map(|change| change.call).collect()
     }
 
-    /// Does what a call did. Gives what it sent to a client.
+    /// Replays a system call. Returns the data that it sent to a client.
     pub(super) fn apply<'a>(&mut self, call: &'a Call) -> anyhow::Result<Option<&'a [Vec<u8>]>> {
         self.calls += 1;
         let mut sent = None;
@@ -128,12 +128,12 @@ impl Disk {
                 }
                 "rename" | "renameat" | "renameat2" => {
                     if let (Some(from), Some(to)) = (self.path(call, 0), self.path(call, 1)) {
-                        self.change(What::Rename(from, to));
+                        self.change(ChangeKind::Rename(from, to));
                     }
                 }
                 "unlink" | "unlinkat" | "rmdir" => {
                     if let Some(path) = self.path(call, 0) {
-                        self.change(What::Remove(path));
+                        self.change(ChangeKind::Remove(path));
                     }
                 }
                 _ => {}
@@ -144,7 +144,7 @@ impl Disk {
 
     /// Makes the data directory as it was for the server.
     pub(super) fn write_all_to(&self, directory: &Path) -> anyhow::Result<()> {
-        self.write_to(directory, &self.names, 0, |_| Left::All)
+        self.write_to(directory, &self.names, 0, |_| Surviving::All)
     }
 
     /// Makes a data directory as it may be after a power cut.
@@ -158,7 +158,7 @@ impl Disk {
         let mut changes = self.changes.iter().take(kept);
         changes.clone().for_each(|change| change.what.apply(&mut names));
         let journalled = changes.next_back().map_or(0, |last| last.call);
-        self.write_to(directory, &names, journalled, |file| Left::draw(file, rng))
+        self.write_to(directory, &names, journalled, |file| Surviving::draw(file, rng))
     }
 
     /// Writes files with what is durable and with what is left of the rest. Sizes are as they were set up to the call
@@ -168,10 +168,13 @@ impl Disk {
         directory: &Path,
         names: &Names,
         journalled: usize,
-        mut left: impl FnMut(&File) -> Left,
+        mut left: impl FnMut(&File) -> Surviving,
     ) -> anyhow::Result<()> {
         for (path, number) in names {
-            let file = self.files.get(*number).context("a name of no file")?;
+            let file = self
+                .files
+                .get(*number)
+                .context("a name refers to an unknown file")?;
             // `join` would put a slash behind the directory itself.
             let path = directory.join(path).components().collect::<PathBuf>();
             match file.write_to(&path, journalled, left(file)) {
@@ -191,7 +194,7 @@ impl Disk {
         let known = self.names.get(&path).copied();
         let file = known.unwrap_or_else(|| self.create(path.clone(), false));
         self.descriptors.insert(call.result, self.opened.len());
-        self.opened.push(Opened {
+        self.opened.push(OpenFile {
             call: self.calls,
             path,
             file,
@@ -230,7 +233,7 @@ impl Disk {
 
     /// Whether it was written into a file.
     fn write(&mut self, call: &Call) -> anyhow::Result<bool> {
-        let Some(Opened {
+        let Some(OpenFile {
             file,
             position,
             appends,
@@ -286,7 +289,7 @@ impl Disk {
         let before = self.changes.partition_point(|change| change.call <= call.begun);
         for (position, change) in self.changes.iter().take(before).enumerate() {
             let is_inside = change.directories.contains(&Some(number));
-            let is_new = matches!(&change.what, What::Create(_, created) if *created == number);
+            let is_new = matches!(&change.what, ChangeKind::Create(_, created) if *created == number);
             if is_inside || is_new {
                 self.durable = self.durable.max(position + 1);
             }
@@ -303,7 +306,7 @@ impl Disk {
     }
 
     /// What the first argument of a call is, if it is of interest.
-    fn opened(&mut self, call: &Call) -> Option<&mut Opened> {
+    fn opened(&mut self, call: &Call) -> Option<&mut OpenFile> {
         let opened = self.descriptors.get(&call.integers().next()?)?;
         self.opened.get_mut(*opened)
     }
@@ -318,15 +321,15 @@ impl Disk {
             is_directory,
             ..File::default()
         });
-        self.change(What::Create(path, number));
+        self.change(ChangeKind::Create(path, number));
         number
     }
 
-    fn change(&mut self, what: What) {
+    fn change(&mut self, what: ChangeKind) {
         let directory = |path: &Path| self.names.get(path.parent()?).copied();
         let directories = match &what {
-            What::Create(path, _) | What::Remove(path) => [directory(path), None],
-            What::Rename(from, to) => [directory(from), directory(to)],
+            ChangeKind::Create(path, _) | ChangeKind::Remove(path) => [directory(path), None],
+            ChangeKind::Rename(from, to) => [directory(from), directory(to)],
         };
         what.apply(&mut self.names);
         self.changes.push(Change {
@@ -348,7 +351,7 @@ impl Disk {
     }
 }
 
-impl What {
+impl ChangeKind {
     fn apply(&self, names: &mut Names) {
         match self {
             Self::Create(path, file) => drop(names.insert(path.clone(), *file)),
@@ -363,7 +366,7 @@ impl What {
 }
 
 impl File {
-    fn write_to(&self, path: &Path, journalled: usize, mut left: Left) -> io::Result<()> {
+    fn write_to(&self, path: &Path, journalled: usize, mut left: Surviving) -> io::Result<()> {
         if self.is_directory {
             return fs::create_dir(path);
         }
@@ -403,16 +406,16 @@ fn pages(mut offset: u64, mut octets: &[u8]) -> impl Iterator<Item = (u64, &[u8]
 
 /// What is left of the data of a file that no sync covered.
 #[derive(Clone, Copy, Debug)]
-enum Left {
+enum Surviving {
     Nothing,
     All,
-    /// So many pages of what was written first.
+    /// The first n pages that were written.
     First(usize),
-    /// Any pages, as this seed says.
+    /// Random pages, chosen with this seed.
     Pages(u64),
 }
 
-impl Left {
+impl Surviving {
     fn draw(file: &File, rng: &mut StdRng) -> Self {
         let unsynced = file.edits.iter().skip(file.durable);
         let pages: usize = unsynced
@@ -450,7 +453,7 @@ mod tests {
 
     use super::{super::trace::parse, *};
 
-    /// Makes calls of lines without threads, in which strings are in clear.
+    /// Replays a trace that has no thread ids and whose strings are not escaped.
     fn disk(lines: &str) -> Disk {
         let hexadecimal = |text: &str| {
             text.bytes()
@@ -504,7 +507,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_stays_and_of_the_rest_anything() {
+    fn synced_data_survives_and_other_pages_may_be_lost() {
         let page = "x".repeat(4096);
         let lines = format!(
             r#"mkdir("/d", 0777) = 0
@@ -520,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_names_as_the_file_system_has_it() {
+    fn a_sync_makes_earlier_changes_of_names_durable() {
         let lines = r#"mkdir("/d", 0777) = 0
             openat(AT_FDCWD, "/d/a", O_WRONLY|O_CREAT, 0666) = 3
             openat(AT_FDCWD, "/d/b.new", O_WRONLY|O_CREAT, 0666) = 4

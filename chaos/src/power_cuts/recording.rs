@@ -1,4 +1,4 @@
-//! The system calls of a server under strace, and which of its answers promised what.
+//! The system calls of a server under strace, and the moments at which it acknowledged each message.
 //!
 //! The directory of a recording holds `trace`, written by strace, and `messages`: seed and data directory, then for each
 //! message its account, the id with which it was accepted, and its unique id if it was deleted.
@@ -15,10 +15,8 @@ use std::{
 
 use angarium::client::pop3::Pop3;
 use anyhow::{Context, bail, ensure};
-use operations::protocol::{Request, to_line};
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::json;
 use testkit::{Addresses, Home, PASSWORD, Process, Shell, arguments, message_id, pause, until};
 use tokio::task::JoinSet;
 
@@ -118,7 +116,7 @@ fn verify(home: &Home) -> anyhow::Result<()> {
 /// The command line that runs a program under strace and adds its calls to a trace.
 fn traced(program: &Path, trace: &Path) -> Command {
     let mut command = Command::new("strace");
-    // Strings whole and in hexadecimal; of what is read only how much it is.
+    // Whole strings, in hexadecimal; for reads only the length.
     command
         .args(["-f", "--seccomp-bpf", "-qq", "-xx", "-s", "67108864"])
         .args([
@@ -135,17 +133,7 @@ fn traced(program: &Path, trace: &Path) -> Command {
 
 async fn add_accounts(shell: &mut Shell) -> anyhow::Result<()> {
     for account in 0..ACCOUNTS {
-        let arguments = json!({"address": address(account), "password": PASSWORD});
-        let arguments = arguments.as_object().cloned().unwrap_or_default();
-        shell
-            .send(to_line(&Request::new("account add", arguments)))
-            .await?;
-        let answer = shell.answer().await?;
-        ensure!(
-            answer.exit == 0,
-            "account {account} was not added: {}",
-            answer.error
-        );
+        shell.run(&format!("account add {}", address(account))).await?;
     }
     Ok(())
 }
@@ -194,15 +182,15 @@ pub(super) struct Recording {
     calls: Vec<Call>,
     /// The calls that changed names.
     changes: Vec<usize>,
-    /// When the accounts are there.
+    /// The moment from which the accounts exist.
     accounts: usize,
     /// From MAIL to the deletion of the first message.
     first: Range<usize>,
-    promises: Vec<Promise>,
+    promises: Vec<Acknowledgement>,
 }
 
-/// From when on a message is accepted, may be deleted, and is deleted.
-struct Promise {
+/// The moments from which a message is accepted, may be deleted, and is deleted.
+struct Acknowledgement {
     message: TestMessage,
     account: usize,
     accepted: usize,
@@ -225,7 +213,7 @@ impl Recording {
                 answers.push((call.begun, String::from_utf8_lossy(&octets.concat()).into_owned()));
             }
         }
-        // Where an answer is among the others.
+        // The position of a reply.
         let find = |text: &str| {
             let found = answers.iter().position(|(_, answer)| answer.contains(text));
             found.with_context(|| format!("no answer has {text:?}"))
@@ -238,7 +226,7 @@ impl Recording {
             let deleted = match uid {
                 "-" => None,
                 uid => {
-                    // Behind the list are the answers to RETR, DELE and QUIT.
+                    // After the list come the answers to RETR, DELE and QUIT.
                     let list = find(&format!("\n1 {uid}\r\n"))?;
                     let mut later = answers
                         .iter()
@@ -248,14 +236,14 @@ impl Recording {
                     Some(dele.context("no DELE")?.0..quit.context("no QUIT")?.0)
                 }
             };
-            Ok(Promise {
+            Ok(Acknowledgement {
                 message: message(number, seed),
                 account: account.parse()?,
                 accepted: moment(find(accepted)?),
                 deleted,
             })
         };
-        let promises: Vec<Promise> = (1..)
+        let promises: Vec<Acknowledgement> = (1..)
             .zip(lines.lines())
             .map(promise)
             .collect::<anyhow::Result<_>>()?;
@@ -274,7 +262,7 @@ impl Recording {
         })
     }
 
-    /// A moment: half of them are where a name changes and around the first message.
+    /// A random moment. Half of them are near a change of names or the first message.
     pub(super) fn draw(&self, rng: &mut StdRng) -> usize {
         let accepted = self.promises.choose(rng).map_or(0, |promise| promise.accepted);
         match rng.random_range(0..8) {

@@ -62,7 +62,9 @@ pub(super) fn parse(trace: &str) -> anyhow::Result<Vec<Call>> {
         if let Some(head) = text.strip_suffix(" <unfinished ...>") {
             unfinished.insert(thread, (head, calls.len()));
         } else if let Some((_, rest)) = text.split_once(" resumed>") {
-            let (head, begun) = unfinished.remove(thread).context("the end of no call")?;
+            let (head, begun) = unfinished
+                .remove(thread)
+                .context("a call was resumed that never began")?;
             calls.extend(Call::parse(&format!("{head}{rest}"), begun)?);
         } else {
             calls.extend(Call::parse(text, calls.len())?);

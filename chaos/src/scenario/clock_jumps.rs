@@ -13,10 +13,10 @@ use testkit::{Node, RECOVERY, pause, until};
 
 use crate::{checks::Violation, load::Tolerance, run::Run};
 
-/// The clock, in days from now: beyond every retention, right, and so far back that all ids begin again.
+/// The clock, in days from now: beyond every retention, correct, and before the time in all existing ids.
 const JUMPS: [i64; 4] = [4000, 0, -4000, 0];
 
-/// Removes what has expired. It begins when it is started, and then seldom.
+/// Removes what has expired. It runs at its start, and then at long intervals.
 const SWEEPER: &str = "/store/sweeper";
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {

@@ -13,11 +13,11 @@ use crate::{
     run::Run,
 };
 
-/// The mail of the live domain may take so long although another one does not work.
+/// The time limit for the mail of the live domain while the others are down.
 const DELAY: Duration = Duration::from_secs(20);
 
-/// The rate may fall to one in so many, as the tests share a machine with others.
-const LEAST_RATE: usize = 3;
+/// The factor by which the rate may fall, because other tests load the machine.
+const MAX_SLOWDOWN: usize = 3;
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let (mut refusing, mut silent) = (
@@ -33,7 +33,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
         TcpStream::connect(address).await?,
         TcpStream::connect(address).await?,
     );
-    beside_live(run, &[refusing.account, silent.account], async || {
+    check_live_domain(run, &[refusing.account, silent.account], async || {
         drop((listener, backlog));
         refusing.start(|_| None).await?;
         silent.start(|_| None).await?;
@@ -42,8 +42,8 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     .await
 }
 
-/// Sends mail to a domain that works, first alone, then beside these. `repair` makes them work.
-pub(super) async fn beside_live(
+/// Sends mail to a domain that works, first alone, then together with mail to the `broken` ones. `repair` makes them work.
+pub(super) async fn check_live_domain(
     run: &mut Run,
     broken: &[usize],
     repair: impl AsyncFnOnce() -> anyhow::Result<Vec<Destination>>,
@@ -70,7 +70,7 @@ pub(super) async fn beside_live(
     load.stop().await?;
     run.notes
         .push(format!("{alone} messages to a live domain, then {beside}"));
-    if beside < alone / LEAST_RATE {
+    if beside < alone / MAX_SLOWDOWN {
         return Err(Violation(format!("the live domain got {alone} messages, then {beside}")).into());
     }
     let sent = run.history.of(live.account).len();

@@ -23,10 +23,10 @@ const DISK: u32 = 320;
 const MESSAGES: usize = 96;
 const SIZE: usize = 1 << 20;
 
-/// One in so many is deleted.
+/// Every nth message is deleted.
 const DELETED: usize = 3;
 
-/// What is free on the disk then: much less than the remaining messages take.
+/// Free space after that: much less than the remaining messages take.
 const FREE: u64 = 32 << 20;
 
 /// How long the disk is kept full.
@@ -56,7 +56,7 @@ async fn fill(run: &mut Run, disk: &SmallDisk) -> anyhow::Result<()> {
     // The operation may succeed, fail, or end with the process.
     let (_, filled) = tokio::join!(shell.ask("space reclaim"), filling);
     filled?;
-    run.server_ends();
+    run.mark_server_down();
     run.fault(None);
     load.stop().await?;
     match process.has_ended()? {
@@ -86,7 +86,7 @@ async fn recover(run: &mut Run, disk: &SmallDisk) -> anyhow::Result<()> {
     if reclaimed.exit != 0 {
         return Err(Violation(reclaimed.error).into());
     }
-    run.server_ends();
+    run.mark_server_down();
     process.stop().await.map(drop)
 }
 
@@ -99,7 +99,7 @@ fn is_running(process: &mut Process) -> anyhow::Result<()> {
     }
 }
 
-/// Another program takes whatever becomes free beyond this, for a while.
+/// Keeps the free space at or below `octets` for a while.
 async fn keep_free(disk: &SmallDisk, octets: u64) -> anyhow::Result<()> {
     let end = Instant::now() + FULL;
     while Instant::now() < end {

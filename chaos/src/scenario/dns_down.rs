@@ -8,7 +8,7 @@ use tokio::net::UdpSocket;
 use crate::{
     destination::{Destination, domain},
     run::Run,
-    scenario::dead_mx::beside_live,
+    scenario::dead_mx::check_live_domain,
 };
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
@@ -27,7 +27,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
         "outbound.allow_private=true",
     ]);
     let mut server = None;
-    beside_live(run, &[other.account], async || {
+    check_live_domain(run, &[other.account], async || {
         drop(socket);
         let zone = format!("{name}. MX 10 mx.{name}.\nmx.{name}. A 127.0.0.1\n");
         server = Some(DnsServer::start_at(address, &zone).await);

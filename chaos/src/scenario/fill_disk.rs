@@ -52,7 +52,7 @@ async fn files_stop_growing(run: &mut Run) -> anyhow::Result<()> {
     };
     prlimit(Some(process.pid()?), Resource::Fsize, limit)?;
     let status = process.ended().await?;
-    run.server_ends();
+    run.mark_server_down();
     run.fault(None);
     load.stop().await?;
     Ok(ended_with_error(status)?)
@@ -92,7 +92,7 @@ async fn full_disk(run: &mut Run, disk: &SmallDisk) -> anyhow::Result<()> {
     })
     .await?;
     run.send_many(&process, 12, TestMessage::random).await?;
-    run.server_ends();
+    run.mark_server_down();
     process.stop().await?;
 
     run.home.set(&["store.reserve=1MiB"]);
@@ -102,7 +102,7 @@ async fn full_disk(run: &mut Run, disk: &SmallDisk) -> anyhow::Result<()> {
     pause(run.between(Duration::from_millis(50), Duration::from_millis(300))).await;
     disk.leave(0)?;
     pause(FULL).await;
-    run.server_ends();
+    run.mark_server_down();
     run.fault(None);
     load.stop().await?;
     match process.has_ended()? {
@@ -153,7 +153,7 @@ async fn large_messages(run: &mut Run, _disk: &SmallDisk) -> anyhow::Result<()> 
     if run.history.accepted() == 0 {
         return Err(Violation("no message was accepted".to_owned()).into());
     }
-    run.server_ends();
+    run.mark_server_down();
     process.stop().await?;
     run.finish_process().await
 }

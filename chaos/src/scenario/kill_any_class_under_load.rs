@@ -6,15 +6,16 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::join_all;
 use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
 use supervision::{Phase, Row};
 use testkit::pause;
 
 use crate::{checks::Violation, load::Tolerance, run::Run};
 
-const BETWEEN: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(40));
+const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(40));
 
-/// One time in so many two are killed at once.
+/// One round in n kills two actors at once.
 const TWO_IN: u32 = 5;
 
 /// How long to go on for the classes that have not been killed when the time is over.
@@ -30,7 +31,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut kills = Kills::default();
     let end = run.end();
     loop {
-        pause(run.between(BETWEEN.0, BETWEEN.1)).await;
+        pause(run.between(PAUSE.0, PAUSE.1)).await;
         let mut rows = node.below("/");
         for row in &rows {
             kills.counts.entry(kind(row)).or_default();
@@ -46,8 +47,8 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
         }
         let victims = kills.choose(&rows, &mut run.rng);
         if victims.is_empty() && is_over && !rows.is_empty() {
-            // The root allows few crashes; another server has seen none.
-            run.server_ends();
+            // A restart resets the restart intensity of the root.
+            run.mark_server_down();
             node.stop().await?;
             node = run.start_node(0).await?;
             kills.recent.clear();
@@ -66,24 +67,6 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     match kills.missing() {
         missing if missing.is_empty() => run.finish(node).await,
         missing => Err(Violation(format!("never killed: {missing:?}")).into()),
-    }
-}
-
-/// Runs futures at the same time.
-async fn join_all<T>(futures: impl Iterator<Item = impl Future<Output = T>>) -> Vec<T> {
-    let mut futures: Vec<_> = futures.map(Box::pin).collect();
-    match futures.as_mut_slice() {
-        [one, two] => {
-            let (one, two) = tokio::join!(one, two);
-            vec![one, two]
-        }
-        _ => {
-            let mut results = Vec::new();
-            for future in futures {
-                results.push(future.await);
-            }
-            results
-        }
     }
 }
 

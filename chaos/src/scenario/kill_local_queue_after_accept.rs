@@ -1,4 +1,4 @@
-//! The local queue is killed when a message has just been accepted: what it knew is in the store.
+//! The local queue is killed when a message has just been accepted: it must find the message in the store again.
 
 use std::{
     sync::Arc,
@@ -13,7 +13,7 @@ use crate::{load::Tolerance, run::Run};
 const QUEUE: &str = "/tenants/default/queues/local/queue";
 
 /// Its supervisor allows three restarts in ten seconds, and then crashes itself, which is part of the scenario.
-const BETWEEN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(1500));
+const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(1500));
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let node = run.start_node(4).await?;
@@ -22,7 +22,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     load.reader(0, Tolerance::Nothing);
     let end = run.end();
     while Instant::now() < end {
-        pause(run.between(BETWEEN.0, BETWEEN.1)).await;
+        pause(run.between(PAUSE.0, PAUSE.1)).await;
         let (history, before) = (Arc::clone(&run.history), run.history.accepted());
         let accepted = until(Duration::from_secs(10), async || {
             Ok((history.accepted() > before).then_some(()))

@@ -14,7 +14,7 @@ use crate::{load::Tolerance, run::Run};
 const MAILBOXES: &str = "/tenants/default/mailboxes";
 const DELIVERIES: &str = "/tenants/default/queues/local/deliveries";
 
-const BETWEEN: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
+const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
 /// A mailbox may be restarted three times in ten seconds before it is parked.
 const MAILBOX_KILLS: usize = 3;
@@ -42,7 +42,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut killed: BTreeMap<String, Vec<Instant>> = BTreeMap::new();
     let end = run.end();
     while Instant::now() < end {
-        pause(run.between(BETWEEN.0, BETWEEN.1)).await;
+        pause(run.between(PAUSE.0, PAUSE.1)).await;
         let mut mailboxes = node.below(MAILBOXES);
         mailboxes.retain(|row| {
             let times = killed.entry(row.path.clone()).or_default();

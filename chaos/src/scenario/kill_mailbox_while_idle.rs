@@ -1,4 +1,4 @@
-//! What lies between a change and a client in IDLE is killed while the mailbox changes: the feed, the session, and the actor that
+//! The actors that notify a client in IDLE are killed while the mailbox changes: the feed, the session, and the actor that
 //! holds the lock of POP3. The client learns every change on the same connection, without sending anything.
 
 use std::time::{Duration, Instant};
@@ -8,13 +8,13 @@ use testkit::{Imap, Node, pause};
 
 use crate::{message::TestMessage, run::Run};
 
-/// From the beginning of the changes to the kill, at most.
+/// The longest delay between the start of the changes and the kill.
 const SOON: Duration = Duration::from_millis(6);
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let end = run.end();
     loop {
-        // The root allows few crashes; a new server has seen none.
+        // A new server for each round keeps the root within its restart intensity.
         let node = run.start_node(1).await?;
         kill_each(run, &node).await?;
         if Instant::now() >= end {

@@ -11,7 +11,7 @@ use crate::{load::Tolerance, run::Run};
 /// How long a process runs under load.
 const LIFETIME: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(600));
 
-/// One in so many is killed while it starts, after this time at most.
+/// One process in `EARLY_IN` is killed while it starts, within `EARLY`.
 const EARLY_IN: u32 = 5;
 const EARLY: Duration = Duration::from_millis(60);
 
@@ -22,7 +22,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     load.reader(0, Tolerance::Anything);
     for kill in 1..=run.effort.process_kills {
         pause(run.between(LIFETIME.0, LIFETIME.1)).await;
-        run.server_ends();
+        run.mark_server_down();
         let start = Instant::now();
         process.kill().await?;
         while run.rng.random_ratio(1, EARLY_IN) {
@@ -36,7 +36,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
         run.fault(Some(start.elapsed()));
     }
     load.stop().await?;
-    run.server_ends();
+    run.mark_server_down();
     process.kill().await?;
     run.fault(None);
     run.finish_process().await

@@ -40,7 +40,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     pause(run.effort.time / 2).await;
     for _ in 0..run.effort.process_kills {
         pause(run.between(LIFETIME.0, LIFETIME.1)).await;
-        run.server_ends();
+        run.mark_server_down();
         let start = Instant::now();
         process.kill().await?;
         process = run.start_process(0).await?;

@@ -15,7 +15,7 @@ use crate::{
     run::Run,
 };
 
-/// One in so many lines kills: some messages must be sent in between.
+/// Lines between two kills, so that some messages get through.
 const LINES: usize = 15;
 
 /// Connections of the queue: each may have sent a whole message that is not recorded yet.
@@ -25,7 +25,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     kill_at(run, |line| line != ".").await
 }
 
-/// Kills the queue at one in a few of these lines to the other server. The line is `.` at the end of a message.
+/// Kills the queue after every `LINES` lines to the other server that match. The line is `.` at the end of a message.
 pub(super) async fn kill_at(
     run: &mut Run,
     is_moment: impl Fn(&str) -> bool + Send + 'static,
@@ -60,7 +60,7 @@ pub(super) async fn kill_at(
         Tolerance::Nothing,
         &mut run.rng,
     );
-    // Local mail is not concerned.
+    // Local mail must not be affected.
     load.senders(1, 0..1, Tolerance::Nothing, &mut run.rng);
     pause(run.effort.time).await;
     load.stop().await?;

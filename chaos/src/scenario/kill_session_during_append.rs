@@ -13,7 +13,7 @@ use crate::{
     run::{Run, address},
 };
 
-/// Rounds that are made however long they take.
+/// The minimum number of rounds.
 const ROUNDS: u32 = 12;
 
 /// A long message repeats its text so often that it fills several chunks of the store.

@@ -30,7 +30,7 @@ const PARALLEL: usize = 6;
 /// The account that they send to; account 0 belongs to the other sessions.
 const ACCOUNT: usize = 1;
 
-/// A command behind the message in the same write. Its reply is like no other.
+/// A command that is pipelined after the message. Its reply code is unique in the transaction.
 const NEXT: &[u8] = b"VRFY a0\r\n";
 
 /// The replies to a transaction without a crash, and to commands that depend on the one that has crashed.
@@ -40,12 +40,12 @@ const DEPENDENT: [u16; 2] = [503, 554];
 /// How long to wait for the server to read what was sent; a part of a command has no reply.
 const READ: Duration = Duration::from_millis(100);
 
-/// One session in so many is killed soon after what was sent, not when the server has read it.
+/// One session in n is killed after a random delay, whether or not the server has read the input.
 const SOON_IN: u32 = 4;
-/// After this time at most: a sync takes about as long.
+/// The longest such delay: about the time of a sync.
 const SOON: Duration = Duration::from_millis(4);
 
-/// One message in so many is long, and repeats its text so often that it fills several chunks of the store.
+/// One message in n is long, and repeats its text so often that it fills several chunks of the store.
 const LONG_IN: u32 = 5;
 const LONG: usize = 2000;
 
@@ -109,7 +109,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
         cuts = near_the_end(run);
     }
     load.stop().await?;
-    let transactions = Arc::into_inner(transactions).context("a transaction goes on")?;
+    let transactions = Arc::into_inner(transactions).context("a transaction is still running")?;
     run.finish(transactions.node).await
 }
 
@@ -145,7 +145,7 @@ fn everywhere(run: &mut Run) -> Vec<Cut> {
     cuts
 }
 
-/// Where acceptance is decided: while the last octets are read and the message is made durable. And anywhere in long
+/// Offsets at the end of a message, where it is made durable, and anywhere in long
 /// messages, of which a part may have been stored.
 fn near_the_end(run: &mut Run) -> Vec<Cut> {
     let mut cut = |_| {
@@ -236,7 +236,7 @@ struct Interrupted<'a> {
     node: &'a Node,
     session: &'a str,
     smtp: &'a mut Smtp,
-    /// Still to come.
+    /// `None` after the kill.
     cut: Option<Cut>,
     recovery: Option<Duration>,
     replies: Vec<ServerReply>,
@@ -245,7 +245,7 @@ struct Interrupted<'a> {
 impl Interrupted<'_> {
     async fn send(&mut self, envelope: &str, message: &TestMessage) -> anyhow::Result<()> {
         let ends: Vec<_> = envelope.match_indices('\n').map(|(end, _)| end + 1).collect();
-        self.flight(envelope.as_bytes(), 0, &ends, false).await?;
+        self.exchange(envelope.as_bytes(), 0, &ends, false).await?;
         if self.replies.last().is_none_or(|data| data.code != 354) {
             return Ok(());
         }
@@ -253,11 +253,11 @@ impl Interrupted<'_> {
         let end = octets.len();
         octets.extend_from_slice(NEXT);
         let ends = [end, octets.len()];
-        self.flight(&octets, envelope.len(), &ends, true).await
+        self.exchange(&octets, envelope.len(), &ends, true).await
     }
 
     /// Sends octets that begin at this offset of the transaction, and reads a reply for each of these ends.
-    async fn flight(
+    async fn exchange(
         &mut self,
         octets: &[u8],
         begin: usize,
@@ -303,7 +303,7 @@ impl Interrupted<'_> {
         Ok(())
     }
 
-    /// Waits until the session is idle and has handled so many messages, if it does. Gives how many it has handled.
+    /// Waits until the session is idle and has handled `least` messages, at most for `READ`. Returns how many it has handled.
     async fn handled(&self, least: u64) -> anyhow::Result<u64> {
         let handled = until(READ, async || {
             let row = self.node.row(self.session);

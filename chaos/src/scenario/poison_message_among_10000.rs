@@ -35,7 +35,7 @@ use crate::{
     run::{Run, address},
 };
 
-/// Messages of the other accounts, if there is time for so many.
+/// Messages of the other accounts, if the time allows.
 const MESSAGES: u64 = 10_000;
 const ACCOUNTS: usize = 4;
 
@@ -43,10 +43,10 @@ const ACCOUNTS: usize = 4;
 const DAMAGED: usize = ACCOUNTS;
 
 /// The most deliveries that may crash on one message: two while it is parsed, and two when it is not.
-const MOST_CRASHES: usize = 4;
+const MAX_CRASHES: usize = 4;
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
-    run.effort.messages = u64::MAX;
+    run.effort.slow_after = u64::MAX;
     run.limit_memory();
     run.home.set(&["log.format=json"]);
     run.add_accounts(ACCOUNTS + 1).await?;
@@ -73,7 +73,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     load.stop().await?;
     run.check(&process).await?;
     run.check_memory(&process)?;
-    run.server_ends();
+    run.mark_server_down();
     // Until the end no other actor has crashed.
     crashes(&process.stop().await?, poison)?;
     check_held(&run.home, poison)?;
@@ -84,7 +84,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     run.finish_process().await
 }
 
-/// Waits until so many messages were sent, or the time is over.
+/// Waits until this number of messages was sent, or the time is over.
 async fn mail_flows(run: &Run, messages: u64, end: Instant) -> anyhow::Result<()> {
     let history = Arc::clone(&run.history);
     let limit = end.saturating_duration_since(Instant::now());
@@ -108,7 +108,7 @@ fn crashes(log: &str, poison: MessageId) -> Result<(usize, bool), Violation> {
             text if text.starts_with("crashed: ") => {
                 crashes += 1;
                 let is_expected = field("class") == "local_delivery" && field("subject") == subject;
-                if !is_expected || is_held || crashes > MOST_CRASHES {
+                if !is_expected || is_held || crashes > MAX_CRASHES {
                     return violation(format!("crash {crashes}: {line}"));
                 }
             }
@@ -124,13 +124,13 @@ fn engine(home: &Home) -> anyhow::Result<FjallEngine> {
     Ok(FjallEngine::open(&home.data().join("store"), 1 << 20)?)
 }
 
-/// Makes the record of an account say that the last possible change was made: no append to it can be numbered.
+/// Sets the MODSEQ of an account to its maximum, so that every append overflows it.
 fn damage(home: &Home) -> anyhow::Result<()> {
     let engine = engine(home)?;
     let snapshot = View::from(engine.snapshot());
     let owner = directory::address(&snapshot, DEFAULT_TENANT, &address(DAMAGED))?.map(|found| found.owner);
     let Some(AddressOwner::Account(account)) = owner else {
-        anyhow::bail!("{} is no account", address(DAMAGED));
+        anyhow::bail!("{} is not an account", address(DAMAGED));
     };
     let key = account_state(DEFAULT_TENANT, AccountId::clone(&account));
     let octets = snapshot.get(&key)?.context("an account without a state")?;

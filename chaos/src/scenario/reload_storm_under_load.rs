@@ -1,5 +1,5 @@
 //! The configuration is changed and reloaded again and again, several times at once, with mistakes, with an address that is
-//! taken, and while actors are killed. What is used is all of the new configuration or all of the old.
+//! taken, and while actors are killed. The server must use either the whole new configuration or the whole old one.
 
 use std::{
     net::{SocketAddr, TcpListener},
@@ -16,16 +16,16 @@ use crate::{
     run::Run,
 };
 
-const BETWEEN: Duration = Duration::from_millis(60);
+const PAUSE: Duration = Duration::from_millis(60);
 
-/// One reload in so many is requested three times at once.
+/// One reload in n is requested three times at once.
 const THREE_IN: u32 = 4;
 
-/// During one in so many an actor of these classes is killed, which no client notices.
+/// During one reload in n an actor of these classes is killed, which no client notices.
 const KILL_IN: u32 = 3;
 const KILLED: [&str; 4] = ["local_delivery", "store_sweeper", "store_feed", "reloader"];
 
-/// The root allows few crashes of its children.
+/// Kills of the root's children stay within its restart intensity.
 const ROOT_KILLS: usize = 3;
 const ROOT_PERIOD: Duration = Duration::from_secs(31);
 
@@ -95,7 +95,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let (mut used, mut refused) = (None, 0);
     let end = run.end();
     loop {
-        pause(run.between(Duration::ZERO, BETWEEN)).await;
+        pause(run.between(Duration::ZERO, PAUSE)).await;
         let is_last = Instant::now() >= end;
         let next = Variant::random(taken, !is_last, &mut run.rng);
         run.home
@@ -147,7 +147,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
             break;
         }
     }
-    // Deliveries that are too many end when they are idle.
+    // Surplus deliveries end when they are idle.
     let workers = used.map_or(0, |used| used.workers as usize);
     let adjusted = until(RECOVERY, async || {
         Ok((node.below(DELIVERIES).len() <= workers).then_some(()))

@@ -1,5 +1,5 @@
 //! The administration socket is flooded: idle connections, malformed input, lines without an end, requests whose answers nobody
-//! reads. Mail flows, no actor crashes, memory is bounded, and administrators are answered. How fast is reported, not checked.
+//! reads. Mail flows, no actor crashes, memory is bounded, and administrators are answered. Their latency is reported, not checked.
 
 use std::{
     path::{Path, PathBuf},
@@ -25,7 +25,7 @@ use crate::{
     run::Run,
 };
 
-/// Connections that send nothing, and clients that send one malformed thing after the other.
+/// Connections that send nothing, and clients that send one malformed request after the other.
 const IDLE: usize = 300;
 const MALFORMED: usize = 12;
 
@@ -38,7 +38,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut load = run.fast_load();
     load.senders(6, 0..4, Tolerance::Nothing, &mut run.rng);
     load.reader(0, Tolerance::Nothing);
-    // First with idle connections, which take all places; then without, so that the others are read.
+    // First with idle connections, which use up the connection limit; then without, so that the others are read.
     for idle in [IDLE, 0] {
         let connections = Arc::new(AtomicU64::new(0));
         let mut flood = JoinSet::new();

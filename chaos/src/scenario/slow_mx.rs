@@ -3,7 +3,7 @@
 
 use testkit::MailAnswer;
 
-use crate::{destination::Destination, run::Run, scenario::dead_mx::beside_live};
+use crate::{destination::Destination, run::Run, scenario::dead_mx::check_live_domain};
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let (mut silent, mut slow) = (
@@ -13,7 +13,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     silent.start(|_| Some(MailAnswer::Silence)).await?;
     slow.start(|line| line.starts_with("RCPT").then_some(MailAnswer::Silence))
         .await?;
-    beside_live(run, &[silent.account, slow.account], async || {
+    check_live_domain(run, &[silent.account, slow.account], async || {
         silent.start(|_| None).await?;
         slow.start(|_| None).await?;
         Ok(vec![silent, slow])

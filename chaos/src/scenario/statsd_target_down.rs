@@ -1,4 +1,4 @@
-//! The StatsD daemon is away, comes, reads nothing, and goes again. Mail flows, and the daemon gets metrics when it is there.
+//! The StatsD daemon is down, starts, stops reading, and goes down again. Mail flows, and the daemon gets metrics when it is there.
 
 use std::{
     sync::Arc,
@@ -11,10 +11,10 @@ use tokio::{net::UdpSocket, time::timeout};
 
 use crate::{checks::Violation, load::Tolerance, run::Run};
 
-/// How long the daemon is away, and how long it reads nothing, at most.
+/// How long the daemon is down, and how long it reads nothing, at most.
 const AWAY: Duration = Duration::from_secs(5);
 
-/// An interval of a second, and what a busy machine adds.
+/// The time limit for a datagram: the interval of a second, with a margin for a busy machine.
 const INTERVAL: Duration = Duration::from_secs(15);
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {

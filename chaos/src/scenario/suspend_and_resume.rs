@@ -20,7 +20,7 @@ const SUSPENDED: (Duration, Duration) = (Duration::from_millis(2), Duration::fro
 const RESTARTABLE: [&str; 4] = ["local_queue", "local_delivery", "store_feed", "store_sweeper"];
 const RESTART_IN: u32 = 3;
 
-/// It is suspended for long in the end, while messages are sent to it.
+/// The actor that is suspended longer at the end of the run, while messages are sent to it.
 const QUEUE: &str = "/tenants/default/queues/local/queue";
 const LONG: Duration = Duration::from_secs(5);
 
@@ -95,7 +95,7 @@ async fn suspend(node: &Node, actor: &Row, run: &mut Run) -> anyhow::Result<bool
         true => tree.restart(path),
         false => tree.resume(path),
     };
-    let goes_on = until(RECOVERY, async || {
+    let resumed = until(RECOVERY, async || {
         Ok(match node.row(path) {
             Some(then) if is_same(&then) => {
                 (!then.suspended && (then.depth == 0 || then.handled > now.handled)).then_some(())
@@ -104,7 +104,7 @@ async fn suspend(node: &Node, actor: &Row, run: &mut Run) -> anyhow::Result<bool
             None => Some(()),
         })
     });
-    match goes_on.await? {
+    match resumed.await? {
         Some(()) => Ok(true),
         None => Err(Violation(format!("{path} was resumed and handles no messages")).into()),
     }

@@ -56,14 +56,14 @@ async fn fail(run: &mut Run, disk: &ThinDisk) -> anyhow::Result<()> {
         !status.success(),
         "a sync failed and the server ended with {status}"
     );
-    run.server_ends();
+    run.mark_server_down();
     disk.storage.clear()?;
     let start = Instant::now();
     let process = run.start_process(0).await?;
     run.fault(Some(start.elapsed()));
     pause(run.between(LOAD.0, LOAD.1)).await;
     load.stop().await?;
-    run.server_ends();
+    run.mark_server_down();
     process.stop().await?;
     disk.remount()?;
     run.finish_process().await
