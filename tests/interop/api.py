@@ -60,8 +60,7 @@ def main(program, examples="5", seed="1"):
 
             paths = httpx.get(f"{url}/openapi.json").json()["paths"].values()
             scopes = {f"--scope={it['x-scope']}" for path in paths for it in path.values() if "x-scope" in it}
-            add = [program, "token", "add", "test", "--expires=1d", *scopes, "--json", "--data", server.data]
-            token = json.loads(subprocess.check_output(add))["token"]
+            token = server.shell("token", "add", "test", "--expires=1d", *scopes)["token"]
             known = story(url, token)
 
             environment = {**os.environ, "SCHEMATHESIS_HOOKS": str(here / "api_values.py"), "KNOWN": json.dumps(known)}

@@ -188,7 +188,7 @@ def received(reports):
             while server.log_path.read_text().count("appended") < len(packs):
                 assert time.monotonic() < deadline, server.log_path.read_text()
                 time.sleep(0.05)
-            summary = json.loads(run(PROGRAM, "dmarc", "reports", "example.org", "--json", "--data", server.data))
+            summary = server.shell("dmarc", "reports", "example.org")
             yield "all but the bomb", (summary["reports"], summary["sources"]), (4, [dict(source="192.0.2.1", passed=3, failed=1)])
         finally:
             server.end()

@@ -23,7 +23,6 @@ import smtplib
 import socket
 import socketserver
 import ssl
-import struct
 import subprocess
 import sys
 import tempfile
@@ -31,12 +30,13 @@ import threading
 import time
 from xml.etree import ElementTree
 
+from nameserver import TLSA, TXT, A, serve_dns, strings
+
 PROGRAM = os.path.abspath(sys.argv[1])
 HOST = "mx.example.org"
 # Pebble must know its ports beforehand. On an address of our own, and below those that the system chooses, they are free.
 IP = f"127.{random.randrange(100, 200)}.{random.randrange(256)}.{random.randrange(1, 255)}"
 DNS, FRONT, PEBBLE, MANAGEMENT, HTTP, HTTPS, SMTP, IMAPS, SUBMISSION = range(14050, 14059)
-A, TXT, TLSA = 1, 16, 52
 HERE = [HOST, "mta-sts.example.org", "autoconfig.example.org", "http.example.org"]
 RECORDS = {(name, A): [socket.inet_aton(IP)] for name in HERE} | {("mail.example.org", A): [bytes([192, 0, 2, 1])]}
 CONFIG = f"""
@@ -58,22 +58,12 @@ dns_delay = "0s"
 """
 
 
-class Dns(socketserver.BaseRequestHandler):
+def lookup(name, kind):
     """Answers from RECORDS. A TXT record is a file with its name."""
-
-    def handle(self):
-        query, labels, at = self.request[0], [], 12
-        while query[at]:
-            labels.append(query[at + 1 : at + 1 + query[at]].decode().lower())
-            at += 1 + query[at]
-        name, kind = ".".join(labels), int.from_bytes(query[at + 1 : at + 3], "big")
-        found = RECORDS.get((name, kind), [])
-        if kind == TXT and os.path.exists(name + "."):
-            text = pathlib.Path(name + ".").read_bytes()
-            found = [bytes([len(text)]) + text]
-        answer = query[:2] + struct.pack(">5H", 0x8580, 1, len(found), 0, 0) + query[12 : at + 5]
-        answer += b"".join(struct.pack(">3HIH", 0xC00C, kind, 1, 60, len(data)) + data for data in found)
-        self.request[1].sendto(answer, self.client_address)
+    if kind == TXT:
+        with contextlib.suppress(OSError):
+            return [strings(pathlib.Path(name + ".").read_text())]
+    return RECORDS.get((name, kind), [])
 
 
 class Front(http.server.BaseHTTPRequestHandler):
@@ -350,8 +340,8 @@ def main():
     tls.load_cert_chain("front.pem", "front.key")
     front = socketserver.TCPServer((IP, FRONT), Front)
     front.socket = tls.wrap_socket(front.socket, server_side=True)
-    for service in front, socketserver.UDPServer((IP, DNS), Dns):
-        threading.Thread(target=service.serve_forever, daemon=True).start()
+    threading.Thread(target=front.serve_forever, daemon=True).start()
+    serve_dns(lookup, (IP, DNS))
     settings = {"listenAddress": f"{IP}:{PEBBLE}", "managementListenAddress": f"{IP}:{MANAGEMENT}", "httpPort": HTTP, "tlsPort": HTTPS}
     settings |= {"certificate": "front.pem", "privateKey": "front.key"}
     pathlib.Path("pebble.json").write_text(json.dumps({"pebble": settings}))

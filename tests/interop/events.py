@@ -8,7 +8,6 @@ import json
 import os
 import queue
 import smtplib
-import subprocess
 import sys
 import tempfile
 import threading
@@ -29,10 +28,6 @@ class Receiver(http.server.BaseHTTPRequestHandler):
         self.end_headers()
 
 
-def run(*words):
-    return json.loads(subprocess.check_output([sys.argv[1], *words, "--json", "--data", server.data]))
-
-
 def failure(kind, action):
     try:
         action()
@@ -50,9 +45,9 @@ def signatures():
     send_mail()
     event = Webhook(os.environ["HOOK_SECRET"]).verify(*requests.get(timeout=DEADLINE))
     assert (event["type"], event["data"]["subject"]) == ("message.received", "Grüße"), event
-    added = run("webhook", "add", os.environ["SMTP_WEBHOOK_URL"], "--private")
-    old, new = (run("webhook", "rotate", added["id"])["secret"] for _ in range(2))
-    run("webhook", "test", added["id"])
+    added = server.shell("webhook", "add", os.environ["SMTP_WEBHOOK_URL"], "--private")
+    old, new = (server.shell("webhook", "rotate", added["id"])["secret"] for _ in range(2))
+    server.shell("webhook", "test", added["id"])
     request = requests.get(timeout=DEADLINE)
     assert all(Webhook(secret).verify(*request)["type"] == "webhook.test" for secret in (old, new))
     failure(WebhookVerificationError, lambda: Webhook(added["secret"]).verify(*request))
@@ -60,7 +55,7 @@ def signatures():
 
 def websocket():
     url = f"ws://127.0.0.1:{server.ports['web']}/api/v1/events?type=message.received"
-    headers = {"Authorization": "Bearer " + run("token", "add", "events")["token"]}
+    headers = {"Authorization": "Bearer " + server.shell("token", "add", "events")["token"]}
 
     @contextlib.contextmanager
     def opened(**options):

@@ -14,10 +14,9 @@ import smtplib
 import ssl
 import sys
 import tempfile
-import traceback
 
 import aiosmtplib
-from server import PASSWORD, Server
+from server import PASSWORD, Server, run_checks
 
 
 def smtp(server):
@@ -189,7 +188,6 @@ def ends(server):
 def main():
     if len(sys.argv) != 2:
         raise SystemExit(f"usage: {sys.argv[0]} PATH-OF-ANGARIUM")
-    passed = failed = 0
     with tempfile.TemporaryDirectory() as directory:
         server = Server(
             sys.argv[1],
@@ -198,7 +196,7 @@ def main():
             listeners=("mx", "submission", "submissions", "pop3"),
         )
         try:
-            for check in (
+            checks = [
                 sends,
                 sends_under_tls,
                 sends_eight_bits,
@@ -211,19 +209,10 @@ def main():
                 removes,
                 keeps_others_out,
                 ends,
-            ):
-                try:
-                    check(server)
-                    passed += 1
-                    print("ok    ", check.__name__)
-                except Exception as why:  # one failure must not hide the others
-                    failed += 1
-                    print("FAILED", check.__name__, repr(why))
-                    traceback.print_exc(file=sys.stdout)
+            ]
+            return run_checks(checks, server)
         finally:
             server.end()
-    print(f"{passed} passed, {failed} failed")
-    return 1 if failed else 0
 
 
 if __name__ == "__main__":

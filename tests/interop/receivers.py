@@ -15,11 +15,9 @@ import smtplib
 import subprocess
 import sys
 import tempfile
-import time
-import traceback
 
 import dkim
-from server import PASSWORD, Server
+from server import PASSWORD, Server, run_checks, until
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 sys.path.append(str(TESTS / "differential"))
@@ -88,16 +86,6 @@ plain:
 """
 
 
-def wait_for(what, check):
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
-        found = check()
-        if found:
-            return found
-        time.sleep(0.02)
-    raise AssertionError(f"not within a minute: {what}")
-
-
 class Exim:
     """A running Exim that takes mail for example.net, and for all domains after a log-in."""
 
@@ -116,7 +104,7 @@ class Exim:
         arguments = [program, "-C", configuration, "-bdf", "-oX", f"127.0.0.1.{self.port}", "-oP", directory / "pid"]
         arguments = ["unshare", "--mount", "sh", "-c", script, "sh", directory, *arguments]
         self.process = subprocess.Popen(arguments, stderr=subprocess.DEVNULL)
-        wait_for("Exim listens", lambda: "listening" in self.log())
+        until("Exim listens", lambda: "listening" in self.log())
 
     def log(self):
         path = self.directory / "log/mainlog"
@@ -133,7 +121,7 @@ class Peers:
     def __init__(self, program, directory, stack):
         directory = pathlib.Path(directory)
         directory.chmod(0o755)
-        self.program, self.directory = program, directory
+        self.directory = directory
         self.postfix = self.start_postfix(directory / "postfix")
         stack.callback(self.postfix.end)
         exim = directory / "exim"
@@ -171,13 +159,6 @@ class Peers:
         (directory / "etc/sasl/smtpd.conf").write_text(SASL.format(directory=directory))
         return postfix
 
-    def run(self, *words):
-        done = subprocess.run(
-            [self.program, *words, "--json", "--data", self.server.data], capture_output=True, text=True, timeout=60
-        )
-        assert done.returncode == 0, f"{words}: {done.stderr}"
-        return json.loads(done.stdout) if done.stdout.strip() else None
-
     def submit(self, recipient, text):
         """Gives the id of the message, or the reply that refuses it."""
         with smtplib.SMTP("localhost", self.server.ports["submission"], timeout=60) as client:
@@ -194,11 +175,11 @@ class Peers:
         last = []
 
         def check():
-            last[:] = [json.dumps(self.run("trace", message))]
+            last[:] = [json.dumps(self.server.shell("trace", message))]
             return re.search(expected, last[0])
 
         try:
-            return wait_for(expected, check)
+            return until(expected, check)
         except AssertionError:
             raise AssertionError(f"no {expected} in {last[0]}") from None
 
@@ -209,7 +190,7 @@ TEXT = b"From: alice@sender.example\r\nSubject: lunch\r\n\r\nToday?\r\n"
 def postfix_receives(peers):
     message = peers.submit("friend@example.org", TEXT)
     queued = peers.trace(message, r"250 2\.0\.0 Ok: queued as (\w+)")[1]
-    log = wait_for("Postfix delivers", lambda: re.search(rf"{queued}: .*status=sent", log_of(peers.postfix)))
+    log = until("Postfix delivers", lambda: re.search(rf"{queued}: .*status=sent", log_of(peers.postfix)))
     assert "to=<friend@example.org>" in log[0], log[0]
     assert "TLS connection established from" in log_of(peers.postfix)
 
@@ -223,7 +204,7 @@ def postfix_refuses(peers):
 def exim_receives(peers):
     message = peers.submit("friend@example.net", TEXT)
     queued = peers.trace(message, r"250 OK id=([\w-]+)")[1]
-    log = wait_for("Exim delivers", lambda: re.search(rf"{queued} <= .*", peers.exim.log()))
+    log = until("Exim delivers", lambda: re.search(rf"{queued} <= .*", peers.exim.log()))
     assert f"<= {ALICE} " in log[0] and "P=esmtps" in log[0], log[0]
 
 
@@ -244,7 +225,7 @@ def exim_is_a_smart_host(peers):
 def signatures_are_valid(peers):
     """The messages of the corpora, as far as they are accepted."""
     records = {}
-    for line in peers.run("domain", "dns", "sender.example"):
+    for line in peers.server.shell("domain", "dns", "sender.example"):
         if "_domainkey" in line and not line.startswith(";"):
             records[line.split()[0].encode()] = "".join(re.findall(r'"([^"]*)"', line)).encode()
     assert len(records) == 2, records
@@ -257,7 +238,7 @@ def signatures_are_valid(peers):
         message = peers.submit("friend@example.org", b"From: " + ALICE.encode() + b"\r\n" + header + b"\r\n" + body)
         accepted, refused = accepted + bool(message), refused + (not message)
     assert accepted > 50, f"{accepted} accepted, {refused} refused"
-    wait_for(f"{accepted} messages", lambda: len(list(inbox.iterdir())) >= len(before) + accepted)
+    until(f"{accepted} messages", lambda: len(list(inbox.iterdir())) >= len(before) + accepted)
     invalid = []
     for path in set(inbox.iterdir()) - before:
         # Postfix stores lines with LF, and adds two fields.
@@ -277,27 +258,17 @@ def log_of(postfix):
 def main():
     if len(sys.argv) != 2:
         raise SystemExit(f"usage: {sys.argv[0]} PATH-OF-ANGARIUM")
-    passed = failed = 0
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         peers = Peers(sys.argv[1], directory, stack)
-        for check in (
+        checks = [
             postfix_receives,
             postfix_refuses,
             exim_receives,
             postfix_is_a_smart_host,
             exim_is_a_smart_host,
             signatures_are_valid,
-        ):
-            try:
-                check(peers)
-                passed += 1
-                print("ok    ", check.__name__)
-            except Exception as why:  # one failure must not hide the others
-                failed += 1
-                print("FAILED", check.__name__, repr(why))
-                traceback.print_exc(file=sys.stdout)
-    print(f"{passed} passed, {failed} failed")
-    return 1 if failed else 0
+        ]
+        return run_checks(checks, peers)
 
 
 if __name__ == "__main__":

@@ -17,10 +17,9 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 
 import dkim
-from server import PASSWORD, Server
+from server import PASSWORD, Server, until
 
 ALICE = "alice@example.org"
 GTUBE = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
@@ -63,14 +62,6 @@ COMMANDS = {
     "rspamd": "rspamd --no-fork --insecure -c @/rspamd.conf --var=DBDIR=@ --var=RUNDIR=@",
 }
 PROTOCOLS = {"clamd": "clamd", "spamd": "spamd", "rspamd": "rspamd", "proxy": "milter", "opendkim": "milter"}
-
-
-def until(what, attempt):
-    deadline = time.monotonic() + SECONDS
-    while not (result := attempt()):
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.05)
-    return result
 
 
 def listens(path):

@@ -1,22 +1,47 @@
-"""A server of its own for a script with clients: on ports that the system chooses, ended by its own id."""
+"""Starts Angarium for a test script, on ports that the system chooses."""
 
+import json
 import pathlib
 import re
 import select
 import ssl
 import subprocess
+import time
+import traceback
 
 PASSWORD = "secret"
+
+
+def until(what, check, seconds=180):
+    """Calls `check` until its result is true, and returns that."""
+    deadline = time.monotonic() + seconds
+    while not (found := check()):
+        assert time.monotonic() < deadline, f"timed out waiting for: {what}"
+        time.sleep(0.1)
+    return found
+
+
+def run_checks(checks, subject):
+    """Calls each function with the subject, also after a failure. Returns the exit code."""
+    failed = 0
+    for check in checks:
+        try:
+            check(subject)
+            print("ok    ", check.__name__)
+        except Exception:
+            failed += 1
+            print("FAILED", check.__name__, traceback.format_exc())
+    print(f"{len(checks) - failed} passed, {failed} failed")
+    return 1 if failed else 0
 
 
 class Server:
     """The program with these accounts; `ports` has the port of every listener by its name."""
 
     def __init__(self, program, directory, accounts, *settings, listeners=("mx", "pop3")):
-        self.data = pathlib.Path(directory) / "data"
+        self.program, self.data = program, pathlib.Path(directory) / "data"
         for account in accounts:
-            arguments = [program, "account", "add", account, "--data", self.data]
-            subprocess.run(arguments, input=PASSWORD + "\n", text=True, check=True, capture_output=True)
+            self.shell("account", "add", account, input=PASSWORD + "\n")
         names = {*listeners, "imap", "imaps", "sieve", "submission", "submissions", "web"}
         bind = [f"--set=listeners.{name}.bind=127.0.0.1:0" for name in sorted(names)]
         bind += [f"--set={setting}" for setting in settings]
@@ -33,6 +58,13 @@ class Server:
             raise SystemExit(f"the server did not come up: {ready!r}\n{self.log_path.read_text()}")
         # The certificate of the development profile is for the name, not for the address.
         self.tls = ssl.create_default_context(cafile=self.data / "development-certificate.pem")
+
+    def shell(self, *words, input=""):
+        """Runs an administration command and returns its JSON answer."""
+        command = [self.program, *words, "--json", "--data", self.data]
+        done = subprocess.run(command, input=input, capture_output=True, text=True, timeout=180)
+        assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
+        return json.loads(done.stdout or "null")
 
     def end(self):
         self.process.terminate()

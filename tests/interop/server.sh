@@ -1,5 +1,5 @@
-# A server of its own for a script with clients: in a temporary directory, on ports that the system chooses, ended by
-# its own id. To be sourced by a script whose first argument is the path of the program.
+# Starts Angarium for a test script, in a temporary directory and on ports that the system chooses.
+# To be sourced by a script whose first argument is the path of the program.
 
 set -u
 
@@ -25,34 +25,26 @@ trap finish EXIT
 
 # Makes these accounts and starts the server; MX, SUBMISSION, SUBMISSIONS, LMTP, POP3, POP3S and SIEVE are its ports then.
 serve() {
-    local account ready
+    local account ready listener
     for account in "$@"; do
         echo "$PASSWORD" | "$ANGARIUM" account add "$account" --data "$DATA" >/dev/null || exit 1
     done
     mkfifo "$WORK/ready"
-    "$ANGARIUM" serve --data "$DATA" --set listeners.mx.bind=127.0.0.1:0 --set listeners.pop3.bind=127.0.0.1:0 \
-        --set listeners.submission.bind=127.0.0.1:0 --set listeners.submissions.bind=127.0.0.1:0 \
-        --set listeners.imap.bind=127.0.0.1:0 --set listeners.imaps.bind=127.0.0.1:0 --set listeners.web.bind=127.0.0.1:0 \
-        --set listeners.sieve.bind=127.0.0.1:0 \
+    "$ANGARIUM" serve --data "$DATA" \
+        --set=listeners.{mx,submission,submissions,lmtp,pop3,pop3s,imap,imaps,sieve,web}.bind=127.0.0.1:0 \
         --set listeners.submission.plaintext_auth=never \
-        --set listeners.pop3s.protocol=pop3 --set listeners.pop3s.bind=127.0.0.1:0 --set listeners.pop3s.tls=implicit \
-        --set listeners.lmtp.protocol=lmtp --set listeners.lmtp.bind=127.0.0.1:0 >"$WORK/ready" 2>"$WORK/log" &
+        --set listeners.pop3s.protocol=pop3 --set listeners.pop3s.tls=implicit \
+        --set listeners.lmtp.protocol=lmtp >"$WORK/ready" 2>"$WORK/log" &
     SERVER=$!
     if ! read -r -t 60 ready <"$WORK/ready"; then
         cat "$WORK/log" >&2
         exit 1
     fi
-    MX=$(port mx "$ready")
-    SUBMISSION=$(port submission "$ready")
-    SUBMISSIONS=$(port submissions "$ready")
-    LMTP=$(port lmtp "$ready")
-    POP3=$(port pop3 "$ready")
-    POP3S=$(port pop3s "$ready")
-    SIEVE=$(port sieve "$ready")
+    for listener in ${ready#ready }; do
+        listener=${listener^^}
+        declare -g "${listener%%=*}=${listener##*:}"
+    done
 }
-
-# The port of a listener in the line that says what is ready.
-port() { sed -n "s/.* $1=127\.0\.0\.1:\([0-9]*\).*/\1/p" <<<"$2"; }
 
 # Runs a command under a name; it must succeed.
 check() {
@@ -88,7 +80,7 @@ has() {
     return 1
 }
 
-# Says how it went, with a code that says so too.
+# Prints the totals; fails if a check has failed.
 report() {
     echo "$PASSED passed, $FAILED failed"
     [ "$FAILED" -eq 0 ]

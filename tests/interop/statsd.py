@@ -22,7 +22,7 @@ import threading
 import time
 import urllib.request
 
-from server import PASSWORD, Server
+from server import PASSWORD, Server, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PREFIX, NODE = "mail.angarium", "7"
@@ -105,14 +105,6 @@ def free_port(kind):
     with socket.socket(socket.AF_INET, kind) as probe:
         probe.bind(("127.0.0.1", 0))
         return probe.getsockname()[1]
-
-
-def until(what, is_so):
-    deadline = time.monotonic() + DEADLINE
-    while not is_so():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"in vain: {what}")
-        time.sleep(0.05)
 
 
 def said(port, *lines, tls=None):
