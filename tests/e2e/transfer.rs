@@ -198,7 +198,7 @@ async fn files_that_are_not_imported_are_named() -> Result<()> {
         .ask(&format!("mailbox import mbox bob@example.org {}", root.display()))
         .await?;
     assert!(
-        answer.value.to_string().contains("rules.dat: it is no mbox"),
+        answer.value.to_string().contains("rules.dat: it is not an mbox"),
         "{answer:?}"
     );
     assert_eq!(

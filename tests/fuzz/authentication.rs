@@ -8,8 +8,8 @@ use futures_util::FutureExt as _;
 use message::{Timestamp, field::split_header};
 use senders::report::{ReceivedReport, ReportEntry, ReportMetadata};
 use senders::{
-    Answer, Authentication, Client, Dns, DnsFailure, MessageVerifier, Record, RecordType, authenticate,
-    check_spf, claims_name,
+    Authentication, Client, Dns, DnsFailure, DnsRecord, DnsRecords, MessageVerifier, RecordType,
+    authenticate, check_spf, claims_name,
 };
 
 use crate::corpus::{Cuts, fuzz, same_in_any_pieces};
@@ -28,16 +28,16 @@ const MAX_SPF_LOOKUPS: usize = 24;
 struct Wildcard<'a>(&'a [u8], AtomicUsize);
 
 impl Dns for Wildcard<'_> {
-    async fn lookup(&self, name: &str, kind: RecordType) -> Result<Answer, DnsFailure> {
+    async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
         assert!(
             name.len() <= 253 && name.split('.').all(|label| (1..64).contains(&label.len())),
             "{name}"
         );
         self.1.fetch_add(1, Relaxed);
         let record = match kind {
-            RecordType::Txt => Record::Text(self.0.into()),
-            RecordType::A | RecordType::Aaaa => Record::Address([192, 0, 2, 9].into()),
-            RecordType::Mx | RecordType::Ptr => Record::Name("host.example".into()),
+            RecordType::Txt => DnsRecord::Text(self.0.into()),
+            RecordType::A | RecordType::Aaaa => DnsRecord::Address([192, 0, 2, 9].into()),
+            RecordType::Mx | RecordType::Ptr => DnsRecord::Name("host.example".into()),
         };
         Ok(Some([record].into()))
     }

@@ -21,7 +21,10 @@ use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 use runtime::admin::AdminContext;
 use serde_json::Value;
 use store::{
-    key::acme::{ACME_ACCOUNTS, ACME_CHALLENGES},
+    key::{
+        SYSTEM_TENANT,
+        acme::{ACME_ACCOUNTS, ACME_CHALLENGES},
+    },
     record::acme::{AcmeAccount, KeyAuthorization},
 };
 use tokio::time::sleep;
@@ -78,7 +81,11 @@ impl Authority {
 
     async fn account(&self) -> Result<Account, Problem> {
         let builder = Account::builder_with_http(Box::new(self.clone()));
-        if let Some(stored) = inventory::read(&self.context, &ACME_ACCOUNTS, &self.directory()).await? {
+        if let Some(stored) = self
+            .context
+            .read_saved(ACME_ACCOUNTS, SYSTEM_TENANT, &self.directory())
+            .await?
+        {
             return Ok(builder
                 .from_credentials(serde_json::from_slice(stored.0.as_bytes())?)
                 .await?);
@@ -97,7 +104,9 @@ impl Authority {
         };
         let (account, credentials) = builder.create(&new, self.directory(), None).await?;
         let record = AcmeAccount(serde_json::to_string(&credentials)?);
-        inventory::write(&self.context, &ACME_ACCOUNTS, &self.directory(), Some(&record)).await?;
+        self.context
+            .save(ACME_ACCOUNTS, SYSTEM_TENANT, &self.directory(), Some(&record))
+            .await?;
         Ok(account)
     }
 
@@ -118,7 +127,9 @@ impl Authority {
             && problem.r#type.as_deref() == Some("urn:ietf:params:acme:error:accountDoesNotExist")
         {
             // The next attempt creates another.
-            inventory::write(&self.context, &ACME_ACCOUNTS, &self.directory(), None).await?;
+            self.context
+                .save(ACME_ACCOUNTS, SYSTEM_TENANT, &self.directory(), None)
+                .await?;
         }
         Ok(order?)
     }
@@ -150,7 +161,9 @@ impl Authority {
             sleep(self.config.acme.dns_delay).await;
         } else {
             let record = KeyAuthorization(answer.as_str().to_owned());
-            inventory::write(context, &ACME_CHALLENGES, &token, Some(&record)).await?;
+            context
+                .save(ACME_CHALLENGES, SYSTEM_TENANT, &token, Some(&record))
+                .await?;
         }
         let validated = match challenge.set_ready().await {
             Ok(()) => validation(order).await,
@@ -158,7 +171,7 @@ impl Authority {
         };
         match method {
             AcmeChallenge::Dns => dns_challenge::clean_up(&self.config, name, &answer.dns_value()).await,
-            _ => inventory::write(context, &ACME_CHALLENGES, &token, None).await?,
+            _ => context.save(ACME_CHALLENGES, SYSTEM_TENANT, &token, None).await?,
         }
         validated
     }

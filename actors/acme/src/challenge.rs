@@ -13,9 +13,7 @@ use rustls::{
     pki_types::PrivateKeyDer,
     sign::{CertifiedKey, SingleCertAndKey},
 };
-use store::key::acme::ACME_CHALLENGES;
-
-use crate::inventory;
+use store::key::{SYSTEM_TENANT, acme::ACME_CHALLENGES};
 
 /// The protocol that the authority asks for in TLS. RFC 8737 §6.2
 pub const ALPN: &[u8] = b"acme-tls/1";
@@ -32,7 +30,7 @@ pub async fn key_authorization(context: &AdminContext, token: &str) -> Result<St
     if token.len() > MAX_TOKEN {
         return Err(not_found());
     }
-    let found = inventory::read(context, &ACME_CHALLENGES, token);
+    let found = context.read_saved(ACME_CHALLENGES, SYSTEM_TENANT, token);
     Ok(found.await?.ok_or_else(not_found)?.0)
 }
 

@@ -12,9 +12,8 @@ use message::address::DomainName;
 use operations::Problem;
 use runtime::admin::AdminContext;
 use store::{
-    command::{Command, Save},
     key::{SYSTEM_TENANT, Table, acme::ACME_CERTIFICATES},
-    read::outbound::{all_saved, saved},
+    read::outbound::all_saved,
     record::{Record, acme::AcmeCertificate},
 };
 
@@ -142,21 +141,12 @@ pub(crate) async fn remove_obsolete(context: &AdminContext) -> Result<(), Proble
         };
         let is_unused = record.is_of_domain && !wanted.contains_key(&name) && directory.unreadable() == 0;
         if is_unused && (!wanted.is_empty() || !directory.domain_names().any(is_above)) {
-            write(context, &ACME_CERTIFICATES, &name, None).await?;
+            context
+                .save(ACME_CERTIFICATES, SYSTEM_TENANT, &name, None)
+                .await?;
         }
     }
     Ok(())
-}
-
-pub(crate) async fn read<R: Record + Send + Sync>(
-    context: &AdminContext,
-    table: &'static Table<String, R>,
-    name: &str,
-) -> Result<Option<R>, Problem> {
-    let name = name.to_owned();
-    context
-        .read(move |store| saved(&store.snapshot(), table, SYSTEM_TENANT, &name))
-        .await
 }
 
 pub(crate) async fn read_all<R: Record + Send + Sync>(
@@ -173,19 +163,4 @@ pub(crate) async fn read_all<R: Record + Send + Sync>(
             rows => all.extend(rows),
         }
     }
-}
-
-/// Saves a record, or deletes it.
-pub(crate) async fn write<R: Record>(
-    context: &AdminContext,
-    table: &Table<String, R>,
-    name: &str,
-    record: Option<&R>,
-) -> Result<(), Problem> {
-    let save = match record {
-        Some(record) => Save::new(table, SYSTEM_TENANT, name, record)?,
-        None => Save::delete(table, SYSTEM_TENANT, name),
-    };
-    context.propose(Command::Save(save)).await?;
-    Ok(())
 }

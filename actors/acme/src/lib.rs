@@ -2,6 +2,9 @@
 //!
 //! The actor is supervised by `/` (permanent), and does its work in a task. If it dies, listeners keep their certificates;
 //! an open order is lost, and is made again at the time that was stored before it began.
+//!
+//! Start at `renewal`, which decides when to order. `inventory` knows the names and their records, `authority` makes an order, and
+//! [`challenge`] and `dns_challenge` prove control of a name.
 
 mod authority;
 pub mod challenge;

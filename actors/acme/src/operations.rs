@@ -9,7 +9,7 @@ use rcgen::KeyPair;
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::key::acme::ACME_CERTIFICATES;
+use store::key::{SYSTEM_TENANT, acme::ACME_CERTIFICATES};
 
 use crate::{
     Renewals,
@@ -180,7 +180,9 @@ impl Operation for CertificateRollKey {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let (name, at) = (managed_name(context, &self.name)?, context.clone());
-        let record = inventory::read(context, &ACME_CERTIFICATES, &name).await?;
+        let record = context
+            .read_saved(ACME_CERTIFICATES, SYSTEM_TENANT, &name)
+            .await?;
         let record = record.ok_or_else(|| Problem::failed(format!("{name} has no key yet")))?;
         // Repeating the command keeps the new key, whose record may be published already.
         let key = record.next_key.unwrap_or(KeyPair::generate()?.serialize_pem());

@@ -19,7 +19,10 @@ use runtime::{
 };
 use serde_json::json;
 use store::{
-    key::acme::{ACME_CERTIFICATES, ACME_CHALLENGES},
+    key::{
+        SYSTEM_TENANT,
+        acme::{ACME_CERTIFICATES, ACME_CHALLENGES},
+    },
     record::acme::AcmeCertificate,
 };
 use telemetry::{ACME_ORDERS_DONE, ACME_ORDERS_FAILED, TLS_CERTIFICATES_EXPIRING};
@@ -78,11 +81,13 @@ impl Renewals {
         change: &(dyn Fn(&mut AcmeCertificate) + Sync),
     ) -> Result<(), Problem> {
         let _editing = self.editing.lock().await;
-        let old = inventory::read(context, &ACME_CERTIFICATES, name).await?;
+        let old = context.read_saved(ACME_CERTIFICATES, SYSTEM_TENANT, name).await?;
         let mut new = old.clone();
         new.iter_mut().for_each(change);
         if new != old {
-            inventory::write(context, &ACME_CERTIFICATES, name, new.as_ref()).await?;
+            context
+                .save(ACME_CERTIFICATES, SYSTEM_TENANT, name, new.as_ref())
+                .await?;
         }
         Ok(())
     }
@@ -148,7 +153,7 @@ impl Renewer {
         inventory::remove_obsolete(context).await?;
         // Left by an order that was interrupted.
         for token in inventory::read_all(context, &ACME_CHALLENGES).await?.keys() {
-            inventory::write(context, &ACME_CHALLENGES, token, None).await?;
+            context.save(ACME_CHALLENGES, SYSTEM_TENANT, token, None).await?;
         }
         self.shared.absent().retain(|_, at| at.elapsed() < INTERVAL);
         self.suggested.retain(|_, at| at.elapsed() < SUGGESTION_INTERVAL);
@@ -271,7 +276,7 @@ impl Renewer {
     async fn count_attempt(&self, managed: &ManagedName, key: &str) -> Result<(), Problem> {
         let (context, name) = (&self.context, &managed.name);
         let _editing = self.shared.editing.lock().await;
-        let stored = inventory::read(context, &ACME_CERTIFICATES, name).await?;
+        let stored = context.read_saved(ACME_CERTIFICATES, SYSTEM_TENANT, name).await?;
         let mut record = stored.unwrap_or_else(|| AcmeCertificate {
             is_of_domain: true,
             key: key.to_owned(),
@@ -288,7 +293,9 @@ impl Renewer {
         record.next_attempt = context.clock.timestamp() + wait.min(DAY);
         record.attempts = record.attempts.saturating_add(1);
         record.is_of_domain &= managed.is_of_domain;
-        inventory::write(context, &ACME_CERTIFICATES, name, Some(&record)).await
+        context
+            .save(ACME_CERTIFICATES, SYSTEM_TENANT, name, Some(&record))
+            .await
     }
 
     /// Moves the renewal to the time that the authority suggests, such as before a revocation.

@@ -92,11 +92,7 @@ impl Operation for DomainCheck {
 /// # Errors
 /// When no DNS server is configured.
 pub fn resolver(config: &Config) -> Result<Resolver, Problem> {
-    let settings = DnsSettings {
-        servers: config.outbound.dns.clone(),
-        ..DnsSettings::default()
-    };
-    Resolver::new(&settings, false).map_err(|why| Problem::failed(why.to_string()))
+    Resolver::new(&DnsSettings::of(config), false).map_err(|why| Problem::failed(why.to_string()))
 }
 
 /// Looks up the records that a domain needs.

@@ -1,7 +1,10 @@
 //! The spam filter that learns (docs/filter.md).
 //!
-//! It has no actor: training is serialised by the store, and models are a cache. Messages are parsed on the thread pool, where a
-//! crash ends only the work on one message. Such an error is logged and counted; the delivery or the move still succeeds.
+//! It has no actor: training is serialised by the store, and models are a cache. An error or a panic concerns only one
+//! message. It is logged and counted, and the delivery or the move still succeeds.
+//!
+//! Deliveries call [`SpamFilter::judge`]. Sessions call [`observe`], which turns what users do into training events (`labels`,
+//! `training`), from which `models` computes the models. The statistics are in the crate `classifier`.
 
 mod explain;
 mod labels;

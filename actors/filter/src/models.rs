@@ -46,6 +46,10 @@ struct ModelCache {
     /// When the last reading of `trained` and `server` began.
     refreshed: Option<Instant>,
     accounts: HashMap<ModelKey, CachedModel>,
+    /// The models that were compared with the store and have not changed since. They are used without a read.
+    verified: HashSet<ModelKey>,
+    /// Counts notifications of the feed, to detect one that comes during such a comparison.
+    changes: u64,
 }
 
 struct CachedModel {
@@ -101,6 +105,8 @@ impl SpamFilter {
     /// For the change feed: the training of a model has changed.
     pub fn changed(&self, model: ModelKey, training: &Training) {
         let mut cache = self.lock();
+        cache.changes += 1;
+        cache.verified.remove(&model);
         if is_trained(training) {
             cache.trained.insert(model);
         } else if cache.trained.remove(&model) {
@@ -109,8 +115,16 @@ impl SpamFilter {
         }
     }
 
+    /// For the change feed: a tenant may have lost the filter with its tier.
+    pub fn tiers_changed(&self) {
+        let mut cache = self.lock();
+        cache.changes += 1;
+        cache.verified.clear();
+    }
+
     /// For the change feed: changes may have been missed.
     pub fn missed(&self) {
+        self.tiers_changed();
         let mut cache = self.lock();
         (cache.server, cache.refreshed) = (None, None);
     }
@@ -131,6 +145,22 @@ impl SpamFilter {
                 .any(|key| cache.trained.contains(key))
     }
 
+    /// The models for an account, if they are in memory and the feed has reported no change. This does not read the store.
+    pub(crate) fn cached_classifier(&self, model: ModelKey) -> Option<Classifier> {
+        let mut cache = self.lock();
+        if !cache.verified.contains(&model) || !cache.verified.contains(&ModelKey::SERVER) {
+            return None;
+        }
+        let server = cache.current_server()?.model.clone();
+        let mut account = None;
+        if cache.trained.contains(&model) {
+            let cached = cache.accounts.get_mut(&model)?;
+            cached.used = Instant::now();
+            account.clone_from(&cached.model);
+        }
+        Some(Classifier { account, server })
+    }
+
     /// The models for an account. Blocks.
     pub(crate) fn classifier(
         &self,
@@ -138,15 +168,18 @@ impl SpamFilter {
         model: ModelKey,
         budget: ByteSize,
     ) -> Result<Classifier, Problem> {
+        let changes = self.lock().changes;
         let server = self.server_model(store)?;
         let view = store.snapshot();
         if !is_enabled(&view, model)? {
             return Ok(Classifier::default());
         }
-        Ok(Classifier {
-            account: self.account_model(&view, model, budget)?,
-            server,
-        })
+        let account = self.account_model(&view, model, budget)?;
+        let mut cache = self.lock();
+        if cache.changes == changes {
+            cache.verified.extend([model, ModelKey::SERVER]);
+        }
+        Ok(Classifier { account, server })
     }
 
     fn account_model(
@@ -170,6 +203,8 @@ impl SpamFilter {
         }
         let loaded = CachedModel::of(&training, by_class(view, key, MAX_EVENTS)?);
         let (model, mut cache) = (loaded.model.clone(), self.lock());
+        // Another thread may have loaded and verified a newer one meanwhile.
+        cache.verified.remove(&key);
         cache.accounts.insert(key, loaded);
         cache.shrink(budget);
         Ok(model)
@@ -199,6 +234,7 @@ impl SpamFilter {
         let loaded = CachedModel::of(&of_operator, server_events(&view, contributors)?);
         let mut cache = self.lock();
         cache.trained.extend(trained);
+        cache.verified.remove(&ModelKey::SERVER);
         Ok(cache.server.insert(loaded).model.clone())
     }
 }

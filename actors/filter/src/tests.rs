@@ -244,15 +244,28 @@ async fn mail_is_judged_once_there_is_a_model() {
         .await
         .blob
         .clone();
-    assert_eq!(filter.judge(node, &node.config, *key, &blob, false).await, None);
+    assert_eq!(
+        filter.judge(node, &node.config, *key, &blob, None, false).await,
+        None
+    );
     assert!(!filter.may_judge(*key));
 
     account.learn(*key, true, 9..10).await;
     filter.missed();
     let verdict = filter
-        .judge(node, &node.config, *key, &blob, false)
+        .judge(node, &node.config, *key, &blob, None, false)
         .await
         .unwrap();
+    // With the model and the text in memory, the store is not read.
+    let whole = beginning(&node.store, key.tenant, &blob, usize::MAX).unwrap();
+    let missing = BlobRef {
+        id: node.ids.id(),
+        ..blob.clone()
+    };
+    let inline = filter
+        .judge(node, &node.config, *key, &missing, Some(&whole), false)
+        .await;
+    assert_eq!(inline.as_ref(), Some(&verdict));
     assert!(verdict.is_junk && verdict.field.contains(";\r\n 'refinance' in the subject"));
     assert!(
         verdict::score_at_delivery(verdict.field.as_bytes())
@@ -262,7 +275,10 @@ async fn mail_is_judged_once_there_is_a_model() {
     assert!(!verdict.reason.contains("refinance") && filter.may_judge(*key));
 
     blob.id = node.ids.id();
-    assert_eq!(filter.judge(node, &node.config, *key, &blob, false).await, None);
+    assert_eq!(
+        filter.judge(node, &node.config, *key, &blob, None, false).await,
+        None
+    );
 }
 
 #[tokio::test]
@@ -319,4 +335,22 @@ async fn the_server_learns_a_hundredth_from_an_account_that_consents() {
     assert!(server().unwrap() != with_consent);
     account.learn(ModelKey::SERVER, true, 528..530).await;
     assert!(server().unwrap() == with_consent);
+}
+
+#[tokio::test]
+async fn a_cached_model_is_not_used_after_a_change() {
+    let account = Account::new(30, 10).await;
+    let (filter, key) = (&account.filter, account.key);
+    let changes: [&dyn Fn(); 4] = [
+        &|| filter.changed(key, &account.training()),
+        &|| filter.changed(ModelKey::SERVER, &Training::default()),
+        &|| filter.tiers_changed(),
+        &|| filter.missed(),
+    ];
+    for change in changes {
+        let model = account.model().unwrap();
+        assert_eq!(filter.cached_classifier(key).unwrap().account, Some(model));
+        change();
+        assert!(filter.cached_classifier(key).is_none());
+    }
 }

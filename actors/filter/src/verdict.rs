@@ -1,5 +1,7 @@
 //! The verdict at delivery, and the header field that records it.
 
+use std::panic::catch_unwind;
+
 use classifier::{Classifier, MAX_MESSAGE_OCTETS, Sample, Score};
 use config::Config;
 use memchr::memmem;
@@ -14,6 +16,8 @@ use crate::{SpamFilter, beginning, report};
 const FIELD: &str = "X-Angarium-Filter:";
 /// Tokens that the field names.
 const FIELD_CLUES: usize = 3;
+/// The largest message that is judged without the thread pool. A larger one would delay other tasks.
+const MAX_INLINE_OCTETS: usize = 16 << 10;
 
 /// What the filter says about a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,27 +32,37 @@ pub struct Verdict {
 
 impl SpamFilter {
     /// Judges a message for an account. `None` without a model, and after an error.
+    ///
+    /// `text` is the whole message, if the change feed has just reported it: then it has reported all earlier training, too.
     pub async fn judge(
         &self,
         node: &Node,
         config: &Config,
         model: ModelKey,
         blob: &BlobRef,
+        text: Option<&[u8]>,
         is_author_proven: bool,
     ) -> Option<Verdict> {
         if !self.may_judge(model) {
             return None;
         }
-        let (filter, blob, budget) = (self.clone(), blob.clone(), config.queue.filter_cache);
-        let judge = move |store: &Store| {
-            let classifier = filter.classifier(store, model, budget)?;
-            if classifier.account.is_none() && classifier.server.is_none() {
-                return Ok(None);
-            }
-            let message = beginning(store, model.tenant, &blob, MAX_MESSAGE_OCTETS)?;
-            Ok(Verdict::of(&classifier, &Sample::of(&message, is_author_proven)))
+        let judged = if let Some(text) = text.filter(|text| text.len() <= MAX_INLINE_OCTETS)
+            && let Some(classifier) = self.cached_classifier(model)
+        {
+            catch_unwind(|| Verdict::of(&classifier, &Sample::of(text, is_author_proven)))
+                .map_err(|_| Problem::failed("the classifier panicked"))
+        } else {
+            let (filter, blob, budget) = (self.clone(), blob.clone(), config.queue.filter_cache);
+            let judge = move |store: &Store| -> Result<_, Problem> {
+                let classifier = filter.classifier(store, model, budget)?;
+                if classifier.account.is_none() && classifier.server.is_none() {
+                    return Ok(None);
+                }
+                let message = beginning(store, model.tenant, &blob, MAX_MESSAGE_OCTETS)?;
+                Ok(Verdict::of(&classifier, &Sample::of(&message, is_author_proven)))
+            };
+            node.try_read(judge).await
         };
-        let judged = node.read(judge).await.map_err(Problem::from).flatten();
         let verdict = judged
             .inspect_err(|why| report(model, "judge a message", why))
             .ok()??;

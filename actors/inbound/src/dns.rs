@@ -1,10 +1,11 @@
 //! DNS for the checks: cached, and with one deadline for many lookups.
 
-use std::{net::SocketAddr, sync::OnceLock, time::Duration};
+use std::{sync::OnceLock, time::Duration};
 
+use config::Config;
 use hickory_resolver::proto::rr::{self, Name, RData};
 use outbound::{DnsSettings, Resolver};
-use senders::{Answer, Dns, DnsFailure, Record, RecordType};
+use senders::{Dns, DnsFailure, DnsRecord, DnsRecords, RecordType};
 use telemetry::INBOUND_LOOKUPS_FAILED;
 use tokio::time::{Instant, timeout_at};
 
@@ -16,7 +17,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// A resolver that is made for the first lookup. It leaves DNSSEC to the DNS server, and shares neither cache nor limit with
 /// outgoing mail.
 pub(crate) struct LazyResolver {
-    servers: Vec<SocketAddr>,
+    settings: DnsSettings,
     resolver: OnceLock<Resolver>,
 }
 
@@ -27,9 +28,12 @@ pub(crate) struct TimedDns<'r> {
 }
 
 impl LazyResolver {
-    pub(crate) const fn new(servers: Vec<SocketAddr>) -> Self {
+    pub(crate) fn new(config: &Config) -> Self {
         Self {
-            servers,
+            settings: DnsSettings {
+                timeout: QUERY_TIMEOUT,
+                ..DnsSettings::of(config)
+            },
             resolver: OnceLock::new(),
         }
     }
@@ -43,12 +47,7 @@ impl LazyResolver {
 
     fn get(&self) -> Option<&Resolver> {
         self.resolver.get().or_else(|| {
-            let settings = DnsSettings {
-                servers: self.servers.clone(),
-                timeout: QUERY_TIMEOUT,
-                ..DnsSettings::default()
-            };
-            let made = Resolver::new(&settings, false)
+            let made = Resolver::new(&self.settings, false)
                 .inspect_err(|why| {
                     tracing::error!(target: "angarium::smtp", %why, "cannot check senders; see outbound.dns");
                 })
@@ -59,7 +58,7 @@ impl LazyResolver {
 }
 
 impl Dns for TimedDns<'_> {
-    async fn lookup(&self, name: &str, kind: RecordType) -> Result<Answer, DnsFailure> {
+    async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
         let Ok(labels) = Name::from_labels(name.split('.').map(str::as_bytes)) else {
             // Such a name cannot exist.
             return Ok(None);
@@ -85,12 +84,12 @@ impl Dns for TimedDns<'_> {
     }
 }
 
-fn record(data: &RData) -> Option<Record> {
-    let name = |name: &Name| Record::Name(name.to_ascii().trim_end_matches('.').to_ascii_lowercase());
+fn record(data: &RData) -> Option<DnsRecord> {
+    let name = |name: &Name| DnsRecord::Name(name.to_ascii().trim_end_matches('.').to_ascii_lowercase());
     match data {
-        RData::TXT(txt) => Some(Record::Text(txt.txt_data.concat())),
+        RData::TXT(txt) => Some(DnsRecord::Text(txt.txt_data.concat())),
         RData::MX(mx) => Some(name(&mx.exchange)),
         RData::PTR(ptr) => Some(name(&ptr.0)),
-        other => other.ip_addr().map(Record::Address),
+        other => other.ip_addr().map(DnsRecord::Address),
     }
 }

@@ -1,7 +1,7 @@
 //! Collects what the checks have found about a message that is accepted.
 
 use config::InboundAction;
-use senders::{Authentication, Outcome};
+use senders::{AuthResult, Authentication};
 use store::record::spool::{MAX_VERDICTS, Screening};
 use telemetry::{INBOUND_MESSAGES_JUNKED, INBOUND_MESSAGES_QUARANTINED};
 
@@ -26,7 +26,7 @@ impl Findings {
             screening: Screening {
                 is_checked: true,
                 is_sender_proven,
-                is_author_proven: results.dmarc.outcome == Outcome::Pass,
+                is_author_proven: results.dmarc.outcome == AuthResult::Pass,
                 ..Screening::default()
             },
         }

@@ -7,9 +7,7 @@ use message::{EmailAddress, Timestamp};
 use operations::Problem;
 use runtime::node::Node;
 use store::{
-    command::{Command, Save},
     key::{SYSTEM_TENANT, inbound::GREYLIST},
-    read::outbound::saved,
     record::inbound::GreylistBucket,
 };
 use telemetry::{INBOUND_GREYLIST_PASSED, INBOUND_GREYLIST_SKIPPED};
@@ -97,12 +95,8 @@ impl GreylistEntry {
             .fill(&mut octets);
         let [high, low, hash @ ..] = octets;
         let bucket_name = format!("{high:02x}{low:02x}");
-        let name = bucket_name.clone();
-        let read = node.read(move |store| saved(&store.snapshot(), &GREYLIST, SYSTEM_TENANT, &name));
-        let mut bucket = read
-            .await
-            .map_err(|why| Problem::failed(why.0))??
-            .unwrap_or_default();
+        let stored = node.read_saved(GREYLIST, SYSTEM_TENANT, &bucket_name).await?;
+        let mut bucket = stored.unwrap_or_default();
         bucket
             .entries
             .retain(|(_, expires)| (now..now + 2 * KNOWN_FOR).contains(expires));
@@ -127,9 +121,8 @@ impl GreylistEntry {
             return Err(Problem::failed("the greylist is full"));
         }
         self.bucket.entries.push((self.hash, self.now + lifetime));
-        let save = Save::new(&GREYLIST, SYSTEM_TENANT, &self.bucket_name, &self.bucket)?;
-        node.propose(Command::Save(save)).await?;
-        Ok(())
+        node.save(GREYLIST, SYSTEM_TENANT, &self.bucket_name, Some(&self.bucket))
+            .await
     }
 }
 

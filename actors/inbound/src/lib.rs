@@ -2,6 +2,9 @@
 //! the policy that follows from them. See `docs/inbound.md`.
 //!
 //! There is no actor: each SMTP session runs its own checks, so a crash or a slow DNS server concerns one message.
+//!
+//! A session calls [`Screener::check_client`] for each sender, [`Screener::check_recipient`] for each RCPT, and
+//! [`Screener::check_message`] at the end of the data. The rules of SPF, DKIM and DMARC are in the crate `senders`.
 
 mod dns;
 mod findings;
@@ -15,7 +18,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use config::{Config, DnsList, Inbound, InboundAction, Listener, Network};
 use message::{DomainName, EmailAddress, ReversePath, id::TenantId};
 use runtime::node::Node;
-use senders::{Authentication, Client, MessageVerifier, Outcome, Policy, Spf, authenticate, check_spf};
+use senders::{AuthResult, Authentication, Client, MessageVerifier, Policy, Spf, authenticate, check_spf};
 use smtp::SmtpReply;
 use telemetry::{
     INBOUND_DKIM_PASSED, INBOUND_DMARC_FAILED, INBOUND_DMARC_PASSED, INBOUND_MESSAGES_CHECKED,
@@ -60,7 +63,7 @@ impl Screener {
             settings: config.inbound.clone(),
             lists: config.dns_lists.clone(),
             policy: listener.inbound_policy,
-            resolver: LazyResolver::new(config.outbound.dns.clone()),
+            resolver: LazyResolver::new(config),
         }
     }
 
@@ -120,7 +123,7 @@ impl Screener {
             || client
                 .spf
                 .as_ref()
-                .is_some_and(|spf| spf.outcome == Outcome::Pass);
+                .is_some_and(|spf| spf.outcome == AuthResult::Pass);
         if !self.settings.greylisting || is_exempt {
             return Ok(());
         }
@@ -186,7 +189,7 @@ impl Screener {
     ) -> Result<Findings, SmtpReply> {
         let settings = &self.settings;
         let strictest = settings.dmarc_reject.max(settings.dmarc_quarantine);
-        if results.dmarc.outcome == Outcome::TempError
+        if results.dmarc.outcome == AuthResult::TempError
             && settings.defer_on_dns_failure
             && self.action(tenant, strictest).await? != InboundAction::Note
         {
@@ -234,8 +237,11 @@ fn proves_sender(results: &Authentication, sender: &ReversePath) -> bool {
     let Some(domain) = address_of(sender).and_then(|sender| sender.domain().name()) else {
         return false;
     };
-    let mut valid = results.dkim.iter().filter(|dkim| dkim.outcome == Outcome::Pass);
-    (results.spf.outcome == Outcome::Pass && !results.spf.is_helo)
+    let mut valid = results
+        .dkim
+        .iter()
+        .filter(|dkim| dkim.outcome == AuthResult::Pass);
+    (results.spf.outcome == AuthResult::Pass && !results.spf.is_helo)
         || valid.any(|dkim| {
             let below = domain.as_str().strip_suffix(&dkim.domain);
             below.is_some_and(|labels| labels.is_empty() || labels.ends_with('.'))
@@ -249,8 +255,8 @@ fn failed_authentication(
     is_sender_proven: bool,
 ) -> Option<FailedCheck> {
     let Authentication { spf, dmarc, .. } = results;
-    let of_spf =
-        (spf.outcome == Outcome::Fail && dmarc.outcome != Outcome::Pass && !is_sender_proven).then(|| {
+    let of_spf = (spf.outcome == AuthResult::Fail && dmarc.outcome != AuthResult::Pass && !is_sender_proven)
+        .then(|| {
             let why = format!("the SPF record of {} does not allow the client", spf.domain);
             FailedCheck::new(settings.spf_fail, "7.23", why)
         });
@@ -260,7 +266,7 @@ fn failed_authentication(
         Policy::Reject => settings.dmarc_reject,
     };
     let why = match dmarc.outcome {
-        Outcome::Fail => format!("the message fails the DMARC policy of {}", dmarc.domain),
+        AuthResult::Fail => format!("the message fails the DMARC policy of {}", dmarc.domain),
         _ => "DMARC needs one From field with one domain".to_owned(),
     };
     of_spf
@@ -270,8 +276,8 @@ fn failed_authentication(
 
 fn count(results: &Authentication) {
     INBOUND_MESSAGES_CHECKED.count(1);
-    INBOUND_SPF_PASSED.count((results.spf.outcome == Outcome::Pass).into());
+    INBOUND_SPF_PASSED.count((results.spf.outcome == AuthResult::Pass).into());
     INBOUND_DKIM_PASSED.count(results.has_dkim_pass().into());
-    INBOUND_DMARC_PASSED.count((results.dmarc.outcome == Outcome::Pass).into());
-    INBOUND_DMARC_FAILED.count((results.dmarc.outcome == Outcome::Fail).into());
+    INBOUND_DMARC_PASSED.count((results.dmarc.outcome == AuthResult::Pass).into());
+    INBOUND_DMARC_FAILED.count((results.dmarc.outcome == AuthResult::Fail).into());
 }

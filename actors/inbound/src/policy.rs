@@ -14,7 +14,6 @@ use smtp::{SmtpReply, reply::table};
 use store::{
     command::{Command, Save},
     key::{inbound::INBOUND_POLICIES, tenant::ONLY},
-    read::outbound::saved,
     record::inbound::InboundPolicy,
 };
 
@@ -75,8 +74,7 @@ impl Screener {
 }
 
 async fn policy_of(node: &Node, tenant: TenantId) -> Result<Option<InboundAction>, Problem> {
-    let read = node.read(move |store| saved(&store.snapshot(), &INBOUND_POLICIES, tenant, ONLY));
-    let stored = read.await.map_err(|why| Problem::failed(why.0))??;
+    let stored = node.read_saved(INBOUND_POLICIES, tenant, ONLY).await?;
     stored.map(|policy| parse(&policy.action)).transpose()
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::IpAddr};
 use config::{DnsList, Inbound, InboundAction};
 use futures_util::future::{OptionFuture, join_all};
 use message::DomainName;
-use senders::{Client, Dns, DnsFailure, Record, RecordType, reverse_name};
+use senders::{Client, Dns, DnsFailure, DnsRecord, RecordType, reverse_name};
 use telemetry::{
     INBOUND_CLIENTS_BAD_HELO, INBOUND_CLIENTS_BLOCKED, INBOUND_CLIENTS_UNNAMED, INBOUND_LISTS_FAILED,
 };
@@ -162,8 +162,8 @@ const fn is_error_code(code: IpAddr) -> bool {
 
 async fn addresses(dns: &impl Dns, name: &str, kind: RecordType) -> Result<Vec<IpAddr>, DnsFailure> {
     let records = dns.lookup(name, kind).await?.unwrap_or_default();
-    let address = |record: &Record| match record {
-        Record::Address(address) => Some(*address),
+    let address = |record: &DnsRecord| match record {
+        DnsRecord::Address(address) => Some(*address),
         _ => None,
     };
     Ok(records.iter().filter_map(address).collect())
@@ -181,7 +181,7 @@ async fn confirmed_name(dns: &impl Dns, client: IpAddr) -> Result<Option<String>
         .unwrap_or_default();
     let mut otherwise = Ok(None);
     for record in records.iter().take(MAX_REVERSE_NAMES) {
-        let Record::Name(name) = record else { continue };
+        let DnsRecord::Name(name) = record else { continue };
         match addresses(dns, name, kind).await {
             Ok(found) if found.contains(&client) => return Ok(Some(name.clone())),
             Ok(_) => {}
@@ -205,7 +205,7 @@ async fn has_valid_helo(dns: &impl Dns, client: &Client<'_>) -> Checked {
 #[cfg(test)]
 mod tests {
     use message::Timestamp;
-    use senders::Answer;
+    use senders::DnsRecords;
 
     use super::*;
 
@@ -213,18 +213,18 @@ mod tests {
     struct TestDns;
 
     impl Dns for TestDns {
-        async fn lookup(&self, name: &str, _: RecordType) -> Result<Answer, DnsFailure> {
+        async fn lookup(&self, name: &str, _: RecordType) -> Result<DnsRecords, DnsFailure> {
             let record = match name.strip_prefix("1.2.0.192.").unwrap_or(name) {
                 "silent.test" => std::future::pending().await,
                 "servfail.test" | "3.2.0.192.in-addr.arpa" => return Err(DnsFailure),
-                "in-addr.arpa" | "2.2.0.192.in-addr.arpa" => Some(Record::Name("mail.test".into())),
-                "mail.test" | "mx.test" => Some(Record::Address([192, 0, 2, 1].into())),
+                "in-addr.arpa" | "2.2.0.192.in-addr.arpa" => Some(DnsRecord::Name("mail.test".into())),
+                "mail.test" | "mx.test" => Some(DnsRecord::Address([192, 0, 2, 1].into())),
                 list => list
                     .trim_end_matches(".test")
                     .replace('-', ".")
                     .parse()
                     .ok()
-                    .map(Record::Address),
+                    .map(DnsRecord::Address),
             };
             Ok(record.map(|record| [record].into()))
         }

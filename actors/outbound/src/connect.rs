@@ -1,4 +1,4 @@
-//! Attempt: connects to the mail servers of a domain, one address after the other, until the caller has sent its mail.
+//! Connects to the mail servers of a domain, one address after the other, until the caller has sent its mail.
 
 use std::{
     collections::VecDeque,
@@ -17,10 +17,10 @@ use tokio::{sync::OnceCell, time::Instant};
 use crate::{
     dane,
     dial::{Socket, dial, dial_socket},
-    dns::{DnsError, DnsSettings, Resolver, SignatureCheck},
+    dns::{DnsError, DnsSettings, Resolver},
     https::HttpsClient,
     mta_sts::{MtaSts, StsLookup, StsMode},
-    route::{self, Host, RouteError, RouteRules},
+    route::{self, MxHost, RouteError, RouteRules},
     tls::{TlsClient, TlsFailure, TlsPolicy, TlsRequirement, public_roots},
     tls_results::TlsResults,
     token::AccessTokens,
@@ -51,7 +51,7 @@ pub struct Connector {
 
 /// Where mail goes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Destination {
+pub enum ServerChoice {
     /// To the mail servers of a domain.
     Domain(DomainName),
     /// To a configured server, whatever the domain.
@@ -114,9 +114,6 @@ pub enum HostError {
     /// It cannot meet what is required of TLS, or what that is cannot be found out.
     #[error(transparent)]
     Tls(#[from] TlsFailure),
-    /// It does not accept the log-in. To be used by the caller, who speaks SMTP.
-    #[error("{0}")]
-    Login(Box<str>),
     /// It does not take mail now. To be used by the caller, who speaks SMTP.
     #[error("{0}")]
     Smtp(Box<str>),
@@ -124,7 +121,7 @@ pub enum HostError {
 
 /// A connection on which nothing has been sent.
 #[derive(Debug)]
-pub struct Connection {
+pub struct OpenSocket {
     /// The connection.
     pub stream: Socket,
     /// The server.
@@ -136,32 +133,28 @@ pub struct Connection {
 }
 
 /// Tries the servers of a destination.
-pub struct Attempt<'a> {
+pub struct ConnectAttempt<'a> {
     dns: &'a Resolver,
     /// Why servers could not be used. The caller may add those with which SMTP failed.
     pub failures: Vec<HostFailure>,
-    /// The MTA-STS policy of the domain.
-    pub mta_sts: StsLookup,
-    hosts: VecDeque<Host>,
-    current: Option<Current>,
+    mta_sts: StsLookup,
+    hosts: VecDeque<MxHost>,
+    current: Option<CurrentHost>,
     results: &'a TlsResults,
     /// The domain, unless it is a smart host.
     domain: Option<DomainName>,
     /// The domain, if DNSSEC proves which servers it has.
     proven_domain: Option<ServerName<'static>>,
-    is_smart_host: bool,
-    port: u16,
-    sources: Vec<IpAddr>,
+    /// With the port of the smart host, if it is one.
+    settings: AttemptSettings,
     socket: Option<PathBuf>,
-    tls: TlsRequired,
-    ignores_policies: bool,
     /// Since the first connection.
     until: Option<Instant>,
 }
 
 /// The server that is being tried.
 #[derive(Debug)]
-struct Current {
+struct CurrentHost {
     host: ServerName<'static>,
     tls: TlsRequirement,
     addresses: vec::IntoIter<IpAddr>,
@@ -210,17 +203,14 @@ impl Connector {
     /// would seem forged, so nothing is validated. The same goes for a private network whose DNS server does not know the root.
     async fn domain_dns(&self, is_private: bool) -> Result<&Resolver, DnsError> {
         let check = || async {
-            match self.dns.check_signatures().await {
-                SignatureCheck::Valid => Ok(true),
-                SignatureCheck::Invalid => {
-                    tracing::warn!(
-                        target: "angarium::outbound",
-                        "the DNS server removes DNSSEC signatures, or the clock is wrong: mail is sent without DANE",
-                    );
-                    Ok(false)
-                }
-                SignatureCheck::Unknown(why) => Err(why),
+            let has_signatures = self.dns.check_signatures().await?;
+            if !has_signatures {
+                tracing::warn!(
+                    target: "angarium::outbound",
+                    "the DNS server removes DNSSEC signatures, or the clock is wrong: mail is sent without DANE",
+                );
             }
+            Ok(has_signatures)
         };
         let has_signatures = match self.has_signatures.get_or_try_init(check).await {
             Err(DnsError::Refused(_)) if is_private => false,
@@ -239,16 +229,12 @@ impl Connector {
     /// [`RouteError`] if there are none. Its status tells whether that is permanent.
     pub async fn attempt(
         &self,
-        to: &Destination,
+        to: &ServerChoice,
         settings: &AttemptSettings,
         now: Timestamp,
-    ) -> Result<Attempt<'_>, RouteError> {
-        let dns = match to {
-            Destination::Domain(_) => self.domain_dns(settings.rules.allow_private).await?,
-            Destination::SmartHost { .. } | Destination::Socket(_) => &self.private_dns,
-        };
-        let mut attempt = Attempt {
-            dns,
+    ) -> Result<ConnectAttempt<'_>, RouteError> {
+        let mut attempt = ConnectAttempt {
+            dns: &self.private_dns,
             failures: Vec::new(),
             mta_sts: StsLookup::default(),
             hosts: VecDeque::new(),
@@ -256,86 +242,93 @@ impl Connector {
             results: &self.tls_results,
             domain: None,
             proven_domain: None,
-            is_smart_host: false,
-            port: settings.port,
-            sources: settings.sources.clone(),
+            settings: settings.clone(),
             socket: None,
-            tls: settings.tls,
-            ignores_policies: settings.ignores_policies,
             until: None,
         };
         match to {
-            Destination::Domain(domain) => {
-                let (allow_private, is_last) = (settings.rules.allow_private, settings.is_last);
-                let mta_sts = async {
-                    match settings.ignores_policies {
-                        true => StsLookup::default(),
-                        false => {
-                            self.mta_sts
-                                .look_up(dns, domain, allow_private, is_last, now)
-                                .await
-                        }
-                    }
-                };
-                let (route, mta_sts) = tokio::join!(route::find(dns, domain, &settings.rules), mta_sts);
-                let route = route?;
-                let failures = route.failures.into_iter().map(|(host, why)| HostFailure {
-                    host,
-                    address: None,
-                    why: why.into(),
-                });
-                attempt.failures.extend(failures);
-                attempt.domain = Some(domain.clone());
-                if let Some(why) = &mta_sts.failure
-                    && let Ok(host) = ServerName::try_from(format!("mta-sts.{domain}"))
-                {
-                    attempt.count(
-                        &TlsRequirement::new(host, TlsPolicy::MtaSts, settings.tls),
-                        None,
-                        Some(why),
-                    );
-                }
-                attempt.mta_sts = mta_sts;
-                attempt.hosts = route.hosts.into();
-                if route.is_secure {
-                    attempt.proven_domain = ServerName::try_from(domain.as_str().to_owned()).ok();
-                }
+            ServerChoice::Domain(domain) => {
+                attempt.dns = self.domain_dns(settings.rules.allow_private).await?;
+                attempt.add_mail_servers(domain, &self.mta_sts, now).await?;
             }
-            Destination::SmartHost { host, port } => {
-                let addresses = match host {
-                    ServerName::IpAddress(address) => vec![IpAddr::from(*address)],
-                    name => dns.addresses(&name.to_str()).await?.records,
-                };
-                if addresses.is_empty() {
-                    return Err(RouteError::NoAddress);
-                }
-                attempt.is_smart_host = true;
-                attempt.port = *port;
-                attempt.hosts.push_back(Host {
-                    name: host.clone(),
-                    alias_of: None,
-                    addresses,
-                    is_secure: false,
-                });
+            ServerChoice::SmartHost { host, port } => {
+                attempt.settings.port = *port;
+                attempt.add_smart_host(host.clone()).await?;
             }
-            Destination::Socket(path) => {
-                attempt.is_smart_host = true;
+            ServerChoice::Socket(path) => {
                 attempt.socket = Some(path.clone());
-                attempt.hosts.push_back(Host {
-                    name: ServerName::from(IpAddr::from(Ipv4Addr::LOCALHOST)),
-                    alias_of: None,
-                    addresses: vec![Ipv4Addr::LOCALHOST.into()],
-                    is_secure: false,
-                });
+                attempt.add_smart_host(Ipv4Addr::LOCALHOST.into()).await?;
             }
         }
         Ok(attempt)
     }
 }
 
-impl Attempt<'_> {
-    /// Servers with the same name belong together, and share a limit of connections: the registrable domain of the best server, or
-    /// the smart host with its port, behind which there is another program. To be called before the others.
+impl ConnectAttempt<'_> {
+    /// Looks up the MX records and the MTA-STS policy of a domain at the same time.
+    async fn add_mail_servers(
+        &mut self,
+        domain: &DomainName,
+        policies: &MtaSts,
+        now: Timestamp,
+    ) -> Result<(), RouteError> {
+        let (dns, settings) = (self.dns, &self.settings);
+        let mta_sts = async {
+            if settings.ignores_policies {
+                return StsLookup::default();
+            }
+            policies
+                .look_up(dns, domain, settings.rules.allow_private, settings.is_last, now)
+                .await
+        };
+        let (route, mta_sts) = tokio::join!(route::find(dns, domain, &settings.rules), mta_sts);
+        let route = route?;
+        for (host, why) in route.failures {
+            self.failed(host, None, why.into());
+        }
+        self.domain = Some(domain.clone());
+        if let Some(why) = &mta_sts.failure
+            && let Ok(host) = ServerName::try_from(format!("mta-sts.{domain}"))
+        {
+            let tls = TlsRequirement::new(host, TlsPolicy::MtaSts, self.settings.tls);
+            self.count(&tls, None, Some(why));
+        }
+        self.mta_sts = mta_sts;
+        self.hosts = route.hosts.into();
+        if route.is_secure {
+            self.proven_domain = ServerName::try_from(domain.to_string()).ok();
+        }
+        Ok(())
+    }
+
+    async fn add_smart_host(&mut self, name: ServerName<'static>) -> Result<(), RouteError> {
+        let addresses = match &name {
+            ServerName::IpAddress(address) => vec![IpAddr::from(*address)],
+            name => self.dns.addresses(&name.to_str()).await?.records,
+        };
+        if addresses.is_empty() {
+            return Err(RouteError::NoAddress);
+        }
+        self.hosts.push_back(MxHost {
+            name,
+            alias_of: None,
+            addresses,
+            is_secure: false,
+        });
+        Ok(())
+    }
+
+    const fn is_smart_host(&self) -> bool {
+        self.domain.is_none()
+    }
+
+    /// Records why a server could not be used.
+    pub fn failed(&mut self, host: ServerName<'static>, address: Option<IpAddr>, why: HostError) {
+        self.failures.push(HostFailure { host, address, why });
+    }
+
+    /// The group of servers that share a limit of connections: the registrable domain of the best MX, or the smart host with its
+    /// port. Call it before [`Self::best`] and [`Self::next`].
     #[must_use]
     pub fn site(&self) -> String {
         let host = self
@@ -343,8 +336,8 @@ impl Attempt<'_> {
             .front()
             .map(|host| host.name.to_str())
             .unwrap_or_default();
-        match self.is_smart_host {
-            true => format!("{host}:{}", self.port),
+        match self.is_smart_host() {
+            true => format!("{host}:{}", self.settings.port),
             false => psl::domain_str(&host).unwrap_or(&host).to_ascii_lowercase(),
         }
     }
@@ -358,8 +351,8 @@ impl Attempt<'_> {
         self.current.as_ref().map(|current| (&current.host, &current.tls))
     }
 
-    /// Connects to the next address. `None` if there is none left: [`Attempt::failures`] tells why.
-    pub async fn next(&mut self) -> Option<Connection> {
+    /// Connects to the next address. `None` if there is none left: [`ConnectAttempt::failures`] tells why.
+    pub async fn next(&mut self) -> Option<OpenSocket> {
         let until = *self.until.get_or_insert_with(|| Instant::now() + ATTEMPT_TIME);
         while Instant::now() < until {
             let address = self.current.as_mut().and_then(|current| current.addresses.next());
@@ -368,25 +361,24 @@ impl Attempt<'_> {
                 self.begin(host).await;
                 continue;
             };
-            let to = SocketAddr::new(address, self.port);
+            let to = SocketAddr::new(address, self.settings.port);
             let dialled = match &self.socket {
                 Some(path) => dial_socket(path).await,
-                None => dial(to, &self.sources).await,
+                None => dial(to, &self.settings.sources).await,
             };
             match dialled {
                 Ok(stream) => {
-                    return Some(Connection {
+                    return Some(OpenSocket {
                         stream,
                         host: current.host.clone(),
                         address: to,
                         tls: current.tls.clone(),
                     });
                 }
-                Err(why) => self.failures.push(HostFailure {
-                    host: current.host.clone(),
-                    address: Some(address),
-                    why: HostError::Connect(why.to_string().into()),
-                }),
+                Err(why) => {
+                    let why = HostError::Connect(why.to_string().into());
+                    self.failed(current.host.clone(), Some(address), why);
+                }
             }
         }
         None
@@ -394,7 +386,7 @@ impl Attempt<'_> {
 
     /// Counts a connection for the report to the domain about TLS. RFC 8460
     pub fn count(&self, tls: &TlsRequirement, address: Option<IpAddr>, failure: Option<&TlsFailure>) {
-        if let Some(domain) = self.domain.as_ref().filter(|_| !self.ignores_policies) {
+        if let Some(domain) = self.domain.as_ref().filter(|_| !self.settings.ignores_policies) {
             let sts = self.mta_sts.policy.as_deref();
             self.results.count(domain, tls, sts, address, failure);
         }
@@ -405,7 +397,7 @@ impl Attempt<'_> {
         let mut servers = Vec::new();
         while let Some(host) = self.hosts.pop_front() {
             self.begin(host).await;
-            if let Some(Current { host, tls, addresses }) = self.current.take() {
+            if let Some(CurrentHost { host, tls, addresses }) = self.current.take() {
                 let addresses: Vec<_> = addresses.map(|address| address.to_string()).collect();
                 servers.push(format!("{} [{}]: {tls}", host.to_str(), addresses.join(", ")));
             }
@@ -414,10 +406,10 @@ impl Attempt<'_> {
         servers
     }
 
-    async fn begin(&mut self, host: Host) {
+    async fn begin(&mut self, host: MxHost) {
         match self.requirement(&host).await {
             Ok(tls) => {
-                self.current = Some(Current {
+                self.current = Some(CurrentHost {
                     host: host.name,
                     tls,
                     addresses: host.addresses.into_iter(),
@@ -428,13 +420,9 @@ impl Attempt<'_> {
                     TlsFailure::Dns(_) => TlsPolicy::Dane,
                     _ => TlsPolicy::MtaSts,
                 };
-                let tls = TlsRequirement::new(host.name.clone(), policy, self.tls);
+                let tls = TlsRequirement::new(host.name.clone(), policy, self.settings.tls);
                 self.count(&tls, None, Some(&why));
-                self.failures.push(HostFailure {
-                    host: host.name,
-                    address: None,
-                    why: why.into(),
-                });
+                self.failed(host.name, None, why.into());
             }
         }
     }
@@ -443,13 +431,13 @@ impl Attempt<'_> {
     ///
     /// # Errors
     /// [`TlsFailure`] if the host must not be used.
-    async fn requirement(&self, host: &Host) -> Result<TlsRequirement, TlsFailure> {
-        let mut tls = TlsRequirement::new(host.name.clone(), TlsPolicy::None, self.tls);
-        tls.is_host_proven = self.is_smart_host || self.proven_domain.is_some();
-        if self.is_smart_host || self.ignores_policies {
+    async fn requirement(&self, host: &MxHost) -> Result<TlsRequirement, TlsFailure> {
+        let mut tls = TlsRequirement::new(host.name.clone(), TlsPolicy::None, self.settings.tls);
+        tls.is_host_proven = self.is_smart_host() || self.proven_domain.is_some();
+        if self.is_smart_host() || self.settings.ignores_policies {
             return Ok(tls);
         }
-        let tlsa = dane::look_up(self.dns, host, self.port).await?;
+        let tlsa = dane::look_up(self.dns, host, self.settings.port).await?;
         let policy = self.mta_sts.policy.as_ref();
         if let Some(policy) = policy.filter(|policy| policy.mode != StsMode::None) {
             tls.policy = TlsPolicy::MtaSts;

@@ -12,7 +12,7 @@ use rustls::{
 
 use crate::{
     dns::{DnsError, Resolver},
-    route::Host,
+    route::MxHost,
 };
 
 /// TLSA records of a host that are used. Each may cost a hash of every certificate.
@@ -32,7 +32,7 @@ pub(crate) struct Tlsa {
 ///
 /// # Errors
 /// [`DnsError`]: the host must not be used, since an attacker can suppress the answer.
-pub(crate) async fn look_up(dns: &Resolver, host: &Host, port: u16) -> Result<Option<Tlsa>, DnsError> {
+pub(crate) async fn look_up(dns: &Resolver, host: &MxHost, port: u16) -> Result<Option<Tlsa>, DnsError> {
     if !host.is_secure {
         return Ok(None);
     }

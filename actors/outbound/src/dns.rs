@@ -1,4 +1,4 @@
-//! Resolver: DNS lookups. Answers are validated with DNSSEC and tell whether they are secure.
+//! DNS lookups. Answers are validated with DNSSEC and tell whether they are secure.
 //!
 //! An answer without records means that there are none; an error, that this could not be found out. Confusing the two would
 //! send mail to the web server of a domain whose MX records are unavailable for a moment.
@@ -9,6 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use config::Config;
+use futures_util::future::BoxFuture;
 use hickory_resolver::{
     NameServerPool, PoolContext, ResponseCache, TlsConfig, TtlConfig,
     caching_client::CachingClient,
@@ -36,15 +38,15 @@ const RETRIES: usize = 1;
 const LOOKUP_TIMEOUTS: u32 = 6;
 /// Lookups at the same time.
 const MAX_LOOKUPS: usize = 128;
-/// Answers that are kept, until their TTL ends but at most a day.
+/// Answers that are cached, until their TTL ends but at most a day.
 const CACHED_ANSWERS: u64 = 4096;
-/// Answers with more records are not kept: a hostile zone must not fill the memory.
+/// Answers with more records are not cached: a hostile zone must not fill the memory.
 const MAX_CACHED_RECORDS: usize = 64;
 /// The same for the octets of their texts.
 const MAX_CACHED_TEXT: usize = 16 << 10;
 /// How long it is remembered that there are no records. Validated answers give no time of their own.
 const NEGATIVE_TTL: Duration = Duration::from_secs(60);
-/// Results of validation that are kept: 4 MB; the default of a million entries took 47 MB after 10,000 domains.
+/// Results of validation that are cached: 4 MB; the default of a million entries took 47 MB after 10,000 domains.
 const CACHED_PROOFS: usize = 1024;
 /// Aliases (CNAME) that are followed within an answer.
 const MAX_ALIASES: usize = 8;
@@ -56,22 +58,23 @@ pub struct DnsSettings {
     pub servers: Vec<SocketAddr>,
     /// How long a server may take for a query.
     pub timeout: Duration,
-    /// The keys in which trust begins.
+    /// The keys of the root zone.
     pub trust_anchors: TrustAnchors,
 }
 
-/// The system's resolvers, two seconds, the keys of the root zone.
-impl Default for DnsSettings {
-    fn default() -> Self {
+impl DnsSettings {
+    /// The servers of `outbound.dns`, with two seconds for a query.
+    #[must_use]
+    pub fn of(config: &Config) -> Self {
         Self {
-            servers: Vec::new(),
+            servers: config.outbound.dns.clone(),
             timeout: Duration::from_secs(2),
             trust_anchors: Trust::current().dns_keys.clone(),
         }
     }
 }
 
-/// Why a lookup has no result. All of these may pass.
+/// Why a lookup has no result. All of these are temporary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DnsError {
     /// The answer is forged, the zone is badly signed, or its keys are unavailable.
@@ -95,7 +98,7 @@ pub enum DnsError {
 
 /// The records of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer<T> {
+pub struct DnsAnswer<T> {
     /// May be empty.
     pub records: Vec<T>,
     /// Whether there are records, and DNSSEC proves all of them and the aliases that led to them.
@@ -115,17 +118,6 @@ pub struct Mx {
     pub host: Box<str>,
 }
 
-/// What [`Resolver::check_signatures`] found.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SignatureCheck {
-    /// Signatures arrive and are valid.
-    Valid,
-    /// The DNS server removes them, or the clock of this machine is wrong. Every signed domain would seem forged.
-    Invalid,
-    /// The server did not answer.
-    Unknown(DnsError),
-}
-
 type Servers = RetryDnsHandle<NameServerPool<TokioRuntimeProvider>>;
 
 /// Without a cache of their own: they would keep signatures, and forget that there are no records.
@@ -135,7 +127,7 @@ enum Client {
     Plain(CachingClient<Servers>),
 }
 
-/// Looks up DNS records. Clones share the cache.
+/// Looks up DNS records. Clones share the cache. A name without records gives an empty answer, never an error.
 #[derive(Clone)]
 pub struct Resolver {
     client: Client,
@@ -146,8 +138,8 @@ pub struct Resolver {
 }
 
 impl Resolver {
-    /// Without validation nothing is secure, so DANE is not used. That is for servers that remove signatures (see
-    /// [`Resolver::check_signatures`]) and for private zones, which contradict the signed root.
+    /// Without validation nothing is secure, so DANE is not used. That is for servers that remove signatures,
+    /// and for private zones, which contradict the signed root.
     ///
     /// # Errors
     /// [`DnsError::NoServer`] if none is configured.
@@ -195,22 +187,21 @@ impl Resolver {
         Self { permits, ..self }
     }
 
-    /// Whether signatures arrive. To be asked at start-up and, while the answer is [`SignatureCheck::Unknown`], again; if
-    /// they are invalid, use a resolver that does not validate.
-    pub async fn check_signatures(&self) -> SignatureCheck {
+    /// Whether valid DNSSEC signatures arrive. If not, the DNS server removes them or the clock is wrong, and every signed domain
+    /// would seem forged: use a resolver that does not validate.
+    ///
+    /// # Errors
+    /// When the server does not answer.
+    pub(crate) async fn check_signatures(&self) -> Result<bool, DnsError> {
         // The root zone is signed and has no MX record. To prove that takes all that a server may have removed.
         match self.lookup("", RecordType::MX, true, |_| Some(())).await {
-            Ok(_) => SignatureCheck::Valid,
-            Err(DnsError::Bogus(_)) => SignatureCheck::Invalid,
-            Err(why) => SignatureCheck::Unknown(why),
+            Err(DnsError::Bogus(_)) => Ok(false),
+            answer => answer.map(|_| true),
         }
     }
 
     /// MX records, in no order.
-    ///
-    /// # Errors
-    /// [`DnsError`]; never because there are none.
-    pub async fn mx(&self, domain: &DomainName) -> Result<Answer<Mx>, DnsError> {
+    pub async fn mx(&self, domain: &DomainName) -> Result<DnsAnswer<Mx>, DnsError> {
         let read = |data: &RData| match data {
             RData::MX(mx) => Some(Mx {
                 preference: mx.preference,
@@ -222,10 +213,7 @@ impl Resolver {
     }
 
     /// SRV records as in a zone file: `0 1 587 mail.example.org.` (RFC 2782).
-    ///
-    /// # Errors
-    /// [`DnsError`]; never because there are none.
-    pub async fn srv(&self, name: &str) -> Result<Answer<String>, DnsError> {
+    pub async fn srv(&self, name: &str) -> Result<DnsAnswer<String>, DnsError> {
         let read = |data: &RData| match data {
             RData::SRV(srv) => Some(format!(
                 "{} {} {} {}.",
@@ -240,17 +228,14 @@ impl Resolver {
     }
 
     /// IPv4 and IPv6 addresses.
-    ///
-    /// # Errors
-    /// [`DnsError`]; never because there are none.
-    pub async fn addresses(&self, host: &str) -> Result<Answer<IpAddr>, DnsError> {
+    pub async fn addresses(&self, host: &str) -> Result<DnsAnswer<IpAddr>, DnsError> {
         let (v4, v6) = tokio::join!(
             self.lookup(host, RecordType::A, false, RData::ip_addr),
             self.lookup(host, RecordType::AAAA, false, RData::ip_addr),
         );
         match (v4, v6) {
             (Ok(mut v4), Ok(v6)) => {
-                let is_unproven = |answer: &Answer<_>| !answer.is_secure && !answer.records.is_empty();
+                let is_unproven = |answer: &DnsAnswer<_>| !answer.is_secure && !answer.records.is_empty();
                 v4.is_secure = (v4.is_secure || v6.is_secure) && !is_unproven(&v4) && !is_unproven(&v6);
                 v4.alias_of = v4.alias_of.or(v6.alias_of);
                 v4.records.extend(v6.records);
@@ -263,10 +248,7 @@ impl Resolver {
     }
 
     /// TLSA records of a port (RFC 6698).
-    ///
-    /// # Errors
-    /// [`DnsError`]; never because there are none.
-    pub async fn tlsa(&self, host: &str, port: u16) -> Result<Answer<TLSA>, DnsError> {
+    pub async fn tlsa(&self, host: &str, port: u16) -> Result<DnsAnswer<TLSA>, DnsError> {
         let read = |data: &RData| match data {
             RData::TLSA(tlsa) => Some(tlsa.clone()),
             _ => None,
@@ -275,54 +257,47 @@ impl Resolver {
             .await
     }
 
-    /// TXT records, their strings joined. With `is_new`, answers that are kept are not used.
-    ///
-    /// # Errors
-    /// [`DnsError`]; never because there are none.
-    pub async fn txt(&self, name: &str, is_new: bool) -> Result<Answer<String>, DnsError> {
+    /// TXT records, their strings joined. With `skips_cache`, the DNS server is always asked.
+    pub async fn txt(&self, name: &str, skips_cache: bool) -> Result<DnsAnswer<String>, DnsError> {
         let read = |data: &RData| match data {
             RData::TXT(txt) => Some(String::from_utf8_lossy(&txt.txt_data.concat()).into_owned()),
             _ => None,
         };
-        self.lookup(name, RecordType::TXT, is_new, read).await
+        self.lookup(name, RecordType::TXT, skips_cache, read).await
     }
 
     async fn lookup<T>(
         &self,
         name: &str,
         kind: RecordType,
-        is_new: bool,
+        skips_cache: bool,
         read: impl Fn(&RData) -> Option<T>,
-    ) -> Result<Answer<T>, DnsError> {
+    ) -> Result<DnsAnswer<T>, DnsError> {
         // Without the dot at its end, a name would also be searched in the domain of this machine.
         let name = Name::from_ascii(format!("{name}.")).map_err(|why| unanswered(name, why))?;
-        self.records(name, kind, is_new, read).await
+        self.records(name, kind, skips_cache, read).await
     }
 
-    /// Records of any type. With `is_new`, answers that are kept are not used.
-    ///
-    /// # Errors
-    /// [`DnsError`]; never because there are none.
+    /// Records of any type. With `skips_cache`, the DNS server is always asked.
     pub async fn records<T>(
         &self,
         name: Name,
         kind: RecordType,
-        is_new: bool,
+        skips_cache: bool,
         read: impl Fn(&RData) -> Option<T>,
-    ) -> Result<Answer<T>, DnsError> {
+    ) -> Result<DnsAnswer<T>, DnsError> {
         let query = Query::query(name, kind);
-        let kept = match is_new {
+        let cached = match skips_cache {
             true => None,
             false => self.cache.get(&query, Instant::now()),
         };
-        let answer = match kept {
+        let answer = match cached {
             Some(answer) => answer,
-            // Boxed, so that it does not enlarge the future of each cached lookup.
-            None => Box::pin(self.ask(&query)).await,
+            None => self.ask(&query).await,
         };
         match answer {
-            Ok(message) => Ok(Answer::read(&query, &message, read)),
-            Err(NetError::Dns(Refusal::NoRecordsFound(none))) => Ok(Answer {
+            Ok(message) => Ok(DnsAnswer::read(&query, &message, read)),
+            Err(NetError::Dns(Refusal::NoRecordsFound(none))) => Ok(DnsAnswer {
                 records: Vec::new(),
                 is_secure: false,
                 name_exists: none.response_code != ResponseCode::NXDomain,
@@ -338,25 +313,28 @@ impl Resolver {
         }
     }
 
-    async fn ask(&self, query: &Query) -> Result<Message, NetError> {
-        let lookup = async {
-            match &self.client {
-                Client::Validating(client) => client.lookup(query.clone(), self.options).await,
-                Client::Plain(client) => client.lookup(query.clone(), self.options).await,
+    /// Asks the DNS server. The future is large: boxed, it neither enlarges cached lookups nor is compiled into each calling crate.
+    fn ask<'q>(&'q self, query: &'q Query) -> BoxFuture<'q, Result<Message, NetError>> {
+        Box::pin(async move {
+            let lookup = async {
+                match &self.client {
+                    Client::Validating(client) => client.lookup(query.clone(), self.options).await,
+                    Client::Plain(client) => client.lookup(query.clone(), self.options).await,
+                }
+            };
+            let permit = self.permits.acquire().await;
+            let answer = timeout(self.lookup_time, lookup).await;
+            drop(permit);
+            let answer = shortened(answer.unwrap_or(Err(NetError::Timeout)));
+            if !matches!(&answer, Ok(message) if is_large(message)) {
+                self.cache.insert(query.clone(), answer.clone(), Instant::now());
             }
-        };
-        let permit = self.permits.acquire().await;
-        let answer = timeout(self.lookup_time, lookup).await;
-        drop(permit);
-        let answer = shortened(answer.unwrap_or(Err(NetError::Timeout)));
-        if !matches!(&answer, Ok(message) if is_large(message)) {
-            self.cache.insert(query.clone(), answer.clone(), Instant::now());
-        }
-        answer
+            answer
+        })
     }
 }
 
-impl<T> Answer<T> {
+impl<T> DnsAnswer<T> {
     /// Follows the aliases to the records.
     fn read(query: &Query, message: &Message, read: impl Fn(&RData) -> Option<T>) -> Self {
         let (mut name, mut is_secure) = (query.name(), true);
@@ -383,6 +361,22 @@ impl<T> Answer<T> {
             alias_of: (name != query.name()).then(|| shown(name)),
         }
     }
+}
+
+/// The value of a tag in the only TXT record that begins with `version`. Two such records count as none. RFC 8461 §3.1, RFC 8460 §3
+#[must_use]
+pub fn policy_tag<'r>(records: &'r [String], version: &str, tag: &str) -> Option<&'r str> {
+    let mut matching = records.iter().filter_map(|record| {
+        record
+            .split_once(';')
+            .filter(|(first, _)| first.trim_end() == version)
+    });
+    let ((_, tags), None) = (matching.next()?, matching.next()) else {
+        return None;
+    };
+    let mut tags = tags.split(';').filter_map(|it| it.split_once('='));
+    tags.find(|(name, _)| name.trim() == tag)
+        .map(|(_, value)| value.trim())
 }
 
 fn unanswered(name: &str, why: impl ToString) -> DnsError {

@@ -1,7 +1,11 @@
-//! Finds the mail servers of other domains and connects to them: DNS with DNSSEC, MX records, DANE and MTA-STS.
+//! Connections to other servers: DNS with DNSSEC, MX routing, TLS with DANE and MTA-STS, and HTTPS. It has no actors.
 //!
-//! An [`Attempt`] yields one connection after the other until the caller, who speaks SMTP, is content with one. What TLS
-//! must prove comes with each connection; [`TlsClient`] does the handshake after STARTTLS.
+//! Start at [`Connector::attempt`]. A [`ConnectAttempt`] connects to one address after the other until the caller, who speaks SMTP,
+//! finds a usable server. Each socket comes with its [`TlsRequirement`], which [`TlsClient`] enforces after STARTTLS.
+//!
+//! - Mail: `connect` uses `route` (MX records), `dane` and `mta_sts`; `tls_results` counts for TLS reports; `maildir` writes files.
+//! - HTTP: `https` is the client for `mta_sts`, `webhook`, `token` (OAuth for smart hosts) and `openid` (log-ins of users).
+//! - Below both: `dns`, `dial`, `tls` and `trust`.
 
 mod connect;
 mod dane;
@@ -23,16 +27,16 @@ mod webhook;
 pub use rustls::pki_types::ServerName;
 
 pub use self::{
-    connect::{Attempt, AttemptSettings, Connection, Connector, Destination, HostError, HostFailure},
+    connect::{AttemptSettings, ConnectAttempt, Connector, HostError, HostFailure, OpenSocket, ServerChoice},
     dial::{Socket, SocketStream, dial},
-    dns::{Answer, DnsError, DnsSettings, Mx, Resolver, SignatureCheck},
+    dns::{DnsAnswer, DnsError, DnsSettings, Mx, Resolver, policy_tag},
     https::{HttpsClient, HttpsError},
     maildir::{Maildir, write_file},
     mta_sts::{MtaSts, StsLookup, StsMode, StsPolicy},
     openid::OpenIdProvider,
-    route::{Host, Route, RouteError, RouteRules},
+    route::{RouteError, RouteRules},
     tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, public_roots},
-    tls_results::{TlsReport, TlsResults, add_counts, gzip},
+    tls_results::{DailyReport, TlsResults, add_counts, gzip},
     token::{AccessTokens, TokenSource},
     trust::Trust,
     webhook::WebhookTarget,

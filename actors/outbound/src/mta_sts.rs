@@ -4,7 +4,6 @@
 
 use std::{
     collections::HashMap,
-    fmt::Display,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -23,7 +22,7 @@ use store::{
 use tokio::sync::OnceCell;
 
 use crate::{
-    dns::Resolver,
+    dns::{Resolver, policy_tag},
     https::{HttpsClient, HttpsError},
     tls::{TlsClient, TlsFailure},
 };
@@ -162,19 +161,19 @@ impl MtaSts {
 
     /// The policies that are kept. The first call reads them from the store.
     pub(crate) async fn kept(&self) -> MutexGuard<'_, Policies> {
-        let read = async {
-            let read =
-                |store: &Store| all_saved(&store.snapshot(), &STS_POLICIES, SYSTEM_TENANT, None, MAX_KEPT);
-            let saved = match self.node.read(read).await {
-                Ok(Ok(page)) => page.rows,
-                Ok(Err(why)) => unreadable(&why),
-                Err(why) => unreadable(&why),
+        let read =
+            async {
+                let read = |store: &Store| {
+                    all_saved(&store.snapshot(), &STS_POLICIES, SYSTEM_TENANT, None, MAX_KEPT)
+                };
+                let saved = self.node.try_read(read).await.map(|page| page.rows).unwrap_or_else(|why| {
+tracing::error!(target: "angarium::outbound", %why, "cannot read the MTA-STS policies");
+Vec::new() });
+                let policies = saved.into_iter().filter_map(|(domain, saved)| {
+                    Some((domain.parse().ok()?, Arc::new(StsPolicy::parse(&saved).ok()?)))
+                });
+                Mutex::new(policies.collect())
             };
-            let policies = saved.into_iter().filter_map(|(domain, saved)| {
-                Some((domain.parse().ok()?, Arc::new(StsPolicy::parse(&saved).ok()?)))
-            });
-            Mutex::new(policies.collect())
-        };
         lock(self.kept.get_or_init(|| read).await)
     }
 
@@ -195,20 +194,19 @@ impl MtaSts {
         let answer = dns.txt(&format!("_mta-sts.{domain}"), is_last).await;
         // If the record is missing or unavailable, the policy that is kept stays in force (§3.1).
         let id = answer.ok().and_then(|answer| announced_id(&answer.records));
+        let unchanged = |failure| StsLookup {
+            policy: kept.clone(),
+            failure,
+        };
         let Some(id) = id else {
-            return StsLookup {
-                policy: kept,
-                ..StsLookup::default()
-            };
+            return unchanged(None);
         };
         // It is renewed before it expires, so that an attacker cannot wait for that.
-        let is_current =
-            |policy: &Arc<StsPolicy>| policy.id == id && !policy.is_older_than(policy.max_age / 2, now);
-        if kept.as_ref().is_some_and(is_current) {
-            return StsLookup {
-                policy: kept,
-                ..StsLookup::default()
-            };
+        if let Some(policy) = &kept
+            && policy.id == id
+            && !policy.is_older_than(policy.max_age / 2, now)
+        {
+            return unchanged(None);
         }
         let failed = lock(&self.failures).get(domain).cloned();
         if let Some((at, failed_id, failure)) = failed
@@ -216,12 +214,9 @@ impl MtaSts {
             && now.since(at) < RETRY_TIME
             && !is_last
         {
-            return StsLookup {
-                policy: kept,
-                failure: Some(failure),
-            };
+            return unchanged(Some(failure));
         }
-        match self.fetch(dns, domain, allow_private, &id, now).await {
+        match Box::pin(self.fetch(dns, domain, allow_private, &id, now)).await {
             Ok((policy, text)) => {
                 let policy = Arc::new(policy);
                 self.keep(domain, &policy, &text).await;
@@ -235,10 +230,7 @@ impl MtaSts {
                 keep(&mut lock(&self.failures), domain.clone(), failed, |failed| {
                     failed.0
                 });
-                StsLookup {
-                    policy: kept,
-                    failure: Some(failure),
-                }
+                unchanged(Some(failure))
             }
         }
     }
@@ -301,24 +293,9 @@ impl MtaSts {
     }
 }
 
-fn unreadable(why: &dyn Display) -> Vec<(String, StsPolicyText)> {
-    tracing::error!(target: "angarium::outbound", %why, "cannot read the MTA-STS policies");
-    Vec::new()
-}
-
 /// The id of the only valid TXT record. RFC 8461 §3.1
 fn announced_id(records: &[String]) -> Option<Box<str>> {
-    let mut records = records.iter().filter_map(|record| {
-        let (version, fields) = record.split_once(';')?;
-        (version.trim_end() == "v=STSv1").then_some(fields)
-    });
-    let (fields, None) = (records.next()?, records.next()) else {
-        return None;
-    };
-    let id = fields.split(';').find_map(|field| {
-        let (key, value) = field.split_once('=')?;
-        (key.trim() == "id").then(|| value.trim())
-    })?;
+    let id = policy_tag(records, "v=STSv1", "id")?;
     let is_valid = (1..=32).contains(&id.len()) && id.bytes().all(|octet| octet.is_ascii_alphanumeric());
     is_valid.then(|| id.into())
 }

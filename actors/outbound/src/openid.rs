@@ -9,7 +9,9 @@ use std::{
 };
 
 use auth::jwt::{ExpectedClaims, KeySet, TokenError};
+use bytes::Bytes;
 use config::{Config, HttpsUrl};
+use hyper::Response;
 use message::time::Timestamp;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
@@ -71,10 +73,7 @@ impl OpenIdProvider {
             issuer,
             audience,
             account_claim: account_claim.to_owned(),
-            dns: DnsSettings {
-                servers: config.outbound.dns.clone(),
-                ..DnsSettings::default()
-            },
+            dns: DnsSettings::of(config),
             tls: TlsClient::new(public_roots()),
             keys: Mutex::default(),
             last_fetch: AsyncMutex::default(),
@@ -140,33 +139,39 @@ impl OpenIdProvider {
     }
 
     async fn fetch(&self) -> Result<FetchedKeys, String> {
-        let dns = &Resolver::new(&self.dns, false).map_err(|why| why.to_string())?;
-        let https = HttpsClient {
-            dns,
-            tls: &self.tls,
-            allow_private: true,
-        };
-        let discovery: Discovery = get(https, &self.discovery_url()).await?;
+        let discovery: Discovery = self.get(&self.discovery_url()).await?;
         let Discovery { issuer, jwks_uri, .. } = &discovery;
         // OpenID Connect Discovery 1.0 §4.3
         if HttpsUrl::new(issuer).as_ref() != Some(&self.issuer) {
             return Err(format!("its issuer is {issuer:.200}"));
         }
         let url = HttpsUrl::new(jwks_uri).ok_or("its jwks_uri is not an HTTPS address")?;
-        let (set, at) = (get(https, &url).await?, Instant::now());
+        let (set, at) = (self.get(&url).await?, Instant::now());
         Ok(FetchedKeys { discovery, set, at })
     }
-}
 
-async fn get<T: DeserializeOwned>(https: HttpsClient<'_>, url: &HttpsUrl) -> Result<T, String> {
-    let response = https
-        .request(url, None)
-        .await
-        .map_err(|why| format!("{url}: {why}"))?;
-    if !response.status().is_success() {
-        return Err(format!("{url} replied {}", response.status()));
+    /// Sends a request to the provider, which may have a private address.
+    async fn request(
+        &self,
+        url: &HttpsUrl,
+        content: Option<(&str, Bytes)>,
+    ) -> Result<Response<Bytes>, String> {
+        let https = HttpsClient {
+            dns: &Resolver::new(&self.dns, false).map_err(|why| why.to_string())?,
+            tls: &self.tls,
+            allow_private: true,
+        };
+        let response = https.request(url, content).await;
+        response.map_err(|why| format!("{url}: {why}"))
     }
-    serde_json::from_slice(response.body()).map_err(|why| format!("{url}: {why}"))
+
+    async fn get<T: DeserializeOwned>(&self, url: &HttpsUrl) -> Result<T, String> {
+        let response = self.request(url, None).await?;
+        if !response.status().is_success() {
+            return Err(format!("{url} replied {}", response.status()));
+        }
+        serde_json::from_slice(response.body()).map_err(|why| format!("{url}: {why}"))
+    }
 }
 
 #[cfg(test)]

@@ -1,14 +1,14 @@
-//! Route: the mail servers of a domain and their addresses, in the order in which they are tried. RFC 5321 §5.1
+//! The mail servers of a domain and their addresses, in the order in which they are tried. RFC 5321 §5.1
 
 use std::net::{IpAddr, Ipv4Addr};
 
 use config::IpVersion;
-use message::DomainName;
+use futures_util::future::join_all;
+use message::{DomainName, dsn::EnhancedCode};
 use rand::seq::SliceRandom as _;
 use rustls::pki_types::{DnsName, ServerName};
-use tokio::task::JoinSet;
 
-use crate::dns::{Answer, DnsError, Mx, Resolver};
+use crate::dns::{DnsAnswer, DnsError, Mx, Resolver};
 
 /// Mail servers of a domain that are tried.
 pub(crate) const MAX_HOSTS: usize = 16;
@@ -31,26 +31,26 @@ pub struct RouteRules {
 
 /// A mail server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Host {
+pub(crate) struct MxHost {
     /// The name in the MX record.
-    pub name: ServerName<'static>,
+    pub(crate) name: ServerName<'static>,
     /// The name that has the addresses, if the first is an alias.
-    pub alias_of: Option<ServerName<'static>>,
+    pub(crate) alias_of: Option<ServerName<'static>>,
     /// At least one.
-    pub addresses: Vec<IpAddr>,
+    pub(crate) addresses: Vec<IpAddr>,
     /// Whether DNSSEC proves the addresses.
-    pub is_secure: bool,
+    pub(crate) is_secure: bool,
 }
 
 /// The mail servers of a domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Route {
+pub(crate) struct MxRoute {
     /// In the order in which they are tried; at least one.
-    pub hosts: Vec<Host>,
+    pub(crate) hosts: Vec<MxHost>,
     /// Whether DNSSEC proves that these are the servers of the domain.
-    pub is_secure: bool,
+    pub(crate) is_secure: bool,
     /// Why other servers of the domain are missing.
-    pub failures: Vec<(ServerName<'static>, DnsError)>,
+    pub(crate) failures: Vec<(ServerName<'static>, DnsError)>,
 }
 
 /// Why there is no route.
@@ -79,13 +79,13 @@ pub enum RouteError {
 impl RouteError {
     /// The enhanced status code (RFC 3463). Those that begin with 5 are permanent.
     #[must_use]
-    pub const fn status(&self) -> &'static str {
+    pub const fn status(&self) -> EnhancedCode {
         match self {
-            Self::NoDomain => "5.1.2",
-            Self::NullMx => "5.1.10",
-            Self::NoAddress | Self::NoPublicAddress => "5.4.4",
-            Self::Loop => "5.4.6",
-            Self::Dns(_) => "4.4.3",
+            Self::NoDomain => EnhancedCode::new(5, 1, 2),
+            Self::NullMx => EnhancedCode::new(5, 1, 10),
+            Self::NoAddress | Self::NoPublicAddress => EnhancedCode::new(5, 4, 4),
+            Self::Loop => EnhancedCode::new(5, 4, 6),
+            Self::Dns(_) => EnhancedCode::new(4, 4, 3),
         }
     }
 }
@@ -98,7 +98,7 @@ pub(crate) async fn find(
     dns: &Resolver,
     domain: &DomainName,
     rules: &RouteRules,
-) -> Result<Route, RouteError> {
+) -> Result<MxRoute, RouteError> {
     let answer = dns.mx(domain).await?;
     if !answer.name_exists {
         return Err(RouteError::NoDomain);
@@ -115,7 +115,7 @@ pub(crate) async fn find(
     }
     let candidates = resolve(dns, in_order(records)).await;
     let (hosts, failures) = choose(candidates, rules)?;
-    Ok(Route {
+    Ok(MxRoute {
         hosts,
         is_secure,
         failures,
@@ -138,30 +138,22 @@ fn in_order(mut records: Vec<Mx>) -> Vec<(u16, DnsName<'static>)> {
 struct Candidate {
     preference: u16,
     name: DnsName<'static>,
-    answer: Result<Answer<IpAddr>, DnsError>,
+    answer: Result<DnsAnswer<IpAddr>, DnsError>,
 }
 
 /// Looks up the addresses of all hosts at once: whether this server is among them must be known before the first is tried.
 async fn resolve(dns: &Resolver, hosts: Vec<(u16, DnsName<'static>)>) -> Vec<Candidate> {
-    let mut lookups = JoinSet::new();
-    for (place, (preference, name)) in hosts.into_iter().enumerate() {
-        let dns = dns.clone();
-        lookups.spawn(async move {
-            let answer = dns.addresses(name.as_ref()).await;
-            let candidate = Candidate {
-                preference,
-                name,
-                answer,
-            };
-            (place, candidate)
-        });
-    }
-    let mut candidates = lookups.join_all().await;
-    candidates.sort_by_key(|(place, _)| *place);
-    candidates.into_iter().map(|(_, candidate)| candidate).collect()
+    let lookups = hosts.into_iter().map(|(preference, name)| async move {
+        Candidate {
+            answer: dns.addresses(name.as_ref()).await,
+            preference,
+            name,
+        }
+    });
+    join_all(lookups).await
 }
 
-type Choice = (Vec<Host>, Vec<(ServerName<'static>, DnsError)>);
+type Choice = (Vec<MxHost>, Vec<(ServerName<'static>, DnsError)>);
 
 /// Drops this server with all that are not preferred to it, and addresses that must not be used.
 fn choose(mut candidates: Vec<Candidate>, rules: &RouteRules) -> Result<Choice, RouteError> {
@@ -194,7 +186,7 @@ fn choose(mut candidates: Vec<Candidate>, rules: &RouteRules) -> Result<Choice, 
         let is_last = |address: &IpAddr| address.is_ipv4() != (rules.prefer == IpVersion::V4);
         answer.records.sort_by_key(is_last);
         answer.records.truncate(MAX_ADDRESSES);
-        hosts.push(Host {
+        hosts.push(MxHost {
             name,
             alias_of: answer
                 .alias_of

@@ -7,7 +7,6 @@ use std::{
 };
 
 use message::{DomainName, Timestamp};
-use rustls::pki_types::ServerName;
 use serde_json::{Value, json};
 use store::record::outbound::{FailureCount, PolicyCounts, TlsCounts};
 
@@ -48,7 +47,7 @@ impl TlsResults {
         };
         let failure = failure.map(|why| FailureCount {
             result: why.result_type().to_owned(),
-            host: host_name(&tls.name),
+            host: tls.name.to_str().into_owned(),
             address,
             sessions: 1,
         });
@@ -63,10 +62,6 @@ impl TlsResults {
             add_counts(all.entry(domain.clone()).or_default(), counts);
         }
     }
-}
-
-fn host_name(host: &ServerName<'_>) -> String {
-    host.to_str().into_owned()
 }
 
 /// The policy as its domain publishes it.
@@ -108,12 +103,12 @@ pub fn add_counts(counts: &mut TlsCounts, more: TlsCounts) {
     }
 }
 
-/// A report about one day. RFC 8460 §4.4
+/// Who reports to which domain about which day, for TLS and for DMARC.
 #[derive(Debug)]
-pub struct TlsReport<'r> {
-    /// The domain to whose mail servers connections were made.
+pub struct DailyReport<'r> {
+    /// The domain that the report is about.
     pub domain: &'r str,
-    /// Who made them: the name of this server.
+    /// The name of this server.
     pub submitter: &'r DomainName,
     /// An address for questions.
     pub contact: &'r str,
@@ -123,23 +118,23 @@ pub struct TlsReport<'r> {
     pub end: Timestamp,
 }
 
-impl TlsReport<'_> {
+impl DailyReport<'_> {
     /// Its id, which is the same if it is sent again.
     #[must_use]
     pub fn id(&self) -> String {
         format!("{}.{}@{}", self.begin.as_secs(), self.domain, self.submitter)
     }
 
-    /// The name of its file. RFC 8460 §5.1
+    /// The name of its file, whose format is `json` or `xml`. RFC 8460 §5.1
     #[must_use]
-    pub fn file_name(&self) -> String {
+    pub fn file_name(&self, format: &str) -> String {
         let (begin, end) = (self.begin.as_secs(), self.end.as_secs());
-        format!("{}!{}!{begin}!{end}.json.gz", self.submitter, self.domain)
+        format!("{}!{}!{begin}!{end}.{format}.gz", self.submitter, self.domain)
     }
 
-    /// The report as a gzip file.
+    /// The TLS report as a gzip file. RFC 8460 §4.4
     #[must_use]
-    pub fn compose(&self, counts: &TlsCounts) -> Vec<u8> {
+    pub fn compose_tls(&self, counts: &TlsCounts) -> Vec<u8> {
         let policies: Vec<Value> = counts.0.iter().map(|counts| self.policy(counts)).collect();
         let report = json!({
             "organization-name": self.submitter.as_str(),
@@ -207,6 +202,7 @@ mod tests {
     use std::{io::Write as _, process::Stdio};
 
     use config::TlsRequired;
+    use rustls::pki_types::ServerName;
 
     use super::*;
 
@@ -229,14 +225,14 @@ mod tests {
         }
         let counts = results.take().remove(&domain).unwrap();
         assert!(results.take().is_empty());
-        let report = TlsReport {
+        let report = DailyReport {
             domain: "example.org",
             submitter: &"mail.example.net".parse().unwrap(),
             contact: "postmaster@example.net",
             begin: Timestamp::from_secs(1_800_057_600),
             end: Timestamp::from_secs(1_800_143_999),
         };
-        let file = report.compose(&counts);
+        let file = report.compose_tls(&counts);
         // Another program can read it.
         let mut gunzip = std::process::Command::new("gzip")
             .arg("-dc")

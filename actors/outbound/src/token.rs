@@ -16,9 +16,7 @@ use ring::digest;
 use runtime::{node::Node, secret::read_secret};
 use serde::Deserialize;
 use store::{
-    command::{Command, Save},
     key::{SYSTEM_TENANT, outbound::REFRESH_TOKENS},
-    read::outbound::saved,
     record::outbound::RefreshToken,
 };
 use tokio::sync::Mutex as AsyncMutex;
@@ -131,31 +129,29 @@ impl AccessTokens {
                 name
             })
         });
-        let newest = match name.clone() {
-            None => None,
-            Some(name) => {
-                let read = move |store: &store::store::Store| {
-                    saved(&store.snapshot(), &REFRESH_TOKENS, SYSTEM_TENANT, &name)
-                };
-                let found = self.node.read(read).await.map_err(|why| why.to_string())?;
-                found.map_err(|why| format!("cannot read the refresh token: {why}"))?
-            }
-        };
+        let mut newest = None;
+        if let Some(name) = &name {
+            let found = self.node.read_saved(REFRESH_TOKENS, SYSTEM_TENANT, name).await;
+            newest = found.map_err(|why| format!("cannot read the refresh token: {why}"))?;
+        }
         let refresh_token = newest.map(|RefreshToken(token)| token).or(first);
         let grant = match refresh_token {
             Some(_) => "refresh_token",
             None => "client_credentials",
         };
-        let mut form = format!("grant_type={grant}&client_id={}", encoded(&source.client_id));
-        for (field, value) in [
-            ("client_secret", &client_secret),
-            ("refresh_token", &refresh_token),
-            ("scope", &source.scope),
-        ] {
-            if let Some(value) = value {
-                form += &format!("&{field}={}", encoded(value));
-            }
-        }
+        let fields = [
+            ("grant_type", Some(grant)),
+            ("client_id", Some(&source.client_id)),
+            ("client_secret", client_secret.as_deref()),
+            ("refresh_token", refresh_token.as_deref()),
+            ("scope", source.scope.as_deref()),
+        ];
+        let given = fields
+            .into_iter()
+            .filter_map(|(field, value)| Some((field, value?)));
+        let form = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(given)
+            .finish();
         let https = HttpsClient {
             dns: &self.dns,
             tls: &self.tls,
@@ -173,9 +169,12 @@ impl AccessTokens {
         if let (Some(token), Some(name)) = (answer.refresh_token, name)
             && Some(&token) != refresh_token.as_ref()
         {
-            let save = Save::new(&REFRESH_TOKENS, SYSTEM_TENANT, &name, &RefreshToken(token));
-            let save = save.map_err(|why| why.to_string())?;
-            if let Err(why) = self.node.propose(Command::Save(save)).await {
+            let token = RefreshToken(token);
+            if let Err(why) = self
+                .node
+                .save(REFRESH_TOKENS, SYSTEM_TENANT, &name, Some(&token))
+                .await
+            {
                 tracing::error!(target: "angarium::outbound", url = %source.url, %why, "cannot save a new refresh token");
             }
         }
@@ -184,22 +183,6 @@ impl AccessTokens {
             answer.expires_in.unwrap_or(USUAL_LIFE),
         ))
     }
-}
-
-/// In the format of forms.
-fn encoded(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for octet in text.bytes() {
-        match octet {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                encoded.push(octet.into());
-            }
-            _ => {
-                let _ = write!(encoded, "%{octet:02X}");
-            }
-        }
-    }
-    encoded
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Where trust in other servers begins.
+//! The trust anchors of DNSSEC and TLS.
 
 use std::sync::OnceLock;
 

@@ -4,7 +4,7 @@
 //! The report to the sender is accepted into the spool by the command that settles the recipient: both happen, or neither. It has
 //! `<>` as return path, so that none follows if it cannot be delivered itself.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use config::Config;
@@ -13,28 +13,31 @@ use directory::{
     dkim_keys::DomainKeys,
     suppressions::{is_for_good, suppress},
 };
-use dkim::{KeyError, MessageSigner};
+use dkim::MessageSigner;
 use message::{
-    address::{Domain, DomainName, EmailAddress, LocalPart, ReversePath},
-    dsn::{DeliveryAction, DeliveryReport, Diagnosis, EnhancedCode, RecipientReport},
-    envelope::{BodyKind, MailOptions, Notify, RecipientOptions},
+    address::{Domain, EmailAddress, LocalPart, ReversePath},
+    dsn::{DeliveryAction, DeliveryReport, EnhancedCode, RecipientReport},
+    envelope::{BodyKind, Notify, RecipientOptions},
     id::{MessageId, TenantId},
     time::Timestamp,
 };
+use operations::Problem;
 use runtime::node::Node;
 use store::{
+    blob::SealedBlob,
     command::{Accept, Addressee, Settle, Spooled},
-    read::spool::{SpoolView, recipient as read_recipient},
+    read::spool::SpoolView,
     record::{
-        reason::{Reason, ReasonKind},
-        spool::{Arrival, MAX_FACT_OCTETS, Priority, Route, SpoolMessage, SpoolRecipient},
+        reason::Reason,
+        spool::{MAX_FACT_OCTETS, Route, SpoolMessage, SpoolRecipient},
         trail::Settlement,
     },
-    store::Store,
 };
-use supervision::ActorError;
 
-use crate::window::DueRecipient;
+use crate::{
+    attempt::{Cause, DueRecipient, Failure},
+    schedule::{first_due, retry_wait},
+};
 
 /// The longest message that a bounce returns whole, if its sender wants that. A report fits into one chunk of the store.
 const MAX_WHOLE_OCTETS: u64 = 32 << 10;
@@ -45,72 +48,19 @@ const ADDED_OCTETS: usize = 200;
 /// The status in a report of success.
 const SUCCESS: EnhancedCode = EnhancedCode::new(2, 0, 0);
 
-/// The protocol in the history of a report.
-const PROTOCOL: &str = "local";
-
-/// Why an attempt has failed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    /// For filters and metrics.
-    pub kind: ReasonKind,
-    /// With class 4 the attempt is repeated until the message expires, with class 5 the message cannot be delivered.
-    pub status: EnhancedCode,
-    /// The reason.
-    pub cause: Cause,
-}
-
-/// The reason of a failure, which is recorded in the history of the message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cause {
-    /// Another server has refused the message.
-    Reply {
-        /// Its name or address.
-        host: String,
-        /// Its reply on one line, with its codes.
-        reply: String,
-    },
-    /// This server has found it. The sender is told.
-    Found(String),
-    /// The sender learns only what the status says.
-    Internal(String),
-}
-
-impl Cause {
-    fn diagnosis(&self) -> Option<Diagnosis<'_>> {
-        match self {
-            Self::Reply { host, reply } => {
-                // Remote-MTA is a name, without the address. RFC 3464 §2.3.5
-                let host = host.split(' ').next().unwrap_or(host);
-                Some(Diagnosis::Reply { host, reply })
-            }
-            Self::Found(why) => Some(Diagnosis::Reason(why)),
-            Self::Internal(_) => None,
-        }
-    }
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Reply { host, reply } => write!(f, "{host} replied: {reply}"),
-            Self::Found(why) | Self::Internal(why) => f.write_str(why),
-        }
-    }
-}
-
-/// Settles recipients after failed attempts, and reports to the senders.
+/// Makes the commands that settle attempts, with the delivery status notifications (DSN) for the senders.
 #[derive(Clone, Copy)]
-pub struct Reporter<'r> {
+pub(crate) struct Settler<'r> {
     /// Store, clock, ids and threads.
-    pub node: &'r Node,
+    pub(crate) node: &'r Node,
     /// Finds the sender.
-    pub directory: &'r Directory,
+    pub(crate) directory: &'r Directory,
     /// The current settings.
-    pub config: &'r Config,
+    pub(crate) config: &'r Config,
     /// The tenant of the messages.
-    pub tenant: TenantId,
+    pub(crate) tenant: TenantId,
     /// The path of the delivering actor.
-    pub actor: &'r str,
+    pub(crate) actor: &'r str,
 }
 
 /// Why a sender gets no report.
@@ -119,32 +69,22 @@ enum NoReport {
     Pointless(&'static str),
     /// The message came from outside, and neither SPF nor DKIM has proven its sender: it may be somebody who never wrote it.
     Unverified,
-    /// This prevents it now.
+    /// A temporary error.
     NotNow(String),
 }
 
-impl Reporter<'_> {
-    /// The command that ends a failed attempt, with the report to the sender if there must be one.
-    ///
-    /// A message that cannot be delivered is held for an administrator if its sender cannot be told.
-    ///
-    /// # Errors
-    /// When a read panicked.
-    pub async fn settle(
-        &self,
-        recipient: DueRecipient,
-        attempt: u32,
-        failure: &Failure,
-    ) -> Result<Settle, ActorError> {
-        let (mut settlement, accept) = self.conclude(recipient, attempt, failure).await?;
-        if let (
-            Settlement::Deferred { why, .. } | Settlement::Bounced { why } | Settlement::Held { why },
-            Some(report),
-        ) = (&mut settlement, &accept)
-        {
-            why.text += &format!("; reported to the sender by message {}", report.spooled.message);
-        }
-        Ok(Settle {
+const NOT_WANTED: NoReport = NoReport::Pointless("the sender wants none");
+
+impl From<Problem> for NoReport {
+    fn from(why: Problem) -> Self {
+        Self::NotNow(why.message)
+    }
+}
+
+impl Settler<'_> {
+    /// The command that ends an attempt without a report.
+    pub(crate) fn settle(&self, recipient: DueRecipient, attempt: u32, settlement: Settlement) -> Settle {
+        Settle {
             tenant: self.tenant,
             message: recipient.message,
             recipient: recipient.number,
@@ -152,8 +92,25 @@ impl Reporter<'_> {
             settlement,
             route: None,
             actor: self.actor.to_owned(),
+            accept: None,
+        }
+    }
+
+    /// The command that ends a failed attempt, with the report to the sender if there must be one.
+    ///
+    /// A message that cannot be delivered is held for an administrator if its sender cannot be told.
+    pub(crate) async fn failed(&self, recipient: DueRecipient, attempt: u32, failure: &Failure) -> Settle {
+        // Boxed, so that it does not enlarge the future of each successful delivery.
+        let (mut settlement, accept) = Box::pin(self.conclude(recipient, attempt, failure)).await;
+        if let (Settlement::Deferred { why, .. } | Settlement::Bounced { why }, Some(report)) =
+            (&mut settlement, &accept)
+        {
+            why.text += &format!("; reported to the sender by message {}", report.spooled.message);
+        }
+        Settle {
             accept,
-        })
+            ..self.settle(recipient, attempt, settlement)
+        }
     }
 
     async fn conclude(
@@ -161,22 +118,20 @@ impl Reporter<'_> {
         recipient: DueRecipient,
         attempt: u32,
         failure: &Failure,
-    ) -> Result<(Settlement, Option<Accept>), ActorError> {
+    ) -> (Settlement, Option<Accept>) {
         let outbound = &self.config.outbound;
         let now = self.node.clock.timestamp();
         let next_due = now + retry_wait(self.config, attempt);
         let mut text = failure.cause.to_string();
         text.truncate(text.floor_char_boundary(MAX_FACT_OCTETS - ADDED_OCTETS));
         let mut why = Reason::new(failure.kind, text);
-        let deferred = |why| Ok((Settlement::Deferred { next_due, why }, None));
+        let deferred = |why| (Settlement::Deferred { next_due, why }, None);
 
-        let (tenant, DueRecipient { message, number }) = (self.tenant, recipient);
-        let read = move |store: &Store| read_recipient(&store.snapshot(), tenant, message, number);
-        let Ok(Some(view)) = self.node.read(read).await? else {
+        let Ok(Some(view)) = recipient.read(self.node, self.tenant).await else {
             // The recipient is done or cannot be read, so the store will reject this.
             return deferred(why);
         };
-        let begun = first_due(&view.message.options, view.message.arrived);
+        let begun = first_due(&view.message);
         let expires = begun + outbound.expire;
         let action = if failure.status.class == 5 {
             DeliveryAction::Failed
@@ -189,17 +144,10 @@ impl Reporter<'_> {
             return deferred(why);
         };
         if is_for_good(failure.status) && matches!(failure.cause, Cause::Reply { .. }) {
-            suppress(self.node, tenant, &view.recipient.address, why.clone()).await;
+            suppress(self.node, self.tenant, &view.recipient.address, why.clone()).await;
         }
-        let report = self
-            .report(
-                recipient,
-                &view,
-                action,
-                (failure.status, failure.cause.diagnosis()),
-            )
-            .await?;
-        Ok(match (action, report) {
+        let report = self.report(recipient.message, &view, action, Some(failure)).await;
+        match (action, report) {
             (DeliveryAction::Delayed(_), report) => (Settlement::Deferred { next_due, why }, report.ok()),
             (_, Ok(report)) => (Settlement::Bounced { why }, Some(report)),
             (_, Err(NoReport::Pointless(reason))) => {
@@ -212,90 +160,48 @@ impl Reporter<'_> {
                 (Settlement::Held { why }, None)
             }
             (_, Err(NoReport::NotNow(reason))) => {
-                return deferred(why.and(format_args!("cannot report it: {reason}")));
+                deferred(why.and(format_args!("cannot report it: {reason}")))
             }
-        })
+        }
     }
 
     /// The report that a message has reached a recipient, whose sender wants one. It is accepted with the recipient's state.
-    ///
-    /// # Errors
-    /// When a read panicked.
-    pub async fn success(
-        &self,
-        recipient: DueRecipient,
-        action: DeliveryAction,
-        diagnosis: Option<Diagnosis<'_>>,
-    ) -> Result<Option<Accept>, ActorError> {
-        let (tenant, DueRecipient { message, number }) = (self.tenant, recipient);
-        let read = move |store: &Store| read_recipient(&store.snapshot(), tenant, message, number);
-        let report = match self.node.read(read).await? {
-            // The recipient is done, so the store will reject this.
-            Ok(None) => return Ok(None),
-            Ok(Some(view)) => {
-                let action = match self.directory.resolve(&named(&view.recipient)) {
-                    Resolution::Local(_, routes) if routes.len() > 1 => DeliveryAction::Expanded,
-                    _ => action,
-                };
-                self.report(recipient, &view, action, (SUCCESS, diagnosis))
-                    .await?
-            }
-            Err(why) => Err(NoReport::NotNow(why.to_string())),
-        };
-        Ok(report
-            .inspect_err(|why| {
-                if let NoReport::NotNow(why) = why {
-                    tracing::warn!(target: "angarium::queue", %message, why, "cannot report a delivery to the sender");
-                }
-            })
-            .ok())
+    pub(crate) async fn success(&self, recipient: DueRecipient, action: DeliveryAction) -> Option<Accept> {
+        let report = Box::pin(async {
+            let view = recipient.read(self.node, self.tenant).await?;
+            let view = view.ok_or(NoReport::Pointless("the recipient is done"))?;
+            let action = match self.directory.resolve(&original_address(&view.recipient)) {
+                Resolution::Local(_, routes) if routes.len() > 1 => DeliveryAction::Expanded,
+                _ => action,
+            };
+            self.report(recipient.message, &view, action, None).await
+        });
+        let report = report.await;
+        if let Err(NoReport::NotNow(why)) = &report {
+            tracing::warn!(target: "angarium::queue", message = %recipient.message, why, "cannot report a delivery to the sender");
+        }
+        report.ok()
     }
 
     /// A message to the sender, to be accepted with the recipient's state.
     async fn report(
         &self,
-        recipient: DueRecipient,
+        message: MessageId,
         view: &SpoolView,
         action: DeliveryAction,
-        (status, diagnosis): (EnhancedCode, Option<Diagnosis<'_>>),
-    ) -> Result<Result<Accept, NoReport>, ActorError> {
-        let (spooled, now) = (&view.message, self.node.clock.timestamp());
-        let ReversePath::Address(sender) = &spooled.reverse_path else {
-            return Ok(Err(NoReport::Pointless("the return path is <>")));
-        };
-        // With XVERP the return path of each recipient is another address of the sender.
-        let sender = match &view.recipient.route {
-            Route::Forward { return_path, .. }
-                if spooled.login.is_some()
-                    && matches!(self.directory.resolve(return_path), Resolution::Local(..)) =>
-            {
-                return_path
-            }
-            _ => sender,
-        };
-        if !action.is_wanted(view.recipient.options.notify) {
-            return Ok(Err(NoReport::Pointless("the sender wants none")));
-        }
-        if spooled.login.is_none() && !spooled.screening.is_sender_proven {
-            return Ok(Err(NoReport::Unverified));
-        }
-        let (tenant, routes) = match self.find(sender) {
-            Ok(found) => found,
-            Err(why) => return Ok(Err(why)),
-        };
-        let leaves = routes.iter().any(|(_, route)| route.remote_domain().is_some());
-        let named = named(&view.recipient);
-        let ours = if spooled.login.is_some() { sender } else { &named };
-        let (domain, keys) = match leaves {
-            true => match self.signer(ours).await {
-                Ok((domain, keys)) => (Domain::Name(domain), keys),
-                Err(why) => return Ok(Err(why)),
-            },
+        failure: Option<&Failure>,
+    ) -> Result<Accept, NoReport> {
+        let (original, now) = (&view.message, self.node.clock.timestamp());
+        let sender = self.report_address(view, action)?;
+        let (tenant, routes) = self.find(sender)?;
+        let named = original_address(&view.recipient);
+        let ours = if original.login.is_some() { sender } else { &named };
+        let (domain, keys) = match routes.iter().any(|(_, route)| route.remote_domain().is_some()) {
+            true => self.signer(ours).await?,
             false => (sender.domain().clone(), None),
         };
-        let Ok(from) = EmailAddress::new(LocalPart::postmaster(), domain) else {
-            return Ok(Err(NoReport::Pointless("the domain of the sender is too long")));
-        };
+        let from = EmailAddress::new(LocalPart::postmaster(), domain)
+            .or(Err(NoReport::Pointless("the domain of the sender is too long")))?;
         let id: MessageId = self.node.ids.id();
         let report = DeliveryReport {
             id,
@@ -303,69 +209,54 @@ impl Reporter<'_> {
             host: &self.config.server.hostname,
             from: &from,
             to: sender,
-            accepted: spooled.arrived,
-            options: &spooled.options,
+            accepted: original.arrived,
+            options: &original.options,
             recipients: &[RecipientReport {
                 address: &named,
                 options: &view.recipient.options,
                 action,
-                status,
-                diagnosis,
+                status: failure.map_or(SUCCESS, |failure| failure.status),
+                diagnosis: failure.and_then(|failure| failure.cause.diagnosis()),
                 tried: Some(now),
             }],
-            original: &self.beginning(recipient.message, view).await?,
+            original: &self.beginning(message, view).await,
             // RFC 8689 §5 advises against returning more of a message with REQUIRETLS than its header.
-            is_whole: view.blob.octets <= MAX_WHOLE_OCTETS && !spooled.options.require_tls,
+            is_whole: view.blob.octets <= MAX_WHOLE_OCTETS && !original.options.require_tls,
         };
-        let Some(text) = report.compose() else {
-            return Ok(Err(NoReport::Pointless("the sender wants none")));
+        let text = report.compose().ok_or(NOT_WANTED)?;
+        let (mut spooled, sealed) =
+            write_report(self.node, tenant, id, &text, keys.as_deref(), sender, routes).await?;
+        spooled.arrival.verdicts.push(format!("report-on={message}"));
+        spooled.options.require_tls = original.options.require_tls;
+        Ok(Accept::generated(spooled, sealed, self.actor))
+    }
+
+    /// Where a report goes, if the sender wants one and is known to be genuine.
+    fn report_address<'v>(
+        &self,
+        view: &'v SpoolView,
+        action: DeliveryAction,
+    ) -> Result<&'v EmailAddress, NoReport> {
+        let SpoolView {
+            message, recipient, ..
+        } = view;
+        let ReversePath::Address(sender) = &message.reverse_path else {
+            return Err(NoReport::Pointless("the return path is <>"));
         };
-        let signatures = match keys.map(|keys| sign(&keys, &text, now)).transpose() {
-            Ok(signatures) => signatures.unwrap_or_default(),
-            Err(why) => return Ok(Err(NoReport::NotNow(format!("cannot sign the report: {why}")))),
-        };
-        let mut writer = self.node.store.blob_writer(tenant, id.id().into());
-        if let Err(why) = writer.push(&text).await {
-            return Ok(Err(NoReport::NotNow(why.to_string())));
+        if !action.is_wanted(recipient.options.notify) {
+            return Err(NOT_WANTED);
         }
-        let sealed = writer.seal();
-        let addressee = |(address, route)| Addressee {
-            address,
-            original: sender.to_string(),
-            route,
-            options: RecipientOptions {
-                notify: Some(Notify::Never),
-                original: None,
-            },
-        };
-        let utf8 = !text.is_ascii();
-        let spooled = Spooled {
-            tenant,
-            message: id,
-            reverse_path: ReversePath::Null,
-            body: match utf8 {
-                true => BodyKind::EightBitMime,
-                false => BodyKind::SevenBit,
-            },
-            blob: sealed.blob.clone(),
-            arrival: Arrival {
-                protocol: PROTOCOL.to_owned(),
-                verdicts: vec![format!("report-on={}", recipient.message)],
-                ..Arrival::new(now)
-            },
-            priority: Priority::default(),
-            due: now,
-            options: MailOptions {
-                utf8,
-                require_tls: view.message.options.require_tls,
-                ..MailOptions::default()
-            },
-            signatures: signatures.into(),
-            screening: Default::default(),
-            recipients: routes.into_iter().map(addressee).collect(),
-        };
-        let reply = format!("250 2.0.0 Ok, accepted as {id}");
-        Ok(Ok(Accept::new(spooled, sealed, self.actor, reply)))
+        if message.login.is_none() && !message.screening.is_sender_proven {
+            return Err(NoReport::Unverified);
+        }
+        // With XVERP the return path of each recipient is another address of the sender.
+        if let Route::Forward { return_path, .. } = &recipient.route
+            && message.login.is_some()
+            && let Resolution::Local(..) = self.directory.resolve(return_path)
+        {
+            return Ok(return_path);
+        }
+        Ok(sender)
     }
 
     /// The tenant of a sender, and the addresses that get its mail.
@@ -393,62 +284,76 @@ impl Reporter<'_> {
 
     /// The domain of From in a report that leaves this server, with its keys: that of an address, or the host name if its
     /// domain is not ours any more.
-    async fn signer(&self, ours: &EmailAddress) -> Result<(DomainName, Option<Arc<DomainKeys>>), NoReport> {
+    async fn signer(&self, ours: &EmailAddress) -> Result<(Domain, Option<Arc<DomainKeys>>), NoReport> {
         let hostname = &self.config.server.hostname;
         for domain in ours.domain().name().into_iter().chain([hostname]) {
             let keys = self.directory.dkim_keys(self.node, domain).await;
             if let Some(keys) = keys.map_err(|why| NoReport::NotNow(why.to_string()))? {
-                return Ok((domain.clone(), Some(keys)));
+                return Ok((Domain::Name(domain.clone()), Some(keys)));
             }
         }
-        Ok((hostname.clone(), None))
+        Ok((Domain::Name(hostname.clone()), None))
     }
 
     /// The first chunk of a message; nothing if it cannot be read, so that the sender is told all the same.
-    async fn beginning(&self, message: MessageId, view: &SpoolView) -> Result<Bytes, ActorError> {
-        let (tenant, blob) = (self.tenant, view.blob.clone());
-        let read = move |store: &Store| store.blob_reader(tenant, &blob).chunk(0);
-        Ok(self.node.read(read).await?.unwrap_or_else(|why| {
+    async fn beginning(&self, message: MessageId, view: &SpoolView) -> Bytes {
+        let reader = self.node.store.blob_reader(self.tenant, &view.blob);
+        self.node.try_read(move |_| reader.chunk(0)).await.unwrap_or_else(|why| {
             tracing::error!(target: "angarium::queue", %message, %why, "cannot return the header of a message");
-            Bytes::new()
-        }))
+            Bytes::new() })
     }
 }
 
 /// The address to which the sender wrote. That to which an alias leads can be a secret.
-pub(crate) fn named(recipient: &SpoolRecipient) -> EmailAddress {
+pub(crate) fn original_address(recipient: &SpoolRecipient) -> EmailAddress {
     EmailAddress::parse_utf8(&recipient.original).unwrap_or_else(|_| recipient.address.clone())
 }
 
-fn sign(keys: &DomainKeys, text: &[u8], at: Timestamp) -> Result<String, KeyError> {
+/// Signs a report and writes it into the store. Returns its envelope and its data, ready for an [`Accept`].
+pub(crate) async fn write_report(
+    node: &Node,
+    tenant: TenantId,
+    id: MessageId,
+    text: &[u8],
+    keys: Option<&DomainKeys>,
+    to: &EmailAddress,
+    routes: Routes,
+) -> Result<(Spooled, SealedBlob), Problem> {
+    let now = node.clock.timestamp();
     let mut signer = MessageSigner::new();
     signer.feed(text);
-    keys.sign(signer, at)
+    let signatures = keys.map(|keys| keys.sign(signer, now)).transpose();
+    let signatures = signatures.map_err(|why| Problem::failed(format!("cannot sign the report: {why}")))?;
+    let mut writer = node.store.blob_writer(tenant, id.id().into());
+    writer.push(text).await?;
+    let sealed = writer.seal();
+    let addressee = |(address, route)| Addressee {
+        address,
+        original: to.to_string(),
+        route,
+        options: RecipientOptions {
+            notify: Some(Notify::Never),
+            original: None,
+        },
+    };
+    let mut spooled = Spooled {
+        signatures: signatures.unwrap_or_default().into(),
+        recipients: routes.into_iter().map(addressee).collect(),
+        ..Spooled::generated(tenant, id, &sealed.blob, now)
+    };
+    if !text.is_ascii() {
+        spooled.body = BodyKind::EightBitMime;
+        spooled.options.utf8 = true;
+    }
+    Ok((spooled, sealed))
 }
 
 /// Whether the sender must be told when the message is late.
-pub(super) fn awaits_notice(message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
+pub(crate) fn awaits_notice(message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
     // Senders on other servers are told only of failures.
     let is_known = message.login.is_some() && message.reverse_path != ReversePath::Null;
     let is_wanted = DeliveryAction::Delayed(Timestamp::EPOCH).is_wanted(recipient.options.notify);
     is_known && is_wanted && !recipient.warned
-}
-
-/// When a message was due first: its sender may have held it back.
-pub(super) fn first_due(options: &MailOptions, arrived: Timestamp) -> Timestamp {
-    options.hold.map_or(arrived, |hold| hold.due(arrived))
-}
-
-/// The wait after a failed attempt, more or less by a tenth: what has failed together is not tried together.
-pub(super) fn retry_wait(config: &Config, attempt: u32) -> Duration {
-    let waits = &config.queue.retry;
-    let wait = waits.get(attempt.saturating_sub(1) as usize).or(waits.last());
-    wait.map_or(Duration::ZERO, |wait| with_jitter(*wait))
-}
-
-/// Recipients that have failed together are not all tried again at the same moment.
-pub(super) fn with_jitter(wait: Duration) -> Duration {
-    wait.mul_f64(rand::random_range(0.9..1.1))
 }
 
 #[cfg(test)]

@@ -4,10 +4,13 @@
 //! recipients is lost and read again from the due index. A delivery that had finished in the meantime is not repeated: the store
 //! returns the first result.
 //!
-//! It starts delivery actors when recipients wait, up to `queue.workers` and the limit of the tenant. When the tenant has no mail to deliver and nobody reads any,
-//! it ends the branch of the tenant, which starts again with the next message or log-in.
+//! It starts delivery actors when recipients wait, up to `queue.workers` and the limit of the tenant. When the tenant has no mail
+//! to deliver and no open mailbox, it ends the branch of the tenant, which starts again with the next message or log-in.
 
-use std::{collections::HashMap, fmt::Display, sync::Arc, time::Duration};
+pub mod delivery;
+mod window;
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use config::Config;
 use directory::Directory;
@@ -18,30 +21,24 @@ use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     command::Spooled,
-    engine::StoreError,
-    read::spool::{DuePage, due_from, due_rows, due_without_index},
+    read::spool::DuePage,
     record::{
         spool::{Destination, RecipientNumber},
         tenant::Resource,
     },
-    store::Store,
 };
-use supervision::{Actor, ActorError, Address, Context, Dynamic, Inspection, Settings, Timer};
+use supervision::{Actor, ActorError, Address, Context, Dynamic, Inspection, Settings};
 use telemetry::{QUEUE_DELIVERIES_DIED, QUEUE_WINDOW_ASSIGNED, QUEUE_WINDOW_WAITING, metric::GaugeShare};
 use tokio::task::JoinSet;
 
-use crate::{
-    local_delivery::{self, CompiledScripts, LocalDelivery, RecentAccounts},
-    subject,
-    window::{ActiveWindow, DueRecipient},
+use self::{
+    delivery::{CompiledScripts, LocalDelivery, RecentAccounts},
+    window::ActiveWindow,
 };
-
-/// The due index is read at least this often, because notifications may be lost.
-const READ_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The longest wait in `queue.retry`. A recipient that is due later was held back by its sender, or deferred while the clock was
-/// wrong.
-pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
+use crate::{
+    attempt::{DueRecipient, subject},
+    schedule::{READ_INTERVAL, ReadTimer, read_due},
+};
 
 /// How long to wait after the store could not be read or written.
 const RETRY: Duration = Duration::from_secs(1);
@@ -58,7 +55,7 @@ pub enum Msg {
         /// Its number.
         worker: u32,
         /// Its address.
-        address: Address<local_delivery::Msg>,
+        address: Address<delivery::Msg>,
     },
     /// A delivery actor has finished an attempt.
     Done {
@@ -102,9 +99,9 @@ pub struct LocalQueue;
 /// Its state.
 pub struct State {
     args: Args,
-    window: ActiveWindow<Option<Arc<Spooled>>>,
+    window: ActiveWindow,
     /// The delivery actors that were started, by number, with their addresses since they are ready.
-    deliveries: HashMap<u32, Option<Address<local_delivery::Msg>>>,
+    deliveries: HashMap<u32, Option<Address<delivery::Msg>>>,
     /// The highest number of delivery actors; those with higher numbers end after their attempt.
     workers: u32,
     /// Nothing was due, now or later, when the due index was last read, and nothing has come since.
@@ -112,9 +109,7 @@ pub struct State {
     is_reading: bool,
     /// More recipients are due than the window had room for.
     has_more: bool,
-    /// When the timer sends `Read`.
-    next_read: Timestamp,
-    timer: Timer,
+    timer: ReadTimer,
     reader: JoinSet<()>,
     recent: RecentAccounts,
     scripts: CompiledScripts,
@@ -138,8 +133,7 @@ impl Actor for LocalQueue {
             is_idle: false,
             is_reading: false,
             has_more: false,
-            next_read: args.node.clock.timestamp(),
-            timer: ctx.after(Duration::ZERO, Msg::Read),
+            timer: ReadTimer::start(ctx, args.node.clock, Msg::Read),
             reader: JoinSet::new(),
             recent: RecentAccounts::default(),
             scripts: CompiledScripts::default(),
@@ -154,7 +148,7 @@ impl Actor for LocalQueue {
             Msg::Accepted(messages) => state.accepted(ctx, &messages),
             Msg::Deferred(due) => {
                 state.is_idle = false;
-                state.read_at(ctx, due);
+                state.timer.set(ctx, due, Msg::Read);
             }
             Msg::Ready { worker, address } => state.ready(worker, address),
             Msg::Done {
@@ -215,7 +209,7 @@ impl State {
         for spooled in messages {
             // Held back by its sender. If it arrived in the future, the clock was set back since, and the message is due.
             if spooled.due > now && spooled.arrival.at <= now {
-                self.read_at(ctx, spooled.due);
+                self.timer.set(ctx, spooled.due, Msg::Read);
                 continue;
             }
             for (number, addressee) in (0_u16..).zip(&spooled.recipients) {
@@ -232,7 +226,7 @@ impl State {
         self.has_more |= self.window.take_overflow();
     }
 
-    fn ready(&mut self, worker: u32, address: Address<local_delivery::Msg>) {
+    fn ready(&mut self, worker: u32, address: Address<delivery::Msg>) {
         if let Some(recipient) = self.window.ready(worker) {
             QUEUE_DELIVERIES_DIED.count(1);
             tracing::warn!(target: "angarium::queue", message = %recipient.message, worker, "a local delivery crashed");
@@ -245,7 +239,8 @@ impl State {
         self.window.done(worker, recipient);
         self.retire();
         if !is_recorded {
-            self.read_at(ctx, self.args.node.clock.timestamp() + RETRY);
+            self.timer
+                .set(ctx, self.args.node.clock.timestamp() + RETRY, Msg::Read);
         }
     }
 
@@ -255,7 +250,7 @@ impl State {
         self.deliveries.retain(|worker, delivery| {
             let is_surplus = *worker > workers && window.retire(*worker);
             if let Some(delivery) = delivery.as_ref().filter(|_| is_surplus) {
-                let _ = delivery.cast(local_delivery::Msg::Stop);
+                let _ = delivery.cast(delivery::Msg::Stop);
             }
             !is_surplus
         });
@@ -267,9 +262,9 @@ impl State {
                 continue;
             };
             let message = assignment.recipient.message;
-            let deliver = local_delivery::Msg::Deliver {
+            let deliver = delivery::Msg::Deliver {
                 recipient: assignment.recipient,
-                spooled: assignment.payload,
+                spooled: assignment.spooled,
                 crashes: assignment.crashes,
             };
             // An actor that is being restarted sends `Ready` afterwards, and the recipient is assigned again.
@@ -288,7 +283,7 @@ impl State {
             if self.deliveries.contains_key(&worker) {
                 continue;
             }
-            let args = local_delivery::Args {
+            let args = delivery::Args {
                 worker,
                 tenant: self.args.tenant,
                 node: self.args.node.clone(),
@@ -322,14 +317,15 @@ impl State {
         let (now, limit) = (node.clock.timestamp(), self.window.limit());
         while self.reader.try_join_next().is_some() {}
         self.reader.spawn(async move {
-            let page = match node
-                .read(move |store| read_due(store, tenant, &Destination::Local, now, limit))
-                .await
-            {
-                Ok(Ok(page)) => page,
-                Ok(Err(why)) => unreadable(&why, now),
-                Err(why) => unreadable(&why, now),
-            };
+            let read = node.try_read(move |store| read_due(store, tenant, &Destination::Local, now, limit));
+            let page = read.await.unwrap_or_else(|why| {
+                tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
+                DuePage {
+                    rows: Vec::new(),
+                    more: false,
+                    next: Some(now + RETRY),
+                }
+            });
             // This task ends with the actor, so the actor is there.
             let _ = me.cast(Msg::Due(page));
         });
@@ -348,59 +344,21 @@ impl State {
         }
         self.has_more |= self.window.take_overflow();
         let latest = self.args.node.clock.timestamp() + READ_INTERVAL;
-        self.read_at(ctx, page.next.unwrap_or(latest));
-    }
-
-    /// Sets the timer, unless it is set to an earlier time.
-    fn read_at(&mut self, ctx: &Context<Msg>, due: Timestamp) {
-        let now = self.args.node.clock.timestamp();
-        let due = due.min(now + READ_INTERVAL);
-        if self.next_read > now && self.next_read <= due {
-            return;
-        }
-        self.next_read = due;
-        self.timer = ctx.after(due.since(now), Msg::Read);
-    }
-}
-
-/// Reads due recipients of a queue, from the whole spool if the index is damaged. Blocks.
-pub(crate) fn read_due(
-    store: &Store,
-    tenant: TenantId,
-    queue: &Destination,
-    now: Timestamp,
-    limit: usize,
-) -> Result<DuePage, StoreError> {
-    let snapshot = store.snapshot();
-    let indexed = due_rows(&snapshot, tenant, queue, now, limit).and_then(|mut page| {
-        // Held back by the sender, or deferred while the clock was wrong: the delivery decides.
-        page.rows
-            .extend(due_from(&snapshot, tenant, queue, now + LONGEST_RETRY, limit)?);
-        Ok(page)
-    });
-    indexed.or_else(|why| {
-        tracing::error!(target: "angarium::queue", %why, "cannot read the due index; reading the whole spool instead");
-        due_without_index(&snapshot, tenant, queue, now, limit)
-    })
-}
-
-fn unreadable(why: &dyn Display, now: Timestamp) -> DuePage {
-    tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
-    DuePage {
-        rows: Vec::new(),
-        more: false,
-        next: Some(now + RETRY),
+        self.timer.set(ctx, page.next.unwrap_or(latest), Msg::Read);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use store::{engine::Engine as _, key::spool::DueKey, options::Options, record::spool::Priority};
+    use fixture::{Fixture, bad_disk::BadDisk};
+    use runtime::admin::DEFAULT_TENANT;
+    use store::{
+        engine::Engine as _, key::spool::DueKey, options::Options, record::spool::Priority, store::Store,
+    };
     use supervision::{Intensity, Restart, alone};
 
     use super::*;
-    use fixture::{Fixture, bad_disk::BadDisk};
-    use runtime::admin::DEFAULT_TENANT;
+    use crate::schedule::LONGEST_RETRY;
 
     #[tokio::test]
     async fn an_unreadable_due_index_delays_no_delivery() {
@@ -473,7 +431,7 @@ mod tests {
         let deliver = tokio::time::timeout(READ_INTERVAL, delivery.next()).await;
         assert!(matches!(
             deliver,
-            Ok(Some(local_delivery::Msg::Deliver { spooled: Some(_), .. }))
+            Ok(Some(delivery::Msg::Deliver { spooled: Some(_), .. }))
         ));
     }
 }

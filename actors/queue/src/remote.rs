@@ -5,17 +5,22 @@
 //! arrive twice.
 //!
 //! Each webhook has such a queue, too, whose name ends in `.webhook.invalid`.
+//!
+//! A `delivery` finds the route of a message (`target`) and leases a `connection` from the [`pool`]. The pool limits connections
+//! for each `site`, by the rules of `shaping`, and the mail of new source addresses (`warm_up`).
 
 mod connection;
 mod delivery;
-mod maildir;
 pub mod pool;
 mod shaping;
+mod site;
 pub(crate) mod target;
+mod warm_up;
+
+pub use target::RouteFacts;
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
-    fmt::Display,
     mem,
     pin::pin,
     sync::{Arc, Mutex, PoisonError},
@@ -47,10 +52,13 @@ use telemetry::QUEUE_DELIVERIES_DIED;
 use tokio::{task::JoinSet, time::Instant};
 
 use self::{
-    delivery::{Delivered, Delivery},
+    delivery::{Delivery, DeliverySummary},
     pool::ConnectionPool,
 };
-use crate::{local::read_due, subject};
+use crate::{
+    attempt::{Crashes, subject},
+    schedule::read_due,
+};
 
 /// Recipients that are read at once.
 const WINDOW: usize = 500;
@@ -73,7 +81,7 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 /// Messages to the queue of a domain.
 #[derive(RactorMessage)]
 pub enum Msg {
-    /// This may be due; without it, everything. May be lost.
+    /// Recipients from this position on may be due; `None` stands for all. May be lost.
     Wake(Option<DueCursor>),
     /// Sent by its timer: the queue can be reached.
     Start,
@@ -81,13 +89,14 @@ pub enum Msg {
     Due(DueMessages),
     /// A delivery has a connection, so that the next can wait for one.
     Connected,
-    /// A delivery of these messages has ended.
-    Ended(Vec<MessageId>, Box<DeliveryEnd>),
+    /// A delivery of these messages has ended, or has panicked before its first attempt.
+    Ended(Vec<MessageId>, Box<Result<DeliverySummary, String>>),
     /// Sent by its timer: end, if nothing was due meanwhile.
     End,
 }
 
 /// What is due.
+#[derive(Default)]
 pub struct DueMessages {
     messages: Vec<MessageId>,
     has_more: bool,
@@ -97,11 +106,23 @@ pub struct DueMessages {
     pause: Option<Pause>,
 }
 
-/// How a delivery has ended: the reason if it could not read the messages.
-pub struct DeliveryEnd(Result<Delivered, String>);
+/// For each queue that is being started, where in the due index it begins to read. Clones share them.
+///
+/// Reading from the beginning is slow: the index has a tombstone there for each delivered recipient.
+#[derive(Clone, Default)]
+pub struct StartCursors(Arc<Mutex<HashMap<DomainName, DueCursor>>>);
 
-/// What queues read first that are being started, by domain.
-pub type Starts = Arc<Mutex<HashMap<DomainName, DueCursor>>>;
+impl StartCursors {
+    pub(crate) fn add(&self, domain: &DomainName, due: DueCursor) {
+        let mut cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cursors.entry(domain.clone()).or_default().merge(due);
+    }
+
+    fn take(&self, domain: &DomainName) -> Option<DueCursor> {
+        let mut cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cursors.remove(domain)
+    }
+}
 
 /// Arguments of the queue of a domain.
 #[derive(Clone)]
@@ -110,8 +131,8 @@ pub struct Args {
     pub tenant: TenantId,
     /// The domain.
     pub domain: String,
-    /// What it reads first; without an entry everything.
-    pub starts: Starts,
+    /// Where it begins to read the due index; without an entry, at the beginning.
+    pub starts: StartCursors,
     /// Store, clock, ids and threads.
     pub node: Node,
     /// Finds the senders of mail that is returned.
@@ -127,13 +148,15 @@ pub struct RemoteQueue;
 pub struct State {
     args: Args,
     domain: DomainName,
+    /// Its path in the supervision tree, for the history of messages.
+    path: Arc<str>,
     /// Due messages for which there is no delivery yet.
     waiting: VecDeque<MessageId>,
     /// Messages that are being delivered.
     active: HashSet<MessageId>,
-    /// Those of them that have got another event for this webhook meanwhile, perhaps.
+    /// For a webhook: active messages that were found due again, so they may have another event.
     again: HashSet<MessageId>,
-    /// Whether a delivery waits for a connection. One does that for all, so that the queues of a site have their turn.
+    /// Whether a delivery waits for a connection. Only one does, so that the queues of a site take turns.
     is_connecting: bool,
     pause: Option<Pause>,
     /// The domain was paused by a delivery: senders of late messages must be told.
@@ -159,9 +182,12 @@ impl Actor for RemoteQueue {
 
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
         let domain = DomainName::parse(args.domain.as_bytes()).map_err(ActorError::because)?;
+        let mut path = ctx.path();
+        path.truncate(path.floor_char_boundary(MAX_ACTOR_OCTETS));
         Ok(State {
             args,
             domain,
+            path: path.into(),
             waiting: VecDeque::new(),
             active: HashSet::new(),
             again: HashSet::new(),
@@ -182,24 +208,12 @@ impl Actor for RemoteQueue {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
-            Msg::Wake(due) => {
-                state.has_more = true;
-                state.rest.merge(due.unwrap_or_else(|| state.everything()));
-            }
-            // Not earlier: the scheduler adds to it until the queue can be reached.
-            Msg::Start => {
-                state.has_more = true;
-                let start = state
-                    .args
-                    .starts
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .remove(&state.domain);
-                state.rest.merge(start.unwrap_or_else(|| state.everything()));
-            }
+            Msg::Wake(due) => state.wake(due),
+            // Not in `pre_start`: the scheduler adds to the cursor until the queue can be reached.
+            Msg::Start => state.wake(state.args.starts.take(&state.domain)),
             Msg::Due(due) => state.add(due),
             Msg::Connected => state.is_connecting = false,
-            Msg::Ended(messages, end) => state.ended(ctx, &messages, end.0),
+            Msg::Ended(messages, end) => state.ended(ctx, &messages, *end),
             Msg::End if state.is_idle() => {
                 ctx.passivate();
                 return Ok(());
@@ -249,6 +263,11 @@ impl State {
         DueCursor::new(self.args.tenant, partition, &destination, Timestamp::EPOCH)
     }
 
+    fn wake(&mut self, due: Option<DueCursor>) {
+        self.has_more = true;
+        self.rest.merge(due.unwrap_or_else(|| self.everything()));
+    }
+
     fn add(&mut self, due: DueMessages) {
         self.is_reading = false;
         self.pause = due.pause;
@@ -263,32 +282,32 @@ impl State {
         self.waiting.extend(new);
     }
 
-    fn ended(&mut self, ctx: &Context<Msg>, messages: &[MessageId], end: Result<Delivered, String>) {
+    fn ended(&mut self, ctx: &Context<Msg>, messages: &[MessageId], end: Result<DeliverySummary, String>) {
         for message in messages {
             self.active.remove(message);
         }
         // Each message is read, and the first may be the cause.
-        let delivered = end.unwrap_or_else(|why| Delivered {
+        let summary = end.unwrap_or_else(|why| DeliverySummary {
             crash: messages.first().map(|first| (*first, why)),
             again: messages.iter().skip(1).copied().collect(),
-            ..Delivered::default()
+            ..DeliverySummary::default()
         });
-        if !delivered.has_connected {
+        if !summary.has_connected {
             self.is_connecting = false;
         }
-        if delivered.is_paused || delivered.is_crowded {
+        if summary.is_paused || summary.is_crowded {
             self.waiting.clear();
-            (self.has_late, self.has_more) = (delivered.is_paused, delivered.is_paused);
+            (self.has_late, self.has_more) = (summary.is_paused, summary.is_paused);
             self.rest.merge(self.everything());
             return;
         }
-        if delivered.is_unsettled {
+        if summary.is_unsettled {
             self.retry = Some(ctx.after(RETRY_INTERVAL, Msg::Wake(None)));
         }
-        for message in delivered.again.into_iter().rev() {
+        for message in summary.again.into_iter().rev() {
             self.waiting.push_front(message);
         }
-        if let Some((message, why)) = delivered.crash {
+        if let Some((message, why)) = summary.crash {
             QUEUE_DELIVERIES_DIED.count(1);
             ctx.task_crashed(why, subject(message));
             // Behind the others, so that it does not delay them.
@@ -321,39 +340,32 @@ impl State {
 
     fn deliver(&mut self, ctx: &Context<Msg>) {
         let config = ctx.settings().shared_of::<Config>();
-        let mut actor = ctx.path();
-        actor.truncate(actor.floor_char_boundary(MAX_ACTOR_OCTETS));
-        // The others are for more connections, if the site takes them.
+        // A quarter at a time, so that further deliveries can use more connections.
         let most = if self.is_webhook() { 1 } else { MAX_MESSAGES };
         let count = self.waiting.len().div_ceil(4).min(most);
         let messages: Vec<_> = self.waiting.drain(..count).collect();
         self.active.extend(&messages);
         self.is_connecting = !self.is_webhook() || self.active.len() >= MAX_REQUESTS;
-        let waiting: Vec<_> = messages
-            .iter()
-            .map(|id| (*id, ctx.crashes(subject(*id))))
-            .collect();
-        let crashed = waiting.iter().filter(|(_, crashes)| *crashes > 0);
-        let last_crashes = crashed.filter_map(|(id, _)| Some((*id, ctx.last_crash(subject(*id))?)));
+        let crashes = messages.iter().map(|id| (*id, Crashes::of(ctx, *id)));
         let delivery = Delivery {
-            last_crashes: last_crashes.collect(),
+            crashes: crashes.filter(|(_, crashes)| crashes.count > 0).collect(),
             node: self.args.node.clone(),
             directory: self.args.directory.clone(),
             pool: self.args.pool.clone(),
             config,
             tenant: self.args.tenant,
             domain: self.domain.clone(),
-            actor,
+            actor: Arc::clone(&self.path),
             pause: self.pause.clone(),
         };
         let queue = ctx.address();
         self.tasks.spawn(async move {
-            let end = match catching(pin!(delivery.run(waiting, &queue))).await {
-                Ok(Ok(delivered)) => Ok(delivered),
+            let end = match catching(pin!(delivery.run(messages.clone(), &queue))).await {
+                Ok(Ok(summary)) => Ok(summary),
                 Ok(Err(ActorError(why))) | Err(why) => Err(why),
             };
             // This task ends with the actor, so the actor is there.
-            let _ = queue.cast(Msg::Ended(messages, Box::new(DeliveryEnd(end))));
+            let _ = queue.cast(Msg::Ended(messages, Box::new(end)));
         });
     }
 
@@ -368,29 +380,18 @@ impl State {
         let (now, queue, rest) = (node.clock.timestamp(), ctx.address(), mem::take(&mut self.rest));
         self.tasks.spawn(async move {
             let read = move |store: &Store| read_mail(store, tenant, domain, rest, now, late);
-            let due = match node.read(read).await {
-                Ok(Ok(due)) => due,
-                Ok(Err(why)) => unreadable(&why),
-                Err(why) => unreadable(&why),
-            };
+            let due = node.try_read(read).await.unwrap_or_else(|why| {
+                tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
+                // The queue ends, and the scheduler starts it again.
+                DueMessages::default()
+            });
             // This task ends with the actor, so the actor is there.
             let _ = queue.cast(Msg::Due(due));
         });
     }
 }
 
-/// The queue ends then, and is started again later.
-fn unreadable(why: &dyn Display) -> DueMessages {
-    tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
-    DueMessages {
-        messages: Vec::new(),
-        has_more: false,
-        rest: DueCursor::default(),
-        pause: None,
-    }
-}
-
-/// Reads which messages are due; if the domain is paused, only those that were accepted so long ago, or none.
+/// Reads which messages are due; if the domain is paused, only those older than `late`.
 fn read_mail(
     store: &Store,
     tenant: TenantId,
@@ -411,9 +412,8 @@ fn read_mail(
                     due_messages(&view, tenant, &queue, now, is_late, MAX_LATE)?
                 }
             },
-            has_more: false,
-            rest: DueCursor::default(),
             pause: Some(pause),
+            ..DueMessages::default()
         });
     }
     let is_unread = rest.is_unread();
@@ -433,4 +433,4 @@ fn read_mail(
 }
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;

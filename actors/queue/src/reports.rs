@@ -1,5 +1,5 @@
-//! A reporter: keeps counts about other domains, and sends each domain that asks for it a report about the day before. There is
-//! one for [`tls`] and one for [`dmarc`].
+//! Keeps counts about other domains, and sends each domain that asks for it a report about the day before. There is one
+//! reporter for [`tls`] and one for [`dmarc`].
 //!
 //! Supervised by `/` (permanent). If it dies, the counts of the last minutes are lost. A report may be sent again then, with the same
 //! id.
@@ -12,31 +12,32 @@ use std::{marker::PhantomData, sync::Arc, time::Duration};
 
 use config::{Config, HttpsUrl};
 use directory::{Directory, Resolution, dkim_keys::DomainKeys};
-use dkim::MessageSigner;
 use message::{
     DomainName,
-    address::{Domain, EmailAddress, LocalPart, ReversePath},
-    envelope::{BodyKind, MailOptions, Notify, RecipientOptions},
-    id::MessageId,
+    address::{Domain, EmailAddress, LocalPart},
     report::{ReportMail, ReportTopic},
     time::Timestamp,
 };
-use outbound::{Connector, TlsReport as DailyReport};
+use operations::Problem;
+use outbound::{Connector, DailyReport};
 use ractor_cluster_derive::RactorMessage;
 use runtime::{admin::DEFAULT_TENANT, node::Node};
 use store::{
-    command::{Accept, Addressee, Command, Save, Spooled},
+    command::{Accept, Command},
     key::{SYSTEM_TENANT, Table},
-    read::outbound::{all_saved, saved},
+    read::outbound::all_saved,
     record::{
         Record,
-        spool::{Arrival, Priority, Route},
+        spool::{Priority, Route},
     },
     store::Store,
 };
 use supervision::{Actor, ActorError, Context, Timer};
 
-use crate::remote::{pool::ConnectionPool, target::WITHOUT_TLS};
+use crate::{
+    bounce::write_report,
+    remote::{pool::ConnectionPool, target::WITHOUT_TLS},
+};
 
 /// How often counts are saved, and reports are sent that are due.
 const INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -46,8 +47,6 @@ const DAY: u64 = 24 * 60 * 60;
 const SPREAD: u64 = 4 * 60 * 60;
 /// Reports that are sent in one interval.
 const MAX_REPORTS: usize = 100;
-/// The protocol in the history of a report.
-const PROTOCOL: &str = "local";
 
 /// What differs between the reports about TLS and DMARC.
 pub trait ReportKind: Clone + Send + Sync + 'static {
@@ -64,8 +63,8 @@ pub trait ReportKind: Clone + Send + Sync + 'static {
 
     /// Takes the new counts of domains that want reports.
     fn take(&self, pool: &ConnectionPool) -> impl Future<Output = Vec<(String, Self::Counts)>> + Send;
-    /// Adds new counts.
-    fn add(counts: &mut Self::Counts, new: Self::Counts);
+    /// Adds new counts of a domain.
+    fn add(domain: &str, counts: &mut Self::Counts, new: Self::Counts);
     /// Where a report is to be sent now.
     fn addresses(
         config: &Config,
@@ -132,61 +131,48 @@ fn counts_name(day: u64, domain: &str) -> String {
 }
 
 impl<K: ReportKind> Args<K> {
-    async fn work(&self, config: &Config, actor: &str) -> Result<(), String> {
+    async fn work(&self, config: &Config, actor: &str) -> Result<(), Problem> {
         let now = self.node.clock.timestamp();
         self.save(now.as_secs() / DAY).await?;
         let read = |store: &Store| all_saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, None, MAX_REPORTS);
-        let saved = self.node.read(read).await.map_err(|why| why.to_string())?;
-        for (name, counts) in saved.map_err(|why| why.to_string())?.rows {
+        for (name, counts) in self.node.try_read(read).await?.rows {
             let (day, domain) = name.split_once(' ').unwrap_or_default();
             let begin = day.parse().unwrap_or(0) * DAY;
             let delay = u64::from(crc32fast::hash(domain.as_bytes())) % SPREAD;
             if now < Timestamp::from_secs(begin + DAY + delay) {
                 continue;
             }
-            let connector = self.pool.connector(config).map_err(|why| why.to_string())?;
-            if let Err(why) = self
-                .report(config, &connector, actor, begin, domain, &counts)
-                .await
-            {
-                tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, why, "report not sent");
+            let connector = self.pool.connector(config)?;
+            let reported = self.report(config, &connector, actor, begin, domain, &counts);
+            if let Err(why) = reported.await {
+                tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, %why, "report not sent");
             }
-            self.propose(Save::delete(&K::TABLE, SYSTEM_TENANT, &name))
-                .await?;
+            self.node.save(K::TABLE, SYSTEM_TENANT, &name, None).await?;
         }
         Ok(())
     }
 
-    async fn propose(&self, save: Save) -> Result<(), String> {
-        let answer = self.node.propose(Command::Save(save)).await;
-        answer.map(drop).map_err(|why| why.to_string())
-    }
-
     /// Adds new counts of domains that want reports to those of the day.
-    async fn save(&self, day: u64) -> Result<(), String> {
+    async fn save(&self, day: u64) -> Result<(), Problem> {
         let mut begun = 0;
         for (domain, new) in self.kind.take(&self.pool).await {
             let name = counts_name(day, domain.as_str());
-            let read = {
-                let name = name.clone();
-                move |store: &Store| saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, &name)
-            };
-            let counts = self.node.read(read).await.map_err(|why| why.to_string())?;
-            let counts = counts.map_err(|why| why.to_string())?;
+            let counts = self.node.read_saved(K::TABLE, SYSTEM_TENANT, &name).await?;
             begun += usize::from(counts.is_none());
             if counts.is_none() && begun > K::MAX_NEW {
                 tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, "too many reports: counts dropped");
                 continue;
             }
             let mut counts = counts.unwrap_or_default();
-            K::add(&mut counts, new);
-            let save = Save::new(&K::TABLE, SYSTEM_TENANT, &name, &counts);
-            self.propose(save.map_err(|why| why.to_string())?).await?;
+            K::add(&domain, &mut counts, new);
+            self.node
+                .save(K::TABLE, SYSTEM_TENANT, &name, Some(&counts))
+                .await?;
         }
         Ok(())
     }
 
-    /// Sends a report to all addresses that the domain has published.
+    /// Sends a report to all addresses that the domain has published, even if one fails. Returns the first error.
     async fn report(
         &self,
         config: &Config,
@@ -195,14 +181,9 @@ impl<K: ReportKind> Args<K> {
         begin: u64,
         domain: &str,
         counts: &K::Counts,
-    ) -> Result<(), String> {
+    ) -> Result<(), Problem> {
         let host = &config.server.hostname;
-        let (from, keys) = self
-            .sender(host)
-            .await
-            .ok_or("no domain above the host name has DKIM keys")?;
-        let from = EmailAddress::new(LocalPart::postmaster(), Domain::Name(from));
-        let from = from.map_err(|why| why.to_string())?;
+        let (from, keys) = self.sender(host).await?;
         let report = DailyReport {
             domain,
             submitter: host,
@@ -211,13 +192,14 @@ impl<K: ReportKind> Args<K> {
             end: Timestamp::from_secs(begin + DAY - 1),
         };
         let (file_name, file) = K::file(&report, counts);
-        for address in K::addresses(config, connector, domain).await? {
-            match address {
+        let addresses = K::addresses(config, connector, domain).await;
+        let mut result = Ok(());
+        for address in addresses.map_err(Problem::failed)? {
+            let sent = match address {
                 ReportAddress::Mail(to) => {
-                    let id: MessageId = self.node.ids.id();
                     let mail = ReportMail {
                         topic: K::TOPIC,
-                        id,
+                        id: self.node.ids.id(),
                         at: self.node.clock.timestamp(),
                         host,
                         from: &from,
@@ -227,37 +209,37 @@ impl<K: ReportKind> Args<K> {
                         file_name: &file_name,
                         file: &file,
                     };
-                    self.send(actor, id, (&from, &keys), &to, &mail.compose()).await?;
+                    self.send(actor, &mail, &keys).await
                 }
-                ReportAddress::Web(url) => connector.upload_report(&url, file.clone()).await?,
-            }
+                ReportAddress::Web(url) => connector
+                    .upload_report(&url, file.clone())
+                    .await
+                    .map_err(Problem::failed),
+            };
+            result = result.and(sent);
         }
-        Ok(())
+        result
     }
 
-    /// The domain of this server that signs reports: the host name, or the next one above it.
-    async fn sender(&self, host: &DomainName) -> Option<(DomainName, Arc<DomainKeys>)> {
+    /// The author of reports and its DKIM keys: the postmaster of the host name, or of the next domain above it.
+    async fn sender(&self, host: &DomainName) -> Result<(EmailAddress, Arc<DomainKeys>), Problem> {
         let mut name = host.as_str();
         loop {
             if let Ok(domain) = name.parse()
                 && let Ok(Some(keys)) = self.directory.dkim_keys(&self.node, &domain).await
             {
-                return Some((domain, keys));
+                let from = EmailAddress::new(LocalPart::postmaster(), Domain::Name(domain))?;
+                return Ok((from, keys));
             }
-            (_, name) = name.split_once('.')?;
+            (_, name) = name
+                .split_once('.')
+                .ok_or_else(|| Problem::failed("no domain above the host name has DKIM keys"))?;
         }
     }
 
     /// Signs a message and puts it into the queue.
-    async fn send(
-        &self,
-        actor: &str,
-        id: MessageId,
-        (from, keys): (&EmailAddress, &DomainKeys),
-        to: &EmailAddress,
-        text: &[u8],
-    ) -> Result<(), String> {
-        let now = self.node.clock.timestamp();
+    async fn send(&self, actor: &str, mail: &ReportMail<'_>, keys: &DomainKeys) -> Result<(), Problem> {
+        let ReportMail { id, from, to, .. } = *mail;
         let (tenant, routes) = match (self.directory.resolve(to), to.domain()) {
             (Resolution::Local(tenant, routes), _) => (tenant, routes),
             (Resolution::Foreign | Resolution::Relay, Domain::Name(domain)) => {
@@ -267,56 +249,22 @@ impl<K: ReportKind> Args<K> {
                 };
                 (tenant, vec![(to.clone(), Route::Remote(domain.clone()))])
             }
-            _ => return Err(format!("{to} receives no mail")),
+            _ => return Err(Problem::failed(format!("{to} receives no mail"))),
         };
-        let mut signer = MessageSigner::new();
-        signer.feed(text);
-        let signatures = keys.sign(signer, now).map_err(|why| why.to_string())?;
-        if signatures.is_empty() {
-            return Err(format!("there is no DKIM key for {from}"));
+        let (mut spooled, sealed) =
+            write_report(&self.node, tenant, id, &mail.compose(), Some(keys), to, routes).await?;
+        if spooled.signatures.is_empty() {
+            self.node.store.discard_blob(tenant, &sealed.blob);
+            return Err(Problem::failed(format!("there is no DKIM key for {from}")));
         }
-        let mut writer = self.node.store.blob_writer(tenant, id.id().into());
-        writer.push(text).await.map_err(|why| why.to_string())?;
-        let sealed = writer.seal();
-        let addressee = |(address, route)| Addressee {
-            address,
-            original: to.to_string(),
-            route,
-            options: RecipientOptions {
-                notify: Some(Notify::Never),
-                original: None,
-            },
-        };
         // A report about TLS must arrive even if TLS fails.
-        let fields = if K::TOPIC == ReportTopic::Tls {
-            WITHOUT_TLS
-        } else {
-            ""
-        };
-        let spooled = Spooled {
-            tenant,
-            message: id,
-            reverse_path: ReversePath::Null,
-            body: BodyKind::SevenBit,
-            blob: sealed.blob.clone(),
-            arrival: Arrival {
-                protocol: PROTOCOL.to_owned(),
-                ..Arrival::new(now)
-            },
-            priority: Priority::Low,
-            due: now,
-            options: MailOptions::default(),
-            screening: Default::default(),
-            signatures: format!("{fields}{signatures}").into(),
-            recipients: routes.into_iter().map(addressee).collect(),
-        };
-        let reply = format!("250 2.0.0 Ok, accepted as {id}");
-        let accept = Command::Accept(Accept::new(spooled, sealed, actor, reply));
-        self.node
-            .propose(accept)
-            .await
-            .map(drop)
-            .map_err(|why| why.to_string())
+        if K::TOPIC == ReportTopic::Tls {
+            spooled.signatures = [WITHOUT_TLS.as_bytes(), &spooled.signatures].concat().into();
+        }
+        spooled.priority = Priority::Low;
+        let accept = Accept::generated(spooled, sealed, actor);
+        self.node.propose(Command::Accept(accept)).await?;
+        Ok(())
     }
 }
 

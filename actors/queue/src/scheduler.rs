@@ -5,9 +5,8 @@
 
 use std::{
     collections::HashMap,
-    fmt::Display,
     sync::{
-        Arc, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, Instant},
@@ -23,12 +22,12 @@ use store::{
     record::{spool::Destination, webhook::webhook_of},
     store::Store,
 };
-use supervision::{Actor, ActorError, Context, Dynamic, Inspection, Timer};
+use supervision::{Actor, ActorError, Context, Dynamic, Inspection};
 use tokio::task::JoinSet;
 
 use crate::{
-    local::read_due,
-    remote::{self, RemoteQueue, Starts},
+    remote::{self, RemoteQueue, StartCursors},
+    schedule::{READ_INTERVAL, ReadTimer, read_due},
 };
 
 /// Queues of domains that run at once.
@@ -37,16 +36,13 @@ pub const MAX_QUEUES: usize = 256;
 /// Paused domains that are remembered. New mail for others starts a queue that finds the pause and ends.
 const MAX_PAUSES: usize = 16_384;
 
-/// The due index is read at least this often.
-const READ_INTERVAL: Duration = Duration::from_secs(30);
-
 /// With more running queues than this, some may have given up because too many waited for the same servers.
 const MANY_QUEUES: usize = 64;
 
 /// The wait before domains are looked for again whose queues had no room.
 const CROWDED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Reading takes at most one part in so many of the time, however many domains have mail.
+/// After a read, the scheduler waits this many times as long as the read took: with many domains it uses 5 % of a thread.
 const READ_SHARE: u32 = 20;
 
 /// Messages to the scheduler.
@@ -65,6 +61,7 @@ pub enum Msg {
 }
 
 /// Domains with due mail.
+#[derive(Default)]
 pub struct DueDomains {
     due: Vec<DomainPlace>,
     paused: Vec<(DomainName, Timestamp)>,
@@ -86,8 +83,8 @@ pub struct Args {
     pub node: Node,
     /// The queues of domains.
     pub queues: Dynamic<RemoteQueue>,
-    /// What they read first.
-    pub starts: Starts,
+    /// Where in the due index they begin to read.
+    pub starts: StartCursors,
     /// Set while there is mail for other servers, due now or later: the branch of the tenant must run.
     pub has_mail: Arc<AtomicBool>,
 }
@@ -107,11 +104,9 @@ pub struct State {
     is_reading: bool,
     /// Notifications have come since the due index was read.
     is_notified: bool,
-    /// When the timer sends `Read`.
-    next_read: Timestamp,
-    /// Not before, unless notifications were lost.
+    /// The due index is not read before this time, unless notifications were lost.
     rest_until: Timestamp,
-    timer: Timer,
+    timer: ReadTimer,
     reader: JoinSet<()>,
 }
 
@@ -127,14 +122,13 @@ impl Actor for Scheduler {
         let now = args.node.clock.timestamp();
         Ok(State {
             partition: Partition::of_message(args.node.ids.id()),
+            timer: ReadTimer::start(ctx, args.node.clock, Msg::Read),
             args,
             last: None,
             pauses: HashMap::new(),
             is_reading: false,
             is_notified: false,
-            next_read: now,
             rest_until: now,
-            timer: ctx.after(Duration::ZERO, Msg::Read),
             reader: JoinSet::new(),
         })
     }
@@ -192,9 +186,7 @@ impl State {
         }
         let has_room = self.args.queues.count() < MAX_QUEUES;
         if has_room {
-            let mut starts = self.args.starts.lock().unwrap_or_else(PoisonError::into_inner);
-            starts.entry(domain.clone()).or_default().merge(due.clone());
-            drop(starts);
+            self.args.starts.add(domain, due.clone());
             queue.start();
             // It may have started and read the entry before this was added.
             let _ = queue.cast(remote::Msg::Wake(Some(due)));
@@ -217,11 +209,13 @@ impl State {
         while self.reader.try_join_next().is_some() {}
         self.reader.spawn(async move {
             let read = move |store: &Store| due_domains(store, tenant, last, now);
-            let found = match node.read(read).await {
-                Ok(Ok(found)) => found,
-                Ok(Err(why)) => unreadable(&why),
-                Err(why) => unreadable(&why),
-            };
+            let found = node.try_read(read).await.unwrap_or_else(|why| {
+                tracing::error!(target: "angarium::queue", %why, "cannot read which domains have mail");
+                DueDomains {
+                    has_any: true,
+                    ..DueDomains::default()
+                }
+            });
             // This task ends with the actor, so the actor is there.
             let _ = me.cast(Msg::Found(found));
         });
@@ -268,27 +262,8 @@ impl State {
         self.read_at(ctx, self.args.node.clock.timestamp() + wait);
     }
 
-    /// Sets the timer, unless it is set to an earlier time.
     fn read_at(&mut self, ctx: &Context<Msg>, due: Timestamp) {
-        let now = self.args.node.clock.timestamp();
-        let due = due.max(self.rest_until).min(now + READ_INTERVAL);
-        if self.next_read > now && self.next_read <= due {
-            return;
-        }
-        self.next_read = due;
-        self.timer = ctx.after(due.since(now), Msg::Read);
-    }
-}
-
-fn unreadable(why: &dyn Display) -> DueDomains {
-    tracing::error!(target: "angarium::queue", %why, "cannot read which domains have mail");
-    DueDomains {
-        due: Vec::new(),
-        paused: Vec::new(),
-        next: None,
-        has_any: true,
-        has_more: false,
-        took: Duration::ZERO,
+        self.timer.set(ctx, due.max(self.rest_until), Msg::Read);
     }
 }
 

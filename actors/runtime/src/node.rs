@@ -1,12 +1,16 @@
 //! What every part of a running server needs: the store, the clock, ids, and threads for work that blocks.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use config::Config;
-use message::id::{AccountId, CommandId};
+use message::id::{AccountId, CommandId, TenantId};
+use operations::Problem;
 use store::{
-    command::{Command, Proposal},
-    propose::Answer,
+    command::{Command, Proposal, Save},
+    key::Table,
+    propose::{Answer, ProposeError},
+    read::outbound::saved,
+    record::Record,
     store::Store,
 };
 use supervision::ActorError;
@@ -17,6 +21,9 @@ use crate::{
 
 /// Threads of the pool that work for one account at the same time. The others stay free, however many connections it has.
 const THREADS_PER_ACCOUNT: usize = 2;
+
+/// The wait before a command is proposed again that an overloaded store has refused.
+pub const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
 
 /// The shared parts of this process. Copies share everything.
 #[derive(Clone)]
@@ -93,6 +100,51 @@ impl Node {
         self.reads.drive(self.account_threads.of(account), work)
     }
 
+    /// Like [`Self::read`], for a caller that treats a panic like any other failed read.
+    ///
+    /// # Errors
+    /// When `read` failed or panicked.
+    pub async fn try_read<T: Send + 'static, E: Into<Problem> + Send + 'static>(
+        &self,
+        read: impl FnOnce(&Store) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, Problem> {
+        self.read(read).await?.map_err(Into::into)
+    }
+
+    /// Reads a record of a table by its name.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub async fn read_saved<R: Record + Send + Sync + 'static>(
+        &self,
+        table: Table<String, R>,
+        tenant: TenantId,
+        name: &str,
+    ) -> Result<Option<R>, Problem> {
+        let name = name.to_owned();
+        self.try_read(move |store| saved(&store.snapshot(), &table, tenant, &name))
+            .await
+    }
+
+    /// Writes a record of a table, or deletes it with `None`. Returns when that is durable.
+    ///
+    /// # Errors
+    /// When the record is too large, or the store refuses it.
+    pub async fn save<R: Record>(
+        &self,
+        table: Table<String, R>,
+        tenant: TenantId,
+        name: &str,
+        record: Option<&R>,
+    ) -> Result<(), Problem> {
+        let save = match record {
+            Some(record) => Save::new(&table, tenant, name, record)?,
+            None => Save::delete(&table, tenant, name),
+        };
+        self.propose(Command::Save(save)).await?;
+        Ok(())
+    }
+
     /// Changes the store. Returns when the change is durable.
     ///
     /// # Errors
@@ -102,12 +154,23 @@ impl Node {
         let proposal = Proposal::new(id, self.clock.timestamp(), command);
         self.store.propose(proposal).await
     }
+
+    /// Like [`Self::propose`], but waits while the store is overloaded: for work that no client would repeat.
+    ///
+    /// # Errors
+    /// Why the store rejected the command.
+    pub async fn propose_until_taken(&self, command: Command) -> Result<(), ProposeError> {
+        loop {
+            match self.propose(command.clone()).await {
+                Err(ProposeError::Overloaded) => tokio::time::sleep(OVERLOAD_PAUSE).await,
+                answer => return answer.map(drop),
+            }
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tokio::{sync::RwLock, time::timeout};
 
     use super::*;

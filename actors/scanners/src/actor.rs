@@ -1,10 +1,8 @@
-//! ScannerClient: runs the scans of one scanner, each as a task with a connection of its own.
+//! The actor of a scanner: runs each scan as a task with a connection of its own, limits the connections, and has the circuit breaker.
+//! At most one scan waits for each SMTP session.
 //!
-//! Owner:    /scanners (permanent, one for each configured scanner)
-//! Accepts:  Msg::Scan
-//! Owns:     the tasks, the limit of connections, the circuit breaker
-//! On death: its scans fail, and their messages are treated as on_failure says; the breaker is closed again
-//! Limits:   config.scanners.<name>; at most one waiting scan for each SMTP session
+//! Supervised by `/scanners` (permanent). If it dies, its scans fail, their messages are treated as `on_failure` says, and the breaker
+//! is closed again.
 
 use std::{
     pin::pin,

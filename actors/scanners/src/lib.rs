@@ -1,7 +1,7 @@
 //! Other programs that check a message before it is accepted: rspamd, SpamAssassin, ClamAV and milters.
 //!
 //! An SMTP session gives the complete message to the [`ScannerChain`] of its listener. Each scanner has an actor, which limits
-//! its connections and stops asking it while it fails.
+//! its connections and stops asking it while it fails. The protocols are in `milter` and `requests`; both read a [`ScanContent`].
 
 mod actor;
 mod breaker;

@@ -20,11 +20,8 @@ use operations::{
     protocol::{End, Frame, JsonAnswer, Request},
 };
 use queue::{
-    changes::*,
-    domains::QueueDomains,
-    operations::*,
+    admin::{changes::*, domains::QueueDomains, messages::*, trace::Trace, trail},
     reports::received::DmarcReports,
-    trace::Trace,
     webhooks::{attempts::*, operations::*},
 };
 use runtime::{
@@ -186,8 +183,8 @@ pub static OPERATIONS: &[Registered] = &[
     of::<TraceManageSieve>(),
     of::<TracePop3>(),
     of::<TraceSmtp>(),
-    of::<queue::trail::Find>().get("/messages", TrailsRead, Level::Domain),
-    of::<queue::trail::Trail>().get("/messages/{message}/trail", TrailsRead, Level::Domain),
+    of::<trail::Find>().get("/messages", TrailsRead, Level::Domain),
+    of::<trail::Trail>().get("/messages/{message}/trail", TrailsRead, Level::Domain),
     of::<WhatIf>(),
     // Webhooks
     of::<WebhookAdd>().post("/webhooks", WebhooksWrite, Level::Tenant),

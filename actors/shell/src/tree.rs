@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use operations::{Problem, Server, Spec};
-use queue::{domains::idle_queues, remote::RemoteQueue};
+use queue::{admin::domains::idle_queues, remote::RemoteQueue};
 use runtime::{
     admin::{AdminContext, Arg, Call, Operation},
     inspect::{ActorPath, ActorRow, nothing_at},

@@ -8,7 +8,7 @@ use config::Protocol;
 use directory::{Directory, DirectorySnapshot, Resolution};
 use message::address::{EmailAddress, ReversePath};
 use operations::{Exit, Problem, Server, Spec};
-use queue::remote::pool::ConnectionPool;
+use queue::remote::{RouteFacts, pool::ConnectionPool};
 use runtime::{
     admin::{AdminContext, Arg, Call, Operation},
     file::read_file,
@@ -223,11 +223,14 @@ async fn plan(
     let route = config.route(domain, from, &tenant).map(ToString::to_string);
     planned.route = route.unwrap_or_else(|| "mail servers of the domain".to_owned());
     let pool = context.service::<ConnectionPool>()?;
-    let (message, signatures) = (spooled.message, &spooled.signatures);
-    match pool
-        .plan(&config, domain, &sender, &tenant, message, signatures)
-        .await
-    {
+    let facts = RouteFacts {
+        domain,
+        sender: &sender,
+        tenant: &tenant,
+        message: spooled.message,
+        signatures: &spooled.signatures,
+    };
+    match pool.plan(&config, facts).await {
         Ok(servers) => planned.servers = servers,
         Err(why) => planned.problem = Some(why.text),
     }

@@ -215,11 +215,7 @@ impl PendingRow {
     }
 
     async fn check_published(&self, config: &Config) -> Result<(), Problem> {
-        let settings = DnsSettings {
-            servers: config.outbound.dns.clone(),
-            ..DnsSettings::default()
-        };
-        let resolver = Resolver::new(&settings, false)?;
+        let resolver = Resolver::new(&DnsSettings::of(config), false)?;
         match resolver.txt(&self.record_name, true).await {
             Ok(found) if found.records.contains(&self.record_value) => Ok(()),
             Ok(_) => Err(Problem::failed(format!(

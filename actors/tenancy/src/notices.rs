@@ -1,10 +1,9 @@
 //! Tells tenants when they have used 80 and 95 % of a limit: by mail, and with the event `limit.near`.
 
-use bytes::Bytes;
 use directory::{DirectorySnapshot, Resolution};
 use message::{
-    address::{EmailAddress, ReversePath},
-    envelope::{BodyKind, MailOptions, RecipientOptions},
+    address::EmailAddress,
+    envelope::RecipientOptions,
     id::{MessageId, TenantId},
 };
 use operations::Problem;
@@ -23,7 +22,7 @@ use store::{
     },
     record::{
         access::Grant,
-        spool::{Arrival, MAX_RECIPIENTS, Priority, Route},
+        spool::{MAX_RECIPIENTS, Priority, Route},
         tenant::{Day, Notice, Notices, Resource},
     },
 };
@@ -142,28 +141,11 @@ async fn mail(context: &AdminContext, to: Resolution, text: &str) -> Result<(), 
         options: RecipientOptions::default(),
     };
     let spooled = Spooled {
-        tenant,
-        message: id,
-        reverse_path: ReversePath::Null,
-        body: BodyKind::SevenBit,
-        blob: sealed.blob.clone(),
-        arrival: Arrival {
-            protocol: "local".to_owned(),
-            ..Arrival::new(now)
-        },
         priority: Priority::High,
-        due: now,
-        options: MailOptions::default(),
-        signatures: Bytes::new(),
-        screening: Default::default(),
         recipients: routes.into_iter().map(addressee).collect(),
+        ..Spooled::generated(tenant, id, &sealed.blob, now)
     };
-    let accept = Accept::new(
-        spooled,
-        sealed,
-        "/tenancy",
-        format!("250 2.0.0 Ok, accepted as {id}"),
-    );
+    let accept = Accept::generated(spooled, sealed, "/tenancy");
     context.propose(Command::Accept(accept)).await?;
     Ok(())
 }

@@ -124,7 +124,7 @@ fn claim(root: &Path, content: &str) -> io::Result<()> {
     match fs::read(marker).is_ok_and(|found| found == content.as_bytes()) {
         true => Ok(()),
         false => Err(io::Error::other(
-            "it is not empty, and no export of this account in this format",
+            "it is not empty, and not an export of this account in this format",
         )),
     }
 }

@@ -8,7 +8,6 @@ use std::{
     fmt::Display,
     mem,
     sync::{Mutex, PoisonError},
-    time::Duration,
 };
 
 use directory::accounts::{FoundAccount, find};
@@ -31,9 +30,9 @@ use store::{
     command::{Command, CreateMailbox, ImportMessages, NewMailbox, NewMessage, Subscribe},
     key::mailbox::MailboxKey,
     propose::ProposeError,
-    read::mailbox::{self as read, ALL_UIDS},
+    read::{mailbox as read, mailbox::ALL_UIDS},
 };
-use tokio::{runtime::Handle, time::sleep};
+use tokio::runtime::Handle;
 
 use crate::report::TransferReport;
 
@@ -44,9 +43,8 @@ pub(crate) const MAX_MESSAGES: usize = 10_000_000;
 /// Folders of a source.
 pub(crate) const MAX_FOLDERS: usize = 10_000;
 /// Messages that are committed together, and their octets.
-const BATCH: (usize, u64) = (100, 2 << 20);
-/// The pause before a command is proposed again that the store did not take.
-const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
+const BATCH_MESSAGES: usize = 100;
+const BATCH_OCTETS: u64 = 2 << 20;
 
 /// Special uses, and the usual names of their folders where there are no attributes (RFC 6154).
 pub(crate) const SPECIAL_USES: [(SpecialUse, &[&str]); 5] = [
@@ -245,13 +243,15 @@ impl Importer {
                 special_use,
                 subscribed,
             };
+            let create = CreateMailbox {
+                parent: None,
+                tenant,
+                account,
+                mailbox,
+            };
             match self
-                .propose(Command::CreateMailbox(CreateMailbox {
-                    parent: None,
-                    tenant,
-                    account,
-                    mailbox,
-                }))
+                .node
+                .propose_until_taken(Command::CreateMailbox(create))
                 .await
             {
                 Err(ProposeError::Rejected(why @ Rejected::TooLarge { .. })) => {
@@ -262,13 +262,15 @@ impl Importer {
             }
         } else if subscribed {
             let name = name.clone();
-            self.propose(Command::Subscribe(Subscribe {
+            let subscribe = Subscribe {
                 tenant,
                 account,
                 name,
                 subscribed,
-            }))
-            .await?;
+            };
+            self.node
+                .propose_until_taken(Command::Subscribe(subscribe))
+                .await?;
         }
         self.key.mailbox = id;
         self.folder.clone_from(&folder.name);
@@ -382,7 +384,7 @@ impl Importer {
         self.known.insert(Fingerprint(blob.id.id().tail()));
         self.batch_octets += blob.octets;
         self.batch.push(message);
-        if self.batch.len() >= BATCH.0 || self.batch_octets >= BATCH.1 {
+        if self.batch.len() >= BATCH_MESSAGES || self.batch_octets >= BATCH_OCTETS {
             self.commit().await?;
         }
         Ok(())
@@ -397,19 +399,12 @@ impl Importer {
                 messages,
                 replace: None,
             };
-            self.propose(Command::ImportMessages(import)).await?;
+            self.node
+                .propose_until_taken(Command::ImportMessages(import))
+                .await?;
             self.report.count(count, octets);
         }
         Ok(())
-    }
-
-    async fn propose(&self, command: Command) -> Result<(), ProposeError> {
-        loop {
-            match self.node.propose(command.clone()).await {
-                Err(ProposeError::Overloaded) => sleep(OVERLOAD_PAUSE).await,
-                answer => return answer.map(drop),
-            }
-        }
     }
 }
 

@@ -33,7 +33,7 @@ pub struct MailboxList {
 
 /// A mailbox.
 #[derive(Serialize, JsonSchema)]
-pub struct MailboxRow {
+pub struct ListedMailbox {
     name: String,
     messages: u64,
     unseen: u32,
@@ -46,7 +46,7 @@ pub struct MailboxRow {
 
 impl Operation for MailboxList {
     const SPEC: Spec = Spec::read("mailbox list");
-    type Answer = Vec<MailboxRow>;
+    type Answer = Vec<ListedMailbox>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
         let FoundAccount { tenant, id, .. } = find(context, &self.address).await?;
@@ -55,7 +55,7 @@ impl Operation for MailboxList {
             let subscribed = read::subscriptions(&view, tenant, id)?;
             let rows = read::mailboxes(&view, tenant, id)?
                 .into_iter()
-                .map(|entry| MailboxRow {
+                .map(|entry| ListedMailbox {
                     name: entry.mailbox.name.to_string(),
                     messages: entry.state.usage.messages,
                     unseen: entry.state.unseen,

@@ -1,6 +1,8 @@
 //! Operations on the mailboxes of an account: list, check, export and import.
 //!
 //! Long ones end when their client goes away. There is no job that continues them: the same command does the rest.
+//!
+//! `maildir`, `mbox` and `remote` (IMAP) each know one format. They add messages through `import` and read them through `exporter`.
 
 mod export;
 mod exporter;

@@ -104,7 +104,7 @@ async fn import_all(root: &Path, importer: &mut Importer) -> Result<(), Problem>
                 .omit(name, "folders of Maildir++ begin with a dot"),
             None => importer
                 .report
-                .note(format!("the directory {name} is no folder, and was left out")),
+                .note(format!("the directory {name} is not a folder, and was left out")),
         }
     }
     for (path, folder) in folders {
@@ -251,7 +251,9 @@ fn messages(folder: &Path) -> io::Result<Vec<PathBuf>> {
     // Some archives have no empty directories.
     parts.retain(|part| !matches!(part.try_exists(), Ok(false)));
     if parts.is_empty() {
-        return Err(io::Error::other("it is no Maildir: it has neither cur nor new"));
+        return Err(io::Error::other(
+            "it is not a Maildir: it has neither cur nor new",
+        ));
     }
     let mut files = Vec::new();
     for part in parts {

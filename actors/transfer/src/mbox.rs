@@ -192,7 +192,7 @@ impl<R: BufRead> MboxReader<R> {
         match separator.is_empty() || is_separator(&separator) {
             true => Ok(Self { file, separator }),
             false => Err(io::Error::other(
-                "it is no mbox file: it does not begin with From, a sender and a date",
+                "it is not an mbox file: it does not begin with From, a sender and a date",
             )),
         }
     }

@@ -212,7 +212,7 @@ async fn examine(client: &mut ImapClient, folder: &[u8]) -> Result<(u32, u32)> {
     }
     validity
         .zip(messages)
-        .ok_or_else(|| RemoteError::Refused("the server tells no UIDVALIDITY or EXISTS".to_owned()))
+        .ok_or_else(|| RemoteError::Refused("the server sends no UIDVALIDITY or EXISTS".to_owned()))
 }
 
 async fn uids(client: &mut ImapClient) -> Result<Vec<u32>> {

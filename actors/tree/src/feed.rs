@@ -236,6 +236,7 @@ impl State {
                 Change::Mailbox(changed) => self.mailbox_changed(changed),
                 Change::MailboxList { account, .. } => args.watchers.wake(account.id()),
                 Change::Training(model, training) => args.tenants.spam_filter.changed(*model, training),
+                Change::Tenant(_) => args.tenants.spam_filter.tiers_changed(),
                 Change::Tombstone(tenant) => {
                     let _ = args.sweeper.cast(sweeper::Msg::Deleted(*tenant));
                 }

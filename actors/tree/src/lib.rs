@@ -69,7 +69,7 @@ use limits::{
     actor::{self, LimitsActor},
 };
 use queue::{
-    remote::pool::{ConnectionPool, PoolKeeper},
+    remote::pool::{ConnectionPool, keeper::PoolKeeper},
     reports::{self, DailyReporter, ReportKind, dmarc::DmarcCounter, tls::TlsReports},
 };
 use runtime::{

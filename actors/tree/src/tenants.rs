@@ -16,9 +16,8 @@ use limits::Limits;
 use mailbox::MailboxActor;
 use message::id::TenantId;
 use queue::{
-    local::{self, LocalQueue},
-    local_delivery::LocalDelivery,
-    remote::{self, RemoteQueue, Starts, pool::ConnectionPool},
+    local::{self, LocalQueue, delivery::LocalDelivery},
+    remote::{self, RemoteQueue, StartCursors, pool::ConnectionPool},
     scheduler::{self, MAX_QUEUES, Scheduler},
 };
 use runtime::node::Node;
@@ -196,7 +195,7 @@ impl TenantBranches {
         let args = remote::Args {
             tenant,
             domain: String::new(),
-            starts: Starts::default(),
+            starts: StartCursors::default(),
             node: self.node.clone(),
             directory: self.directory.clone(),
             pool: self.pool.clone(),

@@ -1,7 +1,8 @@
 //! The statistics of the spam filter, without I/O (docs/filter.md).
 //!
-//! A [`Sample`] is the text of a message. Its [`Tokens`] are hashes, and all that is stored of it. A [`Model`] is computed from
-//! the tokens of messages whose class is known, and a [`Classifier`] combines the model of an account with that of the server.
+//! A [`Sample`] has the words and other features of a message. Its [`Tokens`] are hashes, and all that is stored of it.
+//! A [`Model`] is computed from the tokens of messages whose class is known, and a [`Classifier`] combines the model of an account
+//! with that of the server.
 
 mod model;
 mod score;

@@ -117,26 +117,21 @@ impl Classifier {
             .map(|hash| (*hash, weight(*hash)))
             .collect();
         weights.retain(|(_, weight)| if for_spam { *weight > 0.0 } else { *weight < 0.0 });
-        weights.sort_by(|a, b| b.1.abs().total_cmp(&a.1.abs()));
+        let strongest = |a: &(u32, f64), b: &(u32, f64)| b.1.abs().total_cmp(&a.1.abs()).then(a.0.cmp(&b.0));
+        if weights.len() > CLUES {
+            weights.select_nth_unstable_by(CLUES, strongest);
+            weights.truncate(CLUES);
+        }
+        weights.sort_unstable_by(strongest);
         let clue = |(hash, weight)| {
             let own = self.account.as_ref().and_then(|model| model.token(hash));
             Clue {
                 hash,
-                what: String::new(),
+                what: sample.describe(hash).unwrap_or_default(),
                 weight,
                 counts: own.map(|token| (token.spam, token.ham)),
             }
         };
-        let mut clues: Vec<Clue> = weights.into_iter().take(CLUES).map(clue).collect();
-        sample.each_token(&mut |kind, text| {
-            let hash = kind.hash(text);
-            if let Some(clue) = clues
-                .iter_mut()
-                .find(|clue| clue.hash == hash && clue.what.is_empty())
-            {
-                clue.what = kind.describe(text);
-            }
-        });
-        clues
+        weights.into_iter().map(clue).collect()
     }
 }

@@ -5,9 +5,11 @@ use proptest::prelude::*;
 use crate::{tokens::TokenKind, words::words, *};
 
 fn described(sample: &Sample) -> Vec<String> {
-    let mut all = Vec::new();
-    sample.each_token(&mut |kind, text| all.push(kind.describe(text)));
-    all
+    sample
+        .found
+        .iter()
+        .map(|(hash, ..)| sample.describe(*hash).unwrap())
+        .collect()
 }
 
 fn sample(is_spam: bool, number: u32) -> Sample {

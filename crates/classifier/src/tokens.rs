@@ -2,10 +2,11 @@
 //!
 //! HTML tags, media types, routes, dates and list headers are left out on purpose: they would send good HTML mail to Junk.
 
-use std::net::Ipv4Addr;
+use std::{net::Ipv4Addr, ops::Range};
 
 use message::{
     Structure,
+    field::split_field,
     structure::{MAX_HEADER, PartKind},
 };
 use search::decode;
@@ -65,7 +66,7 @@ impl Tokens {
 }
 
 /// Where a token is from. The value is hashed with its text.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub(crate) enum TokenKind {
     Body = b'b',
@@ -112,53 +113,28 @@ impl TokenKind {
     }
 }
 
-/// The decoded text of a message.
-#[derive(Debug, Default)]
+/// The tokens of a message with their texts, from which a score can be explained.
+#[derive(Debug)]
 pub struct Sample {
-    subject: String,
-    from: String,
-    reply_to: String,
-    is_author_proven: bool,
-    /// What a reader sees of all text parts.
-    text: String,
-    /// The same with HTML tags, for links.
-    source: String,
+    /// The hash and the kind of each token, and its place in `texts`.
+    pub(crate) found: Vec<(u32, TokenKind, Range<usize>)>,
+    texts: String,
+    sender: u32,
 }
 
 impl Sample {
     /// Reads a message, or its beginning. Unless DMARC has proven its author, From gives other tokens, so that a forger gains
     /// nothing from what was learned about the real sender.
     pub fn of(message: &[u8], is_author_proven: bool) -> Self {
-        let message = first(message, MAX_MESSAGE_OCTETS);
-        let mut sample = Self {
-            is_author_proven,
-            ..Self::default()
-        };
-        let parts = Structure::of(message).parts;
-        let header = parts.first().map_or(0, |part| part.body_start as usize);
-        for (name, value) in decode::fields(first(message, header.min(MAX_HEADER))) {
-            let field = match &*name {
-                b"subject" => &mut sample.subject,
-                b"from" => &mut sample.from,
-                b"reply-to" => &mut sample.reply_to,
-                _ => continue,
-            };
-            if field.is_empty() {
-                field.extend(value.chars().take(MAX_FIELD_CHARACTERS));
-            }
-        }
-        let mut left = MAX_TEXT_OCTETS;
-        for part in parts
-            .iter()
-            .filter(|part| part.kind == PartKind::Leaf && part.media.main() == "text")
-        {
-            let body = message.get(part.body_start as usize..part.body_end as usize);
-            let body = first(body.unwrap_or_default(), left.min(MAX_PART_OCTETS));
-            left -= body.len();
-            sample.text.extend([&search::displayed(part, body), "\n"]);
-            sample.source.extend([&decode::text(part, body), "\n"]);
-        }
-        sample
+        let message = DecodedMessage::of(first(message, MAX_MESSAGE_OCTETS), is_author_proven);
+        let mut found = Vec::with_capacity(MAX_TOKENS);
+        let mut texts = String::with_capacity(message.text.len());
+        message.each_token(&mut |kind, text| {
+            found.push((kind.hash(text), kind, texts.len()..texts.len() + text.len()));
+            texts.push_str(text);
+        });
+        let sender = TokenKind::Sender.hash(name_and_address(&message.from).1);
+        Self { found, texts, sender }
     }
 
     /// Reads a file, whose lines may end with a bare LF, and which may begin with the `From ` line of an mbox.
@@ -171,19 +147,75 @@ impl Sample {
         Self::of(&lines.join(&b"\r\n"[..]), false)
     }
 
-    /// Its tokens.
+    /// The hashes of its tokens.
     pub fn tokens(&self) -> Tokens {
-        let mut hashes = Vec::new();
-        self.each_token(&mut |kind, text| hashes.push(kind.hash(text)));
-        hashes.into_iter().collect()
+        self.found.iter().map(|(hash, ..)| *hash).collect()
     }
 
     /// A hash of the address in From.
-    pub fn sender(&self) -> u32 {
-        TokenKind::Sender.hash(name_and_address(&self.from).1)
+    pub const fn sender(&self) -> u32 {
+        self.sender
     }
 
-    pub(crate) fn each_token(&self, add: &mut impl FnMut(TokenKind, &str)) {
+    /// The first token with this hash, in words.
+    pub(crate) fn describe(&self, hash: u32) -> Option<String> {
+        let (_, kind, place) = self.found.iter().find(|(other, ..)| *other == hash)?;
+        Some(kind.describe(self.texts.get(place.clone())?))
+    }
+}
+
+/// The decoded text of a message.
+#[derive(Default)]
+struct DecodedMessage {
+    subject: String,
+    from: String,
+    reply_to: String,
+    is_author_proven: bool,
+    /// What a reader sees of all text parts.
+    text: String,
+    /// The same with HTML tags, for links.
+    source: String,
+}
+
+impl DecodedMessage {
+    fn of(message: &[u8], is_author_proven: bool) -> Self {
+        let mut decoded = Self {
+            is_author_proven,
+            ..Self::default()
+        };
+        let parts = Structure::of(message).parts;
+        let header = parts.first().map_or(0, |part| part.body_start as usize);
+        let header = first(message, header.min(MAX_HEADER));
+        // An uploaded message may have bare line feeds.
+        let fields = header.chunk_by(|octet, next| *octet != b'\n' || matches!(next, b' ' | b'\t'));
+        for (name, value) in fields.filter_map(split_field) {
+            let field = match &*name {
+                b"subject" => &mut decoded.subject,
+                b"from" => &mut decoded.from,
+                b"reply-to" => &mut decoded.reply_to,
+                _ => continue,
+            };
+            if field.is_empty() {
+                field.extend(decode::header_value(value).chars().take(MAX_FIELD_CHARACTERS));
+            }
+        }
+        let mut left = MAX_TEXT_OCTETS;
+        for part in parts
+            .iter()
+            .filter(|part| part.kind == PartKind::Leaf && part.media.main() == "text")
+        {
+            let body = message.get(part.body_start as usize..part.body_end as usize);
+            let body = first(body.unwrap_or_default(), left.min(MAX_PART_OCTETS));
+            left -= body.len();
+            let source = decode::text(part, body);
+            let of_html = (part.media.sub() == "html").then(|| search::displayed(part, body));
+            decoded.text.extend([of_html.as_ref().unwrap_or(&source), "\n"]);
+            decoded.source.extend([&source, "\n"]);
+        }
+        decoded
+    }
+
+    fn each_token(&self, add: &mut impl FnMut(TokenKind, &str)) {
         self.body_tokens(add);
         self.subject_tokens(add);
         self.sender_tokens(add);

@@ -73,10 +73,7 @@ impl BodyHasher {
                 b'\r' => self.has_cr = true,
                 b' ' | b'\t' if self.is_relaxed => self.has_blanks = true,
                 _ => {
-                    let length = rest
-                        .iter()
-                        .position(|octet| matches!(octet, b' ' | b'\t' | b'\r'));
-                    let (text, after) = chunk.split_at(length.map_or(chunk.len(), |length| length + 1));
+                    let (text, after) = chunk.split_at(1 + unchanged_octets(rest));
                     self.text(text);
                     chunk = after;
                     continue;
@@ -115,4 +112,14 @@ impl BodyHasher {
             self.buffer.clear();
         }
     }
+}
+
+/// How many octets at the beginning both canonical forms leave as they are: words with single spaces between them.
+fn unchanged_octets(text: &[u8]) -> usize {
+    let is_blank = |octet: &u8| matches!(octet, b' ' | b'\t' | b'\r');
+    let may_change = |(at, octet): (usize, &u8)| match octet {
+        b' ' => text.get(at + 1).is_none_or(is_blank),
+        other => is_blank(other),
+    };
+    text.iter().enumerate().position(may_change).unwrap_or(text.len())
 }

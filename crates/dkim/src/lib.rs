@@ -1,5 +1,8 @@
 //! DKIM (RFC 6376, RFC 8463): keys, and signing and verification of messages that stream by, also of ARC chains (RFC 8617).
 //!
+//! Start at [`MessageSigner`] or [`MessageVerifier`]. Both hash with `canonical`; `signature` and `arc` parse what is received, and
+//! `key` and `rsa` make and read keys.
+//!
 //! Signing is our own code over `ring`: mail-auth signs bodies that end in blanks in a way that other verifiers reject,
 //! reads the clock, and needs a DNS resolver.
 //!

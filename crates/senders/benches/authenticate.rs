@@ -5,7 +5,9 @@ use dkim::Algorithm::{self, Ed25519, Rsa};
 use dkim::{MessageSigner, SignatureIdentity, SigningKey};
 use futures_util::FutureExt as _;
 use message::Timestamp;
-use senders::{Client, MessageVerifier, Outcome, Policy, Zone, authenticate, check_spf, report::ReportEntry};
+use senders::{
+    AuthResult, Client, MessageVerifier, Policy, Zone, authenticate, check_spf, report::ReportEntry,
+};
 
 const HEADER: &str = "Received: from a.example.org by mail.example.org; Thu, 1 Jan 2026 00:00:00 +0000\r\n\
     From: Alice <alice@example.org>\r\nTo: bob@example.net\r\nSubject: Minutes of the meeting\r\n\
@@ -58,7 +60,7 @@ fn signed_with(bencher: divan::Bencher<'_, '_>, algorithms: &[Algorithm]) {
         let mut verifier = MessageVerifier::new();
         verifier.feed(text.as_bytes());
         let checked = authenticate(&zone, spf, verifier, now).now_or_never().unwrap();
-        assert!(checked.dkim.iter().all(|dkim| dkim.outcome == Outcome::Pass));
+        assert!(checked.dkim.iter().all(|dkim| dkim.outcome == AuthResult::Pass));
         (
             checked.field(client.receiver),
             ReportEntry::of(&checked, Policy::None).unwrap(),

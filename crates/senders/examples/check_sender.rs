@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use futures_util::FutureExt as _;
 use message::Timestamp;
 use senders::report::{ReportEntry, ReportMetadata};
-use senders::{Client, MessageVerifier, Record, Zone, authenticate, check_spf};
+use senders::{Client, DnsRecord, MessageVerifier, Zone, authenticate, check_spf};
 use serde_json::{Value, json};
 
 #[derive(serde::Deserialize)]
@@ -25,8 +25,8 @@ async fn check(case: Case) -> Result<Value> {
         zone = match &*kind {
             "TIMEOUT" => zone.failing(&name),
             "TXT" => zone.text(&name, &data),
-            "A" | "AAAA" => zone.add(&name, Record::Address(data.parse()?)),
-            _ => zone.add(&name, Record::Name(data)),
+            "A" | "AAAA" => zone.add(&name, DnsRecord::Address(data.parse()?)),
+            _ => zone.add(&name, DnsRecord::Name(data)),
         };
     }
     let (receiver, now) = ("mx.example", Timestamp::from_secs(1_800_000_000));

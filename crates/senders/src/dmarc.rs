@@ -5,7 +5,7 @@ pub(crate) mod record;
 use message::submission::authors;
 
 use crate::dns::{is_within, lookup, normal_name};
-use crate::{Dkim, Dns, DnsFailure, Outcome, RecordType, Spf};
+use crate::{AuthResult, Dkim, Dns, DnsFailure, RecordType, Spf};
 use record::{PolicyRecord, TreeWalk, last_labels};
 
 /// Domains of an ambiguous From whose policies are looked up.
@@ -38,7 +38,7 @@ impl Policy {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Dmarc {
     /// `PermError` unless From has exactly one domain.
-    pub outcome: Outcome,
+    pub outcome: AuthResult,
     /// The domain in From; may be empty after `PermError`.
     pub domain: String,
     /// What is asked for this message: `None` except after `Fail` and `PermError`.
@@ -84,7 +84,7 @@ impl Author {
     }
 
     /// The record of the domain, else of its organizational domain, else of its public suffix. RFC 9989 §4.10.1
-    async fn discover(dns: &impl Dns, domain: &str) -> Result<Self, Outcome> {
+    async fn discover(dns: &impl Dns, domain: &str) -> Result<Self, AuthResult> {
         let TreeWalk {
             records,
             organization,
@@ -95,10 +95,10 @@ impl Author {
                 || it.is_public_suffix == Some(true)
         };
         let Some(record) = records.into_iter().find(applies) else {
-            return Err(organization.map_or(Outcome::TempError, |_| Outcome::None));
+            return Err(organization.map_or(AuthResult::TempError, |_| AuthResult::None));
         };
         if !record.is_usable {
-            return Err(Outcome::None);
+            return Err(AuthResult::None);
         }
         Ok(Self {
             domain: domain.to_owned(),
@@ -131,14 +131,14 @@ impl Author {
         }
         let (has_aligned_spf, has_aligned_dkim) = (by_spf == Ok(true), by_dkim.contains(&Ok(true)));
         let (outcome, policy) = if has_aligned_spf || has_aligned_dkim {
-            (Outcome::Pass, Policy::None)
+            (AuthResult::Pass, Policy::None)
         } else if by_spf.is_ok()
             && !by_dkim.contains(&Err(DnsFailure))
             && let Ok(policy) = self.policy(dns).await
         {
-            (Outcome::Fail, policy)
+            (AuthResult::Fail, policy)
         } else {
-            (Outcome::TempError, Policy::None)
+            (AuthResult::TempError, Policy::None)
         };
         Dmarc {
             outcome,
@@ -155,17 +155,17 @@ impl Author {
     async fn aligns(
         &self,
         dns: &impl Dns,
-        outcome: Outcome,
+        outcome: AuthResult,
         domain: &str,
         is_strict: bool,
     ) -> Result<bool, DnsFailure> {
-        if !matches!(outcome, Outcome::Pass | Outcome::TempError) || !self.may_align(domain) {
+        if !matches!(outcome, AuthResult::Pass | AuthResult::TempError) || !self.may_align(domain) {
             return Ok(false);
         }
         let is_aligned = domain == self.domain
             || (!is_strict
                 && self.organization.clone()? == TreeWalk::up_from(dns, domain).await.organization?);
-        if is_aligned && outcome == Outcome::TempError {
+        if is_aligned && outcome == AuthResult::TempError {
             Err(DnsFailure)
         } else {
             Ok(is_aligned)
@@ -196,7 +196,7 @@ impl Author {
 /// rejected if a domain that it names says so.
 async fn ambiguous(dns: &impl Dns, from: &[&[u8]]) -> Dmarc {
     let mut dmarc = Dmarc {
-        outcome: Outcome::PermError,
+        outcome: AuthResult::PermError,
         policy: Policy::Quarantine,
         reason: Some("From is missing, malformed or ambiguous"),
         ..Dmarc::default()

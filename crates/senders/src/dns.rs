@@ -25,7 +25,7 @@ pub enum RecordType {
 
 /// The data of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Record {
+pub enum DnsRecord {
     /// TXT, its strings joined.
     Text(Vec<u8>),
     /// A or AAAA.
@@ -39,17 +39,20 @@ pub enum Record {
 pub struct DnsFailure;
 
 /// The records of one type; `None` if the name does not exist (NXDOMAIN).
-pub type Answer = Option<Arc<[Record]>>;
+pub type DnsRecords = Option<Arc<[DnsRecord]>>;
 
 /// A resolver.
 pub trait Dns: Sync {
     /// Looks up an absolute name in lower case without the final dot, and follows aliases. Labels may have any characters.
-    fn lookup(&self, name: &str, kind: RecordType)
-    -> impl Future<Output = Result<Answer, DnsFailure>> + Send;
+    fn lookup(
+        &self,
+        name: &str,
+        kind: RecordType,
+    ) -> impl Future<Output = Result<DnsRecords, DnsFailure>> + Send;
 }
 
 /// A name that DNS cannot express does not exist.
-pub(crate) async fn lookup(dns: &impl Dns, name: &str, kind: RecordType) -> Result<Answer, DnsFailure> {
+pub(crate) async fn lookup(dns: &impl Dns, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
     if name.len() > MAX_NAME
         || name
             .split('.')
@@ -64,13 +67,13 @@ pub(crate) async fn records(
     dns: &impl Dns,
     name: &str,
     kind: RecordType,
-) -> Result<Arc<[Record]>, DnsFailure> {
+) -> Result<Arc<[DnsRecord]>, DnsFailure> {
     Ok(lookup(dns, name, kind).await?.unwrap_or_default())
 }
 
-pub(crate) fn texts(records: &[Record]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn texts(records: &[DnsRecord]) -> impl Iterator<Item = &[u8]> {
     records.iter().filter_map(|record| match record {
-        Record::Text(text) => Some(text.as_slice()),
+        DnsRecord::Text(text) => Some(text.as_slice()),
         _ => None,
     })
 }
@@ -119,20 +122,20 @@ pub fn reverse_name(address: IpAddr) -> String {
 /// Records in memory, for tests and benchmarks. Its futures are ready at once.
 #[derive(Debug, Clone, Default)]
 pub struct Zone {
-    names: HashMap<String, Vec<Record>>,
+    names: HashMap<String, Vec<DnsRecord>>,
     failing: Vec<String>,
 }
 
 impl Zone {
     /// With one more record.
-    pub fn add(mut self, name: &str, record: Record) -> Self {
+    pub fn add(mut self, name: &str, record: DnsRecord) -> Self {
         self.names.entry(name.to_owned()).or_default().push(record);
         self
     }
 
     /// With one more TXT record.
     pub fn text(self, name: &str, text: &str) -> Self {
-        self.add(name, Record::Text(text.into()))
+        self.add(name, DnsRecord::Text(text.into()))
     }
 
     /// With a name whose lookups fail, except for the types that it has records of.
@@ -143,14 +146,14 @@ impl Zone {
 }
 
 impl Dns for Zone {
-    async fn lookup(&self, name: &str, kind: RecordType) -> Result<Answer, DnsFailure> {
-        let is_wanted = |record: &&Record| match record {
-            Record::Text(_) => kind == RecordType::Txt,
-            Record::Address(IpAddr::V4(_)) => kind == RecordType::A,
-            Record::Address(IpAddr::V6(_)) => kind == RecordType::Aaaa,
-            Record::Name(_) => matches!(kind, RecordType::Mx | RecordType::Ptr),
+    async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
+        let is_wanted = |record: &&DnsRecord| match record {
+            DnsRecord::Text(_) => kind == RecordType::Txt,
+            DnsRecord::Address(IpAddr::V4(_)) => kind == RecordType::A,
+            DnsRecord::Address(IpAddr::V6(_)) => kind == RecordType::Aaaa,
+            DnsRecord::Name(_) => matches!(kind, RecordType::Mx | RecordType::Ptr),
         };
-        let answer: Answer = self
+        let answer: DnsRecords = self
             .names
             .get(name)
             .map(|all| all.iter().filter(is_wanted).cloned().collect());

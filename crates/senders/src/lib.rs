@@ -2,6 +2,8 @@
 //!
 //! Pure code: the resolver and the time are arguments. The number of lookups is bounded, their duration is not. Give
 //! [`check_spf`] and [`authenticate`] a deadline each, so that a slow zone of the sender cannot use up the time of DMARC.
+//!
+//! `spf`, `signatures` and `dmarc` each make one check through the trait [`Dns`]; `results` writes Authentication-Results.
 
 mod dmarc;
 mod dns;
@@ -12,9 +14,9 @@ mod spf;
 
 pub use dkim::MessageVerifier;
 pub use dmarc::{Dmarc, Policy};
-pub use dns::{Answer, Dns, DnsFailure, Record, RecordType, Zone, reverse_name};
+pub use dns::{Dns, DnsFailure, DnsRecord, DnsRecords, RecordType, Zone, reverse_name};
 use message::Timestamp;
-pub use results::{Authentication, Outcome, claims_name};
+pub use results::{AuthResult, Authentication, claims_name};
 pub use signatures::Dkim;
 pub use spf::{Client, Spf, check_spf};
 
@@ -43,7 +45,7 @@ pub async fn authenticate(
         Err(decided) => decided,
     };
     // Reports are not counted for reports, or two servers would report to each other for ever.
-    if dmarc.outcome == Outcome::Pass
+    if dmarc.outcome == AuthResult::Pass
         && header
             .values("subject")
             .into_iter()

@@ -8,9 +8,10 @@ use std::{collections::BTreeMap, net::IpAddr};
 use message::{EmailAddress, Timestamp};
 pub use received::ReceivedReport;
 
+pub use crate::dmarc::record::report_address;
 use crate::dmarc::record::{PolicyRecord, TreeWalk};
 use crate::dns::{records, texts};
-use crate::{Authentication, Dns, DnsFailure, Outcome, Policy, RecordType};
+use crate::{AuthResult, Authentication, Dns, DnsFailure, Policy, RecordType};
 use xml::{element, leaves};
 
 /// What a message adds to a report.
@@ -39,9 +40,9 @@ impl ReportEntry {
             ("spf", word(dmarc.has_aligned_spf)),
         ]);
         let reason = match dmarc.outcome {
-            Outcome::TempError => Some(("other", "DNS lookup failed")),
+            AuthResult::TempError => Some(("other", "DNS lookup failed")),
             _ if applied != dmarc.policy => Some(("local_policy", "policy of the receiver")),
-            Outcome::Fail if record.is_testing => Some(("other", "policy in test mode")),
+            AuthResult::Fail if record.is_testing => Some(("other", "policy in test mode")),
             _ => None,
         };
         evaluated.extend(reason.map(|(kind, why)| element("reason", &[("type", kind), ("comment", why)])));

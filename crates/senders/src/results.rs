@@ -11,7 +11,7 @@ use crate::{Dkim, Dmarc, DnsFailure, Spf};
 /// The result of a check. RFC 8601 §2.7
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Outcome {
+pub enum AuthResult {
     /// There is no record or signature.
     #[default]
     None,
@@ -29,7 +29,7 @@ pub enum Outcome {
     PermError,
 }
 
-impl Outcome {
+impl AuthResult {
     /// As in the header field.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -44,13 +44,13 @@ impl Outcome {
     }
 }
 
-impl fmt::Display for Outcome {
+impl fmt::Display for AuthResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
 }
 
-impl From<DnsFailure> for Outcome {
+impl From<DnsFailure> for AuthResult {
     fn from(_: DnsFailure) -> Self {
         Self::TempError
     }
@@ -64,7 +64,7 @@ pub struct Authentication {
     /// For each signature, those that matter to DMARC first.
     pub dkim: Vec<Dkim>,
     /// For the ARC chain: none, pass or fail. It has no effect on DMARC.
-    pub arc: Outcome,
+    pub arc: AuthResult,
     /// For the author.
     pub dmarc: Dmarc,
 }
@@ -72,7 +72,7 @@ pub struct Authentication {
 impl Authentication {
     /// Whether any domain has signed the message.
     pub fn has_dkim_pass(&self) -> bool {
-        self.dkim.iter().any(|dkim| dkim.outcome == Outcome::Pass)
+        self.dkim.iter().any(|dkim| dkim.outcome == AuthResult::Pass)
     }
 
     /// The field Authentication-Results with its CRLF. Of the sender's text it has only well-formed names.
@@ -84,7 +84,7 @@ impl Authentication {
             dmarc,
         } = self;
         let mut field = format!("Authentication-Results: {our_name}");
-        let mut add = |method: &str, outcome: Outcome, reason: Option<&str>, names: &[(&str, &str)]| {
+        let mut add = |method: &str, outcome: AuthResult, reason: Option<&str>, names: &[(&str, &str)]| {
             let mut line = FoldedField::begin(&format!(";\r\n\t{method}={outcome}"));
             if let Some(reason) = reason {
                 line.word(&format!("reason=\"{reason}\""));
@@ -100,7 +100,7 @@ impl Authentication {
         let identity = if spf.is_helo { "smtp.helo" } else { "smtp.mailfrom" };
         add("spf", spf.outcome, None, &[(identity, &spf.domain)]);
         if dkim.is_empty() {
-            add("dkim", Outcome::None, None, &[]);
+            add("dkim", AuthResult::None, None, &[]);
         }
         for it in dkim {
             add(
@@ -110,7 +110,7 @@ impl Authentication {
                 &[("header.d", &it.domain), ("header.s", &it.selector)],
             );
         }
-        let policy = if dmarc.outcome == Outcome::Fail {
+        let policy = if dmarc.outcome == AuthResult::Fail {
             dmarc.policy.as_str()
         } else {
             ""
@@ -133,7 +133,7 @@ impl fmt::Display for Authentication {
             .dkim
             .iter()
             .map(|dkim| dkim.outcome)
-            .min_by_key(|it| *it != Outcome::Pass);
+            .min_by_key(|it| *it != AuthResult::Pass);
         let (spf, dkim, dmarc) = (self.spf.outcome, best.unwrap_or_default(), self.dmarc.outcome);
         write!(f, "spf={spf} dkim={dkim} dmarc={dmarc} arc={}", self.arc)
     }

@@ -4,7 +4,7 @@ use dkim::{Signature, SignatureFault, SignedHeader};
 use message::Timestamp;
 
 use crate::dns::{normal_name, records, texts};
-use crate::{Dns, Outcome, RecordType};
+use crate::{AuthResult, Dns, RecordType};
 
 /// Records of a selector that are tried. There should be only one. RFC 6376 §3.6.2.2
 const MAX_KEYS: usize = 3;
@@ -13,7 +13,7 @@ const MAX_KEYS: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dkim {
     /// Pass, fail or an error.
-    pub outcome: Outcome,
+    pub outcome: AuthResult,
     /// The signing domain; empty if it is malformed.
     pub domain: String,
     /// The name of the key; empty if it is malformed.
@@ -32,7 +32,7 @@ pub(crate) async fn verify(
     let verified = async {
         let with_key = header.check(signature, now)?;
         let Ok(keys) = records(dns, &format!("{selector}._domainkey.{domain}"), RecordType::Txt).await else {
-            return Ok((Outcome::TempError, Some("key lookup failed")));
+            return Ok((AuthResult::TempError, Some("key lookup failed")));
         };
         let no_key = Err(SignatureFault::Unusable("no key"));
         texts(&keys)
@@ -40,11 +40,11 @@ pub(crate) async fn verify(
             .map(with_key)
             .reduce(Result::or)
             .unwrap_or(no_key)?;
-        Ok((Outcome::Pass, None))
+        Ok((AuthResult::Pass, None))
     };
     let (outcome, reason) = verified.await.unwrap_or_else(|fault| match fault {
-        SignatureFault::Mismatch(why) => (Outcome::Fail, Some(why)),
-        SignatureFault::Unusable(why) => (Outcome::PermError, Some(why)),
+        SignatureFault::Mismatch(why) => (AuthResult::Fail, Some(why)),
+        SignatureFault::Unusable(why) => (AuthResult::PermError, Some(why)),
     });
     Dkim {
         outcome,
@@ -55,18 +55,18 @@ pub(crate) async fn verify(
 }
 
 /// Every error is a failure, also one of DNS. RFC 8617 §5.2.1
-pub(crate) async fn verify_chain(dns: &impl Dns, header: &SignedHeader<'_>, now: Timestamp) -> Outcome {
+pub(crate) async fn verify_chain(dns: &impl Dns, header: &SignedHeader<'_>, now: Timestamp) -> AuthResult {
     let Some(signatures) = header.arc_signatures() else {
-        return Outcome::Fail;
+        return AuthResult::Fail;
     };
     for signature in &signatures {
-        if verify(dns, header, signature, now).await.outcome != Outcome::Pass {
-            return Outcome::Fail;
+        if verify(dns, header, signature, now).await.outcome != AuthResult::Pass {
+            return AuthResult::Fail;
         }
     }
     if signatures.is_empty() {
-        Outcome::None
+        AuthResult::None
     } else {
-        Outcome::Pass
+        AuthResult::Pass
     }
 }

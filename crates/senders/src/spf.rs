@@ -8,7 +8,7 @@ use std::{net::IpAddr, pin::Pin, sync::Arc};
 use message::Timestamp;
 
 use crate::dns::{MAX_NAME, dotted, is_within, normal_name, records, texts};
-use crate::{Dns, DnsFailure, Outcome, Record, RecordType, reverse_name};
+use crate::{AuthResult, Dns, DnsFailure, DnsRecord, RecordType, reverse_name};
 use macros::MacroString;
 use record::{Mechanism, Prefixes, SpfRecord};
 
@@ -40,7 +40,7 @@ pub struct Client<'a> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Spf {
     /// What the domain says about the client.
-    pub outcome: Outcome,
+    pub outcome: AuthResult,
     /// The domain; empty if the client has named none.
     pub domain: String,
     /// Whether it is the name in EHLO, because the return path is empty.
@@ -76,7 +76,7 @@ pub async fn check_spf(dns: &impl Dns, client: &Client<'_>) -> Spf {
 }
 
 /// The error is `TempError` or `PermError`, and ends the evaluation.
-type Step<T> = Result<T, Outcome>;
+type Step<T> = Result<T, AuthResult>;
 
 struct Evaluation<'a, D> {
     dns: &'a D,
@@ -94,18 +94,18 @@ struct Evaluation<'a, D> {
 
 impl<D: Dns> Evaluation<'_, D> {
     /// RFC 7208 §4
-    async fn check_host(&mut self, domain: &str, explains: bool) -> Step<Outcome> {
+    async fn check_host(&mut self, domain: &str, explains: bool) -> Step<AuthResult> {
         if !domain.contains('.') {
-            return Ok(Outcome::None);
+            return Ok(AuthResult::None);
         }
         let answer = records(self.dns, domain, RecordType::Txt).await?;
         let Some(record) = SpfRecord::select(&answer)? else {
-            return Ok(Outcome::None);
+            return Ok(AuthResult::None);
         };
         for (outcome, mechanism) in &record.directives {
             if self.matches(mechanism, domain).await? {
                 if explains
-                    && *outcome == Outcome::Fail
+                    && *outcome == AuthResult::Fail
                     && let Some(name) = &record.explanation
                 {
                     self.explanation = self.explain(name, domain).await;
@@ -115,7 +115,7 @@ impl<D: Dns> Evaluation<'_, D> {
         }
         match &record.redirect {
             Some(name) => self.follow(name, domain, explains).await,
-            None => Ok(Outcome::Neutral),
+            None => Ok(AuthResult::Neutral),
         }
     }
 
@@ -125,11 +125,11 @@ impl<D: Dns> Evaluation<'_, D> {
         name: &'a MacroString<'a>,
         domain: &'a str,
         explains: bool,
-    ) -> Pin<Box<dyn Future<Output = Step<Outcome>> + Send + 'a>> {
+    ) -> Pin<Box<dyn Future<Output = Step<AuthResult>> + Send + 'a>> {
         Box::pin(async move {
             let target = self.target(name, domain).await?;
             match self.check_host(&target, explains).await? {
-                Outcome::None => Err(Outcome::PermError),
+                AuthResult::None => Err(AuthResult::PermError),
                 outcome => Ok(outcome),
             }
         })
@@ -140,7 +140,7 @@ impl<D: Dns> Evaluation<'_, D> {
         Ok(match mechanism {
             Mechanism::All => true,
             Mechanism::Network(network, prefixes) => prefixes.matches(*network, self.address),
-            Mechanism::Include(name) => self.follow(name, domain, false).await? == Outcome::Pass,
+            Mechanism::Include(name) => self.follow(name, domain, false).await? == AuthResult::Pass,
             Mechanism::Exists(name) => !self.lookup(name, domain, RecordType::A).await?.is_empty(),
             Mechanism::A(name, prefixes) => {
                 let addresses = self.lookup(name, domain, self.address_type()).await?;
@@ -149,10 +149,10 @@ impl<D: Dns> Evaluation<'_, D> {
             Mechanism::Mx(name, prefixes) => {
                 let hosts = self.lookup(name, domain, RecordType::Mx).await?;
                 if hosts.len() > MAX_HOSTS {
-                    return Err(Outcome::PermError);
+                    return Err(AuthResult::PermError);
                 }
                 for host in hosts.iter() {
-                    if let Record::Name(host) = host
+                    if let DnsRecord::Name(host) = host
                         && self.is_host(host, *prefixes).await?
                     {
                         return Ok(true);
@@ -181,7 +181,7 @@ impl<D: Dns> Evaluation<'_, D> {
         name: &MacroString<'_>,
         domain: &str,
         kind: RecordType,
-    ) -> Step<Arc<[Record]>> {
+    ) -> Step<Arc<[DnsRecord]>> {
         let answer = records(self.dns, &self.target(name, domain).await?, kind).await?;
         if answer.is_empty() {
             count(&mut self.void_lookups, MAX_VOID_LOOKUPS)?;
@@ -196,10 +196,10 @@ impl<D: Dns> Evaluation<'_, D> {
         }
     }
 
-    fn is_among(&self, addresses: &[Record], prefixes: Prefixes) -> bool {
+    fn is_among(&self, addresses: &[DnsRecord], prefixes: Prefixes) -> bool {
         addresses
             .iter()
-            .any(|it| matches!(it, Record::Address(network) if prefixes.matches(*network, self.address)))
+            .any(|it| matches!(it, DnsRecord::Address(network) if prefixes.matches(*network, self.address)))
     }
 
     async fn is_host(&self, host: &str, prefixes: Prefixes) -> Result<bool, DnsFailure> {
@@ -212,7 +212,7 @@ impl<D: Dns> Evaluation<'_, D> {
             let answer = records(self.dns, &reverse_name(self.address), RecordType::Ptr).await;
             let mut names = Vec::new();
             for record in answer.unwrap_or_default().iter().take(MAX_HOSTS) {
-                if let Record::Name(name) = record
+                if let DnsRecord::Name(name) = record
                     && self.is_host(name, Prefixes::WHOLE).await == Ok(true)
                 {
                     names.push(name.clone());
@@ -260,7 +260,7 @@ impl<D: Dns> Evaluation<'_, D> {
 
 fn count(counter: &mut u8, limit: u8) -> Step<()> {
     *counter += 1;
-    (*counter <= limit).then_some(()).ok_or(Outcome::PermError)
+    (*counter <= limit).then_some(()).ok_or(AuthResult::PermError)
 }
 
 /// A name that is too long loses labels on the left. RFC 7208 §7.3

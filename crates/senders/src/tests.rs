@@ -61,9 +61,9 @@ fn _can_be_spawned(dns: &impl Dns, client: Client<'_>) -> impl Send {
 #[test]
 fn spf_records_are_evaluated() {
     let zone = Zone::default()
-        .add("a.example", Record::Name("mx.example".into()))
-        .add("mx.example", Record::Address([192, 0, 2, 9].into()))
-        .add("2.0.192.bob.example", Record::Address([127, 0, 0, 2].into()))
+        .add("a.example", DnsRecord::Name("mx.example".into()))
+        .add("mx.example", DnsRecord::Address([192, 0, 2, 9].into()))
+        .add("2.0.192.bob.example", DnsRecord::Address([127, 0, 0, 2].into()))
         .text("no.example", "v=spf1 -all")
         .failing("slow.example");
     for (terms, expected) in [

@@ -33,7 +33,7 @@ pub struct Delivery<'d> {
 }
 
 /// What a run asks only when it needs it. An implementation that cannot answer must not use the plan.
-pub trait Account {
+pub trait AccountAccess {
     /// A script to include, or why it is invalid.
     fn script(&mut self, name: &str) -> Option<Result<Arc<Script>, String>>;
     /// Whether there is such a mailbox.

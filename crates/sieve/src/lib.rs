@@ -2,6 +2,9 @@
 //!
 //! [`Script::compile`] checks a script once. [`run`] applies scripts to a [`Delivery`] and returns a [`Plan`]: it changes nothing
 //! itself, so a script that fails has no effect, and the message is kept. Work, memory, nesting and actions are bounded.
+//!
+//! Compiling: `lexer`, then `parser`, which checks each command against the table in `language` and its strings with `values`.
+//! Running: `run` interprets, with `matching`, `header` and `date` for tests and `compose` for replies. `delivery` has the interface.
 
 mod compose;
 mod date;
@@ -14,7 +17,7 @@ mod parser;
 mod run;
 mod values;
 
-pub use delivery::{Account, Delivery, Outgoing, OutgoingContent, Plan, Remembered, StoredCopy};
+pub use delivery::{AccountAccess, Delivery, Outgoing, OutgoingContent, Plan, Remembered, StoredCopy};
 pub use run::run;
 
 /// Octets of a script.

@@ -11,7 +11,7 @@ use std::{mem, sync::Arc};
 use message::mailbox::{MailboxName, SpecialUse};
 
 use crate::{
-    Account, Checked, Delivery, Error, Plan, Script,
+    AccountAccess, Checked, Delivery, Error, Plan, Script,
     header::Header,
     language::Command,
     matching::Steps,
@@ -30,7 +30,11 @@ const LOOKUP_STEPS: usize = 20_000;
 
 /// Runs named scripts one after the other, with one implicit keep; `stop` ends all of them. If one fails, the plan is that of no
 /// scripts, with a note.
-pub fn run(scripts: &[(String, Arc<Script>)], delivery: &Delivery<'_>, account: &mut dyn Account) -> Plan {
+pub fn run(
+    scripts: &[(String, Arc<Script>)],
+    delivery: &Delivery<'_>,
+    account: &mut dyn AccountAccess,
+) -> Plan {
     let mut run = Run::new(delivery, account);
     for (name, script) in scripts {
         run.has_vacation = false;
@@ -62,7 +66,7 @@ enum Flow {
 
 struct Run<'r> {
     delivery: &'r Delivery<'r>,
-    account: &'r mut dyn Account,
+    account: &'r mut dyn AccountAccess,
     steps: Steps,
     variables: Variables,
     /// The current script, after those that have included it.
@@ -86,7 +90,7 @@ struct Run<'r> {
 }
 
 impl<'r> Run<'r> {
-    fn new(delivery: &'r Delivery<'r>, account: &'r mut dyn Account) -> Self {
+    fn new(delivery: &'r Delivery<'r>, account: &'r mut dyn AccountAccess) -> Self {
         Self {
             delivery,
             account,

@@ -51,11 +51,11 @@ async fn connector(server: &DnsServer) -> Connector {
     }
 }
 
-fn to(domain: &str) -> Destination {
-    Destination::Domain(domain.parse().unwrap())
+fn to(domain: &str) -> ServerChoice {
+    ServerChoice::Domain(domain.parse().unwrap())
 }
 
-fn failures(attempt: &Attempt<'_>) -> Vec<String> {
+fn failures(attempt: &ConnectAttempt<'_>) -> Vec<String> {
     attempt.failures.iter().map(ToString::to_string).collect()
 }
 
@@ -146,7 +146,7 @@ async fn smart_hosts() {
     assert!(connector.dns.addresses("forged-relay").await.is_err());
     for host in ["forged-relay", "127.0.0.1"] {
         let host = ServerName::try_from(host).unwrap();
-        let smart_host = Destination::SmartHost {
+        let smart_host = ServerChoice::SmartHost {
             host: host.clone(),
             port,
         };

@@ -27,7 +27,7 @@ fn domain(name: &str) -> DomainName {
     name.parse().unwrap()
 }
 
-fn shown_mx(answer: Answer<Mx>) -> (Vec<String>, bool, bool) {
+fn shown_mx(answer: DnsAnswer<Mx>) -> (Vec<String>, bool, bool) {
     let mut records: Vec<_> = answer
         .records
         .iter()
@@ -88,13 +88,10 @@ async fn failures_are_not_absence() {
 #[tokio::test]
 async fn removed_signatures_are_noticed() {
     let server = DnsServer::start(ROOT, "").await;
-    assert_eq!(server.resolver().check_signatures().await, SignatureCheck::Valid);
+    assert_eq!(server.resolver().check_signatures().await, Ok(true));
 
     let server = DnsServer::without_signatures(ROOT).await;
-    assert_eq!(
-        server.resolver().check_signatures().await,
-        SignatureCheck::Invalid
-    );
+    assert_eq!(server.resolver().check_signatures().await, Ok(false));
     // Without validation, such a server can be used.
     let plain = Resolver::new(&server.settings, false).unwrap();
     let answer = shown_mx(plain.mx(&domain("null")).await.unwrap());
@@ -106,7 +103,7 @@ async fn removed_signatures_are_noticed() {
         ..server.settings.clone()
     };
     let check = Resolver::new(&nobody, true).unwrap().check_signatures().await;
-    assert!(matches!(check, SignatureCheck::Unknown(_)), "{check:?}");
+    assert!(check.is_err(), "{check:?}");
 }
 
 #[tokio::test]

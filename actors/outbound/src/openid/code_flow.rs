@@ -11,7 +11,7 @@ use rustls::{
 use serde_json::Value;
 
 use super::{FetchedKeys, KEYS_FRESH, KEYS_USABLE, OpenIdProvider};
-use crate::{Resolver, TlsClient, https::HttpsClient};
+use crate::TlsClient;
 
 const UNAVAILABLE: &str = "the OpenID provider cannot be reached";
 
@@ -61,17 +61,8 @@ impl OpenIdProvider {
     pub async fn exchange(&self, form: String, now: Timestamp) -> Result<(String, Value), String> {
         let url = HttpsUrl::new(&self.discovered().await?.discovery.token_endpoint);
         let url = url.ok_or("its token_endpoint is not an HTTPS address")?;
-        let dns = &Resolver::new(&self.dns, false).map_err(|why| why.to_string())?;
-        let https = HttpsClient {
-            dns,
-            tls: &self.tls,
-            allow_private: true,
-        };
         let content = ("application/x-www-form-urlencoded", form.into());
-        let response = https
-            .request(&url, Some(content))
-            .await
-            .map_err(|why| format!("{url}: {why}"))?;
+        let response = self.request(&url, Some(content)).await?;
         let answer: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let text = |name| answer.get(name).and_then(Value::as_str);
         let Some(token) = text("id_token") else {

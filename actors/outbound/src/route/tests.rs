@@ -20,7 +20,7 @@ fn candidate(text: &str) -> Candidate {
     let words: Vec<_> = words.collect();
     let answer = match words[..] {
         ["?"] => Err(DnsError::Bogus(name.as_ref().into())),
-        _ => Ok(Answer {
+        _ => Ok(DnsAnswer {
             records: words.iter().map(|word| word.parse().unwrap()).collect(),
             is_secure: false,
             name_exists: true,
@@ -35,8 +35,8 @@ fn candidate(text: &str) -> Candidate {
 }
 
 /// As `name address…`.
-fn shown(hosts: &[Host]) -> Vec<String> {
-    let shown = |host: &Host| {
+fn shown(hosts: &[MxHost]) -> Vec<String> {
+    let shown = |host: &MxHost| {
         let addresses: Vec<_> = host.addresses.iter().map(ToString::to_string).collect();
         format!("{} {}", host.name.to_str(), addresses.join(" "))
     };
@@ -183,7 +183,11 @@ half. IN MX 20 servfail.
             let hosts: Vec<_> = hosts.iter().map(|&host| host.to_owned()).collect();
             (hosts, is_secure)
         });
-        assert_eq!(route.map_err(|why| why.status()), expected, "{domain}");
+        assert_eq!(
+            route.map_err(|why| why.status().to_string()),
+            expected.map_err(str::to_owned),
+            "{domain}"
+        );
     };
     check(
         "good",

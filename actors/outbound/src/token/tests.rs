@@ -61,7 +61,7 @@ async fn the_newest_refresh_token_is_used() {
     secret("first", "r3");
     second.get(&source).await.unwrap_err();
     let form =
-        |token| format!("grant_type=refresh_token&client_id=a%20b&client_secret=%26s&refresh_token={token}");
+        |token| format!("grant_type=refresh_token&client_id=a+b&client_secret=%26s&refresh_token={token}");
     let requests = requests.lock().unwrap();
     let sent: Vec<_> = requests
         .iter()

@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use config::Profile;
 use directory::DirectorySnapshot;
@@ -8,7 +8,10 @@ use message::{
     envelope::{EnvelopeId, Return},
 };
 use runtime::admin::DEFAULT_TENANT;
-use store::{command::Command, record::spool::RecipientNumber};
+use store::{
+    command::Command,
+    record::{reason::ReasonKind, spool::RecipientNumber},
+};
 
 use super::*;
 
@@ -52,8 +55,8 @@ impl Test {
         self.fixture.accept_text(TEXT, submitted).await
     }
 
-    fn reporter(&self) -> Reporter<'_> {
-        Reporter {
+    fn settler(&self) -> Settler<'_> {
+        Settler {
             node: &self.fixture.node,
             directory: &self.directory,
             config: &self.fixture.config,
@@ -68,7 +71,7 @@ impl Test {
             message: spooled.message,
             number: RecipientNumber::new(0),
         };
-        let settle = self.reporter().settle(recipient, attempt, failure).await.unwrap();
+        let settle = self.settler().failed(recipient, attempt, failure).await;
         let (settlement, report) = (settle.settlement.clone(), settle.accept.clone());
         self.fixture.propose(Command::Settle(settle)).await.unwrap();
         let text = report.map(|report| {
@@ -202,7 +205,7 @@ async fn a_sender_whose_domain_was_deleted_is_told_by_its_new_server() {
     let test = Test::new().await;
     let domain = DomainName::parse(b"example.net").unwrap();
     let sender = address("alice@example.net");
-    let found = test.reporter().find(&sender).ok();
+    let found = test.settler().find(&sender).ok();
     assert_eq!(
         found,
         Some((DEFAULT_TENANT, vec![(sender, Route::Remote(domain))]))

@@ -1,6 +1,6 @@
 //! A connection to another mail server, over which messages are sent one after the other.
 
-use std::{io, mem, time::Duration};
+use std::time::Duration;
 
 use auth::{Secret, sasl::Bindings};
 use bytes::Bytes;
@@ -11,7 +11,8 @@ use message::{
     id::TenantId,
 };
 use outbound::{
-    Attempt, Connector, HostError, HostFailure, Secured, Socket, TlsFailure, TlsPolicy, TlsRequirement, dial,
+    ConnectAttempt, Connector, HostError, ServerChoice, ServerName, Socket, TlsFailure, TlsPolicy,
+    TlsRequirement, dial,
 };
 use runtime::{clock::Clock, node::Node};
 use smtp::{
@@ -28,7 +29,6 @@ use tokio::{
 };
 
 use super::{
-    pool::ConnectionKey,
     shaping::is_throttled,
     target::{Target, Unreachable},
 };
@@ -41,14 +41,15 @@ const END_TIME: Duration = Duration::from_secs(2);
 /// A connection over which messages can be sent.
 pub(crate) struct Connection {
     client: SmtpClient,
-    stream: Stream,
+    /// With or without TLS.
+    stream: Socket,
     input: Box<[u8; READ_SIZE]>,
     clock: Clock,
     /// Name and address of the server.
     pub(super) server: String,
     /// How it is encrypted.
     pub(super) security: ConnectionSecurity,
-    /// What it is good for.
+    /// Which messages may use it.
     pub(super) key: ConnectionKey,
     /// Messages that it has carried.
     pub(super) messages: u32,
@@ -58,6 +59,30 @@ pub(crate) struct Connection {
     failure: Option<String>,
     /// Whether the server has ended the session because it wants less mail.
     pub(super) has_throttled: bool,
+}
+
+/// Messages with equal keys can use the same connection.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct ConnectionKey {
+    /// With the MX host instead of the domain: many domains share one.
+    target: Target,
+    tls: TlsRequirement,
+}
+
+impl ConnectionKey {
+    pub(super) fn new(target: &Target, host: &ServerName<'static>, tls: &TlsRequirement) -> Self {
+        let mut target = target.clone();
+        if let ServerChoice::Domain(_) = target.server {
+            target.server = ServerChoice::SmartHost {
+                host: host.clone(),
+                port: 0,
+            };
+        }
+        Self {
+            target,
+            tls: tls.clone(),
+        }
+    }
 }
 
 fn insecure(why: TlsFailure) -> (HostError, ReasonKind) {
@@ -70,6 +95,8 @@ pub(super) struct ConnectionSecurity {
     pub(super) is_proven: bool,
     /// For the history of messages.
     pub(super) shown: String,
+    /// For TLS reports: why it does not meet the policy of the domain. Without a policy, any TLS is enough.
+    failure: Option<TlsFailure>,
 }
 
 /// What is sent before the text of a message.
@@ -84,21 +111,11 @@ const fn start_tls(required: TlsRequired) -> StartTls {
     }
 }
 
-enum Stream {
-    Plain(Socket),
-    Tls(Box<Secured<Socket>>),
-    /// After a failed handshake.
-    Closed,
-}
-
 impl Connection {
     /// Connects to the first server that takes mail. All addresses of all servers are tried.
-    ///
-    /// # Errors
-    /// [`Unreachable`]
     pub(super) async fn open(
         connector: &Connector,
-        mut attempt: Attempt<'_>,
+        mut attempt: ConnectAttempt<'_>,
         target: &Target,
         clock: Clock,
     ) -> Result<Self, Unreachable> {
@@ -107,25 +124,15 @@ impl Connection {
         while let Some(found) = attempt.next().await {
             let server = format!("{} [{}]", found.host.to_str(), found.address.ip());
             let key = ConnectionKey::new(target, &found.host, &found.tls);
-            let connect = |stream, tls| {
-                let settings = ClientSettings {
-                    start_tls: start_tls(tls),
-                    ..client.clone()
-                };
-                Self::greet(
-                    connector,
-                    settings,
-                    stream,
-                    target.has_implicit_tls,
-                    key.clone(),
-                    server.clone(),
-                    clock,
-                )
+            let connect = |stream, level| {
+                let mut settings = client.clone();
+                settings.start_tls = start_tls(level);
+                Self::greet(connector, settings, stream, key.clone(), server.clone(), clock)
             };
             let mut greeted = connect(found.stream, found.tls.level).await;
             match &greeted {
                 Ok(connection) => {
-                    let failure = connection.stream.tls_failure(&found.tls);
+                    let failure = &connection.security.failure;
                     attempt.count(&found.tls, Some(found.address.ip()), failure.as_ref());
                 }
                 Err((HostError::Tls(why), _)) => {
@@ -147,38 +154,23 @@ impl Connection {
             }
             match greeted {
                 Ok(connection) => return Ok(connection),
-                Err((why, is)) => {
-                    if is == ReasonKind::Login {
+                Err((why, of_host)) => {
+                    if of_host == ReasonKind::Login {
                         target.forget_token(connector).await;
                     }
-                    kind = Some(is);
-                    attempt.failures.push(HostFailure {
-                        host: found.host,
-                        address: Some(found.address.ip()),
-                        why,
-                    });
+                    kind = Some(of_host);
+                    attempt.failed(found.host, Some(found.address.ip()), why);
                 }
             }
         }
-        let kind = kind.unwrap_or_else(|| match attempt.failures.last().map(|last| &last.why) {
-            Some(HostError::Dns(_)) => ReasonKind::Dns,
-            Some(HostError::Tls(_)) => ReasonKind::Tls,
-            _ => ReasonKind::Unreachable,
-        });
-        let failures: Vec<_> = attempt.failures.iter().map(ToString::to_string).collect();
-        let why = match failures.is_empty() {
-            true => "no server answered in time".to_owned(),
-            false => failures.join("; "),
-        };
-        Err(Unreachable::now(kind, why))
+        Err(Unreachable::all_failed(kind, &attempt.failures))
     }
 
     /// Begins a session.
     async fn greet(
         connector: &Connector,
         mut settings: ClientSettings,
-        stream: Socket,
-        has_implicit_tls: bool,
+        mut stream: Socket,
         key: ConnectionKey,
         server: String,
         clock: Clock,
@@ -186,15 +178,16 @@ impl Connection {
         if let Some(login) = &mut settings.login {
             login.nonce = rand::random();
         }
-        let mut stream = Stream::Plain(stream);
         let mut security = ConnectionSecurity {
             is_proven: false,
             shown: "not encrypted".to_owned(),
+            failure: Some(TlsFailure::NotOffered),
         };
         let mut bindings = None;
-        if has_implicit_tls {
-            let secured = stream.secure(connector, &key.tls, &mut security).await;
-            bindings = Some(secured.map_err(insecure)?);
+        if key.target.has_implicit_tls {
+            let of_tls;
+            (stream, security, of_tls) = secure(connector, stream, &key.tls).await?;
+            bindings = Some(of_tls);
         }
         let mut connection = Self {
             client: SmtpClient::new(settings, bindings, clock.tick()),
@@ -213,34 +206,12 @@ impl Connection {
             match connection.event().await {
                 ClientEvent::Ready => return Ok(connection),
                 ClientEvent::StartTls => {
-                    let Self {
-                        stream,
-                        security,
-                        key,
-                        ..
-                    } = &mut connection;
-                    let secured = stream.secure(connector, &key.tls, security).await;
-                    let bindings = secured.map_err(insecure)?;
+                    let bindings;
+                    (connection.stream, connection.security, bindings) =
+                        secure(connector, connection.stream, &connection.key.tls).await?;
                     connection.client.tls_established(bindings, clock.tick());
                 }
-                ClientEvent::Failed(_, ClientError::TlsNotOffered) => {
-                    return Err(insecure(TlsFailure::NotOffered));
-                }
-                // Some servers offer TLS and close the connection when it begins.
-                ClientEvent::Failed(ClientPhase::StartTls, why) => {
-                    return Err(insecure(TlsFailure::Handshake(why.to_string().into())));
-                }
-                ClientEvent::Failed(phase, why) => {
-                    let kind = match &why {
-                        ClientError::Refused(reply) if is_throttled(phase, reply) => ReasonKind::Throttled,
-                        ClientError::LoginNotOffered
-                        | ClientError::LoginRefused(_)
-                        | ClientError::LoginUnproven => ReasonKind::Login,
-                        ClientError::TimedOut | ClientError::Disconnected => ReasonKind::ConnectionLost,
-                        _ => ReasonKind::Refused,
-                    };
-                    return Err((HostError::Smtp(format!("{phase}: {why}").into()), kind));
-                }
+                ClientEvent::Failed(phase, why) => return Err(greeting_failed(phase, &why)),
                 ClientEvent::SendText | ClientEvent::Finished(_) => {}
             }
         }
@@ -342,7 +313,7 @@ impl Connection {
         self.client.end_text(self.clock.tick());
     }
 
-    /// Says goodbye.
+    /// Sends QUIT.
     pub(super) async fn quit(mut self) {
         self.client.quit(self.clock.tick());
         // The reply does not matter.
@@ -374,10 +345,12 @@ impl Connection {
         if output.is_empty() {
             return;
         }
-        if !matches!(
-            timeout_at(self.limit(), self.stream.write(&output)).await,
-            Ok(Ok(()))
-        ) {
+        let limit = self.limit();
+        let write = async {
+            self.stream.write_all(&output).await?;
+            self.stream.flush().await
+        };
+        if !matches!(timeout_at(limit, write).await, Ok(Ok(()))) {
             // The server may have said why.
             self.receive(Instant::now() + END_TIME).await;
             self.client.disconnected();
@@ -396,57 +369,41 @@ impl Connection {
     }
 }
 
-impl Stream {
-    /// Why the connection does not meet what the domain wants. Without a policy, it wants only TLS.
-    fn tls_failure(&self, tls: &TlsRequirement) -> Option<TlsFailure> {
-        match self {
-            Self::Tls(secured) if tls.policy != TlsPolicy::None => secured.verified.clone().err(),
-            Self::Tls(_) => None,
-            Self::Plain(_) | Self::Closed => Some(TlsFailure::NotOffered),
+/// Why a session has ended before it could take mail.
+fn greeting_failed(phase: ClientPhase, why: &ClientError) -> (HostError, ReasonKind) {
+    let kind = match why {
+        ClientError::TlsNotOffered => return insecure(TlsFailure::NotOffered),
+        // Some servers offer TLS and close the connection when it begins.
+        _ if phase == ClientPhase::StartTls => {
+            return insecure(TlsFailure::Handshake(why.to_string().into()));
         }
-    }
-
-    /// Starts TLS.
-    async fn secure(
-        &mut self,
-        connector: &Connector,
-        tls: &TlsRequirement,
-        security: &mut ConnectionSecurity,
-    ) -> Result<Bindings, TlsFailure> {
-        let Self::Plain(stream) = mem::replace(self, Self::Closed) else {
-            return Err(TlsFailure::Handshake("TLS has begun already".into()));
-        };
-        let secured = connector.tls.handshake(stream, tls).await?;
-        *security = ConnectionSecurity {
-            is_proven: tls.is_host_proven && secured.verified.is_ok(),
-            shown: secured.description(tls),
-        };
-        let bindings = Bindings {
-            exporter: secured.exporter().map(Secret::new),
-            end_point: None,
-        };
-        *self = Self::Tls(Box::new(secured));
-        Ok(bindings)
-    }
-
-    async fn read(&mut self, input: &mut [u8]) -> io::Result<usize> {
-        match self {
-            Self::Plain(stream) => stream.read(input).await,
-            Self::Tls(secured) => secured.stream.read(input).await,
-            Self::Closed => Ok(0),
+        ClientError::Refused(reply) if is_throttled(phase, reply) => ReasonKind::Throttled,
+        ClientError::LoginNotOffered | ClientError::LoginRefused(_) | ClientError::LoginUnproven => {
+            ReasonKind::Login
         }
-    }
+        ClientError::TimedOut | ClientError::Disconnected => ReasonKind::ConnectionLost,
+        _ => ReasonKind::Refused,
+    };
+    (HostError::Smtp(format!("{phase}: {why}").into()), kind)
+}
 
-    async fn write(&mut self, output: &[u8]) -> io::Result<()> {
-        match self {
-            Self::Plain(stream) => stream.write_all(output).await,
-            Self::Tls(secured) => {
-                secured.stream.write_all(output).await?;
-                secured.stream.flush().await
-            }
-            Self::Closed => Err(io::ErrorKind::NotConnected.into()),
-        }
-    }
+/// Does the TLS handshake. The bindings tie a log-in to this connection.
+async fn secure(
+    connector: &Connector,
+    stream: Socket,
+    tls: &TlsRequirement,
+) -> Result<(Socket, ConnectionSecurity, Bindings), (HostError, ReasonKind)> {
+    let secured = connector.tls.handshake(stream, tls).await.map_err(insecure)?;
+    let bindings = Bindings {
+        exporter: secured.exporter().map(Secret::new),
+        end_point: None,
+    };
+    let security = ConnectionSecurity {
+        is_proven: tls.is_host_proven && secured.verified.is_ok(),
+        shown: secured.description(tls),
+        failure: secured.verified.err().filter(|_| tls.policy != TlsPolicy::None),
+    };
+    Ok((Box::new(secured.stream), security, bindings))
 }
 
 /// The text of a message in the store.
@@ -471,13 +428,11 @@ impl MessageText<'_> {
         }
         let (tenant, blob) = (self.tenant, self.blob.clone());
         let read = move |store: &Store| store.blob_reader(tenant, &blob).chunk(number);
-        let why = match self.node.read(read).await {
-            Ok(Ok(chunk)) => return Some(chunk),
-            Ok(Err(why)) => why.to_string(),
-            Err(why) => why.to_string(),
-        };
-        tracing::error!(target: "angarium::queue", blob = %self.blob.id, why, "cannot read a message");
-        None
+        let chunk = self.node.try_read(read).await;
+        if let Err(why) = &chunk {
+            tracing::error!(target: "angarium::queue", blob = %self.blob.id, %why, "cannot read a message");
+        }
+        chunk.ok()
     }
 
     /// Whether it can be sent to a server that takes only ASCII.

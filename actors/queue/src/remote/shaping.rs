@@ -1,29 +1,21 @@
-//! How many connections a site takes at once, learnt from its replies, and how much a new source address may send. Knows no sockets and
-//! no clock.
+//! Traffic shaping: how many connections a site takes at once, learnt from its replies. Pure code: the time is an argument.
 
 use std::time::Duration;
 
 use message::time::Timestamp;
 use smtp::client::{ClientPhase, ServerReply};
-use store::record::{
-    outbound::{SiteLimit, SourceAddress},
-    reason::Reason,
-};
+use store::record::{outbound::SiteLimit, reason::Reason};
 
 /// Connections to a site at first.
-const FIRST: u32 = 2;
+const INITIAL_CONNECTIONS: u32 = 2;
 /// Messages that a site takes before it gets one connection more.
-const MESSAGES: u32 = 20;
+const MESSAGES_PER_INCREASE: u32 = 20;
 /// With so many failures in a row, no more connections are made for a while.
-const FAILURES: u32 = 3;
+const FAILURES_BEFORE_PAUSE: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(10 * 60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2 * 60 * 60);
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// After so many days, the limit of a source address does not matter any more.
-const MAX_DOUBLINGS: u32 = 31;
-
-/// What a site takes.
+/// The limit of a site.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Shaping {
     /// What is saved.
@@ -36,7 +28,7 @@ impl Shaping {
     /// Begins with what was saved.
     pub(super) fn new(saved: Option<SiteLimit>) -> Self {
         let first = || SiteLimit {
-            connections: FIRST,
+            connections: INITIAL_CONNECTIONS,
             ..SiteLimit::default()
         };
         Self {
@@ -49,7 +41,7 @@ impl Shaping {
     pub(super) fn succeeded(&mut self, most: u32) -> bool {
         self.limit.failures = 0;
         self.messages += 1;
-        let is_more = self.messages >= MESSAGES && self.limit.connections < most;
+        let is_more = self.messages >= MESSAGES_PER_INCREASE && self.limit.connections < most;
         if is_more {
             self.limit.connections += 1;
             self.messages = 0;
@@ -57,7 +49,7 @@ impl Shaping {
         is_more
     }
 
-    /// The site wants less mail, or does not answer. Returns whether that is new: connections that had begun before its last failure
+    /// The site is throttling this server, or does not answer. Returns whether that is new: connections that had begun before its last failure
     /// tell nothing more.
     pub(super) fn failed(&mut self, begun: Timestamp, now: Timestamp, why: Reason) -> bool {
         let limit = &mut self.limit;
@@ -68,8 +60,8 @@ impl Shaping {
         limit.connections = (limit.connections / 2).max(1);
         limit.failures = limit.failures.saturating_add(1);
         limit.since = now;
-        // Yahoo means two hours.
-        let pause = match limit.failures.checked_sub(FAILURES) {
+        // With this code Yahoo asks for a pause of two hours.
+        let pause = match limit.failures.checked_sub(FAILURES_BEFORE_PAUSE) {
             _ if why.text.contains("[TSS04]") => LONGEST_PAUSE,
             Some(more) => FIRST_PAUSE.saturating_mul(1 << more.min(4)).min(LONGEST_PAUSE),
             None => Duration::ZERO,
@@ -86,28 +78,7 @@ impl Shaping {
     }
 }
 
-/// When a source address may send its next message, if it has sent what it may today: `first` messages on its first day, and twice as
-/// many on each further one.
-pub(super) fn spent_until(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Timestamp> {
-    let day = day_of(address, now);
-    let most = u64::from(first) << day.min(MAX_DOUBLINGS);
-    let is_spent = address.day == day && u64::from(address.sent) >= most;
-    is_spent.then(|| address.since + DAY * (day + 1))
-}
-
-/// Counts a message of a source address.
-pub(super) fn count_sent(address: &mut SourceAddress, now: Timestamp) {
-    let day = day_of(address, now);
-    let before = if address.day == day { address.sent } else { 0 };
-    (address.day, address.sent) = (day, before.saturating_add(1));
-}
-
-/// The days that an address is in use.
-fn day_of(address: &SourceAddress, now: Timestamp) -> u32 {
-    (now.since(address.since).as_secs() / DAY.as_secs()) as u32
-}
-
-/// Whether a reply means that the site wants less mail. Greylisting of a recipient (RFC 6647) does not.
+/// Whether a reply means that the site is throttling this server. Greylisting of a recipient (RFC 6647) does not.
 pub(super) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
     match reply.enhanced_code() {
         _ if reply.code == 421 => true,
@@ -169,24 +140,6 @@ mod tests {
             assert_eq!(pause, (connections, minutes), "{taken:?} {why}");
             now = until;
         }
-    }
-
-    #[test]
-    fn a_new_address_sends_more_each_day() {
-        let start = Timestamp::EPOCH + DAY * 100;
-        let mut address = SourceAddress {
-            since: start,
-            ..SourceAddress::default()
-        };
-        for (day, most) in [(0, 10), (1, 20), (2, 40), (5, 320)] {
-            let now = start + DAY * day + Duration::from_secs(5);
-            for _ in 0..most {
-                assert_eq!(spent_until(&address, 10, now), None);
-                count_sent(&mut address, now);
-            }
-            assert_eq!(spent_until(&address, 10, now), Some(start + DAY * (day + 1)));
-        }
-        assert_eq!(spent_until(&address, u32::MAX, start + DAY * 10_000), None);
     }
 
     #[test]

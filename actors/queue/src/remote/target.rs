@@ -5,7 +5,10 @@ use std::path::PathBuf;
 use auth::{Secret, sasl::NONCE_LENGTH};
 use config::{Config, MailSource, Route, RouteKind, Secret as SecretReference, TlsRequired};
 use message::{DomainName, ReversePath, Timestamp, dsn::EnhancedCode, id::MessageId};
-use outbound::{AttemptSettings, Connector, Destination, RouteError, RouteRules, ServerName, TokenSource};
+use outbound::{
+    AttemptSettings, Connector, HostError, HostFailure, RouteError, RouteRules, ServerChoice, ServerName,
+    TokenSource,
+};
 use runtime::secret::read_secret;
 use smtp::client::{ClientLogin, ClientSettings, LoginProof, StartTls};
 use store::record::{
@@ -33,7 +36,7 @@ pub(crate) struct Unreachable {
 }
 
 impl Unreachable {
-    pub(crate) fn now(kind: ReasonKind, why: impl ToString) -> Self {
+    pub(crate) fn temporary(kind: ReasonKind, why: impl ToString) -> Self {
         Self {
             status: NO_ANSWER,
             why: Reason::new(kind, why.to_string()),
@@ -41,12 +44,24 @@ impl Unreachable {
         }
     }
 
-    /// The source address has sent what it may today.
+    /// All servers have failed. `kind` is that of the last SMTP session, if there was one.
+    pub(super) fn all_failed(kind: Option<ReasonKind>, failures: &[HostFailure]) -> Self {
+        let kind = kind.unwrap_or(match failures.last().map(|last| &last.why) {
+            Some(HostError::Dns(_)) => ReasonKind::Dns,
+            Some(HostError::Tls(_)) => ReasonKind::Tls,
+            Some(_) => ReasonKind::Unreachable,
+            None => return Self::temporary(ReasonKind::Unreachable, "no server answered in time"),
+        });
+        let failures: Vec<_> = failures.iter().map(ToString::to_string).collect();
+        Self::temporary(kind, failures.join("; "))
+    }
+
+    /// A new source address has reached its daily limit.
     pub(super) fn spent(source: &MailSource, until: Timestamp) -> Self {
         let why = format!("mail is sent from a new address, {source}, which has sent its messages of today");
         Self {
             until: Some(until),
-            ..Self::now(ReasonKind::WarmUp, why)
+            ..Self::temporary(ReasonKind::WarmUp, why)
         }
     }
 
@@ -58,43 +73,38 @@ impl Unreachable {
         );
         Self {
             until: Some(limit.until),
-            ..Self::now(ReasonKind::Throttled, why)
+            ..Self::temporary(ReasonKind::Throttled, why)
         }
     }
 }
 
 impl From<RouteError> for Unreachable {
     fn from(why: RouteError) -> Self {
-        let mut numbers = why.status().split('.').map_while(|number| number.parse().ok());
-        let mut next = || numbers.next().unwrap_or(0_u16);
         let kind = match why {
             RouteError::Loop => ReasonKind::Loop,
             RouteError::Dns(_) => ReasonKind::Dns,
             _ => ReasonKind::NoSuchAddress,
         };
         Self {
-            status: EnhancedCode::new(next().min(5) as u8, next(), next()),
-            why: Reason::new(kind, why.to_string()),
-            until: None,
+            status: why.status(),
+            ..Self::temporary(kind, why)
         }
     }
 }
 
 /// What decides about the route of a message, beside the settings.
 #[derive(Clone, Copy)]
-pub(crate) struct RouteFacts<'e> {
+pub struct RouteFacts<'e> {
     /// The domain of the recipients.
-    pub(crate) domain: &'e DomainName,
+    pub domain: &'e DomainName,
     /// The return path under which it is sent.
-    pub(crate) sender: &'e ReversePath,
+    pub sender: &'e ReversePath,
     /// The name of the tenant.
-    pub(crate) tenant: &'e str,
-    /// Whether the message must arrive even if TLS fails. RFC 8689 §5
-    pub(crate) is_without_tls: bool,
+    pub tenant: &'e str,
+    /// The header fields that are sent before the message; they may say `TLS-Required: No`.
+    pub signatures: &'e [u8],
     /// The message, which keeps its source address over all attempts.
-    pub(crate) message: MessageId,
-    /// Whether a source has sent what it may today.
-    pub(crate) is_spent: &'e dyn Fn(&MailSource) -> bool,
+    pub message: MessageId,
 }
 
 /// What happens to a message next.
@@ -112,7 +122,7 @@ pub(crate) enum NextHop {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Target {
     /// The server.
-    pub(crate) server: Destination,
+    pub(crate) server: ServerChoice,
     /// The name in EHLO, and the addresses of this machine.
     pub(crate) source: MailSource,
     tls: TlsRequired,
@@ -155,7 +165,7 @@ impl Login {
     }
 
     async fn prove(&self, connector: &Connector) -> Result<LoginProof, Unreachable> {
-        let unusable = |why| Unreachable::now(ReasonKind::Login, why);
+        let unusable = |why| Unreachable::temporary(ReasonKind::Login, why);
         match &self.proof {
             Proof::Password(password) => match read_secret(password) {
                 Ok(text) => Ok(LoginProof::Password(Secret::new(text))),
@@ -170,11 +180,15 @@ impl Login {
 }
 
 impl NextHop {
-    /// Finds the route of a message.
+    /// Finds the route of a message. `is_spent` tells whether a source address has reached its daily limit.
     ///
     /// # Errors
     /// [`Unreachable`] if a route refuses the message.
-    pub(crate) fn find(config: &Config, facts: RouteFacts<'_>) -> Result<Self, Unreachable> {
+    pub(crate) fn find(
+        config: &Config,
+        facts: RouteFacts<'_>,
+        is_spent: &dyn Fn(&MailSource) -> bool,
+    ) -> Result<Self, Unreachable> {
         let sender = match facts.sender {
             ReversePath::Address(address) => address.domain().name(),
             ReversePath::Null => None,
@@ -183,7 +197,8 @@ impl NextHop {
         let path = route.and_then(|route| route.path.clone());
         match route.map_or(RouteKind::Mx, |route| route.kind) {
             RouteKind::Mx | RouteKind::SmartHost | RouteKind::Lmtp => {
-                Target::new(config, route, facts).map(|target| Self::Server(Box::new(target)))
+                let source = choose_source(config, route, facts.message, is_spent);
+                Target::new(config, route, facts, source).map(|target| Self::Server(Box::new(target)))
             }
             RouteKind::Maildir => Ok(Self::Maildir(path.unwrap_or_default())),
             RouteKind::Discard => Ok(Self::Discard),
@@ -196,26 +211,41 @@ impl NextHop {
     }
 }
 
+/// The source address of a message. It follows from the id, because servers that greylist want each attempt from the same address.
+fn choose_source(
+    config: &Config,
+    route: Option<&Route>,
+    message: MessageId,
+    is_spent: &dyn Fn(&MailSource) -> bool,
+) -> MailSource {
+    let sources = route.map(|route| &route.sources).filter(|own| !own.is_empty());
+    let sources = sources.unwrap_or(&config.outbound.sources);
+    let number = message.id().tail() % (sources.len() as u64).max(1);
+    let (before, after) = sources.split_at(number as usize);
+    let unspent = after.iter().chain(before).find(|source| !is_spent(source));
+    unspent
+        .or(after.first())
+        .cloned()
+        .unwrap_or_else(|| config.usual_source())
+}
+
 impl Target {
-    fn new(config: &Config, route: Option<&Route>, facts: RouteFacts<'_>) -> Result<Self, Unreachable> {
-        let sources = route.map(|route| &route.sources).filter(|own| !own.is_empty());
-        let sources = sources.unwrap_or(&config.outbound.sources);
-        // Remote servers that greylist want each attempt from the same address.
-        let number = facts.message.id().tail() % (sources.len() as u64).max(1);
-        let (before, after) = sources.split_at(number as usize);
-        let mut in_turn = after.iter().chain(before);
-        let source = in_turn.clone().find(|source| !(facts.is_spent)(source));
-        let source = source.or(in_turn.next()).cloned();
+    fn new(
+        config: &Config,
+        route: Option<&Route>,
+        facts: RouteFacts<'_>,
+        source: MailSource,
+    ) -> Result<Self, Unreachable> {
         let mut target = Self {
-            server: Destination::Domain(facts.domain.clone()),
-            source: source.unwrap_or_else(|| config.usual_source()),
+            server: ServerChoice::Domain(facts.domain.clone()),
+            source,
             tls: config.outbound.tls,
             has_implicit_tls: false,
             is_lmtp: false,
             ignores_policies: false,
             login: None,
         };
-        if facts.is_without_tls {
+        if facts.signatures.starts_with(WITHOUT_TLS.as_bytes()) {
             (target.tls, target.ignores_policies) = (TlsRequired::Optional, true);
         }
         let Some(route) = route else {
@@ -230,15 +260,15 @@ impl Target {
         target.ignores_policies |= route.tls.is_some_and(|tls| tls < TlsRequired::Verified);
         target.login = Login::new(route);
         if let (RouteKind::Lmtp, Some(path)) = (route.kind, &route.path) {
-            target.server = Destination::Socket(path.clone());
+            target.server = ServerChoice::Socket(path.clone());
             target.tls = TlsRequired::None;
         } else if let Some(host) = &route.host {
             let invalid = |why| {
                 let why = format!("the route has an invalid host {:?}: {why}", host.as_str());
-                Unreachable::now(ReasonKind::LocalError, why)
+                Unreachable::temporary(ReasonKind::LocalError, why)
             };
             target.has_implicit_tls = route.has_implicit_tls();
-            target.server = Destination::SmartHost {
+            target.server = ServerChoice::SmartHost {
                 host: ServerName::try_from(host.as_str().to_owned()).map_err(invalid)?,
                 port: route.port,
             };
@@ -269,7 +299,7 @@ impl Target {
         }
     }
 
-    /// What is said to the server.
+    /// The settings of the SMTP session.
     ///
     /// # Errors
     /// [`Unreachable`] if there is no password or token.

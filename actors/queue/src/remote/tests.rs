@@ -19,7 +19,7 @@ use store::{
     record::{reason::ReasonKind, spool::Route, trail::TrailEvent},
 };
 use supervision::{
-    Address, Dynamic, Intensity, Restart, Settings, Strategy, Supervisor, alone, child, start,
+    Address, Dynamic, Intensity, Restart, Running, Settings, Strategy, Supervisor, alone, child, start,
 };
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
@@ -28,7 +28,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{pool::PoolKeeper, *};
+use super::{pool::keeper::PoolKeeper, *};
 use crate::scheduler::{self, Scheduler};
 
 /// Far more than loopback needs, as the machine may be busy.
@@ -84,40 +84,20 @@ async fn serve(listener: TcpListener, answer: Answer, lines: mpsc::UnboundedSend
     }
 }
 
-/// A DNS server in which every name has the address 127.0.0.1 and wants reports about TLS.
-pub(crate) async fn dns() -> SocketAddr {
+/// A DNS server in which every name has the address 127.0.0.1.
+async fn dns() -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
-    let text = b"v=TLSRPTv1; rua=mailto:tls@example.net";
-    let text = [&[text.len() as u8], &text[..]].concat();
     tokio::spawn(async move {
         let mut query = [0; 1024];
         while let Ok((_, client)) = socket.recv_from(&mut query).await {
             // The name ends with an empty label; type and class follow.
             let end = 12 + query[12..].iter().position(|octet| *octet == 0).unwrap() + 5;
-            let data = match query[end - 3] {
-                1 => &[127, 0, 0, 1],
-                16 => &text[..],
-                _ => &[],
-            };
-            let header = [0x81, 0x80, 0, 1, 0, u8::from(!data.is_empty()), 0, 0, 0, 0];
+            let is_type_a = query[end - 3] == 1;
+            let header = [0x81, 0x80, 0, 1, 0, u8::from(is_type_a), 0, 0, 0, 0];
             let mut reply = [&query[..2], &header, &query[12..end]].concat();
-            if !data.is_empty() {
-                reply.extend([
-                    0xc0,
-                    12,
-                    0,
-                    query[end - 3],
-                    0,
-                    1,
-                    0,
-                    0,
-                    0,
-                    60,
-                    0,
-                    data.len() as u8,
-                ]);
-                reply.extend(data);
+            if is_type_a {
+                reply.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4, 127, 0, 0, 1]);
             }
             socket.send_to(&reply, client).await.unwrap();
         }
@@ -187,7 +167,7 @@ impl Test {
         Args {
             tenant: DEFAULT_TENANT,
             domain: domain().as_str().to_owned(),
-            starts: Starts::default(),
+            starts: StartCursors::default(),
             node: self.fixture.node.clone(),
             directory: Directory::default(),
             pool: self.pool.clone(),
@@ -196,6 +176,28 @@ impl Test {
 
     fn queue(&self) -> Address<Msg> {
         alone::<RemoteQueue>(Settings::new(self.config.clone()), self.args())
+    }
+
+    /// Starts a scheduler with its queues and the keeper of the pool.
+    async fn scheduler(&self) -> (Running, Dynamic<RemoteQueue>, Address<scheduler::Msg>) {
+        let args = self.args();
+        let queues = Dynamic::on_demand("remote", 1, Intensity::default(), move |_, _| args.clone());
+        let args = scheduler::Args {
+            tenant: DEFAULT_TENANT,
+            node: self.fixture.node.clone(),
+            queues: queues.clone(),
+            starts: StartCursors::default(),
+            has_mail: Arc::default(),
+        };
+        let (scheduler, address) = child::<Scheduler>("scheduler", Restart::Permanent, move |_| args.clone());
+        let pool = self.pool.clone();
+        let (keeper, _) = child::<PoolKeeper>("connections", Restart::Permanent, move |_| pool.clone());
+        let root = Supervisor::root(Strategy::OneForOne)
+            .child(keeper)
+            .child(&queues)
+            .child(scheduler);
+        let running = start(root, Settings::new(self.config.clone())).await.unwrap();
+        (running, queues, address)
     }
 
     /// Waits for the next change of a kind.
@@ -228,6 +230,14 @@ impl Test {
             _ => None,
         });
         settled.collect()
+    }
+
+    /// Checks that there was one attempt for a message, whose result has these words.
+    #[track_caller]
+    fn assert_settled(&self, message: MessageId, words: &[&str]) {
+        let history = self.history(message);
+        assert_eq!(history.len(), 1, "{history:?}");
+        assert!(words.iter().all(|word| history[0].contains(word)), "{history:?}");
     }
 
     fn pause(&self) -> Option<Pause> {
@@ -321,17 +331,12 @@ async fn each_of_many_messages_is_sent_once() {
         test.until(is_done).await;
     }
     for (number, message) in messages.into_iter().enumerate() {
-        let history = test.history(message);
-        let expected = if number == 7 { "Bounced" } else { "Delivered" };
-        assert!(
-            history.len() == 1 && history[0].contains(expected),
-            "{number}: {history:?}"
-        );
+        test.assert_settled(message, &[if number == 7 { "Bounced" } else { "Delivered" }]);
     }
 }
 
 #[tokio::test]
-async fn a_refusal_for_now_defers_the_recipient() {
+async fn a_temporary_refusal_defers_the_recipient() {
     let mut test = Test::new(|_, line| match line {
         "DATA" => Some("451 4.7.1 greylisted"),
         line => usual(line),
@@ -340,13 +345,12 @@ async fn a_refusal_for_now_defers_the_recipient() {
     let message = test.accept(&["a"]).await;
     let _queue = test.queue();
     test.until(is_deferred).await;
-    let history = test.history(message);
-    assert!(history[0].contains("451 4.7.1 greylisted"), "{history:?}");
+    test.assert_settled(message, &["451 4.7.1 greylisted"]);
     assert_eq!(test.pause(), None);
 }
 
 #[tokio::test]
-async fn a_site_that_wants_less_mail_gets_less() {
+async fn a_site_that_throttles_gets_fewer_connections() {
     let mut test = Test::new(|_, line| match line {
         "MAIL FROM:<>" => Some("421 4.7.0 [TSS04] Messages temporarily deferred"),
         line => usual(line),
@@ -378,8 +382,7 @@ async fn a_message_that_was_not_confirmed_is_sent_again() {
     let message = test.accept(&["a"]).await;
     let _queue = test.queue();
     test.until(is_deferred).await;
-    let history = test.history(message);
-    assert!(history[0].contains("it may have been delivered"), "{history:?}");
+    test.assert_settled(message, &["it may have been delivered"]);
 }
 
 #[tokio::test]
@@ -394,11 +397,7 @@ async fn the_end_of_a_session_between_two_messages_fails_neither() {
     let _queue = test.queue();
     test.until(is_done).await;
     test.until(is_done).await;
-    let history = test.history(second);
-    assert!(
-        history.len() == 1 && history[0].contains("Delivered"),
-        "{history:?}"
-    );
+    test.assert_settled(second, &["Delivered"]);
 }
 
 #[tokio::test]
@@ -453,11 +452,7 @@ async fn messages_expire_while_their_domain_is_paused() {
     test.until(is_done).await;
     test.until(is_done).await;
     for message in messages {
-        let history = test.history(message);
-        assert!(
-            history[0].contains("Bounced") && history[0].contains("cannot connect"),
-            "{history:?}"
-        );
+        test.assert_settled(message, &["Bounced", "cannot connect"]);
     }
     assert_eq!(test.pause().unwrap().failures, 1);
 }
@@ -472,14 +467,12 @@ async fn a_message_on_which_deliveries_crash_is_held() {
     let queue = test.queue();
     let _connection = listener.accept().await.unwrap();
     for _ in 0..2 {
-        let crash = Box::new(DeliveryEnd(Err("a panic".to_owned())));
+        let crash = Box::new(Err("a panic".to_owned()));
         queue.cast(Msg::Ended(vec![message], crash)).unwrap();
         queue.cast(Msg::Connected).unwrap();
     }
     test.until(|change| matches!(change, Change::Held { .. })).await;
-    let history = test.history(message);
-    assert!(history[0].contains("2 deliveries crashed"), "{history:?}");
-    assert!(history[0].contains("with panic: a panic"), "{history:?}");
+    test.assert_settled(message, &["2 deliveries crashed", "with panic: a panic"]);
 }
 
 #[tokio::test]
@@ -503,11 +496,7 @@ async fn the_dead_smart_host_of_one_sender_delays_no_other() {
     let _queue = test.queue();
     test.until(|change| is_done(change) || is_paused(change)).await;
     assert_eq!(test.pause(), None);
-    let history = test.history(first);
-    assert!(
-        history[0].contains("Deferred") && history[0].contains("cannot connect"),
-        "{history:?}"
-    );
+    test.assert_settled(first, &["Deferred", "cannot connect"]);
 }
 
 #[tokio::test]
@@ -524,35 +513,18 @@ async fn mail_is_sent_in_clear_text_after_a_failed_handshake() {
     let _queue = test.queue();
     test.until(|change| is_done(change) || is_paused(change)).await;
     assert_eq!(test.pause(), None);
-    let history = test.history(message);
-    assert!(history[0].contains("Delivered"), "{history:?}");
+    test.assert_settled(message, &["Delivered"]);
 }
 
 #[tokio::test]
-async fn a_killed_queue_loses_nothing_and_a_shutdown_says_goodbye() {
+async fn a_killed_queue_loses_nothing_and_a_shutdown_sends_quit() {
     let mut test = Test::new(|connection, line| match line {
-        "RCPT TO:<a@example.net>" if connection == 0 => Some(""),
+        "RCPT TO:<a@example.net>" | "DATA" if connection == 0 => Some(""),
         line => usual(line),
     })
     .await;
     test.accept(&["a"]).await;
-    let args = test.args();
-    let queues = Dynamic::on_demand("remote", 1, Intensity::default(), move |_, _| args.clone());
-    let args = scheduler::Args {
-        tenant: DEFAULT_TENANT,
-        node: test.fixture.node.clone(),
-        queues: queues.clone(),
-        starts: Starts::default(),
-        has_mail: Arc::default(),
-    };
-    let (scheduler, address) = child::<Scheduler>("scheduler", Restart::Permanent, move |_| args.clone());
-    let pool = test.pool.clone();
-    let (keeper, _) = child::<PoolKeeper>("connections", Restart::Permanent, move |_| pool.clone());
-    let root = Supervisor::root(Strategy::OneForOne)
-        .child(keeper)
-        .child(&queues)
-        .child(scheduler);
-    let running = start(root, Settings::new(test.config.clone())).await.unwrap();
+    let (running, queues, address) = test.scheduler().await;
     while test.line().await != "0 RCPT TO:<a@example.net>" {}
     running.kill("/remote/example.net").unwrap();
     while queues.count() > 0 {
@@ -563,4 +535,28 @@ async fn a_killed_queue_loses_nothing_and_a_shutdown_says_goodbye() {
     test.until(is_done).await;
     running.drain(Instant::now() + DEADLINE).await.unwrap();
     while test.line().await != "1 QUIT" {}
+}
+
+#[tokio::test]
+async fn the_scheduler_wakes_a_running_queue() {
+    // The first message gets no reply, so its queue neither ends nor reads again by itself.
+    let mut test = Test::new(|connection, line| match line {
+        "." if connection == 0 => Some(""),
+        line => usual(line),
+    })
+    .await;
+    test.config.outbound.connections = 2;
+    test.accept(&["a"]).await;
+    let (_running, queues, scheduler) = test.scheduler().await;
+    while test.line().await != "0 ." {}
+    // A read from the start of the queue may still find one message, but not both.
+    for name in ["b", "c"] {
+        let message = test.accept(&[name]).await;
+        assert_eq!(queues.count(), 1);
+        scheduler
+            .cast(scheduler::Msg::Due(domain(), Timestamp::EPOCH))
+            .unwrap();
+        test.until(is_done).await;
+        test.assert_settled(message, &["Delivered"]);
+    }
 }

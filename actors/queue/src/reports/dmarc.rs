@@ -10,7 +10,7 @@ use config::Config;
 use message::report::ReportTopic;
 use outbound::{Connector, Resolver, gzip};
 use senders::{
-    Answer, Authentication, Dns, DnsFailure, Policy, Record, RecordType,
+    Authentication, Dns, DnsFailure, DnsRecord, DnsRecords, Policy, RecordType,
     report::{ReportEntry, ReportMetadata, destinations},
 };
 use store::{
@@ -81,16 +81,22 @@ impl ReportKind for DmarcCounter {
         unsaved.domains.into_iter().collect()
     }
 
-    fn add(counts: &mut DmarcCounts, new: DmarcCounts) {
+    fn add(domain: &str, counts: &mut DmarcCounts, new: DmarcCounts) {
         counts.policy = new.policy;
         let mut octets: usize = counts.rows.keys().map(|(_, results)| results.len()).sum();
+        let mut dropped = 0;
         for (row, messages) in new.rows {
             if let Some(known) = counts.rows.get_mut(&row) {
                 *known += messages;
             } else if octets < MAX_REPORT_OCTETS {
                 octets += row.1.len();
                 counts.rows.insert(row, messages);
+            } else {
+                dropped += messages;
             }
+        }
+        if dropped > 0 {
+            tracing::info!(target: "angarium::outbound", domain, messages = dropped, "DMARC report is full: new rows left out");
         }
     }
 
@@ -108,29 +114,15 @@ impl ReportKind for DmarcCounter {
     }
 
     fn file(report: &DailyReport<'_>, counts: &DmarcCounts) -> (String, Vec<u8>) {
-        let DailyReport {
-            domain,
-            submitter,
-            contact,
-            begin,
-            end,
-        } = *report;
         let metadata = ReportMetadata {
-            submitter: submitter.as_str(),
-            contact,
+            submitter: report.submitter.as_str(),
+            contact: report.contact,
             id: &report.id(),
-            begin,
-            end,
+            begin: report.begin,
+            end: report.end,
         };
-        let name = format!(
-            "{submitter}!{domain}!{}!{}.xml.gz",
-            begin.as_secs(),
-            end.as_secs()
-        );
-        (
-            name,
-            gzip(metadata.compose(&counts.policy, &counts.rows).as_bytes()),
-        )
+        let xml = metadata.compose(&counts.policy, &counts.rows);
+        (report.file_name("xml"), gzip(xml.as_bytes()))
     }
 }
 
@@ -138,9 +130,12 @@ impl ReportKind for DmarcCounter {
 struct TextResolver<'a>(&'a Resolver);
 
 impl Dns for TextResolver<'_> {
-    async fn lookup(&self, name: &str, _: RecordType) -> Result<Answer, DnsFailure> {
+    async fn lookup(&self, name: &str, _: RecordType) -> Result<DnsRecords, DnsFailure> {
         let answer = self.0.txt(name, false).await.or(Err(DnsFailure))?;
-        let records = answer.records.into_iter().map(|text| Record::Text(text.into()));
+        let records = answer
+            .records
+            .into_iter()
+            .map(|text| DnsRecord::Text(text.into()));
         Ok(answer.name_exists.then(|| records.collect()))
     }
 }

@@ -49,7 +49,7 @@ pub(crate) async fn read_report(node: &Node, tenant: TenantId, blob: BlobRef) ->
             &store.blob_reader(tenant, &blob).whole(MAX_MAIL_OCTETS)?,
         )?)
     };
-    keep(node, node.read(parse).await.map_err(|why| why.to_string())??).await
+    keep(node, node.read(parse).await??).await
 }
 
 async fn keep(node: &Node, report: ReceivedReport) -> Result<(), NotKept> {
@@ -75,11 +75,8 @@ async fn keep(node: &Node, report: ReceivedReport) -> Result<(), NotKept> {
         let (domain, summary) = (domain.clone(), summary.clone());
         let save = node
             .read(move |store| addition(store, &domain, day, summary))
-            .await;
-        match node
-            .propose(Command::Save(save.map_err(|why| why.to_string())??))
-            .await
-        {
+            .await??;
+        match node.propose(Command::Save(save)).await {
             Err(ProposeError::Rejected(Rejected::Stale(_))) => {}
             answer => return Ok(answer.map(drop)?),
         }

@@ -4,7 +4,12 @@ use config::{Config, Profile};
 use directory::DirectorySnapshot;
 use dkim::{Algorithm, SigningKey};
 use fixture::Fixture;
-use store::{apply::Change, command::AddDkimKey, feed::Feed, record::directory::DkimKey};
+use store::{
+    apply::Change,
+    command::{AddDkimKey, Spooled},
+    feed::Feed,
+    record::directory::DkimKey,
+};
 
 use super::*;
 
@@ -38,6 +43,8 @@ pub(super) async fn first_report(
 ) -> (Arc<Spooled>, String) {
     let mut changes = fixture.store.changes();
     args.work(config, "/test").await.unwrap();
+    let queued = store::read::spool::tenants(&fixture.store.snapshot()).unwrap();
+    assert!(!queued.is_empty(), "no report was queued");
     let report = loop {
         let Some(Feed::Committed(group)) = changes.next().await else {
             panic!("the feed has ended");

@@ -1,8 +1,9 @@
 //! Reports about how connections to other domains were secured. RFC 8460
 
 use config::{Config, HttpsUrl};
-use message::{EmailAddress, report::ReportTopic};
-use outbound::{Connector, add_counts};
+use message::report::ReportTopic;
+use outbound::{Connector, add_counts, policy_tag};
+use senders::report::report_address;
 use store::{
     key::{Table, outbound::TLS_COUNTS},
     record::outbound::TlsCounts,
@@ -36,7 +37,7 @@ impl ReportKind for TlsReports {
         wanted
     }
 
-    fn add(counts: &mut TlsCounts, new: TlsCounts) {
+    fn add(_: &str, counts: &mut TlsCounts, new: TlsCounts) {
         add_counts(counts, new);
     }
 
@@ -49,7 +50,7 @@ impl ReportKind for TlsReports {
     }
 
     fn file(report: &DailyReport<'_>, counts: &TlsCounts) -> (String, Vec<u8>) {
-        (report.file_name(), report.compose(counts))
+        (report.file_name("json"), report.compose_tls(counts))
     }
 }
 
@@ -65,25 +66,10 @@ async fn addresses(connector: &Connector, domain: &str) -> Vec<ReportAddress> {
 
 /// Reads the only valid record. RFC 8460 §3
 fn parse_addresses(records: &[String]) -> Vec<ReportAddress> {
-    let mut records = records.iter().filter_map(|record| {
-        let (version, fields) = record.split_once(';')?;
-        (version.trim_end() == "v=TLSRPTv1").then_some(fields)
-    });
-    let (Some(fields), None) = (records.next(), records.next()) else {
-        return Vec::new();
-    };
-    let addresses = fields
-        .split(';')
-        .filter_map(|field| field.trim().strip_prefix("rua="));
-    let addresses = addresses.flat_map(|list| list.split(',')).filter_map(|address| {
-        let address = address.trim();
-        match address.strip_prefix("mailto:") {
-            Some(mail) => {
-                let mail = mail.split('?').next().unwrap_or_default();
-                EmailAddress::parse(mail.as_bytes()).ok().map(ReportAddress::Mail)
-            }
-            None => HttpsUrl::new(address).map(ReportAddress::Web),
-        }
+    let uris = policy_tag(records, "v=TLSRPTv1", "rua").unwrap_or_default();
+    let addresses = uris.split(',').filter_map(|uri| match report_address(uri) {
+        Some(address) => Some(ReportAddress::Mail(address)),
+        None => HttpsUrl::new(uri.trim()).map(ReportAddress::Web),
     });
     addresses.take(MAX_ADDRESSES).collect()
 }

@@ -27,11 +27,11 @@ use super::{
     is_success,
     operations::{check_tenant, find},
 };
-use crate::changes::{counted, propose};
+use crate::admin::changes::counted;
 
 /// Attempts of a page if no number is given, and at most.
-const USUAL: u64 = 100;
-const MOST: u64 = 1000;
+const DEFAULT_LIMIT: u64 = 100;
+const MAX_LIMIT: u64 = 1000;
 
 /// Events that one command sends again.
 const MAX_REPLAYED: usize = 10_000;
@@ -82,7 +82,7 @@ impl Operation for WebhookAttempts {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
         let (owner, _) = find(context, &self.id).await?;
-        let limit = self.limit.unwrap_or(USUAL).clamp(1, MOST) as usize;
+        let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
         let after = self.after.map(|after| attempt_id(&after, "after")).transpose()?;
         let page = context
             .read(move |store| attempts(&store.snapshot(), owner, &self.id, after, limit))
@@ -122,7 +122,9 @@ async fn enqueue(
 ) -> Result<Notes, Problem> {
     let note = format!("it is in the queue; webhook attempts {webhook} shows the response");
     let to = Receivers::Webhook(owner, webhook);
-    propose(&context, Command::Emit(Emit { event, to })).await?;
+    context
+        .propose_until_taken(Command::Emit(Emit { event, to }))
+        .await?;
     Ok(vec![note].into())
 }
 

@@ -26,7 +26,7 @@ use store::{
 };
 
 use super::{CONFIGURED, new_secret, new_webhook, replace, shown_secret};
-use crate::{changes::delete_queue, events::EventTypes};
+use crate::{admin::changes::delete_queue, events::EventTypes};
 
 /// How long the old secret signs, too.
 const ROTATION_TIME: Duration = Duration::from_secs(24 * 60 * 60);

@@ -63,7 +63,10 @@ impl PolicyRecord {
             Some((own, below, policy("np", Some(below))?))
         });
         let (policy, for_subdomains, for_missing) = policies.unwrap_or_default();
-        let addresses = get("rua").unwrap_or_default().split(',').filter_map(mail_address);
+        let addresses = get("rua")
+            .unwrap_or_default()
+            .split(',')
+            .filter_map(report_address);
         let report_to: Vec<_> = addresses.take(MAX_ADDRESSES).collect();
         Some(Self {
             domain: domain.to_owned(),
@@ -82,7 +85,7 @@ impl PolicyRecord {
 }
 
 /// The address in a `mailto` URI. A size limit after `!` is obsolete.
-fn mail_address(uri: &str) -> Option<EmailAddress> {
+pub fn report_address(uri: &str) -> Option<EmailAddress> {
     let (_, rest) = uri
         .trim_ascii()
         .split_once(':')

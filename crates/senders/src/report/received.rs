@@ -1,6 +1,6 @@
 //! Reads the aggregate reports of other servers, in the formats of RFC 7489 and RFC 9990.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, sync::LazyLock};
 
 use memchr::memmem;
 use message::field::{split_field, split_header};
@@ -36,11 +36,10 @@ pub struct ReceivedReport {
 impl ReceivedReport {
     /// Whether a message that begins with these octets may have one.
     pub fn is_possible(beginning: &[u8]) -> bool {
+        static SIGNS: LazyLock<[memmem::Finder<'_>; 3]> =
+            LazyLock::new(|| ["Report Domain:", "Report domain:", ".xml.gz"].map(memmem::Finder::new));
         let beginning = beginning.get(..BEGINNING).unwrap_or(beginning);
-        let signs = ["Report Domain:", "Report domain:", ".xml.gz"];
-        signs
-            .iter()
-            .any(|sign| memmem::find(beginning, sign.as_bytes()).is_some())
+        SIGNS.iter().any(|sign| sign.find(beginning).is_some())
     }
 
     /// Reads the first file of a message: gzip, zip or plain XML. The error says why it has no report.

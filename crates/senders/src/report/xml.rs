@@ -7,11 +7,16 @@ const MAX_PATH: usize = 256;
 pub(super) fn leaves(values: &[(&str, &str)]) -> String {
     let mut xml = String::new();
     for (name, text) in values {
-        let text = text
-            .replace('&', "&amp;")
-            .replace('<', "&lt;")
-            .replace('>', "&gt;");
-        xml.extend(["<", name, ">", &text, "</", name, ">"]);
+        xml.extend(["<", name, ">"]);
+        for character in text.chars() {
+            match character {
+                '&' => xml += "&amp;",
+                '<' => xml += "&lt;",
+                '>' => xml += "&gt;",
+                other => xml.push(other),
+            }
+        }
+        xml.extend(["</", name, ">"]);
     }
     xml
 }

@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 
 use super::macros::MacroString;
-use crate::{Outcome, Record, dns::texts};
+use crate::{AuthResult, DnsRecord, dns::texts};
 
 /// Octets of a record. RFC 7208 §3.4 recommends at most 450.
 const MAX_RECORD: usize = 8192;
 
 #[derive(Default)]
 pub(super) struct SpfRecord<'a> {
-    pub(super) directives: Vec<(Outcome, Mechanism<'a>)>,
+    pub(super) directives: Vec<(AuthResult, Mechanism<'a>)>,
     pub(super) redirect: Option<MacroString<'a>>,
     pub(super) explanation: Option<MacroString<'a>>,
 }
@@ -46,7 +46,7 @@ impl Prefixes {
 
 impl<'a> SpfRecord<'a> {
     /// The only SPF record among the TXT records of a name. RFC 7208 §4.5
-    pub(super) fn select(records: &'a [Record]) -> Result<Option<Self>, Outcome> {
+    pub(super) fn select(records: &'a [DnsRecord]) -> Result<Option<Self>, AuthResult> {
         let mut found = texts(records).filter_map(|text| {
             let (version, terms) = text.split_at_checked("v=spf1".len())?;
             (version.eq_ignore_ascii_case(b"v=spf1") && matches!(terms, [] | [b' ', ..])).then_some(terms)
@@ -54,9 +54,9 @@ impl<'a> SpfRecord<'a> {
         match (found.next(), found.next()) {
             (None, _) => Ok(None),
             (Some(terms), None) if terms.len() <= MAX_RECORD => {
-                Self::parse(terms).map(Some).ok_or(Outcome::PermError)
+                Self::parse(terms).map(Some).ok_or(AuthResult::PermError)
             }
-            _ => Err(Outcome::PermError),
+            _ => Err(AuthResult::PermError),
         }
     }
 
@@ -91,13 +91,13 @@ fn is_modifier(name: &str) -> bool {
             .all(|octet| octet.is_ascii_alphanumeric() || b"-_.".contains(&octet))
 }
 
-fn directive(term: &str) -> Option<(Outcome, Mechanism<'_>)> {
+fn directive(term: &str) -> Option<(AuthResult, Mechanism<'_>)> {
     let (outcome, term) = match term.split_at_checked(1)? {
-        ("+", rest) => (Outcome::Pass, rest),
-        ("-", rest) => (Outcome::Fail, rest),
-        ("~", rest) => (Outcome::SoftFail, rest),
-        ("?", rest) => (Outcome::Neutral, rest),
-        _ => (Outcome::Pass, term),
+        ("+", rest) => (AuthResult::Pass, rest),
+        ("-", rest) => (AuthResult::Fail, rest),
+        ("~", rest) => (AuthResult::SoftFail, rest),
+        ("?", rest) => (AuthResult::Neutral, rest),
+        _ => (AuthResult::Pass, term),
     };
     let (name, rest) = term.split_at(term.find([':', '/']).unwrap_or(term.len()));
     let whole = Prefixes::WHOLE;

@@ -81,7 +81,7 @@ fn an_ambiguous_author_never_passes() {
 struct Observed(Zone, Mutex<Vec<String>>);
 
 impl Dns for Observed {
-    async fn lookup(&self, name: &str, kind: RecordType) -> Result<Answer, DnsFailure> {
+    async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
         self.1.lock().unwrap().push(name.to_owned());
         if self
             .1

@@ -6,7 +6,7 @@ use message::{
     EmailAddress, Timestamp,
     mailbox::{MailboxName, SpecialUse},
 };
-use sieve::{Account, Delivery, EXTENSIONS, Plan, Script};
+use sieve::{AccountAccess, Delivery, EXTENSIONS, Plan, Script};
 
 /// Compiles a script with all extensions.
 pub(crate) fn compile(source: &str) -> Result<Arc<Script>, String> {
@@ -59,7 +59,7 @@ impl Alice {
     }
 }
 
-impl Account for Alice {
+impl AccountAccess for Alice {
     fn script(&mut self, name: &str) -> Option<Result<Arc<Script>, String>> {
         Some(compile(match name {
             "count" => r#"global "n"; set "n" "${n}x"; set "own" "inner"; return; discard;"#,

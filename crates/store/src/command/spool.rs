@@ -21,6 +21,7 @@ use crate::{
         spool::{DueKey, message as message_key, pause as pause_key, recipient as recipient_key},
         trail::TrailKey,
     },
+    read::spool::SpoolView,
     record::{
         self,
         blob::BlobRow,
@@ -85,6 +86,58 @@ pub struct Spooled {
     pub recipients: Vec<Addressee>,
 }
 
+impl Spooled {
+    /// A message that this server has written, such as a bounce: from `<>`, due at once, and still without recipients.
+    #[must_use]
+    pub fn generated(tenant: TenantId, message: MessageId, blob: &BlobRef, at: Timestamp) -> Self {
+        Self {
+            tenant,
+            message,
+            reverse_path: ReversePath::Null,
+            body: BodyKind::SevenBit,
+            blob: blob.clone(),
+            arrival: Arrival {
+                protocol: "local".to_owned(),
+                ..Arrival::new(at)
+            },
+            priority: Priority::default(),
+            due: at,
+            options: MailOptions::default(),
+            signatures: Bytes::new(),
+            screening: Screening::default(),
+            recipients: Vec::new(),
+        }
+    }
+
+    /// What the spool has for a recipient before its first attempt, so that the queue need not read it.
+    #[must_use]
+    pub fn view(&self, number: RecipientNumber) -> Option<SpoolView> {
+        Some(SpoolView {
+            recipient: self.recipients.get(usize::from(number.get()))?.pending(self.due),
+            message: self.record(),
+            blob: self.blob.clone(),
+        })
+    }
+
+    fn record(&self) -> SpoolMessage {
+        let recipients = self.recipients.len() as u16;
+        SpoolMessage {
+            reverse_path: self.reverse_path.clone(),
+            body: self.body,
+            other_blob: self.blob.other_than(self.message),
+            octets: self.blob.octets,
+            arrived: self.arrival.at,
+            login: self.arrival.login,
+            priority: self.priority,
+            recipients,
+            pending: recipients,
+            options: self.options.clone(),
+            signatures: self.signatures.clone(),
+            screening: self.screening.clone(),
+        }
+    }
+}
+
 /// A recipient of a message that is accepted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Addressee {
@@ -115,6 +168,13 @@ impl Addressee {
 }
 
 impl Accept {
+    /// Accepts a message that comes from this server, not from a client.
+    #[must_use]
+    pub fn generated(spooled: Spooled, sealed: SealedBlob, actor: &str) -> Self {
+        let reply = format!("250 2.0.0 Ok, accepted as {}", spooled.message);
+        Self::new(spooled, sealed, actor, reply)
+    }
+
     /// Accepts the message whose data is in `sealed`.
     #[must_use]
     pub fn new(
@@ -230,21 +290,7 @@ impl Accept {
     fn encoded(&self, at: Timestamp) -> Result<Vec<(Key, Bytes)>, Rejected> {
         let spooled = &*self.spooled;
         let (tenant, message, blob) = (spooled.tenant, spooled.message, &spooled.blob);
-        let recipients = spooled.recipients.len() as u16;
-        let row = SpoolMessage {
-            reverse_path: spooled.reverse_path.clone(),
-            body: spooled.body,
-            other_blob: blob.other_than(message),
-            octets: blob.octets,
-            arrived: spooled.arrival.at,
-            login: spooled.arrival.login,
-            priority: spooled.priority,
-            recipients,
-            pending: recipients,
-            options: spooled.options.clone(),
-            signatures: spooled.signatures.clone(),
-            screening: spooled.screening.clone(),
-        };
+        let row = spooled.record();
         let named = spooled.recipients.iter().take(MAX_TRAIL_RECIPIENTS);
         let named = named.map(|recipient| TrailRecipient {
             address: recipient.address.clone(),

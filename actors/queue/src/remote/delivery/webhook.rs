@@ -12,7 +12,7 @@ use outbound::WebhookTarget;
 use runtime::admin::Reach;
 use search::{PREVIEW_SOURCE_OCTETS, decode::header_value, first_words};
 use store::{
-    command::{Command, Remove, Save},
+    command::{Command, Remove},
     key::{
         SYSTEM_TENANT,
         webhook::{WEBHOOK_ATTEMPTS, attempt_name},
@@ -29,11 +29,11 @@ use store::{
 };
 use tokio::time::Instant;
 
-use super::{Delivery, DueMail, Outcome, shortened};
+use super::{Delivery, DueMail, Outcome};
 use crate::{
-    bounce::{Cause, Failure, with_jitter},
+    attempt::{Failure, shortened},
     events::to_json,
-    local::LONGEST_RETRY,
+    schedule::{LONGEST_RETRY, with_jitter},
     webhooks::{self, is_success},
 };
 
@@ -54,12 +54,9 @@ impl Delivery {
         };
         let Route::Webhook(route) = &recipient.route else {
             // Somebody has addressed mail to the name of the queue.
-            let failure = Failure {
-                kind: ReasonKind::NoSuchAddress,
-                status: EnhancedCode::new(5, 1, 2),
-                cause: Cause::Found("there is no such domain".to_owned()),
-            };
-            return vec![Some(Err(failure)); mail.recipients.len()];
+            let status = EnhancedCode::new(5, 1, 2);
+            let failure = Failure::explained(ReasonKind::NoSuchAddress, status, "there is no such domain");
+            return mail.for_all(Err(failure));
         };
         // Everybody who sees the message sees these texts, so they have neither the URL nor the response.
         let reason = |what: &str| Reason::new(ReasonKind::Webhook, shortened(format!("webhook {id} {what}")));
@@ -166,8 +163,10 @@ impl Delivery {
             took: started.elapsed(),
         };
         let name = attempt_name(&webhook.id, attempt.id);
-        let save = Save::new(&WEBHOOK_ATTEMPTS, route.owner, &name, &attempt)?;
-        if let Err(why) = self.node.propose(Command::Save(save)).await {
+        let saved = self
+            .node
+            .save(WEBHOOK_ATTEMPTS, route.owner, &name, Some(&attempt));
+        if let Err(why) = saved.await {
             tracing::warn!(target: "angarium::queue", webhook = webhook.id, %why, "cannot record the attempt of a webhook");
         }
         Ok(status)
@@ -198,7 +197,7 @@ impl Delivery {
             message: mail.id,
             recipients: vec![recipient],
             why,
-            actor: self.actor.clone(),
+            actor: self.actor.to_string(),
         };
         // If it fails, the recipient is gone already, or stays due.
         drop(self.node.propose(Command::Remove(remove)).await);

@@ -15,11 +15,10 @@ fn find_unspent(settings: &str, message: u8, spent: &str) -> Result<NextHop, Unr
         domain: &"example.org".parse().unwrap(),
         sender: &ReversePath::Address("a@sender.example".parse().unwrap()),
         tenant: "default",
-        is_without_tls: false,
+        signatures: b"",
         message: MessageId::new(Id::from_bytes([message; 16])),
-        is_spent: &|source| source.name.as_str() == spent,
     };
-    NextHop::find(&config, facts)
+    NextHop::find(&config, facts, &|source| source.name.as_str() == spent)
 }
 
 #[test]
@@ -44,9 +43,9 @@ fn routes_of_all_kinds() {
     };
     let network = |host: &str, port| {
         let host = ServerName::try_from(host.to_owned()).unwrap();
-        Destination::SmartHost { host, port }
+        ServerChoice::SmartHost { host, port }
     };
-    let domain = || Destination::Domain("example.org".parse().unwrap());
+    let domain = || ServerChoice::Domain("example.org".parse().unwrap());
     use TlsRequired::{Encrypted, None as Never, Optional, Verified};
     for (settings, expected) in [
         ("", (domain(), Optional, false)),
@@ -65,7 +64,7 @@ fn routes_of_all_kinds() {
         ),
         (
             "kind = 'lmtp'\npath = '/run/lmtp'",
-            (Destination::Socket("/run/lmtp".into()), Never, false),
+            (ServerChoice::Socket("/run/lmtp".into()), Never, false),
         ),
     ] {
         let section = if settings.is_empty() {

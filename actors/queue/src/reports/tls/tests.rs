@@ -1,10 +1,8 @@
-use store::record::outbound::PolicyCounts;
+use store::{command::Save, record::outbound::PolicyCounts};
+use testdns::DnsServer;
 
 use super::*;
-use crate::{
-    remote::tests::dns,
-    reports::{tests::*, *},
-};
+use crate::reports::{tests::*, *};
 
 #[test]
 fn addresses_are_read() {
@@ -35,6 +33,7 @@ fn addresses_are_read() {
             ],
             "",
         ),
+        (&["v=TLSRPTv1; rua=mailto:a%21b@a.example"], "a!b@a.example"),
         (&[], ""),
     ] {
         assert_eq!(read(records), expected, "{records:?}");
@@ -43,7 +42,10 @@ fn addresses_are_read() {
 
 #[tokio::test]
 async fn a_domain_that_asks_gets_a_signed_report() {
-    let (fixture, config, args) = reporter(TlsReports, dns().await).await;
+    // The first address is refused, because it is not public. The second must still get the report.
+    let zone = "_smtp._tls.a IN TXT \"v=TLSRPTv1; rua=https://127.0.0.1/r,mailto:tls@example.net\"\n";
+    let dns = DnsServer::start("", zone).await;
+    let (fixture, config, args) = reporter(TlsReports, dns.address).await;
     let counts = TlsCounts(vec![PolicyCounts {
         policy: "no-policy-found".to_owned(),
         lines: Vec::new(),
@@ -52,7 +54,7 @@ async fn a_domain_that_asks_gets_a_signed_report() {
     }]);
     let today = fixture.clock.timestamp().as_secs() / DAY;
     for day in [today - 2, today] {
-        let name = counts_name(day, "example.net");
+        let name = counts_name(day, "a.plain");
         let save = Save::new(&TLS_COUNTS, SYSTEM_TENANT, &name, &counts).unwrap();
         fixture.propose(Command::Save(save)).await.unwrap();
     }
@@ -62,12 +64,12 @@ async fn a_domain_that_asks_gets_a_signed_report() {
     assert!(signatures.starts_with(WITHOUT_TLS) && signatures.contains("d=example.org;"));
     for expected in [
         "From: <postmaster@example.org>\r\n",
-        "TLS-Report-Domain: example.net\r\n",
+        "TLS-Report-Domain: a.plain\r\n",
         "Content-Type: application/tlsrpt+gzip\r\n",
     ] {
         assert!(text.contains(expected), "{text}");
     }
     // The counts of today stay.
     let left = all_saved(&fixture.store.snapshot(), &TLS_COUNTS, SYSTEM_TENANT, None, 9).unwrap();
-    assert_eq!(left.rows, [(counts_name(today, "example.net"), counts)]);
+    assert_eq!(left.rows, [(counts_name(today, "a.plain"), counts)]);
 }

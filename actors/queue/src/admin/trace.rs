@@ -19,7 +19,10 @@ use store::{
     },
 };
 
-use crate::{operations::whys, selection::find, why::Why};
+use super::{
+    selection::find,
+    why::{Why, explain_all},
+};
 
 /// Show what happened to a message, step by step
 #[derive(Deserialize, JsonSchema)]
@@ -141,7 +144,7 @@ async fn waiting(context: &AdminContext, message: MessageId) -> Result<Vec<Trace
     let Some(queued) = find(context, message).await? else {
         return Ok(Vec::new());
     };
-    let whys = whys(context, &queued).await?;
+    let whys = explain_all(context, &queued).await?;
     let numbers = queued.recipients.iter().map(|(number, _)| number.get());
     let row = |(number, why): (u16, Why)| TraceRow {
         at: context.clock.timestamp().into(),

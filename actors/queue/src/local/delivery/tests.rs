@@ -16,10 +16,11 @@ use store::{
     options::{MIN_CHUNK_OCTETS, Options},
     read::{self, spool, trail},
     record::{
-        mailbox::MessageSummary,
+        mailbox::{MessageSummary, Parsed},
+        reason::Reason,
         spool::{RecipientNumber, SpoolMessage},
         state::Limits,
-        trail::TrailEvent,
+        trail::{Settlement, TrailEvent},
     },
     view::View,
 };

@@ -1,4 +1,4 @@
-//! The trail of a message in sentences. [`trace`](crate::trace) shows the same steps with all technical details.
+//! The trail of a message in sentences. [`trace`](crate::admin::trace) shows the same steps with all technical details.
 
 use message::MessageId;
 use operations::{Level, Problem, Spec, Time, text::size};
@@ -17,7 +17,7 @@ use store::{
 };
 
 use super::{DeliveryState, FoundMessage, VisibleMessage, sees_content};
-use crate::{operations::whys, selection::find};
+use crate::admin::{selection::find, why::explain_all};
 
 /// Tell what happened to a message, in sentences
 #[derive(Deserialize, JsonSchema)]
@@ -61,7 +61,7 @@ impl Operation for Trail {
         let Some(queued) = find(context, id).await? else {
             return Ok(trail);
         };
-        for ((number, recipient), why) in queued.recipients.iter().zip(whys(context, &queued).await?) {
+        for ((number, recipient), why) in queued.recipients.iter().zip(explain_all(context, &queued).await?) {
             // A held recipient has a step that says why.
             if let (RecipientState::Due(_), Some(name)) =
                 (&recipient.state, visible.name(*number, &call.caller))

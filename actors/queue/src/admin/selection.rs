@@ -253,24 +253,15 @@ impl Selection {
 
     /// Whether neither ids nor a filter were given.
     pub(super) fn is_everything(&self) -> bool {
-        let Filter {
-            tenant,
-            domain,
-            sender,
-            recipient,
-            older_than,
-            why,
-            held,
-            spares_quarantine: _,
-        } = &self.filter;
-        let has_filter = tenant.is_some()
-            || domain.is_some()
-            || sender.is_some()
-            || recipient.is_some()
-            || older_than.is_some()
-            || why.is_some()
-            || *held;
-        self.message.is_empty() && !has_filter
+        let filter = &self.filter;
+        self.message.is_empty()
+            && filter.tenant.is_none()
+            && filter.domain.is_none()
+            && filter.sender.is_none()
+            && filter.recipient.is_none()
+            && filter.older_than.is_none()
+            && filter.why.is_none()
+            && !filter.held
     }
 
     /// Names the tenant of the context, so that the selection means the same when an operator repeats it.
@@ -284,25 +275,15 @@ impl Selection {
 
     /// The arguments with which the messages are found after an administrator has held them.
     pub(super) fn when_held(&self) -> String {
-        let Filter {
-            tenant,
-            domain,
-            sender,
-            recipient,
-            ..
-        } = &self.filter;
-        let sender = sender.as_ref().map(|sender| match &sender.0.0 {
-            Some(identity) => identity.to_string(),
-            None => "<>".to_owned(),
-        });
+        let filter = &self.filter;
+        let sender = |Arg(Sender(identity)): &Arg<Sender>| {
+            identity.as_ref().map_or("<>".to_owned(), Identity::to_string)
+        };
         let options = [
-            ("tenant", tenant.clone()),
-            ("domain", domain.as_ref().map(|domain| domain.to_string())),
-            ("sender", sender),
-            (
-                "recipient",
-                recipient.as_ref().map(|identity| identity.0.to_string()),
-            ),
+            ("tenant", filter.tenant.clone()),
+            ("domain", filter.domain.as_deref().map(DomainName::to_string)),
+            ("sender", filter.sender.as_ref().map(sender)),
+            ("recipient", filter.recipient.as_deref().map(Identity::to_string)),
         ];
         let options = options
             .into_iter()
@@ -323,7 +304,9 @@ impl Selection {
         let mut messages = VecDeque::new();
         for id in ids {
             let queued = need(context, id).await?;
-            messages.extend(filter.apply(queued, now));
+            if filter.tenant.is_none() || reader.tenants.iter().any(|(tenant, _)| *tenant == queued.tenant) {
+                messages.extend(filter.apply(queued, now));
+            }
         }
         reader.next = Remaining::Messages(messages);
         Ok(reader)
@@ -447,4 +430,33 @@ fn read_part(
         }
     }
     Ok((found, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use fixture::Fixture;
+    use store::command::{Command, CreateTenant};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_message_named_by_its_id_must_belong_to_the_named_tenant() {
+        let fixture = Fixture::new().await;
+        let other = CreateTenant {
+            tenant: TenantId::new(2),
+            name: "other".to_owned(),
+            limits: Default::default(),
+            max_accounts: None,
+        };
+        fixture.propose(Command::CreateTenant(other)).await.unwrap();
+        let id = fixture.accept_text(b"\r\n", |_| {}).await.message;
+        let context = AdminContext::new(fixture.node.clone(), Arc::clone(&fixture.config));
+        for (tenant, expected) in [("default", 1), ("other", 0)] {
+            let mut selection = Selection::default();
+            selection.message.push(Arg(id));
+            selection.filter.tenant = Some(tenant.to_owned());
+            let mut reader = selection.reader(&context).await.unwrap();
+            assert_eq!(reader.part(9).await.unwrap().unwrap().len(), expected, "{tenant}");
+        }
+    }
 }

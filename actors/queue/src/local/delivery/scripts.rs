@@ -6,15 +6,17 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use directory::{Directory, Resolution};
 use message::{
     EmailAddress, ReversePath, Timestamp,
     field::append_header,
-    id::{AccountId, MailboxId},
+    id::{AccountId, MailboxId, TenantId},
     mailbox::{MailboxName, SpecialUse},
 };
+use operations::Problem;
 use sieve::{Delivery, MAX_SCRIPT_OCTETS, Plan, Script, StoredCopy};
 use store::{
-    blob::BlobRef,
+    blob::BlobReader,
     command::{NewMailbox, TrackedName},
     key::{outbound::SUPPRESSIONS, trail::TRACKED},
     read::{
@@ -23,18 +25,14 @@ use store::{
         script::{read_active_scripts, read_script},
         spool::{self, SpoolView},
     },
-    record::spool::SpoolMessage,
+    record::spool::Route,
     store::Store,
     view::View,
 };
 use telemetry::QUEUE_SCRIPTS_FAILED;
 
-use super::{
-    Args,
-    filter::{Findings, Interruption, Restrictions},
-    outgoing::route,
-};
-use crate::{bounce::named, window::DueRecipient};
+use super::{Args, Findings, Restrictions};
+use crate::{attempt::DueRecipient, bounce::original_address};
 
 /// Octets at the beginning of a message that scripts see.
 const MAX_SEARCHED_OCTETS: usize = 4 << 20;
@@ -77,7 +75,6 @@ pub(super) struct Decision {
     pub(super) copies: Vec<(MailboxId, StoredCopy)>,
     pub(super) new_mailboxes: Vec<NewMailbox>,
     pub(super) tracked: Vec<TrackedName>,
-    pub(super) message: SpoolMessage,
     pub(super) owner: EmailAddress,
     pub(super) private_fields: String,
     /// Octets of the header fields in the spool's data.
@@ -86,21 +83,19 @@ pub(super) struct Decision {
 
 impl ScriptJob {
     /// Blocks.
-    pub(super) fn decide(self, store: &Store) -> Result<Decision, Interruption> {
+    pub(super) fn decide(self, store: &Store) -> Result<Decision, Problem> {
         let (view, tenant) = (store.snapshot(), self.args.tenant);
         let spooled = spool::recipient(&view, tenant, self.recipient.message, self.recipient.number)?;
         let owner = self.args.directory.snapshot().address(self.account).cloned();
         let Some((spooled, owner)) = spooled.zip(owner) else {
-            return Err(Interruption::Retry(
-                "the recipient or the account was deleted".to_owned(),
-            ));
+            return Err(Problem::failed("the recipient or the account was deleted"));
         };
         let now = self.args.node.clock.timestamp();
         let account = StoredAccount {
             job: &self,
-            store,
+            tenant,
             view: &view,
-            blob: &spooled.blob,
+            text: store.blob_reader(tenant, &spooled.blob),
             now,
             source_octets: 0,
             failure: None,
@@ -131,7 +126,6 @@ impl ScriptJob {
             plan,
             copies,
             new_mailboxes,
-            message: spooled.message,
             owner,
             private_fields: self.findings.private_fields,
             header_octets,
@@ -145,18 +139,18 @@ impl ScriptJob {
 
 struct StoredAccount<'a> {
     job: &'a ScriptJob,
-    store: &'a Store,
+    tenant: TenantId,
     view: &'a View,
-    blob: &'a BlobRef,
+    text: BlobReader,
     now: Timestamp,
     source_octets: usize,
     /// A read has failed, so a script got a wrong answer.
-    failure: Option<Interruption>,
+    failure: Option<Problem>,
 }
 
 impl StoredAccount<'_> {
     /// The plan, and the octets of the header.
-    fn run(mut self, spooled: &SpoolView, owner: &EmailAddress) -> Result<(Plan, usize), Interruption> {
+    fn run(mut self, spooled: &SpoolView, owner: &EmailAddress) -> Result<(Plan, usize), Problem> {
         let (findings, screening) = (&self.job.findings, &spooled.message.screening);
         let header = self.header()?;
         let scripts = match &header {
@@ -169,11 +163,11 @@ impl StoredAccount<'_> {
                 ReversePath::Address(sender) => Some(sender),
                 ReversePath::Null => None,
             },
-            recipient: &named(&spooled.recipient),
+            recipient: &original_address(&spooled.recipient),
             owner,
             private_fields: findings.private_fields.as_bytes(),
             header: &[&*screening.fields, &header].concat(),
-            octets: self.blob.octets + (findings.private_fields.len() + screening.fields.len()) as u64,
+            octets: spooled.blob.octets + (findings.private_fields.len() + screening.fields.len()) as u64,
             now: self.now,
             is_junk: findings.junk.is_some(),
             is_sender_genuine: screening.is_sender_proven || !screening.is_checked,
@@ -183,24 +177,17 @@ impl StoredAccount<'_> {
             QUEUE_SCRIPTS_FAILED.count(1);
         }
         let junk = findings.junk.iter().map(|why| format!("junk: {why}"));
-        plan.notes.splice(
-            ..0,
-            junk.chain(
-                scripts
-                    .err()
-                    .map(|why| format!("the scripts were not applied: {why}")),
-            ),
-        );
+        let skipped = scripts
+            .err()
+            .map(|why| format!("the scripts were not applied: {why}"));
+        plan.notes.splice(..0, junk.chain(skipped));
         self.failure.map_or(Ok((plan, header.len())), Err)
     }
 
-    fn header(&self) -> Result<Option<Vec<u8>>, Interruption> {
-        let (reader, mut header) = (
-            self.store.blob_reader(self.job.args.tenant, self.blob),
-            Vec::new(),
-        );
-        for number in 0..self.blob.chunks {
-            if let Some(end) = append_header(&mut header, &reader.chunk(number)?) {
+    fn header(&self) -> Result<Option<Vec<u8>>, Problem> {
+        let mut header = Vec::new();
+        for number in 0..self.text.blob().chunks {
+            if let Some(end) = append_header(&mut header, &self.text.chunk(number)?) {
                 header.truncate(end);
                 break;
             }
@@ -216,8 +203,8 @@ impl StoredAccount<'_> {
         if let Some(why) = &self.job.restrictions.no_scripts {
             return Err(why.clone());
         }
-        let sources = read_active_scripts(self.view, self.job.args.tenant, self.job.account)
-            .map_err(|why| why.to_string())?;
+        let sources =
+            read_active_scripts(self.view, self.tenant, self.job.account).map_err(|why| why.to_string())?;
         let compile = |(name, source)| match self.compile(source) {
             Ok(script) => Ok((name, script)),
             Err(why) => Err(format!("the script {name:?} is invalid: {why}")),
@@ -235,15 +222,15 @@ impl StoredAccount<'_> {
         self.job.args.scripts.get(source).map_err(|why| why.to_string())
     }
 
-    fn checked<T: Default>(&mut self, read: Result<T, impl Into<Interruption>>) -> T {
+    fn checked<T: Default>(&mut self, read: Result<T, impl Into<Problem>>) -> T {
         read.map_err(|why| self.failure = Some(why.into()))
             .unwrap_or_default()
     }
 }
 
-impl sieve::Account for StoredAccount<'_> {
+impl sieve::AccountAccess for StoredAccount<'_> {
     fn script(&mut self, name: &str) -> Option<Result<Arc<Script>, String>> {
-        let source = read_script(self.view, self.job.args.tenant, self.job.account, name).transpose()?;
+        let source = read_script(self.view, self.tenant, self.job.account, name).transpose()?;
         Some(
             source
                 .map_err(|why| why.to_string())
@@ -252,21 +239,12 @@ impl sieve::Account for StoredAccount<'_> {
     }
 
     fn has_mailbox(&mut self, name: &MailboxName) -> bool {
-        self.checked(mailbox::by_name(
-            self.view,
-            self.job.args.tenant,
-            self.job.account,
-            name,
-        ))
-        .is_some()
+        self.checked(mailbox::by_name(self.view, self.tenant, self.job.account, name))
+            .is_some()
     }
 
     fn special_mailboxes(&mut self) -> Vec<(SpecialUse, MailboxName)> {
-        let all = self.checked(mailbox::mailboxes(
-            self.view,
-            self.job.args.tenant,
-            self.job.account,
-        ));
+        let all = self.checked(mailbox::mailboxes(self.view, self.tenant, self.job.account));
         all.into_iter()
             .filter_map(|entry| Some((entry.mailbox.special_use?, entry.mailbox.name)))
             .collect()
@@ -276,20 +254,17 @@ impl sieve::Account for StoredAccount<'_> {
         let record = self.checked(saved(
             self.view,
             &TRACKED,
-            self.job.args.tenant,
+            self.tenant,
             &self.job.tracked_name(digest),
         ));
         record.is_some_and(|record| record.expires > self.now)
     }
 
     fn message(&mut self) -> Vec<u8> {
-        let (reader, mut message) = (
-            self.store.blob_reader(self.job.args.tenant, self.blob),
-            Vec::new(),
-        );
-        for number in 0..self.blob.chunks {
+        let mut message = Vec::new();
+        for number in 0..self.text.blob().chunks {
             if message.len() < MAX_SEARCHED_OCTETS {
-                message.extend_from_slice(&self.checked(reader.chunk(number)));
+                message.extend_from_slice(&self.checked(self.text.chunk(number)));
             }
         }
         message
@@ -324,5 +299,18 @@ impl sieve::Account for StoredAccount<'_> {
                 .sent(*account, args.tenant, leaving)
                 .map_err(|why| why.to_string()),
         }
+    }
+}
+
+/// How mail gets to an address, and how many recipients on other servers that means.
+pub(super) fn route(directory: &Directory, to: &EmailAddress) -> Result<(Route, u32), String> {
+    match (directory.resolve(to), to.domain().name()) {
+        (Resolution::Local(tenant, routes), _) => {
+            let leaving = routes.iter().filter(|(_, route)| route.remote_domain().is_some());
+            Ok((Route::Tenant(tenant), leaving.count() as u32))
+        }
+        (Resolution::Foreign | Resolution::Relay, Some(domain)) => Ok((Route::Remote(domain.clone()), 1)),
+        (Resolution::Discard, _) => Ok((Route::Discard, 0)),
+        _ => Err("the address receives no mail".to_owned()),
     }
 }

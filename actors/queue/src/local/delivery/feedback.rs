@@ -1,5 +1,6 @@
-//! Complaints of recipients that their mail provider forwards (ARF, RFC 5965). Anybody can write one, so it counts only if it returns a
-//! message that was submitted here, to the recipient who complains.
+//! Delivered mail that tells of mail which this server has sent: DMARC reports, and complaints of recipients (ARF, RFC 5965).
+//!
+//! Anybody can write a complaint, so it counts only if it returns a message that was submitted here, to the recipient who complains.
 
 use directory::suppressions::suppress;
 use message::{
@@ -19,6 +20,7 @@ use store::{
 use supervision::ActorError;
 
 use super::{DeliveryAttempt, State};
+use crate::reports::received::read_report;
 
 /// The kind of complaint about unwanted mail. RFC 5965 §7.3
 const ABUSE: &str = "abuse";
@@ -30,9 +32,22 @@ const MAX_CHUNKS: u32 = 16;
 type Complained = (TenantId, MessageId, EmailAddress);
 
 impl State {
+    /// Keeps the summary of a report. The mail is delivered in any case.
+    pub(super) async fn read_dmarc_report(&self, attempt: &DeliveryAttempt) {
+        let screening = &attempt.spool.message.screening;
+        let kept = if screening.is_checked && !screening.is_author_proven {
+            Err("its mail did not pass DMARC".into())
+        } else {
+            read_report(&self.args.node, self.args.tenant, attempt.spool.blob.clone()).await
+        };
+        if let Err(why) = kept {
+            tracing::info!(target: "angarium::queue", message = %attempt.recipient.message, %why, "DMARC report ignored");
+        }
+    }
+
     /// Suppresses the recipients who complain with this message. It is delivered in any case.
     pub(super) async fn follow_complaint(&self, attempt: &DeliveryAttempt) -> Result<(), ActorError> {
-        let (node, tenant, blob) = (&self.args.node, self.args.tenant, attempt.blob.clone());
+        let (node, tenant, blob) = (&self.args.node, self.args.tenant, attempt.spool.blob.clone());
         let read = move |store: &Store| {
             let (reader, mut text) = (store.blob_reader(tenant, &blob), Vec::new());
             for number in 0..blob.chunks.min(MAX_CHUNKS) {

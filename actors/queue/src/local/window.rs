@@ -1,39 +1,35 @@
 //! The active window of a queue: the due recipients that are in memory, and which delivery actor handles each. Knows no actor and
 //! no clock.
 
-use std::collections::{HashMap, VecDeque};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+};
 
 use message::id::MessageId;
-use store::record::spool::RecipientNumber;
+use store::command::Spooled;
 
-/// A recipient that is due.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct DueRecipient {
-    /// The message.
-    pub message: MessageId,
-    /// The number of the recipient in its envelope.
-    pub number: RecipientNumber,
-}
+use crate::attempt::DueRecipient;
 
 /// A recipient for a free delivery actor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Assignment<P> {
+pub(super) struct Assignment {
     /// The number of the delivery actor.
-    pub worker: u32,
+    pub(super) worker: u32,
     /// The recipient.
-    pub recipient: DueRecipient,
+    pub(super) recipient: DueRecipient,
     /// How many delivery actors have died on this message.
-    pub crashes: u32,
-    /// What was added with the recipient.
-    pub payload: P,
+    pub(super) crashes: u32,
+    /// The message, if it was just accepted.
+    pub(super) spooled: Option<Arc<Spooled>>,
 }
 
 /// A bounded number of due recipients. Each is in the window at most once, so no two deliveries handle the same recipient.
 #[derive(Debug)]
-pub struct ActiveWindow<P> {
+pub(super) struct ActiveWindow {
     limit: usize,
     /// All recipients in the window.
-    payloads: HashMap<DueRecipient, P>,
+    recipients: HashMap<DueRecipient, Option<Arc<Spooled>>>,
     waiting: VecDeque<DueRecipient>,
     assigned: HashMap<u32, DueRecipient>,
     free: Vec<u32>,
@@ -41,13 +37,12 @@ pub struct ActiveWindow<P> {
     has_overflowed: bool,
 }
 
-impl<P: Clone> ActiveWindow<P> {
+impl ActiveWindow {
     /// A window for at most `limit` recipients.
-    #[must_use]
-    pub fn new(limit: usize) -> Self {
+    pub(super) fn new(limit: usize) -> Self {
         Self {
             limit,
-            payloads: HashMap::new(),
+            recipients: HashMap::new(),
             waiting: VecDeque::new(),
             assigned: HashMap::new(),
             free: Vec::new(),
@@ -57,21 +52,21 @@ impl<P: Clone> ActiveWindow<P> {
     }
 
     /// Adds a recipient, unless it is in the window already or the window is full.
-    pub fn add(&mut self, recipient: DueRecipient, payload: P) {
-        if self.payloads.contains_key(&recipient) {
+    pub(super) fn add(&mut self, recipient: DueRecipient, spooled: Option<Arc<Spooled>>) {
+        if self.recipients.contains_key(&recipient) {
             return;
         }
-        if self.payloads.len() >= self.limit {
+        if self.recipients.len() >= self.limit {
             self.has_overflowed = true;
             return;
         }
-        self.payloads.insert(recipient, payload);
+        self.recipients.insert(recipient, spooled);
         self.waiting.push_back(recipient);
     }
 
     /// A delivery actor has started. Returns the recipient on which its predecessor died; it waits again, behind the others, so that
     /// a message that crashes deliveries does not delay them.
-    pub fn ready(&mut self, worker: u32) -> Option<DueRecipient> {
+    pub(super) fn ready(&mut self, worker: u32) -> Option<DueRecipient> {
         let interrupted = self.assigned.remove(&worker);
         if let Some(recipient) = interrupted {
             *self.crashes.entry(recipient.message).or_default() += 1;
@@ -84,33 +79,33 @@ impl<P: Clone> ActiveWindow<P> {
     }
 
     /// A delivery actor has finished its attempt. Returns false if the recipient was not assigned to it.
-    pub fn done(&mut self, worker: u32, recipient: DueRecipient) -> bool {
+    pub(super) fn done(&mut self, worker: u32, recipient: DueRecipient) -> bool {
         if self.assigned.get(&worker) != Some(&recipient) {
             return false;
         }
         self.assigned.remove(&worker);
-        self.payloads.remove(&recipient);
+        self.recipients.remove(&recipient);
         self.crashes.remove(&recipient.message);
         self.free.push(worker);
         true
     }
 
     /// Assigns nothing more to a delivery actor if it is free, and returns whether it is.
-    pub fn retire(&mut self, worker: u32) -> bool {
+    pub(super) fn retire(&mut self, worker: u32) -> bool {
         let place = self.free.iter().position(|free| *free == worker);
         place.map(|place| self.free.swap_remove(place)).is_some()
     }
 
     /// Changes the limit. Recipients above it stay in the window.
-    pub fn set_limit(&mut self, limit: usize) {
+    pub(super) fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
 
     /// Assigns the next recipient to a free delivery actor.
-    pub fn assign(&mut self) -> Option<Assignment<P>> {
+    pub(super) fn assign(&mut self) -> Option<Assignment> {
         let worker = *self.free.last()?;
         let recipient = self.waiting.pop_front()?;
-        let payload = self.payloads.get(&recipient)?.clone();
+        let spooled = self.recipients.get(&recipient)?.clone();
         self.free.pop();
         self.assigned.insert(worker, recipient);
         let crashes = self.crashes.get(&recipient.message).copied().unwrap_or(0);
@@ -118,42 +113,37 @@ impl<P: Clone> ActiveWindow<P> {
             worker,
             recipient,
             crashes,
-            payload,
+            spooled,
         })
     }
 
     /// Whether a recipient did not fit into the window since the last call.
-    pub fn take_overflow(&mut self) -> bool {
+    pub(super) fn take_overflow(&mut self) -> bool {
         std::mem::take(&mut self.has_overflowed)
     }
 
     /// The limit.
-    #[must_use]
-    pub const fn limit(&self) -> usize {
+    pub(super) const fn limit(&self) -> usize {
         self.limit
     }
 
     /// Whether at least half of the window is free, so that reading the due index is worthwhile.
-    #[must_use]
-    pub fn has_room(&self) -> bool {
-        self.payloads.len() <= self.limit / 2
+    pub(super) fn has_room(&self) -> bool {
+        self.recipients.len() <= self.limit / 2
     }
 
     /// Whether there are no recipients.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.payloads.is_empty()
+    pub(super) fn is_empty(&self) -> bool {
+        self.recipients.is_empty()
     }
 
     /// The number of recipients that wait for a delivery actor.
-    #[must_use]
-    pub fn waiting(&self) -> usize {
+    pub(super) fn waiting(&self) -> usize {
         self.waiting.len()
     }
 
     /// The number of recipients that are being delivered.
-    #[must_use]
-    pub fn assigned(&self) -> usize {
+    pub(super) fn assigned(&self) -> usize {
         self.assigned.len()
     }
 }
@@ -161,6 +151,7 @@ impl<P: Clone> ActiveWindow<P> {
 #[cfg(test)]
 mod tests {
     use message::id::Id;
+    use store::record::spool::RecipientNumber;
 
     use super::*;
 
@@ -172,7 +163,7 @@ mod tests {
     }
 
     /// The next assignment: worker, recipient and crashes.
-    fn assign(window: &mut ActiveWindow<()>) -> Option<(u32, DueRecipient, u32)> {
+    fn assign(window: &mut ActiveWindow) -> Option<(u32, DueRecipient, u32)> {
         window.assign().map(|it| (it.worker, it.recipient, it.crashes))
     }
 
@@ -181,15 +172,15 @@ mod tests {
         let (mut window, one) = (ActiveWindow::new(10), recipient(1));
         window.ready(1);
         window.ready(2);
-        window.add(one, ());
-        window.add(one, ());
+        window.add(one, None);
+        window.add(one, None);
         assert!(!window.done(2, one), "it was not assigned");
         assert_eq!(assign(&mut window), Some((2, one, 0)));
-        window.add(one, ());
+        window.add(one, None);
         assert_eq!(assign(&mut window), None);
         assert!(!window.done(1, one) && !window.done(2, recipient(2)));
         assert!(window.done(2, one));
-        window.add(one, ());
+        window.add(one, None);
         assert_eq!(assign(&mut window), Some((2, one, 0)));
     }
 
@@ -197,8 +188,8 @@ mod tests {
     fn a_message_that_crashes_deliveries_waits_behind_the_others() {
         let (mut window, one, two) = (ActiveWindow::new(10), recipient(1), recipient(2));
         window.ready(1);
-        window.add(one, ());
-        window.add(two, ());
+        window.add(one, None);
+        window.add(two, None);
         assert_eq!(assign(&mut window), Some((1, one, 0)));
         assert_eq!(window.ready(1), Some(one));
         assert_eq!(assign(&mut window), Some((1, two, 0)));
@@ -207,7 +198,7 @@ mod tests {
         assert_eq!(window.ready(1), Some(one));
         assert_eq!(assign(&mut window), Some((1, one, 2)));
         assert!(window.done(1, one));
-        window.add(one, ());
+        window.add(one, None);
         assert_eq!(assign(&mut window), Some((1, one, 0)));
     }
 
@@ -216,8 +207,8 @@ mod tests {
         let (mut window, one, two) = (ActiveWindow::new(10), recipient(1), recipient(2));
         window.ready(1);
         window.ready(2);
-        window.add(one, ());
-        window.add(two, ());
+        window.add(one, None);
+        window.add(two, None);
         assert_eq!(assign(&mut window), Some((2, one, 0)));
         assert!(window.retire(1) && !window.retire(1));
         assert!(!window.retire(2), "it is busy");
@@ -231,7 +222,7 @@ mod tests {
         let mut window = ActiveWindow::new(2);
         window.ready(1);
         for message in 1..=3 {
-            window.add(recipient(message), ());
+            window.add(recipient(message), None);
         }
         assert!(!window.has_room() && window.take_overflow());
         assert!(!window.take_overflow());

@@ -1,7 +1,7 @@
 //! `queue hold`, `release`, `retry`, `reroute`, `bounce` and `delete`. The messages are read and changed in parts: what is done when the
 //! server crashes or the administrator interrupts the command stays done, and repeating the command does the rest.
 
-use std::{collections::HashSet, time::Duration};
+use std::collections::HashSet;
 
 use directory::Directory;
 use message::{DomainName, Timestamp, dsn::EnhancedCode, id::TenantId};
@@ -15,17 +15,16 @@ use store::{
     propose::ProposeError,
     record::{
         reason::{Reason, ReasonKind},
-        spool::{MAX_FACT_OCTETS, Pause, RecipientNumber, RecipientState, Route, SpoolRecipient},
+        spool::{Pause, RecipientNumber, RecipientState, Route, SpoolRecipient},
         trail::Settlement,
     },
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::task::JoinSet;
 
+use super::selection::{Filter, QueuedMessage, Reader, Selection};
 use crate::{
-    bounce::{Cause, Failure, Reporter},
-    selection::{Filter, QueuedMessage, Reader, Selection},
-    subject,
-    window::DueRecipient,
+    attempt::{DueRecipient, Failure, shortened, subject},
+    bounce::Settler,
 };
 
 /// What the trail of a message shows as the actor that changed it.
@@ -36,9 +35,6 @@ const PART: usize = 256;
 
 /// Remarks that are kept.
 const MAX_NOTES: usize = 20;
-
-/// The pause before a command is proposed again that the store did not take.
-const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
 
 /// What happens to the selected recipients.
 #[derive(Clone)]
@@ -172,8 +168,8 @@ async fn change(
     }
     let reader = selection.reader(context).await?;
     let (mut messages, mut recipients) = (0, 0);
-    let mut counter = QueueChange::new(context, call, action.clone(), reader.clone());
-    while let Some(part) = counter.part().await? {
+    let (work, mut counting) = (QueueChange::new(context, call, action.clone()), reader.clone());
+    while let Some(part) = work.part(&mut counting).await? {
         messages += part.len();
         recipients += part.iter().map(|queued| queued.recipients.len()).sum::<usize>();
         if !call.output.progress("messages found", messages as u64, None) {
@@ -193,8 +189,7 @@ async fn change(
     if matches!(action, Action::Hold) {
         change = change.undone_by(undo);
     }
-    let work = QueueChange::new(context, call, action, reader);
-    change.make(context, work.run(messages)).await
+    change.make(context, work.run(reader, messages)).await
 }
 
 /// Deletes all recipients of a queue, as a part of another change.
@@ -204,43 +199,32 @@ pub(crate) async fn delete_queue(
     queue: DomainName,
 ) -> Result<Notes, Problem> {
     let reader = Filter::of_domain(queue).reader(context, None).await?;
-    QueueChange::new(context, call, Action::Delete, reader)
-        .run(0)
+    QueueChange::new(context, call, Action::Delete)
+        .run(reader, 0)
         .await
 }
 
 /// A change of many messages.
+#[derive(Clone)]
 struct QueueChange {
     context: AdminContext,
     call: Call,
     action: Action,
-    reader: Reader,
-}
-
-/// What has to be known to change one message.
-#[derive(Clone)]
-struct MessageChange {
-    context: AdminContext,
-    action: Action,
-    /// For the history of the message.
-    why: String,
-    /// The words of the administrator, for the sender.
-    words: Option<String>,
 }
 
 impl QueueChange {
-    fn new(context: &AdminContext, call: &Call, action: Action, reader: Reader) -> Self {
+    fn new(context: &AdminContext, call: &Call, action: Action) -> Self {
+        let (context, call) = (context.clone(), call.clone());
         Self {
-            context: context.clone(),
-            call: call.clone(),
+            context,
+            call,
             action,
-            reader,
         }
     }
 
     /// The next messages with the recipients that are concerned; perhaps none, although others follow.
-    async fn part(&mut self) -> Result<Option<Vec<QueuedMessage>>, Problem> {
-        let Some(mut part) = self.reader.part(PART).await? else {
+    async fn part(&self, reader: &mut Reader) -> Result<Option<Vec<QueuedMessage>>, Problem> {
+        let Some(mut part) = reader.part(PART).await? else {
             return Ok(None);
         };
         let (action, context) = (&self.action, &self.context);
@@ -258,15 +242,9 @@ impl QueueChange {
         Ok(Some(part))
     }
 
-    async fn run(mut self, total: usize) -> Result<Notes, Problem> {
-        let step = MessageChange {
-            context: self.context.clone(),
-            action: self.action.clone(),
-            why: trail_entry(&self.action, &self.call),
-            words: self.call.reason.clone(),
-        };
+    async fn run(self, mut reader: Reader, total: usize) -> Result<Notes, Problem> {
         let (mut done, mut notes, mut paused) = (0, Vec::new(), HashSet::new());
-        while let Some(part) = self.part().await? {
+        while let Some(part) = self.part(&mut reader).await? {
             done += part.len();
             let mut steps = JoinSet::new();
             for queued in part {
@@ -274,8 +252,7 @@ impl QueueChange {
                 let waiting = recipients.filter(|recipient| queued.pause(recipient).is_some());
                 let domains = waiting.filter_map(|recipient| recipient.route.remote_domain().cloned());
                 paused.extend(domains.map(|domain| (queued.tenant, domain)));
-                let step = step.clone();
-                steps.spawn(async move { step.run(queued).await });
+                steps.spawn(self.clone().apply(queued));
             }
             while let Some(ended) = steps.join_next().await {
                 notes.extend(ended??);
@@ -304,11 +281,9 @@ impl QueueChange {
         }
         Ok(Notes { notes })
     }
-}
 
-impl MessageChange {
-    /// Returns remarks.
-    async fn run(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
+    /// Changes one message. Returns remarks.
+    async fn apply(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
         if let (Action::Release, Ok(running)) = (&self.action, self.context.running()) {
             // Earlier crashes must not hold it again.
             running.forgive(subject(queued.id));
@@ -329,7 +304,7 @@ impl MessageChange {
                     recipient.address, queued.id
                 ));
             }
-            match propose(&self.context, command).await {
+            match self.context.propose_until_taken(command).await {
                 Ok(()) => {}
                 Err(ProposeError::Rejected(
                     Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient,
@@ -351,7 +326,7 @@ impl MessageChange {
         recipient: &SpoolRecipient,
     ) -> Result<Option<Command>, Problem> {
         let now = self.context.clock.timestamp();
-        let why = Reason::new(ReasonKind::Operator, self.why.clone());
+        let why = Reason::new(ReasonKind::Operator, trail_entry(&self.action, &self.call));
         let next_due = scheduled(queued, recipient, now).unwrap_or(now);
         let (settlement, route) = match (&self.action, &recipient.state) {
             (Action::Delete, _) => {
@@ -359,7 +334,7 @@ impl MessageChange {
                     tenant: queued.tenant,
                     message: queued.id,
                     recipients: vec![number],
-                    why: self.why.clone(),
+                    why: why.text,
                     actor: ACTOR.to_owned(),
                 })));
             }
@@ -396,15 +371,11 @@ impl MessageChange {
         recipient: &SpoolRecipient,
     ) -> Result<Command, Problem> {
         let mut text = "the administrator of this server has returned the message".to_owned();
-        if let Some(words) = &self.words {
+        if let Some(words) = &self.call.reason {
             text += &format!(": {words}");
         }
-        let failure = Failure {
-            kind: ReasonKind::Operator,
-            status: EnhancedCode::new(5, 0, 0),
-            cause: Cause::Found(text),
-        };
-        let reporter = Reporter {
+        let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 0, 0), text);
+        let settler = Settler {
             node: &self.context,
             directory: self.context.service::<Directory>()?,
             config: &self.context.config(),
@@ -415,10 +386,8 @@ impl MessageChange {
             message: queued.id,
             number,
         };
-        let settle = reporter
-            .settle(due, recipient.attempts.saturating_add(1), &failure)
-            .await;
-        settle.map(Command::Settle).map_err(|why| Problem::failed(why.0))
+        let attempt = recipient.attempts.saturating_add(1);
+        Ok(Command::Settle(settler.failed(due, attempt, &failure).await))
     }
 }
 
@@ -440,17 +409,7 @@ fn by_way_of(route: &Route, to: &DomainName) -> Route {
     }
 }
 
-/// Proposes a command until the store takes it.
-pub(crate) async fn propose(context: &AdminContext, command: Command) -> Result<(), ProposeError> {
-    loop {
-        match context.propose(command.clone()).await {
-            Err(ProposeError::Overloaded) => sleep(OVERLOAD_PAUSE).await,
-            answer => return answer.map(drop),
-        }
-    }
-}
-
-/// Ends the pause of a domain, so that its servers are tried now, also if they have wanted less mail.
+/// Ends the pause of a domain, so that its servers are tried now, even if they have throttled this server.
 async fn resume(context: &AdminContext, tenant: TenantId, domain: DomainName) -> Result<(), Problem> {
     let now = context.clock.timestamp();
     let command = PauseDomain {
@@ -463,7 +422,7 @@ async fn resume(context: &AdminContext, tenant: TenantId, domain: DomainName) ->
             failures: 0,
         }),
     };
-    Ok(propose(context, Command::PauseDomain(command)).await?)
+    Ok(context.propose_until_taken(Command::PauseDomain(command)).await?)
 }
 
 pub(crate) fn counted(count: usize, one: &str) -> String {
@@ -487,6 +446,5 @@ fn trail_entry(action: &Action, call: &Call) -> String {
     if let Some(reason) = &call.reason {
         text += &format!(": {reason}");
     }
-    text.truncate(text.floor_char_boundary(MAX_FACT_OCTETS));
-    text
+    shortened(text)
 }

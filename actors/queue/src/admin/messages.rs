@@ -1,30 +1,22 @@
-//! Operations on messages in the queue.
+//! `queue list`, `queue show` and `queue why`.
 
-use std::collections::HashMap;
-
-use message::{
-    DomainName,
-    id::{AccountId, MessageId, TenantId},
-    time::Timestamp,
-};
+use message::{id::MessageId, time::Timestamp};
 use operations::{Octets, Page, Problem, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::record::webhook::webhook_of;
 use store::{
-    read::{ReadError, directory, trail},
+    read::trail,
     record::{
         spool::{Arrival, RecipientNumber, RecipientState, Route, SpoolRecipient},
         trail::TrailEvent,
+        webhook::webhook_of,
     },
 };
-use supervision::{Phase, Row, Value};
 
-use crate::{
+use super::{
     selection::{Filter, QueuedMessage, Selection, need},
-    subject,
-    why::{Pending, QueueState, Why, why},
+    why::{Why, explain_all},
 };
 
 /// Messages that a list shows by default, and at most.
@@ -34,28 +26,6 @@ const MAX_LIMIT: u64 = 100_000;
 const PART: usize = 1000;
 /// Different reasons that are collected before they are shown.
 const MAX_REASONS: usize = 100;
-
-/// The branch of a tenant in the supervision tree.
-async fn branch(context: &AdminContext, tenant: TenantId) -> Result<String, Problem> {
-    let record = context
-        .read(move |store| directory::tenant(&store.snapshot(), tenant))
-        .await?;
-    let name = record.map_or_else(|| tenant.get().to_string(), |record| record.name);
-    Ok(format!("/tenants/{name}"))
-}
-
-/// The row of the delivery that is handling a message.
-async fn delivery(context: &AdminContext, queued: &QueuedMessage) -> Result<Option<Row>, Problem> {
-    let Ok(running) = context.running() else {
-        return Ok(None);
-    };
-    let deliveries = format!(
-        "{}/queues/local/deliveries",
-        branch(context, queued.tenant).await?
-    );
-    let mut rows = running.tree(&deliveries).into_iter();
-    Ok(rows.find(|row| row.subject == Some(subject(queued.id))))
-}
 
 /// List the recipients in the queue, for each tenant the oldest message first
 #[derive(Deserialize, JsonSchema)]
@@ -268,7 +238,7 @@ impl QueueRecipient {
 }
 
 async fn pending(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<QueueRecipient>, Problem> {
-    let (whys, now) = (whys(context, queued).await?, context.clock.timestamp());
+    let (whys, now) = (explain_all(context, queued).await?, context.clock.timestamp());
     let row = |((number, recipient), why): (&(RecipientNumber, SpoolRecipient), Why)| QueueRecipient {
         message: queued.id.to_string(),
         recipient: number.get(),
@@ -297,129 +267,4 @@ async fn pending(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<Q
         advice: why.advice,
     };
     Ok(queued.recipients.iter().zip(whys).map(row).collect())
-}
-
-/// Why each pending recipient of a message waits.
-pub(super) async fn whys(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<Why>, Problem> {
-    let local = queue_state(context, queued).await?;
-    let mut remote: HashMap<&DomainName, QueueState> = HashMap::new();
-    for (_, recipient) in &queued.recipients {
-        if let Some(domain) = recipient.route.remote_domain()
-            && !remote.contains_key(domain)
-        {
-            remote.insert(domain, remote_state(context, queued, domain).await?);
-        }
-    }
-    let accounts: Vec<AccountId> = queued
-        .recipients
-        .iter()
-        .filter_map(|(_, recipient)| match recipient.route {
-            Route::Local(account) => Some(account),
-            _ => None,
-        })
-        .collect();
-    let tenant = queued.tenant;
-    let deleted = context
-        .read(move |store| {
-            let snapshot = store.snapshot();
-            let mut deleted = Vec::new();
-            for id in accounts {
-                if directory::account(&snapshot, tenant, id)?.is_none() {
-                    deleted.push(id);
-                }
-            }
-            Ok::<_, ReadError>(deleted)
-        })
-        .await?;
-    let (now, config) = (context.clock.timestamp(), context.config());
-    let explain = |(_, recipient): &(RecipientNumber, SpoolRecipient)| {
-        why(&Pending {
-            id: queued.id,
-            message: &queued.message,
-            recipient,
-            is_account_deleted: matches!(&recipient.route, Route::Local(account) if deleted.contains(account)),
-            queue: match recipient.route.remote_domain() {
-                Some(domain) => remote.get(domain).unwrap_or(&local),
-                None => &local,
-            },
-            pause: queued.pause(recipient),
-            config: &config,
-            now,
-        })
-    };
-    Ok(queued.recipients.iter().map(explain).collect())
-}
-
-/// The state of the local queue of a tenant with regard to a message.
-async fn queue_state(context: &AdminContext, queued: &QueuedMessage) -> Result<QueueState, Problem> {
-    let Ok(running) = context.running() else {
-        return Ok(QueueState::not_running());
-    };
-    if let Some(row) = delivery(context, queued).await? {
-        return Ok(QueueState::Delivering {
-            actor: row.path,
-            time: row.oldest,
-        });
-    }
-    let branch = branch(context, queued.tenant).await?;
-    let is_idle = |row: &Row| row.phase == Phase::Idle;
-    if running.tree_to(&branch, 0).iter().all(is_idle) {
-        // It is started for the message.
-        return Ok(QueueState::Running {
-            is_busy: false,
-            waiting: 0,
-        });
-    }
-    let queue = format!("{branch}/queues/local/queue");
-    match running.tree(&queue).first() {
-        Some(row) if row.suspended => {
-            return Ok(QueueState::suspended(&queue));
-        }
-        Some(row) if row.phase == Phase::Up => {}
-        _ => {
-            return Ok(QueueState::down(&queue));
-        }
-    }
-    // If it is busy or was just restarted, it does not answer, and the number is not known.
-    let state = running.inspect(&queue).await.unwrap_or_default();
-    let count = |name: &str| state.value(name).and_then(Value::as_u64).unwrap_or(0);
-    Ok(QueueState::Running {
-        is_busy: count("assigned") >= count("workers").max(1),
-        waiting: count("waiting"),
-    })
-}
-
-/// The state of the queue of a domain on other servers with regard to a message.
-async fn remote_state(
-    context: &AdminContext,
-    queued: &QueuedMessage,
-    domain: &DomainName,
-) -> Result<QueueState, Problem> {
-    let Ok(running) = context.running() else {
-        return Ok(QueueState::not_running());
-    };
-    let queues = format!("{}/queues", branch(context, queued.tenant).await?);
-    let queue = format!("{queues}/remote/{domain}");
-    for path in [&format!("{queues}/scheduler"), &queue] {
-        match running.tree_to(path, 0).first() {
-            Some(row) if row.suspended => return Ok(QueueState::suspended(path)),
-            Some(row) if row.phase == Phase::Parked => return Ok(QueueState::down(path)),
-            _ => {}
-        }
-    }
-    // It only runs while it has something to do.
-    let state = running.inspect(&queue).await.unwrap_or_default();
-    let id = queued.id.to_string();
-    let delivering = state.value("delivering").and_then(Value::as_array);
-    if delivering.is_some_and(|ids| ids.iter().any(|it| it.as_str() == Some(&id))) {
-        return Ok(QueueState::Delivering {
-            actor: queue,
-            time: None,
-        });
-    }
-    let waiting = state.value("waiting").and_then(Value::as_u64).unwrap_or(0);
-    Ok(QueueState::Running {
-        is_busy: waiting > 0,
-        waiting,
-    })
 }

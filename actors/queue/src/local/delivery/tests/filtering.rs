@@ -1,8 +1,10 @@
 //! Screenings and scripts in a delivery.
 
+use message::address::ReversePath;
 use store::{
     command::{ChangeScripts, ScriptChange},
     key::mailbox::MailboxKey,
+    record::spool::Screening,
 };
 
 use super::*;

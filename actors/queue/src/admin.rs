@@ -1,0 +1,10 @@
+//! Operations on the queue and on the history of messages, for the shell, the command line and the REST API.
+
+pub mod changes;
+pub mod domains;
+pub mod messages;
+mod queue_state;
+mod selection;
+pub mod trace;
+pub mod trail;
+mod why;

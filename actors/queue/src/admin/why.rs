@@ -1,0 +1,299 @@
+//! Explains why a recipient in the queue has not been delivered yet, from its records and the state of the queue.
+
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    fmt,
+};
+
+use config::Config;
+use message::{DomainName, id::MessageId, time::Timestamp};
+use operations::Problem;
+use runtime::admin::AdminContext;
+use store::{
+    read::{ReadError, directory},
+    record::{
+        reason::ReasonKind,
+        spool::{Pause, RecipientState, Route, SpoolMessage, SpoolRecipient},
+    },
+};
+
+use super::{queue_state::QueueState, selection::QueuedMessage};
+use crate::schedule::first_due;
+
+/// What is known about a pending recipient.
+#[derive(Clone, Copy, Debug)]
+struct Pending<'p> {
+    id: MessageId,
+    message: &'p SpoolMessage,
+    recipient: &'p SpoolRecipient,
+    is_account_deleted: bool,
+    queue: &'p QueueState,
+    /// The pause of its domain, if it waits for that.
+    pause: Option<&'p Pause>,
+    config: &'p Config,
+    now: Timestamp,
+}
+
+/// Why a recipient waits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Why {
+    /// The reason.
+    pub(super) reason: String,
+    /// Since when.
+    pub(super) since: Timestamp,
+    /// When it is tried next, if that does not depend on an administrator.
+    pub(super) next: Option<Timestamp>,
+    /// When the message is returned to its sender, or deleted from quarantine, if it is still here.
+    pub(super) expires: Option<Timestamp>,
+    /// The setting behind it, if there is one.
+    pub(super) setting: Option<&'static str>,
+    /// What an administrator can do.
+    pub(super) advice: String,
+}
+
+/// Why each pending recipient of a message waits.
+pub(super) async fn explain_all(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<Why>, Problem> {
+    let (tenant, recipients) = (queued.tenant, queued.recipients.clone());
+    let read = context.read(move |store| {
+        let (view, mut deleted) = (store.snapshot(), Vec::new());
+        for (number, recipient) in recipients {
+            if let Route::Local(id) = recipient.route
+                && directory::account(&view, tenant, id)?.is_none()
+            {
+                deleted.push(number);
+            }
+        }
+        Ok::<_, ReadError>((directory::tenant(&view, tenant)?, deleted))
+    });
+    let (record, deleted) = read.await?;
+    let name = record.map_or_else(|| tenant.get().to_string(), |record| record.name);
+    let branch = format!("/tenants/{name}");
+    let (mut queues, mut explained) = (HashMap::new(), Vec::new());
+    for (number, recipient) in &queued.recipients {
+        let domain = recipient.route.remote_domain();
+        let queue = match queues.entry(domain) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(match (context.running(), domain) {
+                (Err(_), _) => QueueState::not_running(),
+                (Ok(running), None) => QueueState::local(&running, &branch, queued.id).await,
+                (Ok(running), Some(domain)) => QueueState::remote(&running, &branch, queued.id, domain).await,
+            }),
+        };
+        explained.push(why(&Pending {
+            id: queued.id,
+            message: &queued.message,
+            recipient,
+            is_account_deleted: deleted.contains(number),
+            queue,
+            pause: queued.pause(recipient),
+            config: &context.config(),
+            now: context.clock.timestamp(),
+        }));
+    }
+    Ok(explained)
+}
+
+/// Explains why a recipient waits.
+fn why(pending: &Pending<'_>) -> Why {
+    let Pending { id, recipient, .. } = *pending;
+    let is_mail = !matches!(recipient.route, Route::Webhook(_));
+    match &recipient.state {
+        RecipientState::Held { since, why } => {
+            let (setting, remedy) = match pending.is_account_deleted {
+                true => (None, "the account was deleted"),
+                false => remedy(why.kind),
+            };
+            let is_quarantined = recipient.is_quarantined();
+            let bounce = match is_mail && !is_quarantined {
+                true => &format!("queue bounce {id} returns it, "),
+                false => "",
+            };
+            Why {
+                reason: match why.kind {
+                    ReasonKind::Operator => why.text.clone(),
+                    ReasonKind::Quarantined => format!("in quarantine: {why}"),
+                    _ => format!("held for an administrator: {why}"),
+                },
+                since: *since,
+                next: None,
+                expires: is_quarantined
+                    .then(|| pending.message.arrived + pending.config.inbound.quarantine_retention),
+                setting,
+                advice: format!(
+                    "{remedy}; queue release {id} tries again, {bounce}queue delete {id} removes it"
+                ),
+            }
+        }
+        RecipientState::Due(due) => {
+            let begun = first_due(pending.message);
+            Why {
+                expires: is_mail.then(|| begun + pending.config.outbound.expire),
+                ..with_queue_state(why_due(pending, *due), pending, *due)
+            }
+        }
+    }
+}
+
+/// Explains why a recipient waits that is not held, from its records.
+fn why_due(pending: &Pending<'_>, due: Timestamp) -> Why {
+    let Pending {
+        id, recipient, now, ..
+    } = *pending;
+    let arrived = pending.message.arrived;
+    let last = recipient.last.as_ref();
+    let wait = |reason: String, since, setting, advice: String| Why {
+        reason,
+        since,
+        next: Some(due.max(now)),
+        expires: None,
+        setting,
+        advice,
+    };
+    let failed = |kind: ReasonKind, which: &dyn fmt::Display| {
+        let (setting, remedy) = remedy(kind);
+        (
+            Some(setting.unwrap_or("queue.retry")),
+            format!("{remedy}; queue retry {which} tries now"),
+        )
+    };
+    if let Some(pause) = pending.pause {
+        let domain = recipient.route.remote_domain().map_or("", DomainName::as_str);
+        let (setting, advice) = failed(pause.why.kind, &format_args!("--domain {domain}"));
+        Why {
+            next: Some(pause.until),
+            ..wait(
+                format!("no mail server for {domain} takes mail now: {}", pause.why),
+                pause.since,
+                setting,
+                advice,
+            )
+        }
+    } else if pending.is_account_deleted {
+        wait(
+            "the account was deleted; the message is returned or held at the next attempt".to_owned(),
+            last.map_or(arrived, |last| last.at),
+            None,
+            format!("queue delete {id}"),
+        )
+    } else if due > now {
+        // An administrator may have held or rerouted it meanwhile.
+        match last
+            .filter(|last| last.why.kind != ReasonKind::Operator || pending.message.options.hold.is_none())
+        {
+            None => wait(
+                "its sender wants it to be sent later (HOLDFOR or HOLDUNTIL)".to_owned(),
+                arrived,
+                None,
+                format!("none needed; queue release {id} sends it now"),
+            ),
+            Some(last) => {
+                let (setting, advice) = failed(last.why.kind, &id);
+                let reason = format!("attempt {} failed: {}", recipient.attempts, last.why);
+                wait(reason, last.at, setting, advice)
+            }
+        }
+    } else {
+        wait(
+            "due; it is tried within 30 seconds".to_owned(),
+            due,
+            None,
+            "none needed".to_owned(),
+        )
+    }
+}
+
+/// Corrects an explanation by what the queue is doing.
+fn with_queue_state(mut why: Why, pending: &Pending<'_>, due: Timestamp) -> Why {
+    let Pending { recipient, now, .. } = *pending;
+    match pending.queue {
+        QueueState::Stopped { reason, advice } => {
+            why.reason = match due > now || pending.pause.is_some() {
+                true => format!("{reason}; before: {}", why.reason),
+                false => reason.clone(),
+            };
+            (why.next, why.setting, why.advice) = (None, None, advice.clone());
+        }
+        QueueState::Delivering { actor, time } if due <= now => {
+            why.reason = format!("being delivered by {actor}");
+            why.since = time.map_or(due, |time| now - time);
+            (why.next, why.setting) = (Some(now), None);
+            why.advice = format!("none needed; actor restart {actor}, if it does not finish");
+        }
+        QueueState::Running {
+            is_busy: true,
+            waiting,
+        } if due <= now && pending.pause.is_none() => {
+            why.reason = format!("all deliveries are busy, and {waiting} recipients wait");
+            let limit = match recipient.route.remote_domain() {
+                _ if matches!(recipient.route, Route::Webhook(_)) => return why,
+                Some(_) => "outbound.connections",
+                None => "queue.workers",
+            };
+            why.setting = Some(limit);
+            why.advice = format!("none needed; a higher {limit} delivers more at the same time");
+        }
+        QueueState::Delivering { .. } | QueueState::Running { .. } => {}
+    }
+    why
+}
+
+/// The setting behind a reason, if there is one, and what an administrator can do about it.
+const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
+    match kind {
+        ReasonKind::Other => (None, "the log of the server may tell more"),
+        ReasonKind::Refused => (
+            None,
+            "the reply says why; the postmaster of the other server can tell more",
+        ),
+        ReasonKind::Dns => (
+            Some("outbound.dns"),
+            "check the spelling of the domain, and whether the DNS servers answer",
+        ),
+        ReasonKind::Unreachable => (
+            None,
+            "none needed if the other server is down; if it happens with many domains, port 25 may be blocked: use a smart host",
+        ),
+        ReasonKind::ConnectionLost => (
+            None,
+            "none needed if it happens once; else ask the postmaster of the other server",
+        ),
+        ReasonKind::Tls => (
+            Some("outbound.tls"),
+            "the other server must fix its certificate or its policy; mail is not sent without protection",
+        ),
+        ReasonKind::Login => (
+            None,
+            "check the user and the password of the route in the configuration",
+        ),
+        ReasonKind::Throttled => (None, "none needed: mail is sent more slowly for a while"),
+        ReasonKind::RateLimit => (
+            None,
+            "check whether somebody else uses the account; if not, raise its limit",
+        ),
+        ReasonKind::WarmUp => (
+            Some("outbound.warm_up"),
+            "none needed: a new source address may send more each day",
+        ),
+        ReasonKind::Crashed => (None, "crash list shows the cause; please report it"),
+        ReasonKind::MailboxFull => (None, "the user deletes mail, or account limit gives more room"),
+        ReasonKind::NoSuchAddress => (None, "the sender must correct the address"),
+        ReasonKind::Disabled => (None, "account resume accepts mail again"),
+        ReasonKind::LocalError => (None, "the log of the server tells more"),
+        ReasonKind::Operator => (None, "audit list shows who did it"),
+        ReasonKind::Suppressed => (None, "suppression delete removes the address from the list"),
+        ReasonKind::Unsupported => (None, "the other server cannot take such a message"),
+        ReasonKind::Loop => (
+            None,
+            "correct the MX records of the domain, or add it with domain add",
+        ),
+        ReasonKind::Quarantined => (
+            Some("inbound.quarantine_retention"),
+            "it may be forged or harmful",
+        ),
+        ReasonKind::Webhook => (Some("webhooks.retry"), "webhook attempts shows the responses"),
+        ReasonKind::Rejected => (None, "change the route in the configuration"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

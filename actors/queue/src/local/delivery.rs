@@ -1,0 +1,434 @@
+//! A local delivery actor: stores messages in the mailboxes of accounts, one recipient at a time.
+//!
+//! Supervised by `/tenants/<tenant>/queues/local/deliveries`, which restarts it. If it dies, the queue assigns the recipient again. A
+//! message is never appended twice: the store returns the first result.
+//!
+//! An attempt makes one command, which `record` proposes: `Append` for ordinary mail, `Deliver` for junk and for accounts with Sieve
+//! scripts (`filter`), or `Settle` for a copy to another tenant (`other_tenant`) and for failures.
+
+mod feedback;
+mod filter;
+mod other_tenant;
+mod outgoing;
+mod record;
+mod scan;
+mod scripts;
+
+use std::{
+    collections::HashSet,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use ::filter::SpamFilter;
+use bytes::Bytes;
+use config::Config;
+use directory::Directory;
+use limits::Limits;
+use message::{
+    EmailAddress, MessageId,
+    id::{AccountId, TenantId},
+    received::{Received, return_path_line},
+};
+use ractor_cluster_derive::RactorMessage;
+use runtime::node::Node;
+use store::{
+    blob::BlobError,
+    command::{Append, Command, Spooled},
+    key::filter::ModelKey,
+    read::{directory::account as read_account, spool::SpoolView},
+    record::{
+        mailbox::{Flags, MAX_PREFIX_OCTETS},
+        reason::ReasonKind,
+        spool::Route,
+    },
+    store::Store,
+};
+use supervision::{Actor, ActorError, Address, Context, Timer};
+use tokio::time::Instant;
+
+use crate::{
+    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded},
+    local,
+    schedule::must_wait,
+};
+
+pub use scripts::CompiledScripts;
+
+/// After this many crashes on a message it is appended without its summary and without scripts: they may be the reason.
+const MAX_CRASHES_SCANNING: u32 = 2;
+
+/// After this many crashes on a message it is held for an administrator.
+const MAX_CRASHES: u32 = 4;
+
+/// A message that was accepted in this time is read without the thread pool, because it is still in memory.
+const IN_MEMORY: Duration = Duration::from_secs(10);
+
+/// How many accounts that got mail lately a queue remembers.
+const MAX_RECENT_ACCOUNTS: usize = 10_000;
+
+/// Messages to a local delivery actor.
+#[derive(RactorMessage)]
+pub enum Msg {
+    /// Sent by its timer when it can be reached: report to the queue.
+    Start,
+    /// End: the settings want fewer delivery actors.
+    Stop,
+    /// Deliver a message to a recipient.
+    Deliver {
+        /// The recipient.
+        recipient: DueRecipient,
+        /// The message, if the queue has it in memory; otherwise it is read from the spool.
+        spooled: Option<Arc<Spooled>>,
+        /// How many delivery actors have died on this message, also killed ones.
+        crashes: u32,
+    },
+    /// Sent by its timer: propose the command again that the store did not take.
+    ProposeAgain,
+}
+
+/// Arguments of a local delivery actor.
+#[derive(Clone)]
+pub struct Args {
+    /// Its number.
+    pub worker: u32,
+    /// The tenant of its queue.
+    pub tenant: TenantId,
+    /// Store, clock, ids and threads.
+    pub node: Node,
+    /// Its queue.
+    pub queue: Address<local::Msg>,
+    /// Finds the INBOX of an account.
+    pub directory: Directory,
+    /// The models of the spam filter.
+    pub spam_filter: SpamFilter,
+    /// Shared by all deliveries of the queue.
+    pub recent: RecentAccounts,
+    /// Shared by all deliveries of the queue.
+    pub scripts: CompiledScripts,
+    /// Counts the mail that scripts send.
+    pub limits: Limits,
+}
+
+/// Accounts that got mail lately: the committer has their counters in memory.
+#[derive(Clone, Default)]
+pub struct RecentAccounts(Arc<Mutex<HashSet<AccountId>>>);
+
+impl RecentAccounts {
+    /// Adds an account; says whether it is new.
+    fn add(&self, account: AccountId) -> bool {
+        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if recent.len() >= MAX_RECENT_ACCOUNTS {
+            recent.clear();
+        }
+        recent.insert(account)
+    }
+}
+
+/// A local delivery actor.
+pub struct LocalDelivery;
+
+/// Its state.
+pub struct State {
+    args: Args,
+    path: String,
+    /// A command that an overloaded store did not take.
+    refused: Option<(Box<DeliveryAttempt>, Box<Command>)>,
+    timer: Timer,
+}
+
+impl Actor for LocalDelivery {
+    const CLASS: &'static str = "local_delivery";
+    type Msg = Msg;
+    type Args = Args;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
+        Ok(State {
+            path: ctx.path(),
+            args,
+            refused: None,
+            // The queue assigns a recipient at once, which must not be lost.
+            timer: ctx.after(Duration::ZERO, Msg::Start),
+        })
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        match msg {
+            Msg::Stop => ctx.stop(),
+            Msg::Start => state.tell_queue(local::Msg::Ready {
+                worker: state.args.worker,
+                address: ctx.address(),
+            }),
+            Msg::Deliver {
+                recipient,
+                spooled,
+                crashes,
+            } => state.deliver(ctx, recipient, spooled, crashes).await?,
+            Msg::ProposeAgain => {
+                if let Some((attempt, command)) = state.refused.take() {
+                    state.record(ctx, attempt, command).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An attempt to deliver a message to one recipient.
+struct DeliveryAttempt {
+    recipient: DueRecipient,
+    number: u32,
+    started: Instant,
+    config: Arc<Config>,
+    crashes: Crashes,
+    /// How many delivery actors have died on the message, also killed ones: it may have made them hang.
+    deaths: u32,
+    /// How often the store was too overloaded to take the command.
+    pauses: u32,
+    /// The whole message, if it is small and was accepted a moment ago.
+    text: Option<Bytes>,
+    /// The envelope.
+    spool: SpoolView,
+    restrictions: Restrictions,
+}
+
+/// What the filters say about a message for one account.
+#[derive(Clone)]
+struct Findings {
+    /// Return-Path, and other header fields that are only for this account.
+    private_fields: String,
+    /// Why it is junk.
+    junk: Option<String>,
+}
+
+/// What an attempt has learned from rejected commands.
+#[derive(Clone, Default)]
+struct Restrictions {
+    reruns: u32,
+    /// Why scripts cannot send mail.
+    no_sending: Option<String>,
+    /// Why scripts are not run.
+    no_scripts: Option<String>,
+}
+
+/// Why an attempt has made no command.
+enum AttemptError {
+    /// The recipient is deferred or bounced.
+    Failed(Failure),
+    /// Work on the thread pool has panicked.
+    Crash(ActorError),
+    /// Mail of a script cannot be sent. The scripts run again without sending: a broken key must not hold back incoming mail.
+    CannotSend(String),
+}
+
+impl From<Failure> for AttemptError {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<ActorError> for AttemptError {
+    fn from(why: ActorError) -> Self {
+        Self::Crash(why)
+    }
+}
+
+impl From<BlobError> for AttemptError {
+    fn from(why: BlobError) -> Self {
+        Failure::local_error(why).into()
+    }
+}
+
+type AttemptResult<T = Command> = Result<T, AttemptError>;
+
+fn account_deleted() -> Failure {
+    Failure::internal(
+        ReasonKind::NoSuchAddress,
+        NO_SUCH_ADDRESS,
+        "the account was deleted",
+    )
+}
+
+impl State {
+    async fn deliver(
+        &mut self,
+        ctx: &Context<Msg>,
+        recipient: DueRecipient,
+        spooled: Option<Arc<Spooled>>,
+        deaths: u32,
+    ) -> Result<(), ActorError> {
+        let Some(attempt) = self.begin(ctx, recipient, spooled, deaths).await? else {
+            self.done(recipient, true);
+            return Ok(());
+        };
+        let result = self.attempt(&attempt).await;
+        let command = self.command(&attempt, result).await?;
+        self.read_ahead(&command).await?;
+        self.record(ctx, attempt, command).await
+    }
+
+    /// Takes the envelope from the notification, or else from the spool. `None` if there is nothing to do, or not yet.
+    async fn begin(
+        &self,
+        ctx: &Context<Msg>,
+        recipient: DueRecipient,
+        spooled: Option<Arc<Spooled>>,
+        deaths: u32,
+    ) -> Result<Option<Box<DeliveryAttempt>>, ActorError> {
+        let (node, started) = (&self.args.node, Instant::now());
+        let (now, mut text) = (node.clock.timestamp(), None);
+        let view = if let Some(spooled) = spooled {
+            if spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY && deaths == 0 {
+                // After an error it is read again on the thread pool, which reports the error.
+                text = node.store.blob_chunk(self.args.tenant, spooled.blob.id, 0).ok();
+            }
+            let view = spooled.view(recipient.number);
+            view.ok_or_else(|| ActorError::because("the message has no such recipient"))?
+        } else {
+            match recipient.read(node, self.args.tenant).await {
+                Ok(Some(view)) if !must_wait(&view.message, &view.recipient, node.clock.timestamp()) => view,
+                Ok(_) => return Ok(None),
+                Err(why) => {
+                    tracing::error!(target: "angarium::queue", message = %recipient.message, %why, "cannot read the spool");
+                    return Ok(None);
+                }
+            }
+        };
+        Ok(Some(Box::new(DeliveryAttempt {
+            recipient,
+            number: view.recipient.attempts.saturating_add(1),
+            started,
+            config: ctx.settings().shared_of(),
+            crashes: Crashes::of(ctx, recipient.message),
+            deaths,
+            pauses: 0,
+            text,
+            spool: view,
+            restrictions: Restrictions::default(),
+        })))
+    }
+
+    /// Makes an attempt. Nothing is recorded yet. Rare cases are boxed, so that they do not enlarge the future of each delivery.
+    async fn attempt(&self, attempt: &DeliveryAttempt) -> AttemptResult {
+        match &attempt.spool.recipient.route {
+            _ if attempt.crashes.count >= MAX_CRASHES => {
+                Ok(self.settle(attempt, attempt.crashes.hold(), None))
+            }
+            Route::Local(account) => self.append(attempt, *account).await,
+            Route::Discard => Ok(self.settle(attempt, discarded(), None)),
+            Route::Tenant(_) => Box::pin(self.pass_on(attempt)).await,
+            Route::Remote(_) | Route::Forward { .. } | Route::Webhook(_) => {
+                Err(ActorError::because("a remote recipient is in the local queue").into())
+            }
+        }
+    }
+
+    async fn append(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult {
+        let directory = self.args.directory.snapshot();
+        let Some(mailbox) = directory.inbox(account) else {
+            return Err(self.explain_missing_inbox(account).await.into());
+        };
+        let findings = self.findings(attempt, account).await;
+        let prefix = [
+            findings.private_fields.as_bytes(),
+            &attempt.spool.message.screening.fields,
+        ]
+        .concat();
+        if prefix.len() > MAX_PREFIX_OCTETS || findings.junk.is_some() || directory.has_scripts(account) {
+            return Box::pin(self.filter(attempt, account, findings)).await;
+        }
+        let prefix = Bytes::from(prefix);
+        let scanned = self.scan(attempt, &prefix, 0).await?;
+        let accept = self.success_report(attempt).await.map(Box::new);
+        Ok(Command::Append(Append {
+            tenant: self.args.tenant,
+            message: attempt.recipient.message,
+            recipient: attempt.recipient.number,
+            attempt: attempt.number,
+            account,
+            mailbox,
+            prefix,
+            flags: Flags::default(),
+            internal_date: attempt.spool.message.arrived,
+            thread: scanned.thread,
+            parsed: scanned.parsed,
+            summary: scanned.summary,
+            accept,
+        }))
+    }
+
+    /// The directory has no INBOX for an account that was deleted, or whose records are damaged.
+    async fn explain_missing_inbox(&self, account: AccountId) -> Failure {
+        let tenant = self.args.tenant;
+        let read = move |store: &Store| read_account(&store.snapshot(), tenant, account);
+        match self.args.node.try_read(read).await {
+            Ok(None) => account_deleted(),
+            Ok(Some(_)) => Failure::local_error("the account has no INBOX"),
+            Err(why) => Failure::local_error(why),
+        }
+    }
+
+    /// Adds the verdict of the spam filter to what was found when the message arrived.
+    async fn findings(&self, attempt: &DeliveryAttempt, account: AccountId) -> Findings {
+        let (args, SpoolView { message, blob, .. }) = (&self.args, &attempt.spool);
+        let mut findings = Findings {
+            private_fields: return_path_line(&message.reverse_path),
+            junk: message.screening.junk.clone(),
+        };
+        let model = ModelKey {
+            tenant: args.tenant,
+            account,
+        };
+        let (text, is_proven) = (attempt.text.as_deref(), message.screening.is_author_proven);
+        let verdict = args
+            .spam_filter
+            .judge(&args.node, &attempt.config, model, blob, text, is_proven);
+        if let Some(verdict) = verdict.await {
+            findings.private_fields += &verdict.field;
+            findings.junk = findings.junk.or(verdict.is_junk.then_some(verdict.reason));
+        }
+        findings
+    }
+
+    /// Reads a chunk of the message.
+    async fn chunk(&self, attempt: &DeliveryAttempt, number: u32) -> AttemptResult<Bytes> {
+        if let Some(text) = &attempt.text {
+            return Ok(text.clone());
+        }
+        let (tenant, blob) = (self.args.tenant, attempt.spool.blob.id);
+        let read = move |store: &Store| store.blob_chunk(tenant, blob, number);
+        Ok(self.args.node.read(read).await??)
+    }
+
+    /// The Received field of a copy that this server passes on itself.
+    fn trace_field(&self, attempt: &DeliveryAttempt, id: MessageId, to: &EmailAddress) -> String {
+        let trace = Received {
+            helo: b"",
+            peer: None,
+            by: attempt.config.server.hostname.as_str(),
+            with: "local",
+            tls: None,
+            id,
+            recipient: Some(to),
+            at: self.args.node.clock.timestamp(),
+        };
+        trace.compose()
+    }
+
+    fn done(&self, recipient: DueRecipient, is_recorded: bool) {
+        self.tell_queue(local::Msg::Done {
+            worker: self.args.worker,
+            recipient,
+            is_recorded,
+        });
+    }
+
+    /// If the queue is down, this actor is restarted with it.
+    fn tell_queue(&self, report: local::Msg) {
+        let _ = self.args.queue.cast(report);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,175 @@
+//! A delivery that is more than an append to the INBOX: junk, and mail for accounts with Sieve scripts. All its effects are one
+//! command, so after a crash the scripts simply run again.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use message::id::{AccountId, BlobId, MailboxId};
+use sieve::StoredCopy;
+use store::{
+    blob::{PendingBlob, SealedBlob},
+    command::{Accept, Command, Deliver, Filing},
+    record::{
+        mailbox::{MAX_PREFIX_OCTETS, MessageSummary},
+        reason::{Reason, ReasonKind},
+        trail::{MAX_NOTE_OCTETS, Settlement},
+    },
+};
+
+use super::{
+    AttemptError, AttemptResult, DeliveryAttempt, Findings, MAX_CRASHES_SCANNING, State,
+    scan::skip,
+    scripts::{Decision, ScriptJob},
+};
+use crate::attempt::Failure;
+
+impl State {
+    pub(super) async fn filter(
+        &self,
+        attempt: &DeliveryAttempt,
+        account: AccountId,
+        findings: Findings,
+    ) -> AttemptResult {
+        let mut restrictions = attempt.restrictions.clone();
+        if attempt.crashes.count >= MAX_CRASHES_SCANNING {
+            restrictions.no_scripts = Some("the delivery crashed repeatedly".to_owned());
+        }
+        loop {
+            let job = ScriptJob {
+                args: self.args.clone(),
+                recipient: attempt.recipient,
+                account,
+                findings: findings.clone(),
+                restrictions: restrictions.clone(),
+            };
+            match self.run_scripts(attempt, job).await {
+                Err(AttemptError::CannotSend(why)) => restrictions.no_sending = Some(why),
+                result => return result,
+            }
+        }
+    }
+
+    async fn run_scripts(&self, attempt: &DeliveryAttempt, job: ScriptJob) -> AttemptResult {
+        let account = job.account;
+        let decided = self.args.node.read_for(account, move |store| job.decide(store));
+        let decision = decided.await?.map_err(Failure::local_error)?;
+        let mut notes = decision.plan.notes.clone();
+        let (mut filings, mut sent) = (Vec::new(), Vec::new());
+        for copies in decision
+            .copies
+            .chunk_by(|(_, one), (_, other)| one.header == other.header)
+        {
+            filings.push(self.filing(attempt, &decision, copies).await?);
+        }
+        for mail in &decision.plan.sent {
+            let (accept, blob) = self.outgoing(attempt, &decision, mail).await?;
+            notes.push(format!(
+                "the mail to <{}> is message {}",
+                mail.to, accept.spooled.message
+            ));
+            sent.push((accept, blob));
+        }
+        if !decision.plan.is_rejected {
+            sent.extend(self.success_report(attempt).await.map(with_data));
+        }
+        let mut note = notes.join("; ");
+        note.truncate(note.floor_char_boundary(MAX_NOTE_OCTETS));
+        let unfiled = match decision.plan.is_rejected {
+            true => Settlement::Bounced {
+                why: Reason::new(ReasonKind::Refused, "rejected by a Sieve script of the recipient"),
+            },
+            false => Settlement::Delivered {
+                reply: "a Sieve script of the recipient has kept no copy".to_owned(),
+            },
+        };
+        Ok(Command::Deliver(Box::new(Deliver {
+            tenant: self.args.tenant,
+            message: attempt.recipient.message,
+            recipient: attempt.recipient.number,
+            attempt: attempt.number,
+            account,
+            new_mailboxes: decision.new_mailboxes,
+            filings,
+            unfiled,
+            sent,
+            tracked: decision.tracked,
+            note,
+        })))
+    }
+
+    /// Prepares copies with the same header. They share the data in the spool, unless the header was edited or too much was added.
+    async fn filing(
+        &self,
+        attempt: &DeliveryAttempt,
+        decision: &Decision,
+        copies: &[(MailboxId, StoredCopy)],
+    ) -> AttemptResult<Filing> {
+        let (private, added) = (
+            decision.private_fields.as_bytes(),
+            &*attempt.spool.message.screening.fields,
+        );
+        let (fields, replaced) = match copies.first().and_then(|(_, copy)| copy.header.as_deref()) {
+            Some(header) => (header, Some(decision.header_octets)),
+            None => (
+                added,
+                (private.len() + added.len() > MAX_PREFIX_OCTETS).then_some(0),
+            ),
+        };
+        let all = Bytes::from([private, fields].concat());
+        let scanned = self.scan(attempt, &all, replaced.unwrap_or(0)).await?;
+        let (edited, prefix) = match replaced {
+            Some(octets) => {
+                let blob = self
+                    .rewrite(attempt, self.args.node.ids.id(), fields, octets, |_| {})
+                    .await?;
+                (Some(blob), all.slice(..private.len()))
+            }
+            None => (None, all),
+        };
+        Ok(Filing {
+            edited,
+            summary: MessageSummary {
+                prefix,
+                parsed: scanned.parsed,
+                summary: scanned.summary,
+            },
+            thread: scanned.thread,
+            internal_date: attempt.spool.message.arrived,
+            mailboxes: copies
+                .iter()
+                .map(|(id, copy)| (*id, copy.flags.clone()))
+                .collect(),
+        })
+    }
+
+    /// Writes the message anew, with other header fields in place of its first octets, and shows each piece to a function.
+    pub(super) async fn rewrite(
+        &self,
+        attempt: &DeliveryAttempt,
+        id: BlobId,
+        fields: &[u8],
+        mut replaced: usize,
+        mut inspect: impl FnMut(&[u8]),
+    ) -> AttemptResult<Arc<PendingBlob>> {
+        let mut writer = self.args.node.store.blob_writer(self.args.tenant, id);
+        inspect(fields);
+        writer.push(fields).await?;
+        for number in 0..attempt.spool.blob.chunks {
+            let chunk = self.chunk(attempt, number).await?;
+            let rest = skip(&chunk, &mut replaced);
+            inspect(rest);
+            writer.push(rest).await?;
+        }
+        Ok(Arc::new(writer.seal_pending()))
+    }
+}
+
+/// A report to the sender, which has one chunk, with its data.
+fn with_data(report: Accept) -> (Accept, Arc<PendingBlob>) {
+    let sealed = SealedBlob {
+        blob: report.spooled.blob.clone(),
+        last_chunk: report.last_chunk.clone(),
+        headline: Default::default(),
+    };
+    (report, Arc::new(sealed.into()))
+}

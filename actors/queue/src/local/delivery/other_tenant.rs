@@ -1,0 +1,117 @@
+//! Delivery to another tenant of this server: the message is copied into its spool, where it is delivered like any other.
+
+use std::mem;
+
+use directory::Resolution;
+use message::{
+    HeaderGauge, HeaderLimits,
+    address::EmailAddress,
+    dsn::EnhancedCode,
+    envelope::{Notify, RecipientOptions},
+    id::{MessageId, TenantId},
+};
+use store::{
+    blob::SealedBlob,
+    command::{Accept, Addressee, Spooled},
+    record::{reason::ReasonKind, spool::Route, trail::Settlement},
+};
+
+use super::{AttemptResult, DeliveryAttempt, State};
+use crate::attempt::{Failure, NO_SUCH_ADDRESS, discarded};
+
+/// The status of a message that was forwarded too often. RFC 3463 §3.5
+const LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
+
+/// The status of a recipient that refuses mail at present.
+const MAILBOX_DISABLED: EnhancedCode = EnhancedCode::new(4, 2, 1);
+
+impl State {
+    /// Copies the message to the tenant that its recipient belongs to now.
+    pub(super) async fn pass_on(&self, attempt: &DeliveryAttempt) -> AttemptResult {
+        let (original, recipient) = (attempt.spool.message.clone(), &attempt.spool.recipient);
+        // The address may have been changed or deleted since the message was accepted.
+        let directory = self.args.directory.snapshot();
+        let (tenant, routes) = match directory.resolve(&recipient.address) {
+            Resolution::Local(tenant, routes) => (tenant, routes),
+            Resolution::Discard => return Ok(self.settle(attempt, discarded(), None)),
+            Resolution::Unknown | Resolution::Foreign | Resolution::Relay => {
+                let why = "the address was deleted";
+                return Err(Failure::internal(ReasonKind::NoSuchAddress, NO_SUCH_ADDRESS, why).into());
+            }
+            Resolution::Refused => {
+                let why = "the account refuses mail";
+                return Err(Failure::internal(ReasonKind::Disabled, MAILBOX_DISABLED, why).into());
+            }
+            Resolution::AliasLoop | Resolution::Unreadable => {
+                return Err(Failure::local_error("the address cannot be resolved").into());
+            }
+        };
+        let (id, at): (MessageId, _) = (self.args.node.ids.id(), self.args.node.clock.timestamp());
+        let sealed = self.copy(attempt, tenant, id).await?;
+        // An alias causes one report of success, however many addresses it leads to.
+        let mut notify = recipient.options.notify;
+        let addressee = |(address, route): (EmailAddress, Route)| {
+            let further = notify.map(Notify::without_success);
+            Addressee {
+                address,
+                original: recipient.original.clone(),
+                route: match original.login {
+                    Some(_) => route,
+                    None => {
+                        directory.forward(route, &original.reverse_path, recipient.address.domain(), id, at)
+                    }
+                },
+                options: RecipientOptions {
+                    notify: mem::replace(&mut notify, further),
+                    original: recipient.options.original.clone(),
+                },
+            }
+        };
+        let recipients = routes.into_iter().map(addressee).collect();
+        let mut spooled = Spooled {
+            reverse_path: original.reverse_path,
+            body: original.body,
+            priority: original.priority,
+            options: original.options,
+            signatures: original.signatures,
+            screening: original.screening,
+            recipients,
+            ..Spooled::generated(tenant, id, &sealed.blob, at)
+        };
+        spooled.arrival.login = original.login;
+        spooled.arrival.verdicts = vec![format!("copy-of={}", attempt.recipient.message)];
+        // If it was held back or in quarantine, it has been released.
+        spooled.options.hold = None;
+        spooled.screening.quarantine = None;
+        let copy = Accept::generated(spooled, sealed, &self.path);
+        let reply = copy.reply.clone();
+        Ok(self.settle(attempt, Settlement::Delivered { reply }, Some(copy)))
+    }
+
+    /// Copies a message to another tenant, after a new first header field. Aliases of two tenants can lead to each other, so a copy
+    /// has at most `smtp.max_hops`.
+    async fn copy(
+        &self,
+        attempt: &DeliveryAttempt,
+        tenant: TenantId,
+        id: MessageId,
+    ) -> AttemptResult<SealedBlob> {
+        let mut header = HeaderGauge::new(HeaderLimits {
+            hops: attempt.config.smtp.max_hops,
+            octets: u64::MAX,
+            field_octets: u64::MAX,
+            fields: u32::MAX,
+        });
+        let mut writer = self.args.node.store.blob_writer(tenant, id.id().into());
+        let trace = self.trace_field(attempt, id, &attempt.spool.recipient.address);
+        writer.push(trace.as_bytes()).await?;
+        for number in 0..attempt.spool.blob.chunks {
+            let chunk = self.chunk(attempt, number).await?;
+            header
+                .feed(&chunk)
+                .map_err(|why| Failure::internal(ReasonKind::Loop, LOOP, why))?;
+            writer.push(&chunk).await?;
+        }
+        Ok(writer.seal())
+    }
+}

@@ -1,0 +1,137 @@
+//! Reads the messages of a delivery from the spool.
+
+use std::{collections::VecDeque, sync::OnceLock};
+
+use bytes::Bytes;
+use message::{
+    ReversePath,
+    id::{MessageId, TenantId},
+    time::Timestamp,
+};
+use store::{
+    blob::BlobRef,
+    read::{ReadError, blob, spool},
+    record::{
+        spool::{Destination, Pause, RecipientNumber, RecipientState, Route, SpoolMessage, SpoolRecipient},
+        trail::Settlement,
+    },
+    store::Store,
+    view::View,
+};
+use supervision::ActorError;
+
+use super::{Delivery, Outcome};
+use crate::{attempt::Failure, schedule::must_wait};
+
+/// Recipients of one transaction. Servers need not take more. RFC 5321 §4.5.3.1.8
+const MAX_TRANSACTION: usize = 100;
+
+/// Octets of text that are read ahead for a delivery.
+const TEXT_AHEAD: u64 = 32 << 10;
+
+/// A message with due recipients, at most [`MAX_TRANSACTION`], all with the same return path.
+pub(super) struct DueMail {
+    pub(super) id: MessageId,
+    pub(super) message: SpoolMessage,
+    pub(super) return_path: ReversePath,
+    pub(super) blob: BlobRef,
+    /// The first chunk of the text, if it was read ahead.
+    pub(super) text: Option<Bytes>,
+    /// The signatures of the message in 7 bit, if a server has needed it so.
+    pub(super) seven_bit: OnceLock<Bytes>,
+    pub(super) recipients: Vec<(RecipientNumber, SpoolRecipient)>,
+    pub(super) has_more: bool,
+}
+
+impl Delivery {
+    /// The messages that are due, with the last pause of the domain.
+    pub(super) async fn read(
+        &self,
+        messages: Vec<MessageId>,
+    ) -> Result<(VecDeque<DueMail>, Option<Pause>), ActorError> {
+        let (tenant, domain, now) = (self.tenant, self.domain.clone(), self.node.clock.timestamp());
+        let mut room = match self.pause {
+            Some(_) => 0,
+            None => TEXT_AHEAD,
+        };
+        let read = move |store: &Store| {
+            let view = store.snapshot();
+            let pause = spool::pause(&view, tenant, &domain);
+            let destination = Destination::Remote(domain);
+            let mut mails = VecDeque::with_capacity(messages.len());
+            for id in messages {
+                match DueMail::read(store, &view, tenant, id, &destination, now, &mut room) {
+                    Ok(mail) => mails.extend(mail),
+                    Err(why) => {
+                        tracing::error!(target: "angarium::queue", message = %id, %why, "cannot read the spool");
+                    }
+                }
+            }
+            (mails, pause)
+        };
+        let (mails, pause) = self.node.read(read).await?;
+        match pause {
+            Ok(pause) => Ok((mails, pause)),
+            Err(why) => {
+                tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
+                Ok((VecDeque::new(), None))
+            }
+        }
+    }
+}
+
+impl DueMail {
+    /// The same outcome for each recipient.
+    pub(super) fn for_all(&self, result: Result<Settlement, Failure>) -> Vec<Outcome> {
+        vec![Some(result); self.recipients.len()]
+    }
+
+    /// Reads a message; `None` if nothing of it is due for the destination.
+    fn read(
+        store: &Store,
+        view: &View,
+        tenant: TenantId,
+        id: MessageId,
+        destination: &Destination,
+        now: Timestamp,
+        room: &mut u64,
+    ) -> Result<Option<Self>, ReadError> {
+        let Some(message) = spool::message(view, tenant, id)? else {
+            return Ok(None);
+        };
+        let mut recipients = spool::recipients_of(view, tenant, id, &message)?;
+        recipients.retain(|(_, recipient)| {
+            matches!(recipient.state, RecipientState::Due(_))
+                && recipient.route.destination() == *destination
+                && !must_wait(&message, recipient, now)
+        });
+        let Some((_, first)) = recipients.first() else {
+            return Ok(None);
+        };
+        let route = first.route.clone();
+        let due = recipients.len();
+        recipients.retain(|(_, recipient)| recipient.route == route);
+        recipients.truncate(MAX_TRANSACTION);
+        let blob = blob(view, tenant, message.blob(id))?;
+        let is_ahead = blob.chunks == 1 && blob.octets <= *room;
+        let mut text = None;
+        if is_ahead {
+            *room -= blob.octets;
+            // If it fails, it is tried again when the message is sent.
+            text = store.blob_reader(tenant, &blob).chunk(0).ok();
+        }
+        Ok(Some(Self {
+            id,
+            return_path: match route {
+                Route::Forward { return_path, .. } => ReversePath::Address(return_path),
+                _ => message.reverse_path.clone(),
+            },
+            blob,
+            text,
+            seven_bit: OnceLock::new(),
+            has_more: recipients.len() < due,
+            message,
+            recipients,
+        }))
+    }
+}

@@ -1,0 +1,78 @@
+//! Delivers a message into Maildirs.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use message::{DomainName, id::MessageId, received::return_path_line};
+use outbound::Maildir;
+use store::{
+    blob::BlobReader,
+    record::{
+        reason::ReasonKind,
+        spool::{RecipientNumber, SpoolMessage, SpoolRecipient},
+        trail::Settlement,
+    },
+    store::Store,
+};
+
+use super::{Delivery, DueMail, Outcome};
+use crate::attempt::{Failure, NO_SUCH_ADDRESS, shortened};
+
+impl Delivery {
+    /// Writes the message into the Maildirs of its recipients.
+    pub(super) async fn write_maildirs(&self, mail: &DueMail, template: PathBuf) -> Vec<Outcome> {
+        let (tenant, id, blob) = (self.tenant, mail.id, mail.blob.clone());
+        let (message, recipients) = (mail.message.clone(), mail.recipients.clone());
+        let host = self.config.server.hostname.clone();
+        let write = move |store: &Store| {
+            let text = store.blob_reader(tenant, &blob);
+            let deliver = |recipient| deliver(&template, &host, (id, &message), &text, recipient);
+            recipients.iter().map(deliver).map(Some).collect()
+        };
+        // After a panic they are tried again.
+        let outcomes = self.node.read(write).await;
+        outcomes.unwrap_or_else(|_| mail.recipients.iter().map(|_| None).collect())
+    }
+}
+
+/// Writes the message for one recipient. Blocks.
+fn deliver(
+    template: &Path,
+    host: &DomainName,
+    (id, message): (MessageId, &SpoolMessage),
+    text: &BlobReader,
+    (number, recipient): &(RecipientNumber, SpoolRecipient),
+) -> Result<Settlement, Failure> {
+    let maildir = Maildir::find(template, &recipient.address).map_err(|why| {
+        Failure::local_error(format!("cannot find a Maildir at {}: {why}", template.display()))
+    })?;
+    let missing = || {
+        Failure::explained(
+            ReasonKind::NoSuchAddress,
+            NO_SUCH_ADDRESS,
+            "there is no such mailbox",
+        )
+    };
+    let maildir = maildir.ok_or_else(missing)?;
+    // The same in each attempt.
+    let seconds = id.id().timestamp().as_millis() / 1000;
+    let name = format!("{seconds}.{id}_{}.{host}", number.get());
+    let header = return_path_line(&message.reverse_path).into_bytes();
+    let header = [
+        header.into(),
+        message.screening.fields.clone(),
+        message.signatures.clone(),
+    ]
+    .map(Ok)
+    .into_iter();
+    let chunks = (0..text.blob().chunks).map(|number| text.chunk(number).map_err(io::Error::other));
+    let path = maildir.path().display();
+    maildir
+        .add(&name, header.chain(chunks))
+        .map_err(|why| Failure::local_error(format!("cannot write to {path}: {why}")))?;
+    Ok(Settlement::Delivered {
+        reply: shortened(format!("written to {path}")),
+    })
+}

@@ -1,0 +1,91 @@
+//! When no server of a domain can be reached, one record pauses the domain. Its recipients are not rewritten and no attempt is
+//! counted, except for those whose senders must be told of the delay or get a bounce.
+
+use message::time::Timestamp;
+use store::{
+    command::{Command, PauseDomain},
+    record::{
+        reason::Reason,
+        spool::{Pause, SpoolMessage, SpoolRecipient},
+    },
+};
+use telemetry::QUEUE_PAUSED;
+
+use super::{Delivery, DueMail, Outcome, Progress};
+use crate::{
+    attempt::{Failure, shortened},
+    bounce::awaits_notice,
+    remote::target::{NO_ANSWER, Unreachable},
+    schedule::{first_due, retry_wait},
+};
+
+impl Delivery {
+    /// Whether the route depends on the sender. Then the domain is never paused: the oldest message would be tried again and again,
+    /// and mail with a working route would expire behind it.
+    pub(super) fn has_several_routes(&self) -> bool {
+        let routes = &self.config.routes;
+        !routes.contains_key(self.domain.as_str())
+            && routes.keys().any(|name| name.as_ref().starts_with("from:"))
+    }
+
+    /// There is no connection: the domain is paused, unless there never will be one or only this message is concerned.
+    pub(super) async fn unreachable(
+        &self,
+        mail: &DueMail,
+        why: Unreachable,
+        progress: &mut Progress,
+    ) -> Vec<Outcome> {
+        if why.status.class == 5 || self.has_several_routes() {
+            return mail.for_all(Err(Failure::explained(why.why.kind, why.status, why.why.text)));
+        }
+        self.pause(&why.why, why.until, progress).await;
+        self.settle_late(mail, &why.why)
+    }
+
+    /// Pauses the domain, until a certain time if it is known.
+    pub(super) async fn pause(&self, why: &Reason, until: Option<Timestamp>, progress: &mut Progress) {
+        progress.summary.is_paused = true;
+        let now = self.node.clock.timestamp();
+        let last = progress.pause.as_ref();
+        let failures = last.map_or(0, |last| last.failures).saturating_add(1);
+        let until = until.unwrap_or_else(|| now + retry_wait(&self.config, failures));
+        tracing::info!(target: "angarium::queue", domain = %self.domain, %until, failures, %why, "paused");
+        QUEUE_PAUSED.count(why.kind.name(), 1);
+        self.propose_pause(Some(Pause {
+            since: last.map_or(now, |last| last.since),
+            until,
+            why: Reason::new(why.kind, shortened(why.text.clone())),
+            failures,
+        }))
+        .await;
+    }
+
+    pub(super) async fn propose_pause(&self, pause: Option<Pause>) {
+        let command = PauseDomain {
+            tenant: self.tenant,
+            domain: self.domain.clone(),
+            pause,
+        };
+        if let Err(why) = self.node.propose(Command::PauseDomain(command)).await {
+            tracing::warn!(target: "angarium::queue", domain = %self.domain, %why, "cannot record a pause");
+        }
+    }
+
+    pub(super) fn has_expired(&self, message: &SpoolMessage, now: Timestamp) -> bool {
+        now >= first_due(message) + self.config.outbound.expire
+    }
+
+    /// While no server can be reached, senders are told of messages that are late, and get those back that have expired.
+    pub(super) fn settle_late(&self, mail: &DueMail, why: &Reason) -> Vec<Outcome> {
+        let (message, now) = (&mail.message, self.node.clock.timestamp());
+        let is_late = now >= first_due(message) + self.config.outbound.warn_after;
+        let text = format!("no mail server for {} can be reached: {why}", self.domain);
+        let failure = Failure::explained(why.kind, NO_ANSWER, text);
+        let has_expired = self.has_expired(message, now);
+        let outcome = |(_, recipient): &(_, SpoolRecipient)| {
+            let is_told = has_expired || (is_late && awaits_notice(message, recipient));
+            is_told.then(|| Err(failure.clone()))
+        };
+        mail.recipients.iter().map(outcome).collect()
+    }
+}

@@ -1,0 +1,136 @@
+//! Records the outcomes of attempts in the store.
+
+use std::pin::Pin;
+
+use message::dsn::DeliveryAction;
+use runtime::node::OVERLOAD_PAUSE;
+use store::{
+    apply::Rejected,
+    command::{Command, Proposal, Settle, Spooled},
+    propose::{Answer, ProposeError},
+    record::{trail::Settlement, webhook::webhook_of},
+};
+use telemetry::QUEUE_WEBHOOKS_DELIVERED;
+use tokio::time::sleep;
+
+use super::{Delivery, DeliverySummary, DueMail, Outcome};
+use crate::{
+    attempt::{DueRecipient, log_settled},
+    bounce::Settler,
+    schedule::first_due,
+};
+
+/// A command, and the answer of the store to come.
+pub(super) type Proposed = (Settle, Pin<Box<dyn Future<Output = Answer> + Send>>);
+
+impl Delivery {
+    /// Records what happened. After a power cut before that is done, the message is sent again. If the next server
+    /// `lacks_dsn`, this one sends the reports of success. RFC 3461 §5.2.2
+    pub(super) async fn record(
+        &self,
+        mail: &DueMail,
+        outcomes: Vec<Outcome>,
+        lacks_dsn: bool,
+    ) -> Vec<Proposed> {
+        let settler = Settler {
+            node: &self.node,
+            directory: &self.directory,
+            config: &self.config,
+            tenant: self.tenant,
+            actor: &self.actor,
+        };
+        let mut proposed: Vec<Proposed> = Vec::with_capacity(outcomes.len());
+        for ((number, recipient), outcome) in mail.recipients.iter().zip(outcomes) {
+            let attempt = recipient.attempts.saturating_add(1);
+            let due = DueRecipient {
+                message: mail.id,
+                number: *number,
+            };
+            let mut settle = match outcome {
+                Some(Ok(settlement)) => settler.settle(due, attempt, settlement),
+                Some(Err(failure)) => settler.failed(due, attempt, &failure).await,
+                None => continue,
+            };
+            let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
+            if is_delivered && lacks_dsn && DeliveryAction::Relayed.is_wanted(recipient.options.notify) {
+                settle.accept = settler.success(due, DeliveryAction::Relayed).await;
+            }
+            let answer = Box::pin(self.propose(&settle));
+            proposed.push((settle, answer));
+        }
+        proposed
+    }
+
+    /// Queues the command at once, so that the next message is sent while the store syncs.
+    fn propose(&self, settle: &Settle) -> impl Future<Output = Answer> + Send + use<> {
+        let command = Command::Settle(settle.clone());
+        let proposal = Proposal::new(self.node.ids.id(), self.node.clock.timestamp(), command);
+        self.node.store.propose(proposal)
+    }
+
+    /// Waits for the commands of a message, and notes whether it needs another delivery.
+    pub(super) async fn confirm_all(
+        &self,
+        mail: &DueMail,
+        proposed: Vec<Proposed>,
+        summary: &mut DeliverySummary,
+    ) {
+        let mut is_settled = proposed.len() == mail.recipients.len();
+        for (settle, answer) in proposed {
+            is_settled &= self.confirm(mail, settle, answer.await).await;
+        }
+        if is_settled && mail.has_more {
+            summary.again.push(mail.id);
+        }
+        summary.is_unsettled |= !is_settled;
+    }
+
+    /// Returns whether the command was applied. An overloaded store is asked until it takes the command, because the message
+    /// would be sent again otherwise.
+    async fn confirm(&self, mail: &DueMail, mut settle: Settle, mut answer: Answer) -> bool {
+        let why = loop {
+            match answer {
+                // It does not count as mail.
+                Ok(_)
+                    if matches!(settle.settlement, Settlement::Delivered { .. })
+                        && webhook_of(&self.domain).is_some() =>
+                {
+                    QUEUE_WEBHOOKS_DELIVERED.count(1);
+                    return true;
+                }
+                Ok(_) => {
+                    let begun = first_due(&mail.message);
+                    log_settled(&settle, begun, self.node.clock.timestamp());
+                    return true;
+                }
+                Err(ProposeError::Overloaded) => sleep(OVERLOAD_PAUSE).await,
+                Err(ProposeError::Rejected(Rejected::Stale(why))) => {
+                    // An administrator has released the message meanwhile: it must not be sent again.
+                    let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
+                    match self.next_attempt(&settle).await {
+                        Some(next) if is_delivered && next > settle.attempt => settle.attempt = next,
+                        _ => break why.to_owned(),
+                    }
+                }
+                Err(why) => break why.to_string(),
+            }
+            answer = self.propose(&settle).await;
+        };
+        if let Some(report) = &settle.accept {
+            let Spooled { tenant, blob, .. } = &*report.spooled;
+            self.node.store.discard_blob(*tenant, blob);
+        }
+        let (message, recipient) = (mail.id, settle.recipient.get());
+        tracing::error!(target: "angarium::queue", %message, recipient, why, "cannot record the result of an attempt");
+        false
+    }
+
+    async fn next_attempt(&self, settle: &Settle) -> Option<u32> {
+        let recipient = DueRecipient {
+            message: settle.message,
+            number: settle.recipient,
+        };
+        let found = recipient.read(&self.node, self.tenant).await.ok()??;
+        found.recipient.attempts.checked_add(1)
+    }
+}

@@ -1,0 +1,84 @@
+//! Closes connections that nobody uses. Supervised by `/` (permanent); while it is restarted, they stay open.
+
+use std::{mem, time::Duration};
+
+use ractor_cluster_derive::RactorMessage;
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
+use tokio::{task::JoinSet, time::Instant};
+
+use super::ConnectionPool;
+
+/// How long a connection is kept without mail. Servers close it after some minutes.
+const IDLE_TIME: Duration = Duration::from_secs(30);
+
+/// How often idle connections are closed.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Closes idle connections.
+pub struct PoolKeeper;
+
+/// Messages to the keeper of the pool.
+#[derive(RactorMessage)]
+pub enum Msg {
+    /// Sent by its timer.
+    Sweep,
+}
+
+/// The state of the keeper.
+pub struct State {
+    pool: ConnectionPool,
+    timer: Timer,
+    quits: JoinSet<()>,
+}
+
+impl Actor for PoolKeeper {
+    const CLASS: &'static str = "connection_pool";
+    type Msg = Msg;
+    type Args = ConnectionPool;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, pool: ConnectionPool) -> Result<State, ActorError> {
+        pool.0
+            .warm_up
+            .load(&pool.0.node)
+            .await
+            .map_err(ActorError::because)?;
+        Ok(State {
+            pool,
+            timer: ctx.after(SWEEP_INTERVAL, Msg::Sweep),
+            quits: JoinSet::new(),
+        })
+    }
+
+    async fn handle(ctx: &Context<Msg>, Msg::Sweep: Msg, state: &mut State) -> Result<(), ActorError> {
+        while state.quits.try_join_next().is_some() {}
+        if let Some(since) = Instant::now().checked_sub(IDLE_TIME) {
+            state.close(since);
+        }
+        state.timer = ctx.after(SWEEP_INTERVAL, Msg::Sweep);
+        Ok(())
+    }
+
+    /// The queues have ended.
+    async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
+        state.close(Instant::now());
+        mem::take(&mut state.quits).join_all().await;
+        Ok(Drained::Now)
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        let sites = state.pool.sites();
+        let idle: usize = sites.values().map(|site| site.idle_connections()).sum();
+        Inspection::default()
+            .with("sites", sites.len())
+            .with("idle_connections", idle)
+    }
+}
+
+impl State {
+    fn close(&mut self, since: Instant) {
+        for connection in self.pool.take_unused(since) {
+            self.quits.spawn(connection.quit());
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! A site is a group of servers that limit mail together: those of a provider, or a smart host. This enforces its limit of
+//! connections, saves that limit, and keeps its idle connections.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use message::time::Timestamp;
+use runtime::node::Node;
+use store::{
+    key::{SYSTEM_TENANT, outbound::SITE_LIMITS},
+    record::{outbound::SiteLimit, reason::Reason},
+};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::Instant,
+};
+
+use super::{
+    connection::{Connection, ConnectionKey},
+    shaping::Shaping,
+    target::Unreachable,
+};
+
+/// Queues that use or await connections to one site. More would leave no room for the queues of other sites.
+const MAX_USERS: usize = 128;
+
+pub(super) struct Site {
+    /// With the address of this machine, as sites limit each sender.
+    name: String,
+    /// Connections that may be used now, whether they are open already or not.
+    free: Arc<Semaphore>,
+    state: Mutex<SiteState>,
+}
+
+struct SiteState {
+    shaping: Shaping,
+    /// The highest limit: `outbound.connections`.
+    most: u32,
+    /// Connections that are in use, and those that may be.
+    total: u32,
+    /// The most recently used one is last.
+    idle: Vec<(Connection, Instant)>,
+}
+
+/// The permission to use a connection to a site.
+pub(super) struct Permit {
+    pub(super) site: Arc<Site>,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Site {
+    /// A site with the limit that was saved for it, if any.
+    pub(super) async fn load(node: &Node, name: String) -> Self {
+        let saved = node.read_saved(SITE_LIMITS, SYSTEM_TENANT, &name).await;
+        let saved = saved.unwrap_or_else(|why| {
+            tracing::error!(target: "angarium::outbound", site = name, %why, "cannot read the limit of a site");
+None });
+        Self {
+            name,
+            free: Arc::new(Semaphore::new(0)),
+            state: Mutex::new(SiteState {
+                shaping: Shaping::new(saved),
+                most: 0,
+                total: 0,
+                idle: Vec::new(),
+            }),
+        }
+    }
+
+    /// Fails while no connections are to be made.
+    pub(super) fn check_pause(&self, now: Timestamp) -> Result<(), Unreachable> {
+        match self.lock().shaping.pause(now) {
+            Some(limit) => Err(Unreachable::paused(&self.name, limit)),
+            None => Ok(()),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, SiteState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for its turn. `None` if too many others do.
+    pub(super) async fn permit(self: &Arc<Self>, most: u32) -> Option<Permit> {
+        {
+            let mut state = self.lock();
+            state.most = most;
+            state.resize(&self.free);
+        }
+        if Arc::strong_count(self) > MAX_USERS {
+            return None;
+        }
+        let permit = Arc::clone(&self.free).acquire_owned().await.ok()?;
+        Some(Permit {
+            site: Arc::clone(self),
+            permit: Some(permit),
+        })
+    }
+
+    pub(super) fn take_idle(&self, key: &ConnectionKey) -> Option<Connection> {
+        let idle = &mut self.lock().idle;
+        let place = idle.iter().rposition(|(connection, _)| connection.key == *key)?;
+        Some(idle.remove(place).0)
+    }
+
+    /// An idle connection that must be closed before another one is opened.
+    pub(super) fn take_surplus(&self) -> Option<Connection> {
+        let idle = &mut self.lock().idle;
+        (idle.len() > self.free.available_permits()).then(|| idle.remove(0).0)
+    }
+
+    pub(super) fn keep_idle(&self, connection: Connection) {
+        self.lock().idle.push((connection, Instant::now()));
+    }
+
+    /// Removes the connections that were not used since then.
+    pub(super) fn take_unused(&self, since: Instant) -> Vec<Connection> {
+        let idle = &mut self.lock().idle;
+        let count = idle.partition_point(|(_, used)| *used <= since);
+        idle.drain(..count).map(|(connection, _)| connection).collect()
+    }
+
+    pub(super) fn idle_connections(&self) -> usize {
+        self.lock().idle.len()
+    }
+
+    /// The site has accepted a message. A reduced limit that was saved is deleted.
+    pub(super) async fn succeeded(&self, node: &Node) {
+        let had_failed = {
+            let mut state = self.lock();
+            let (most, had_failed) = (state.most, state.shaping.limit.failures > 0);
+            if state.shaping.succeeded(most) {
+                state.resize(&self.free);
+                let connections = state.shaping.limit.connections;
+                tracing::debug!(target: "angarium::outbound", site = self.name, connections, "sending more to a site");
+            }
+            had_failed
+        };
+        if had_failed {
+            self.save(node, None).await;
+        }
+    }
+
+    /// The site has throttled a connection that was leased at `begun`, or has not answered it.
+    pub(super) async fn failed(&self, node: &Node, begun: Timestamp, why: Reason) {
+        let limit = {
+            let mut state = self.lock();
+            if !state.shaping.failed(begun, node.clock.timestamp(), why) {
+                return;
+            }
+            state.resize(&self.free);
+            state.shaping.limit.clone()
+        };
+        let (connections, until, why) = (limit.connections, limit.until, &limit.why);
+        tracing::info!(target: "angarium::outbound", site = self.name, connections, %until, %why, "sending less to a site");
+        self.save(node, Some(&limit)).await;
+    }
+
+    async fn save(&self, node: &Node, limit: Option<&SiteLimit>) {
+        if let Err(why) = Box::pin(node.save(SITE_LIMITS, SYSTEM_TENANT, &self.name, limit)).await {
+            tracing::warn!(target: "angarium::outbound", site = self.name, %why, "cannot save the limit of a site");
+        }
+    }
+}
+
+impl SiteState {
+    /// Follows the limit. Connections above it end with their lease.
+    fn resize(&mut self, free: &Semaphore) {
+        let limit = self.shaping.limit.connections.min(self.most);
+        match limit.checked_sub(self.total) {
+            Some(more) => free.add_permits(more as usize),
+            None => self.total -= free.forget_permits((self.total - limit) as usize) as u32,
+        }
+        self.total = self.total.max(limit);
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut state = self.site.lock();
+        if state.total > state.shaping.limit.connections.min(state.most)
+            && let Some(permit) = self.permit.take()
+        {
+            permit.forget();
+            state.total -= 1;
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! IP warm-up: a new source address may send `outbound.warm_up` messages on its first day, and twice as many on each further one.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use config::MailSource;
+use message::time::Timestamp;
+use operations::Problem;
+use runtime::{clock::Clock, node::Node};
+use store::{
+    key::{SYSTEM_TENANT, outbound::SOURCE_ADDRESSES},
+    read::outbound::all_saved,
+    record::outbound::SourceAddress,
+};
+
+/// Source addresses that are remembered.
+const MAX_SOURCES: usize = 1024;
+
+/// Messages of a new source address after which their number is saved: a crash forgets at most so many.
+const SAVE_EVERY: u32 = 20;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// After so many days, the limit of a source address does not matter any more.
+const MAX_DOUBLINGS: u32 = 31;
+
+/// The age of each source address, and how much it has sent today.
+#[derive(Default)]
+pub(super) struct WarmUp(Mutex<HashMap<String, SourceAddress>>);
+
+impl WarmUp {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, SourceAddress>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) async fn load(&self, node: &Node) -> Result<(), Problem> {
+        let read = node.try_read(|store| {
+            let view = store.snapshot();
+            all_saved(&view, &SOURCE_ADDRESSES, SYSTEM_TENANT, None, MAX_SOURCES)
+        });
+        let saved = read.await?;
+        self.lock().extend(saved.rows);
+        Ok(())
+    }
+
+    /// When a source may send again, if it has reached its limit of today. `first` is the limit of the first day; 0 is none.
+    pub(super) fn spent_until(&self, source: &MailSource, first: u32, clock: Clock) -> Option<Timestamp> {
+        if first == 0 {
+            return None;
+        }
+        spent_until(self.lock().get(&source_name(source))?, first, clock.timestamp())
+    }
+
+    /// Counts a message. The age of an address is saved even without a limit, which may be set later.
+    pub(super) async fn count(&self, node: &Node, source: &MailSource, first: u32) {
+        let (name, now) = (source_name(source), node.clock.timestamp());
+        let address = {
+            let mut sources = self.lock();
+            let address = sources.entry(name.clone()).or_insert(SourceAddress {
+                since: now,
+                ..SourceAddress::default()
+            });
+            count_sent(address, now);
+            *address
+        };
+        let is_new = address.day == 0 && address.sent == 1;
+        if (is_new || (first > 0 && address.sent.is_multiple_of(SAVE_EVERY)))
+            && let Err(why) =
+                Box::pin(node.save(SOURCE_ADDRESSES, SYSTEM_TENANT, &name, Some(&address))).await
+        {
+            tracing::warn!(target: "angarium::outbound", %why, "cannot save a source address");
+        }
+    }
+}
+
+/// The first address of a source.
+fn source_name(source: &MailSource) -> String {
+    let first = source.addresses.first();
+    first.map_or_else(|| "chosen by the system".to_owned(), ToString::to_string)
+}
+
+fn spent_until(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Timestamp> {
+    let day = day_of(address, now);
+    let most = u64::from(first) << day.min(MAX_DOUBLINGS);
+    let is_spent = address.day == day && u64::from(address.sent) >= most;
+    is_spent.then(|| address.since + DAY * (day + 1))
+}
+
+fn count_sent(address: &mut SourceAddress, now: Timestamp) {
+    let day = day_of(address, now);
+    let before = if address.day == day { address.sent } else { 0 };
+    (address.day, address.sent) = (day, before.saturating_add(1));
+}
+
+/// The days that an address is in use.
+fn day_of(address: &SourceAddress, now: Timestamp) -> u32 {
+    (now.since(address.since).as_secs() / DAY.as_secs()) as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_address_sends_more_each_day() {
+        let start = Timestamp::EPOCH + DAY * 100;
+        let mut address = SourceAddress {
+            since: start,
+            ..SourceAddress::default()
+        };
+        for (day, most) in [(0, 10), (1, 20), (2, 40), (5, 320)] {
+            let now = start + DAY * day + Duration::from_secs(5);
+            for _ in 0..most {
+                assert_eq!(spent_until(&address, 10, now), None);
+                count_sent(&mut address, now);
+            }
+            assert_eq!(spent_until(&address, 10, now), Some(start + DAY * (day + 1)));
+        }
+        assert_eq!(spent_until(&address, u32::MAX, start + DAY * 10_000), None);
+    }
+}

@@ -1,0 +1,95 @@
+//! When recipients are due: the retry schedule, reading the due index, and the timer for that.
+
+use std::time::Duration;
+
+use config::Config;
+use message::{id::TenantId, time::Timestamp};
+use runtime::clock::Clock;
+use store::{
+    engine::StoreError,
+    read::spool::{DuePage, due_from, due_rows, due_without_index},
+    record::spool::{Destination, RecipientState, SpoolMessage, SpoolRecipient},
+    store::Store,
+};
+use supervision::{Context, Timer};
+
+/// The due index is read at least this often, because notifications may be lost.
+pub(crate) const READ_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The longest wait in `queue.retry`. A recipient that is due later was held back by its sender, or deferred while the clock was
+/// wrong.
+pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// When a message was due first: its sender may have held it back.
+pub(crate) fn first_due(message: &SpoolMessage) -> Timestamp {
+    let hold = message.options.hold;
+    hold.map_or(message.arrived, |hold| hold.due(message.arrived))
+}
+
+/// Whether a recipient is not due yet. A time that was set while the clock was ahead does not count.
+pub(crate) fn must_wait(message: &SpoolMessage, recipient: &SpoolRecipient, now: Timestamp) -> bool {
+    let last = recipient.last.as_ref();
+    let set_at = last.map_or(message.arrived, |last| last.at);
+    set_at <= now && matches!(recipient.state, RecipientState::Due(due) if due > now)
+}
+
+/// The wait after a failed attempt, from `queue.retry`, whose last entry repeats.
+pub(crate) fn retry_wait(config: &Config, attempt: u32) -> Duration {
+    let waits = &config.queue.retry;
+    let wait = waits.get(attempt.saturating_sub(1) as usize).or(waits.last());
+    wait.map_or(Duration::ZERO, |wait| with_jitter(*wait))
+}
+
+/// Varies a wait by ±10 %, so that recipients that have failed together are not retried at the same moment.
+pub(crate) fn with_jitter(wait: Duration) -> Duration {
+    wait.mul_f64(rand::random_range(0.9..1.1))
+}
+
+/// Reads due recipients of a queue, from the whole spool if the index is damaged. Blocks.
+pub(crate) fn read_due(
+    store: &Store,
+    tenant: TenantId,
+    queue: &Destination,
+    now: Timestamp,
+    limit: usize,
+) -> Result<DuePage, StoreError> {
+    let snapshot = store.snapshot();
+    let indexed = due_rows(&snapshot, tenant, queue, now, limit).and_then(|mut page| {
+        // Held back by the sender, or deferred while the clock was wrong: the delivery decides.
+        page.rows
+            .extend(due_from(&snapshot, tenant, queue, now + LONGEST_RETRY, limit)?);
+        Ok(page)
+    });
+    indexed.or_else(|why| {
+        tracing::error!(target: "angarium::queue", %why, "cannot read the due index; reading the whole spool instead");
+        due_without_index(&snapshot, tenant, queue, now, limit)
+    })
+}
+
+/// Tells an actor when to read the due index: at the earliest time that was asked for.
+pub(crate) struct ReadTimer {
+    clock: Clock,
+    at: Timestamp,
+    timer: Timer,
+}
+
+impl ReadTimer {
+    /// Sends the first message at once.
+    pub(crate) fn start<M: Send + 'static>(ctx: &Context<M>, clock: Clock, read: M) -> Self {
+        Self {
+            clock,
+            at: clock.timestamp(),
+            timer: ctx.after(Duration::ZERO, read),
+        }
+    }
+
+    /// Sets the timer to `due` or [`READ_INTERVAL`], whichever comes first, unless it is set to an earlier time.
+    pub(crate) fn set<M: Send + 'static>(&mut self, ctx: &Context<M>, due: Timestamp, read: M) {
+        let now = self.clock.timestamp();
+        let due = due.min(now + READ_INTERVAL);
+        if self.at <= now || due < self.at {
+            self.at = due;
+            self.timer = ctx.after(due.since(now), read);
+        }
+    }
+}
