@@ -276,10 +276,11 @@ mod tests {
         let text: String = lines.iter().collect();
         let written = text.lines().filter(|line| line.starts_with('x')).count();
         assert!(written >= count / 4, "{written}");
-        assert!(
-            text.contains(&format!("dropped={}\n", count - written)),
-            "{written}"
-        );
+        // There are two reports if the queue was full before the thread first emptied it.
+        let reports = text.lines().filter_map(|line| line.split_once("dropped="));
+        let dropped: usize = reports.map(|(_, count)| count.parse::<usize>().unwrap()).sum();
+        assert!(dropped >= count / 2, "{dropped}");
+        assert_eq!(written + dropped, count);
     }
 
     #[test]
