@@ -105,15 +105,10 @@ pub fn verify_backup(
     aside: &Path,
     watch: impl FnMut(&Progress) -> ControlFlow<()>,
 ) -> Result<Verified, BackupError> {
-    let restored = restore(dir, name, aside, watch);
-    let verified = restored.and_then(|restored| check(aside, restored.manifest));
-    let unfinished = unfinished(aside);
-    if verified.is_err() && unfinished.lock.is_file() {
-        drop(fs::remove_dir_all(&unfinished.dir));
-    }
-    if verified.is_ok() || aside.join("format").exists() {
-        fs::remove_dir_all(aside).map_err(BackupError::io(aside))?;
-    }
+    let restored = restore(dir, name, aside, watch).inspect_err(|_| drop(remove_unfinished(aside)))?;
+    // Only a successful restore proves that the directory holds nothing else.
+    let verified = check(aside, restored.manifest);
+    fs::remove_dir_all(aside).map_err(BackupError::io(aside))?;
     verified
 }
 
@@ -156,17 +151,23 @@ fn unfinished(data: &Path) -> Layout {
     Layout::of(Path::new(&name))
 }
 
+/// Deletes what an interrupted run has left. Fails if another process is still writing it.
+fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
+    let layout = unfinished(data);
+    if layout.lock.is_file() {
+        drop(layout.lock()?);
+        fs::remove_dir_all(&layout.dir).map_err(BackupError::io(&layout.dir))?;
+    }
+    Ok(())
+}
+
 impl NewStore {
     /// Begins a store for a data directory that does not exist or is empty. What an interrupted run left is
     /// deleted.
     pub(crate) fn begin(data: &Path) -> Result<Self, BackupError> {
         require_empty(data)?;
+        remove_unfinished(data)?;
         let layout = unfinished(data);
-        if layout.lock.is_file() {
-            // Fails if another process is still writing it.
-            drop(layout.lock()?);
-            fs::remove_dir_all(&layout.dir).map_err(BackupError::io(&layout.dir))?;
-        }
         require_empty(&layout.dir)?;
         disk::create_dir_all(&layout.dir, 0o700).map_err(BackupError::io(&layout.dir))?;
         let lock = layout.lock()?;

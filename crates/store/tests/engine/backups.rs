@@ -96,6 +96,8 @@ fn nothing_is_overwritten() {
         restore(&backup, None, &new, go_on).map(drop),
         restore(&data, None, &dir.path().join("other"), go_on).map(drop),
         store.backup(dir.path(), NOW, go_on).map(drop),
+        verify_backup(&backup, None, &data, go_on).map(drop),
+        verify_backup(&backup, None, &backup, go_on).map(drop),
     ] {
         let error = result.unwrap_err();
         assert!(
