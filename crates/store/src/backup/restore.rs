@@ -83,9 +83,8 @@ pub fn restore(
     }
     if progress.records != manifest.records {
         let why = format!(
-            "{} records of {} are missing",
-            manifest.records - progress.records,
-            manifest.records
+            "it has {} records instead of {}",
+            progress.records, manifest.records
         );
         return Err(BackupError::unusable(dir, why));
     }
@@ -146,7 +145,8 @@ pub(crate) struct NewStore {
 
 /// Where the store for a data directory is written.
 fn unfinished(data: &Path) -> Layout {
-    let mut name = data.as_os_str().to_owned();
+    // Without a slash at the end, or it would be inside the data directory.
+    let mut name = data.components().as_path().as_os_str().to_owned();
     name.push(".unfinished");
     Layout::of(Path::new(&name))
 }

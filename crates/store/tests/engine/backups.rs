@@ -19,7 +19,7 @@ fn go_on(_: &Progress) -> ControlFlow<()> {
 #[test]
 fn a_backup_has_what_was_committed_when_it_began() {
     let dir = TempDir::new().unwrap();
-    let [data, backup, new] = ["data", "backup", "new"].map(|name| dir.path().join(name));
+    let [data, backup, new] = ["data", "backup", "new/"].map(|name| dir.path().join(name));
     let store = filled(&data, 300);
     wait(store.propose(large(&store, 1000, 600_000))).unwrap();
     let before = rows(&store);
