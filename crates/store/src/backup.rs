@@ -38,6 +38,7 @@ use crate::{
 /// The format of backups.
 const FORMAT: u32 = 2;
 const FORMAT_TITLE: &str = "angarium backup format ";
+const SUBDIRECTORIES: [&str; 2] = ["segments", "manifests"];
 /// Octets that a backup leaves free on its disk, which may be the disk of the store.
 const LEAVE_FREE: u64 = 64 << 20;
 
@@ -158,14 +159,17 @@ impl BackupDir {
             disk::create_dir_all(dir, 0o700).map_err(BackupError::io(dir))?;
             for path in entries(dir)? {
                 // Left by a backup that was interrupted at its beginning.
-                if !path.ends_with("lock") && !path.ends_with("format.new") {
+                let is_own_file = path.ends_with("lock") || path.ends_with("format.new");
+                let is_own_dir =
+                    SUBDIRECTORIES.iter().any(|name| path.ends_with(name)) && entries(&path)?.is_empty();
+                if !is_own_file && !is_own_dir {
                     return Err(BackupError::unusable(
                         dir,
                         "neither empty nor a directory of backups",
                     ));
                 }
             }
-            for part in ["segments", "manifests"] {
+            for part in SUBDIRECTORIES {
                 let part = dir.join(part);
                 disk::create_dir_all(&part, 0o700).map_err(BackupError::io(&part))?;
             }

@@ -114,6 +114,8 @@ fn a_backup_that_is_stopped_can_be_continued() {
     let [data, backup, aside] = ["data", "backup", "aside"].map(|name| dir.path().join(name));
     let store = filled(&data, 0);
     propose(&store, (0..400).map(|n| large(&store, n, 8_000)));
+    // An earlier attempt ended before it wrote the file `format`.
+    fs::create_dir_all(backup.join("segments")).unwrap();
     let mut segments = 0;
     let stopped = store.backup(&backup, NOW, |progress| {
         segments = progress.segments;
