@@ -139,7 +139,10 @@ impl fmt::Debug for Reason {
 impl Serialize for Reason {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.kind {
-            ReasonKind::Other => serializer.serialize_str(&self.text),
+            // A control character would be read as a kind.
+            ReasonKind::Other if !self.text.starts_with(char::is_control) => {
+                serializer.serialize_str(&self.text)
+            }
             kind => serializer.collect_str(&format_args!("{}{}", char::from(kind as u8), self.text)),
         }
     }
@@ -169,7 +172,7 @@ mod tests {
     #[test]
     fn kinds_are_stored_with_the_text() {
         for kind in ReasonKind::ALL {
-            let reason = Reason::new(*kind, "452 no space");
+            let reason = Reason::new(*kind, "\t452 no space");
             let stored = postcard::to_stdvec(&reason).unwrap();
             assert_eq!(postcard::from_bytes::<Reason>(&stored).unwrap(), reason);
         }
