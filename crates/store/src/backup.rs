@@ -236,9 +236,6 @@ fn check_format(dir: &Path) -> Result<(), BackupError> {
 }
 
 /// The backups in a directory, the oldest first, and the files of backups that are damaged.
-///
-/// # Errors
-/// [`BackupError`]
 pub fn list(dir: &Path) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     check_format(dir)?;
     let mut paths = entries(&dir.join("manifests"))?;

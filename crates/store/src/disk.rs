@@ -18,9 +18,6 @@ pub struct NewFile {
 
 impl NewFile {
     /// Creates a file with these permissions, which will replace the one at `path`.
-    ///
-    /// # Errors
-    /// Those of the operating system.
     pub fn create(path: &Path, mode: u32) -> io::Result<Self> {
         let mut unfinished = path.as_os_str().to_owned();
         unfinished.push(".new");
@@ -35,9 +32,6 @@ impl NewFile {
     }
 
     /// Makes the file durable and gives it its name.
-    ///
-    /// # Errors
-    /// Those of the operating system.
     pub fn finish(self) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.unfinished, &self.path)?;
@@ -62,9 +56,6 @@ impl Drop for NewFile {
 }
 
 /// Writes a file durably; after a crash it has the old content or the new.
-///
-/// # Errors
-/// Those of the operating system.
 pub fn write_file(path: &Path, mode: u32, octets: &[u8]) -> io::Result<()> {
     let mut file = NewFile::create(path, mode)?;
     file.write_all(octets)?;

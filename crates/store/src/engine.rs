@@ -46,9 +46,6 @@ impl Group {
 /// A key-value engine with atomic batches over all keyspaces and snapshot reads.
 pub trait Engine: Send + Sync + 'static {
     /// The newest value of a key.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError>;
 
     /// Writes a group atomically.
@@ -95,9 +92,6 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Writes the memtables to tables, and deletes the journals and other files that are not needed any more.
     /// Blocks.
-    ///
-    /// # Errors
-    /// [`StoreError`]
     fn flush(&self) -> Result<(), StoreError> {
         Ok(())
     }
@@ -109,15 +103,9 @@ pub type Rows = Vec<(Vec<u8>, Bytes)>;
 /// Reads of one moment.
 pub trait Snapshot: Send + 'static {
     /// The value of a key.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError>;
 
     /// At most `limit` keys in a range with their values, in key order.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn scan(
         &self,
         space: Keyspace,
@@ -127,9 +115,6 @@ pub trait Snapshot: Send + 'static {
     ) -> Result<Rows, StoreError>;
 
     /// The last `limit` keys in a range with their values, the last one first.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn scan_back(
         &self,
         space: Keyspace,
@@ -142,9 +127,6 @@ pub trait Snapshot: Send + 'static {
     }
 
     /// Calls `each` with the keys from `first` through `last` and their values, in order.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn visit(
         &self,
         space: Keyspace,
@@ -158,17 +140,11 @@ pub trait Snapshot: Send + 'static {
     }
 
     /// Whether a key exists; a large value is not read for this.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn has(&self, key: &Key) -> Result<bool, StoreError> {
         Ok(self.get(key)?.is_some())
     }
 
     /// At most `limit` keys in a range, in order; large values are not read for this.
-    ///
-    /// # Errors
-    /// [`StoreError::Unreadable`]
     fn keys(
         &self,
         space: Keyspace,

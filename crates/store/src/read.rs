@@ -51,9 +51,6 @@ pub struct Page<T, Place = Vec<u8>> {
 }
 
 /// The record at a key.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn record<R: Record>(view: &View, key: &Key) -> Result<Option<R>, ReadError> {
     let Some(octets) = view.get(key)? else {
         return Ok(None);
@@ -63,9 +60,6 @@ pub fn record<R: Record>(view: &View, key: &Key) -> Result<Option<R>, ReadError>
 }
 
 /// The data of a message, to read it with [`blob_reader`](crate::store::Store::blob_reader).
-///
-/// # Errors
-/// [`ReadError`]
 pub fn blob(view: &View, tenant: TenantId, id: BlobId) -> Result<BlobRef, ReadError> {
     let key = blob_key(tenant, id);
     match record::<BlobRow>(view, &key)? {

@@ -87,9 +87,6 @@ impl Core {
 
 impl Store {
     /// Opens or creates the store of a data directory. Blocks.
-    ///
-    /// # Errors
-    /// [`OpenError`]
     pub fn open(dir: &Path, options: Options) -> Result<(Self, OpenReport), OpenError> {
         let Opened {
             engine,
@@ -107,17 +104,11 @@ impl Store {
     }
 
     /// A store in memory.
-    ///
-    /// # Errors
-    /// [`StoreError`]
     pub fn memory() -> Result<Self, StoreError> {
         Self::over(MemoryEngine::default(), Options::default())
     }
 
     /// A store over another engine, without files of its own.
-    ///
-    /// # Errors
-    /// [`StoreError`]
     pub fn over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
         let sequence = sequence::decode(engine.get(&sequence::key())?)?;
         let store = Self::start(Box::new(engine), sequence, options, None);
@@ -258,9 +249,6 @@ impl Store {
     }
 
     /// Reads one chunk of a blob. A caller that knows the size of the message need not look up the blob first. Blocks.
-    ///
-    /// # Errors
-    /// [`BlobError`]
     pub fn blob_chunk(&self, tenant: TenantId, id: BlobId, number: u32) -> Result<bytes::Bytes, BlobError> {
         self.inner.core.chunk(tenant, id, number)
     }
@@ -343,9 +331,6 @@ impl Store {
     }
 
     /// Deletes journals and other files that are not needed any more. Blocks.
-    ///
-    /// # Errors
-    /// [`StoreError`]
     pub fn flush(&self) -> Result<(), StoreError> {
         self.inner.core.engine.flush()
     }

@@ -59,9 +59,6 @@ pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
 }
 
 /// Converts all old records. New ones stay as they are, and so do damaged ones.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn upgrade(engine: &dyn Engine) -> Result<(), StoreError> {
     let mut upgrade = Upgrade { engine, converted: 0 };
     upgrade.table(&ACCOUNT_STATES, |_, old: OldAccountState| AccountState {

@@ -93,9 +93,6 @@ pub struct Summary {
 }
 
 /// Checks all records, and the data of all messages.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn verify(view: &View, mut found: impl FnMut(Finding)) -> Result<Summary, StoreError> {
     let goes_on = &mut |_: &Summary| ControlFlow::Continue(());
     let mut summary = verify_records(view, &mut found, goes_on)?.unwrap_or_default();
@@ -107,9 +104,6 @@ pub fn verify(view: &View, mut found: impl FnMut(Finding)) -> Result<Summary, St
 }
 
 /// Checks all records. `watch` is called after each page and may stop the check; then this returns `None`.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn verify_records(
     view: &View,
     found: &mut dyn FnMut(Finding),
@@ -717,9 +711,6 @@ pub struct MessageStep {
 
 /// Checks the data of messages after a key, until this many octets were read. Message data never changes, so
 /// each part may be read from another view, also after a restart.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn verify_messages(
     view: &View,
     after: Option<&[u8]>,
@@ -756,9 +747,6 @@ pub fn verify_messages(
 }
 
 /// Compares the data of a message with its checksum, one chunk at a time.
-///
-/// # Errors
-/// [`BlobError`]
 pub fn verify_blob(view: &View, tenant: TenantId, blob: &BlobRef) -> Result<(), BlobError> {
     if read_blob(view, tenant, blob.id, Some(blob.chunks))? == *blob {
         return Ok(());

@@ -28,9 +28,6 @@ impl BlobReader {
     }
 
     /// The octets of a chunk; all chunks in order are the message.
-    ///
-    /// # Errors
-    /// [`BlobError`]
     pub fn chunk(&self, number: u32) -> Result<Bytes, BlobError> {
         let (id, chunk) = (self.blob.id, number);
         match number < self.blob.chunks {
@@ -40,9 +37,6 @@ impl BlobReader {
     }
 
     /// The whole message, if it has at most `limit` octets. Its checksum is verified.
-    ///
-    /// # Errors
-    /// [`BlobError`]
     pub fn whole(&self, limit: u64) -> Result<Bytes, BlobError> {
         let BlobRef {
             id, octets, chunks, ..

@@ -10,9 +10,6 @@ use crate::{
 };
 
 /// The keys of all of them, including damaged ones.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn keys(view: &View) -> Result<Vec<Key>, StoreError> {
     let of_accounts = SECOND_FACTORS.keys(view)?.chain(ROLES.keys(view)?);
     of_accounts.chain(CREDENTIALS.keys(view)?).collect()

@@ -14,9 +14,6 @@ use crate::{
 };
 
 /// An entry.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn entry(view: &View, receipt: ReceiptId) -> Result<Option<AuditEntry>, ReadError> {
     if let Some(tenant) = view.tenant()
         && !view.has(&TENANT_AUDIT.named(tenant, &AuditKey(receipt).name()))?
@@ -27,9 +24,6 @@ pub fn entry(view: &View, receipt: ReceiptId) -> Result<Option<AuditEntry>, Read
 }
 
 /// At most `limit` entries, the newest first, that are older than one of an earlier page.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn newest(
     view: &View,
     older_than: Option<ReceiptId>,
@@ -57,9 +51,6 @@ pub fn newest(
 }
 
 /// At most `limit` entries from before a time.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<ReceiptId>, StoreError> {
     let keys = range()
         .starting(audit_before(time).bytes)

@@ -150,17 +150,11 @@ fn end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
 }
 
 /// A tenant.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn tenant(view: &View, tenant: TenantId) -> Result<Option<Tenant>, ReadError> {
     record(view, &keys::tenant(tenant))
 }
 
 /// The tenant of this name.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn find_tenant(view: &View, name: &str) -> Result<Option<(TenantId, Tenant)>, ReadError> {
     let claim: Option<Claim> = record(view, &keys::tenant_name(name))?;
     match claim {
@@ -170,9 +164,6 @@ pub fn find_tenant(view: &View, name: &str) -> Result<Option<(TenantId, Tenant)>
 }
 
 /// All tenants.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn tenants(view: &View) -> Result<Vec<(TenantId, Tenant)>, StoreError> {
     TENANTS
         .all(view)?
@@ -181,17 +172,11 @@ pub fn tenants(view: &View) -> Result<Vec<(TenantId, Tenant)>, StoreError> {
 }
 
 /// Usage, limits and counters of a tenant.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn tenant_state(view: &View, tenant: TenantId) -> Result<Option<TenantState>, ReadError> {
     record(view, &mailbox::tenant_state(tenant))
 }
 
 /// Every domain of a tenant, by name.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn domains(view: &View, tenant: TenantId, mut each: impl FnMut(Domain)) -> Result<(), StoreError> {
     let mut records = DOMAINS.records(view, DOMAINS.range(tenant, Partition::OF_TENANT));
     records.try_for_each(|row| row.map(|(_, domain)| each(domain)))
@@ -213,17 +198,11 @@ pub fn domains_after<'v>(
 }
 
 /// A domain.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn domain(view: &View, tenant: TenantId, name: &DomainName) -> Result<Option<Domain>, ReadError> {
     record(view, &keys::domain(tenant, name))
 }
 
 /// The tenant that has a domain.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn tenant_of_domain(view: &View, name: &DomainName) -> Result<Option<TenantId>, ReadError> {
     let claim: Option<Claim> = record(view, &keys::domain_name(name))?;
     let tenant = claim.map(|claim| claim.tenant);
@@ -231,9 +210,6 @@ pub fn tenant_of_domain(view: &View, name: &DomainName) -> Result<Option<TenantI
 }
 
 /// A domain of any tenant.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn find_domain(view: &View, name: &DomainName) -> Result<Option<(TenantId, Domain)>, ReadError> {
     let Some(tenant) = tenant_of_domain(view, name)? else {
         return Ok(None);
@@ -242,9 +218,6 @@ pub fn find_domain(view: &View, name: &DomainName) -> Result<Option<(TenantId, D
 }
 
 /// An address of any tenant.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn find_address(view: &View, wanted: &EmailAddress) -> Result<Option<(TenantId, Address)>, ReadError> {
     let tenant = match wanted.domain().name() {
         Some(name) => tenant_of_domain(view, name)?,
@@ -257,26 +230,17 @@ pub fn find_address(view: &View, wanted: &EmailAddress) -> Result<Option<(Tenant
 }
 
 /// Every address of a tenant.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn addresses(view: &View, tenant: TenantId, mut each: impl FnMut(Address)) -> Result<(), StoreError> {
     let mut records = ADDRESSES.records(view, ADDRESSES.range(tenant, Partition::OF_TENANT));
     records.try_for_each(|row| row.map(|(_, address)| each(address)))
 }
 
 /// An address, by its [`lookup_key`](message::address::EmailAddress::lookup_key).
-///
-/// # Errors
-/// [`ReadError`]
 pub fn address(view: &View, tenant: TenantId, lookup_key: &str) -> Result<Option<Address>, ReadError> {
     record(view, &keys::address(tenant, lookup_key))
 }
 
 /// Every account of a tenant, the oldest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn accounts(view: &View, tenant: TenantId, mut each: impl FnMut(AccountEntry)) -> Result<(), StoreError> {
     for row in ACCOUNTS.records(view, ACCOUNTS.range(tenant, Partition::OF_TENANT)) {
         let (id, account) = row?;
@@ -288,9 +252,6 @@ pub fn accounts(view: &View, tenant: TenantId, mut each: impl FnMut(AccountEntry
 }
 
 /// At most `limit` accounts of a tenant, the oldest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn accounts_page(
     view: &View,
     tenant: TenantId,
@@ -305,26 +266,17 @@ pub fn accounts_page(
 }
 
 /// An account.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn account(view: &View, tenant: TenantId, account: AccountId) -> Result<Option<Account>, ReadError> {
     record(view, &keys::account(tenant, account))
 }
 
 /// The INBOX of an account.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn inbox(view: &View, tenant: TenantId, account: AccountId) -> Result<Option<MailboxId>, ReadError> {
     let named: Option<Named> = record(view, &mailbox::name(tenant, account, &MailboxName::inbox()))?;
     Ok(named.map(|named| named.mailbox))
 }
 
 /// Usage, limits and counters of an account.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn account_state(
     view: &View,
     tenant: TenantId,
@@ -334,26 +286,17 @@ pub fn account_state(
 }
 
 /// The secret from which the SCRAM salts of unknown accounts are derived.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn decoy_key(view: &View) -> Result<Option<DecoyKey>, ReadError> {
     record(view, &keys::decoy_key())
 }
 
 /// Every ban, also those that have ended.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn bans(view: &View, mut each: impl FnMut(Network, Ban)) -> Result<(), StoreError> {
     let mut records = BANS.records(view, BANS.range(SYSTEM_TENANT, Partition::OF_TENANT));
     records.try_for_each(|row| row.map(|(network, ban)| each(network, ban)))
 }
 
 /// At most `limit` bans that ended before a time.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn lapsed_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<Network>, StoreError> {
     let mut lapsed = Vec::new();
     bans(view, |network, ban| {
@@ -365,9 +308,6 @@ pub fn lapsed_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<N
 }
 
 /// The maintenance job that has not ended.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn maintenance_job(view: &View) -> Result<Option<MaintenanceJob>, ReadError> {
     record(view, &keys::maintenance_job())
 }

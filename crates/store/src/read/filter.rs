@@ -12,17 +12,11 @@ use crate::{
 };
 
 /// The state of a model.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn training(view: &View, model: ModelKey) -> Result<Training, StoreError> {
     Ok(undamaged(view, &model.training())?.unwrap_or_default())
 }
 
 /// Calls `each` with the state of every model.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> Result<(), StoreError> {
     for row in TRAININGS.all(view)? {
         let (tenant, name, training) = row?;
@@ -34,17 +28,11 @@ pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> R
 }
 
 /// The event of a message.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn event(view: &View, model: ModelKey, message: MessageId) -> Result<Option<TrainingEvent>, StoreError> {
     undamaged(view, &model.event(message))
 }
 
 /// At most `limit` events of a model, by descending id of the message.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn events(
     view: &View,
     model: ModelKey,
@@ -60,9 +48,6 @@ pub fn events(
 }
 
 /// A command that deletes some events of a model, also damaged ones; `None` if none are left.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn next_forget(view: &View, model: ModelKey) -> Result<Option<Train>, StoreError> {
     let keys = Range::prefix(&model.events().bytes).keys(view, TRAINING_EVENTS.space, MAX_TRAINED)?;
     let parsed = keys.iter().filter_map(|key| TRAINING_EVENTS.parse(key));

@@ -22,9 +22,6 @@ use crate::{
 const TOMBSTONES_READ: usize = 64;
 
 /// The next step of removing what deletions left; `None` when nothing is left.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn next_reap(view: &View, tenant: TenantId) -> Result<Option<Reap>, StoreError> {
     let range = TOMBSTONES.range(tenant, Partition::OF_TENANT);
     for (mailbox, rest) in TOMBSTONES.page(view, &range, TOMBSTONES_READ)?.rows {
@@ -62,9 +59,6 @@ fn mailbox_step(view: &View, key: &MailboxKey) -> Result<Option<ReapStep>, Store
 }
 
 /// At most `limit` outcomes of commands from before a time, the oldest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn results_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<CommandId>, StoreError> {
     let range = RESULTS.range(SYSTEM_TENANT, Partition::OF_TENANT);
     let keys = range.keys(view, RESULTS.space, limit)?;

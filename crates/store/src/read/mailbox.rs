@@ -48,9 +48,6 @@ pub struct Content {
 }
 
 /// All mailboxes of an account, by name.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn mailboxes(view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<MailboxEntry>, StoreError> {
     let mut entries = Vec::new();
     for (_, id) in names(view, tenant, account)? {
@@ -60,9 +57,6 @@ pub fn mailboxes(view: &View, tenant: TenantId, account: AccountId) -> Result<Ve
 }
 
 /// A mailbox with its counters.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn entry(view: &View, key: MailboxKey) -> Result<Option<MailboxEntry>, StoreError> {
     let id = key.mailbox;
     let records = undamaged(view, &key.mailbox())?.zip(undamaged(view, &key.state())?);
@@ -70,9 +64,6 @@ pub fn entry(view: &View, key: MailboxKey) -> Result<Option<MailboxEntry>, Store
 }
 
 /// The names of all mailboxes of an account, in order.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn names(
     view: &View,
     tenant: TenantId,
@@ -85,9 +76,6 @@ pub fn names(
 }
 
 /// The mailbox that has a name.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn by_name(
     view: &View,
     tenant: TenantId,
@@ -99,17 +87,11 @@ pub fn by_name(
 }
 
 /// The counters of a mailbox.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn state(view: &View, key: MailboxKey) -> Result<Option<MailboxState>, ReadError> {
     record(view, &key.state())
 }
 
 /// The keywords of the messages of a mailbox, to which the numbers in their flags refer.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn keywords(view: &View, key: MailboxKey) -> Result<Keywords, ReadError> {
     Ok(record(view, &key.keywords())?.unwrap_or_default())
 }
@@ -118,9 +100,6 @@ pub fn keywords(view: &View, key: MailboxKey) -> Result<Keywords, ReadError> {
 pub const ALL_UIDS: RangeInclusive<Uid> = Uid::new(0)..=Uid::new(u32::MAX);
 
 /// The first `limit` messages of a mailbox with these UIDs, and the UIDs that are left to read.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn messages(
     view: &View,
     key: MailboxKey,
@@ -131,9 +110,6 @@ pub fn messages(
 }
 
 /// Calls `each` for all messages with these UIDs, in order. Faster than [`messages`]: nothing is copied.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn each_message(
     view: &View,
     key: MailboxKey,
@@ -157,9 +133,6 @@ pub fn each_message(
 }
 
 /// The summaries of the first `limit` messages with these UIDs; see [`messages`].
-///
-/// # Errors
-/// [`StoreError`]
 pub fn summaries(
     view: &View,
     key: MailboxKey,
@@ -195,17 +168,11 @@ fn page<R: Record>(
 }
 
 /// A message.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn message(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<MailboxMessage>, ReadError> {
     record(view, &key.message(uid))
 }
 
 /// What clients read as a message.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>, ReadError> {
     let Some(message) = message(view, key, uid)? else {
         return Ok(None);
@@ -218,9 +185,6 @@ pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>
 }
 
 /// The messages whose flags were changed after a MODSEQ. Those that were only appended are not among them.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTreeSet<Uid>, StoreError> {
     let Some(next) = modseq.next() else {
         return Ok(BTreeSet::new());
@@ -232,9 +196,6 @@ pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTr
 
 /// The UIDs that were expunged after a MODSEQ: VANISHED of RFC 7162 §3.2. `None` if records of that time were
 /// deleted: then all missing UIDs have vanished.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn vanished_since(
     view: &View,
     key: MailboxKey,
@@ -254,9 +215,6 @@ pub fn vanished_since(
 }
 
 /// At most `limit` records of expunged messages, the oldest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSeq, Vanished)>, StoreError> {
     let page = VANISHED.page(view, &Range::prefix(&key.all(&VANISHED)), limit)?;
     Ok(page
@@ -267,9 +225,6 @@ pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSe
 }
 
 /// The names that an account is subscribed to.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn subscriptions(
     view: &View,
     tenant: TenantId,
@@ -280,9 +235,6 @@ pub fn subscriptions(
 }
 
 /// The rights of all accounts to a mailbox, except those of its owner.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, ReadError> {
     let mut current = Vec::new();
     for (grantee, rights) in record::<Acl>(view, &key.acl())?.unwrap_or_default().0 {
@@ -295,9 +247,6 @@ pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, Rea
 
 /// The rights of an account to a mailbox: all, without a read, if the key names it as the owner. A damaged ACL
 /// grants nothing.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn rights(view: &View, key: MailboxKey, account: AccountId) -> Result<Rights, StoreError> {
     if account == key.account {
         return Ok(Rights::ALL);
@@ -310,9 +259,6 @@ pub fn rights(view: &View, key: MailboxKey, account: AccountId) -> Result<Rights
 }
 
 /// The mailboxes of others that an account has rights to, by owner.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn shared_with(
     view: &View,
     tenant: TenantId,
@@ -331,9 +277,6 @@ pub fn shared_with(
 }
 
 /// The shared metadata of an account or of one of its mailboxes, and the private entries of `user`.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn metadata(
     view: &View,
     tenant: TenantId,
@@ -347,9 +290,6 @@ pub fn metadata(
 }
 
 /// The UID up to which messages were reported as `\Recent`; 0 at first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn recent_mark(view: &View, key: MailboxKey) -> Result<Uid, StoreError> {
     let RecentMark(mark) = undamaged(view, &key.recent())?.unwrap_or_default();
     Ok(mark)

@@ -11,9 +11,6 @@ use crate::{
 };
 
 /// The record with a name; a damaged one counts as absent.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn saved<R: Record>(
     view: &View,
     table: &Table<String, R>,
@@ -24,9 +21,6 @@ pub fn saved<R: Record>(
 }
 
 /// At most `limit` records of a tenant after a name, by name.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn all_saved<R: Record>(
     view: &View,
     table: &Table<String, R>,

@@ -56,9 +56,6 @@ pub struct DuePage {
 }
 
 /// At most `limit` recipients of a queue that are due.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn due_rows(
     view: &View,
     tenant: TenantId,
@@ -130,9 +127,6 @@ impl DueCursor {
     }
 
     /// At most `limit` recipients that are due, and whether there may be more. Later reads continue after them.
-    ///
-    /// # Errors
-    /// [`StoreError`]
     pub fn read(
         &mut self,
         view: &View,
@@ -161,9 +155,6 @@ impl DueCursor {
 }
 
 /// At most `limit` recipients of a queue that fall due at a time or later.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn due_from(
     view: &View,
     tenant: TenantId,
@@ -185,9 +176,6 @@ pub fn due_from(
 pub type DomainPlace = (Partition, DomainName);
 
 /// The first domain after a place that has pending recipients, due now or later. A domain can be in several partitions.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn domain_after(
     view: &View,
     tenant: TenantId,
@@ -218,9 +206,6 @@ pub fn domain_after(
 }
 
 /// At most `limit` messages of a queue that are due and that `is_wanted`.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn due_messages(
     view: &View,
     tenant: TenantId,
@@ -246,9 +231,6 @@ pub fn due_messages(
 }
 
 /// The pause of a domain, also if it has ended: it is kept until a connection succeeds.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn pause(view: &View, tenant: TenantId, domain: &DomainName) -> Result<Option<Pause>, StoreError> {
     undamaged(view, &keys::pause(tenant, domain))
 }
@@ -267,9 +249,6 @@ fn due_prefixes(
 }
 
 /// The same as [`due_rows`] without the due index, for when it cannot be read: reads the whole spool.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn due_without_index(
     view: &View,
     tenant: TenantId,
@@ -309,25 +288,16 @@ pub fn due_without_index(
 }
 
 /// The tenants that have messages in the spool.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
     MESSAGES.tenants(view)
 }
 
 /// The tenants with recipients that are due, now or later. If the due index cannot be read, those with messages.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn tenants_with_due(view: &View) -> Result<Vec<TenantId>, StoreError> {
     DUE.tenants(view).or_else(|_| tenants(view))
 }
 
 /// The tenant that has a message in the spool.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn tenant_of(view: &View, id: MessageId) -> Result<Option<TenantId>, StoreError> {
     for tenant in tenants(view)? {
         if view.get(&keys::message(tenant, id))?.is_some() {
@@ -349,9 +319,6 @@ pub struct SpoolView {
 }
 
 /// A pending recipient and its message.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn recipient(
     view: &View,
     tenant: TenantId,
@@ -372,17 +339,11 @@ pub fn recipient(
 }
 
 /// A message.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn message(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<SpoolMessage>, ReadError> {
     record(view, &keys::message(tenant, message))
 }
 
 /// All pending recipients of a message that was read.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn recipients_of(
     view: &View,
     tenant: TenantId,
@@ -399,9 +360,6 @@ pub fn recipients_of(
 }
 
 /// All pending recipients of a message.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn recipients(
     view: &View,
     tenant: TenantId,
@@ -414,9 +372,6 @@ pub fn recipients(
 }
 
 /// At most `limit` messages of one partition, the oldest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn messages(
     view: &View,
     tenant: TenantId,
@@ -428,9 +383,6 @@ pub fn messages(
 }
 
 /// The partitions in which a tenant has messages.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn partitions_with_messages(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
     MESSAGES.partitions(view, tenant)
 }

@@ -19,9 +19,6 @@ use crate::{
 };
 
 /// The terms of a tenant.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn terms(view: &View, tenant: TenantId) -> Result<Terms, ReadError> {
     Ok(match record(view, &TERMS.named(tenant, ONLY))? {
         Some(terms) => terms,
@@ -30,9 +27,6 @@ pub fn terms(view: &View, tenant: TenantId) -> Result<Terms, ReadError> {
 }
 
 /// The usage on the day of a time.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn day(view: &View, tenant: TenantId, time: Timestamp) -> Result<Option<DayUsage>, StoreError> {
     saved(view, &DAYS, tenant, &day_name(Day::of(time)))
 }
@@ -57,9 +51,6 @@ impl Meter {
 }
 
 /// The limits that a tenant can use up.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn meters(view: &View, tenant: TenantId, now: Timestamp) -> Result<Vec<Meter>, ReadError> {
     let state = directory::tenant_state(view, tenant)?.unwrap_or_default();
     let mut meters = Vec::new();
@@ -86,9 +77,6 @@ const STEP: usize = 32;
 
 /// The next commands that erase a tenant, in any order; none when no key is left. Records that depend on each other are removed
 /// by the usual commands, so that the store is consistent after each.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     for step in [queued_mail, accounts, stored_mail, names, other_keys] {
         let commands = step(view, tenant)?;

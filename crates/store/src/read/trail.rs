@@ -22,9 +22,6 @@ use crate::{
 };
 
 /// The history of a message, by time.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn of_message(
     view: &View,
     tenant: TenantId,
@@ -38,9 +35,6 @@ pub fn of_message(
 }
 
 /// The tenant with the history of a message.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn tenant_of(view: &View, message: MessageId) -> Result<Option<TenantId>, StoreError> {
     for tenant in tenants(view)? {
         let steps = Range::prefix(&steps(tenant, message));
@@ -52,26 +46,17 @@ pub fn tenant_of(view: &View, message: MessageId) -> Result<Option<TenantId>, St
 }
 
 /// The tenants with histories of messages.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
     STEPS.tenants(view)
 }
 
 /// The first step in the history of a message, which says from whom it came.
-///
-/// # Errors
-/// [`ReadError`]
 pub fn accepted(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<TrailStep>, ReadError> {
     let step: Option<TrailStep> = record(view, &TrailKey::accepted(message).key(tenant))?;
     Ok(step.map(|step| step.lengthened(message)))
 }
 
 /// The arrival of the first message that came at a time or later.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Option<Timestamp>, StoreError> {
     let lowest = Id::compose(time, NodeId::new(0), 0).to_bytes();
     let mut first = None;
@@ -91,9 +76,6 @@ pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Opti
 }
 
 /// At most `limit` steps of messages that came before a time, without those of messages that `is_kept`.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn before(
     view: &View,
     tenant: TenantId,
@@ -122,9 +104,6 @@ pub fn before(
 const MAX_READ_BACK: usize = 256;
 
 /// Calls `each` with the first steps of the messages of all tenants that are older than one, the newest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn newest_first(
     view: &View,
     older_than: Option<MessageId>,

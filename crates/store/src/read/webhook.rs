@@ -17,26 +17,17 @@ use crate::{
 };
 
 /// The webhooks of a tenant.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn webhooks(view: &View, tenant: TenantId) -> Result<Vec<Webhook>, StoreError> {
     let found: Option<Webhooks> = undamaged(view, &keys::webhooks(tenant))?;
     Ok(found.unwrap_or_default().0)
 }
 
 /// The tenants that have webhooks.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn owners(view: &View) -> Result<Vec<TenantId>, StoreError> {
     WEBHOOKS.tenants(view)
 }
 
 /// At most `limit` attempts of a webhook that are older than an id, the newest first.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn attempts(
     view: &View,
     tenant: TenantId,
@@ -51,9 +42,6 @@ pub fn attempts(
 }
 
 /// The names of at most `limit` attempts from before a time, also of deleted webhooks.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn attempts_before(
     view: &View,
     tenant: TenantId,

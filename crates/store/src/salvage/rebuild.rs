@@ -73,9 +73,6 @@ pub fn is_derived(key: &Key) -> bool {
 
 /// Makes a consistent store of an engine's records, which must be without those that are
 /// [derived](is_derived). `lost` is told what is missing.
-///
-/// # Errors
-/// [`StoreError`]
 pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreError> {
     let rebuild = Rebuild { engine, lost };
     rebuild.remove_damaged()?;
