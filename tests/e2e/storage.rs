@@ -157,12 +157,8 @@ async fn damage_is_found_and_mail_is_salvaged() -> Result<()> {
 
     // A record that is no record.
     let engine = FjallEngine::open(&program.home.data().join("store"), 1 << 20)?;
-    let (from, to) = (std::ops::Bound::Unbounded, std::ops::Bound::Unbounded);
-    let results = engine.snapshot().scan(Keyspace::Once, from, to, 1)?;
-    let key = Key {
-        space: Keyspace::Once,
-        bytes: results.into_iter().next().unwrap().0,
-    };
+    let results = store::key::KeyRange::all(Keyspace::Once);
+    let key = Key::new(results.space, engine.snapshot().keys(&results).next().unwrap()?);
     engine.write(Group::new(vec![(key, Some("nonsense".into()))], true))?;
     drop(engine);
     program.fails("check store", 1, "finding").await?;

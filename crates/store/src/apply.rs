@@ -16,18 +16,17 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use change::Change;
-pub use rejected::Rejected;
-
 use crate::{
     command::{Proposal, events},
     engine::StoreError,
-    key::Key,
+    key::{Damaged, Key},
     record::{
-        self, Damaged, Record,
+        self, Record,
         mailbox::{ModSeq, Uid, UidValidity},
     },
 };
+pub use change::Change;
+pub use rejected::Rejected;
 
 /// The most keys that one command may write; larger work is left to [`Reap`](crate::command::Reap).
 pub const MAX_WRITES: usize = 8192;

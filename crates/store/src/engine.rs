@@ -3,17 +3,13 @@
 pub mod fjall;
 pub mod memory;
 
-use std::{
-    ops::{Bound, ControlFlow},
-    sync::Arc,
-    time::Duration,
-};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
 use crate::{
     feed::Committed,
-    key::{Key, Keyspace},
+    key::{Key, KeyRange, Keyspace},
 };
 
 /// A key and its new value; `None` deletes the key.
@@ -97,63 +93,28 @@ pub trait Engine: Send + Sync + 'static {
     }
 }
 
-/// Keys with their values.
-pub type Rows = Vec<(Vec<u8>, Bytes)>;
+/// What a range has, in key order. It must not be read on after an error.
+pub type Scan<'s, T> = Box<dyn DoubleEndedIterator<Item = Result<T, StoreError>> + 's>;
 
-/// Reads of one moment.
+/// The octets of a key, and its value.
+pub type Row = (Bytes, Bytes);
+
+/// Reads of one moment. The start of a range is always before its end.
 pub trait Snapshot: Send + 'static {
     /// The value of a key.
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError>;
 
-    /// At most `limit` keys in a range with their values, in key order.
-    fn scan(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError>;
-
-    /// The last `limit` keys in a range with their values, the last one first.
-    fn scan_back(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError> {
-        let rows = self.scan(space, from, to, usize::MAX)?;
-        Ok(rows.into_iter().rev().take(limit).collect())
-    }
-
-    /// Calls `each` with the keys from `first` through `last` and their values, in order.
-    fn visit(
-        &self,
-        space: Keyspace,
-        first: &[u8],
-        last: &[u8],
-        each: &mut dyn FnMut(&[u8], &[u8]),
-    ) -> Result<(), StoreError> {
-        let rows = self.scan(space, Bound::Included(first), Bound::Included(last), usize::MAX)?;
-        rows.iter().for_each(|(key, value)| each(key, value));
-        Ok(())
-    }
+    /// The keys in a range with their values.
+    fn rows(&self, range: &KeyRange) -> Scan<'_, Row>;
 
     /// Whether a key exists; a large value is not read for this.
     fn has(&self, key: &Key) -> Result<bool, StoreError> {
         Ok(self.get(key)?.is_some())
     }
 
-    /// At most `limit` keys in a range, in order; large values are not read for this.
-    fn keys(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Vec<u8>>, StoreError> {
-        let rows = self.scan(space, from, to, limit)?;
-        Ok(rows.into_iter().map(|(key, _)| key).collect())
+    /// The keys in a range; large values are not read for this.
+    fn keys(&self, range: &KeyRange) -> Scan<'_, Bytes> {
+        Box::new(self.rows(range).map(|row| Ok(row?.0)))
     }
 }
 

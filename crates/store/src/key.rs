@@ -22,7 +22,10 @@ pub mod tenant;
 pub mod trail;
 pub mod webhook;
 
-use std::{fmt, marker::PhantomData};
+mod range;
+mod table;
+
+use std::fmt;
 
 use message::{
     address::DomainName,
@@ -30,10 +33,40 @@ use message::{
     time::Timestamp,
 };
 
+use self::table::tables;
+pub use self::{
+    range::KeyRange,
+    table::{Table, TableId},
+};
+pub(crate) use self::{range::successor, table::AnyTable};
 use crate::record::{
+    self, Record, RecordError,
     mailbox::{MailboxName, ModSeq, Uid},
     spool::RecipientNumber,
 };
+
+/// All tables of records. Salvage drops records of any other, except for message data.
+pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
+    let modules = [
+        access::TABLES,
+        acme::TABLES,
+        api::TABLES,
+        blob::TABLES,
+        directory::TABLES,
+        dmarc::TABLES,
+        filter::TABLES,
+        inbound::TABLES,
+        mailbox::TABLES,
+        once::TABLES,
+        outbound::TABLES,
+        script::TABLES,
+        spool::TABLES,
+        tenant::TABLES,
+        trail::TABLES,
+        webhook::TABLES,
+    ];
+    modules.into_iter().flatten().copied()
+}
 
 /// The keyspaces of the store. The engine fixes their options when it creates them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -69,6 +102,11 @@ impl Keyspace {
         Self::Summary,
     ];
 
+    /// The keyspaces that have tables: all but `Meta`.
+    pub fn with_tables() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|space| *space != Self::Meta)
+    }
+
     /// The name on disk.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -94,6 +132,15 @@ pub struct Key {
     pub bytes: Vec<u8>,
 }
 
+impl Key {
+    /// The key with these octets.
+    #[must_use]
+    pub fn new(space: Keyspace, bytes: impl Into<Vec<u8>>) -> Self {
+        let bytes = bytes.into();
+        Self { space, bytes }
+    }
+}
+
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:", self.space.name())?;
@@ -104,6 +151,29 @@ impl fmt::Display for Key {
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
+    }
+}
+
+/// A damaged record, and where it is.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("damaged record at {key}: {why}")]
+pub struct Damaged {
+    /// The key.
+    pub key: Key,
+    /// What is wrong.
+    pub why: RecordError,
+}
+
+impl Damaged {
+    #[cold]
+    fn new(space: Keyspace, key: &[u8], why: RecordError) -> Self {
+        let key = Key::new(space, key);
+        Self { key, why }
+    }
+
+    /// Decodes the record at a key.
+    pub fn check<R: Record>(key: &Key, octets: &[u8]) -> Result<R, Self> {
+        record::decode(octets).map_err(|why| Self::new(key.space, &key.bytes, why))
     }
 }
 
@@ -157,55 +227,6 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let mut after = prefix.get(..=last)?.to_vec();
     *after.last_mut()? += 1;
     Some(after)
-}
-
-/// All records of one kind: `I` is what follows the prefix in their keys, `R` is their type.
-pub struct Table<I, R> {
-    /// The keyspace.
-    pub space: Keyspace,
-    /// The letter of the kind.
-    pub kind: u8,
-    types: PhantomData<fn() -> (I, R)>,
-}
-
-impl<I, R> Table<I, R> {
-    pub(crate) const fn new(space: Keyspace, kind: u8) -> Self {
-        let types = PhantomData;
-        Self { space, kind, types }
-    }
-
-    pub(crate) fn prefix(&self, tenant: TenantId, partition: Partition) -> Prefix {
-        let [a, b, c, d] = tenant.get().to_be_bytes();
-        let [e, f] = partition.0.to_be_bytes();
-        [a, b, c, d, e, f, self.kind]
-    }
-
-    fn key(&self, tenant: TenantId, partition: Partition, parts: &[&[u8]]) -> Key {
-        let octets: usize = parts.iter().map(|part| part.len()).sum();
-        let mut bytes = Vec::with_capacity(PREFIX_OCTETS + octets);
-        bytes.extend_from_slice(&self.prefix(tenant, partition));
-        parts.iter().for_each(|part| bytes.extend_from_slice(part));
-        Key {
-            space: self.space,
-            bytes,
-        }
-    }
-
-    /// Whether a key belongs to this table.
-    pub(crate) fn has(&self, key: &Key) -> bool {
-        key.space == self.space && key.bytes.get(PREFIX_OCTETS - 1) == Some(&self.kind)
-    }
-}
-
-impl<I: KeyPart, R> Table<I, R> {
-    /// Tenant and id in a key; `None` if it is not a key of this table.
-    #[must_use]
-    pub fn parse(&self, key: &[u8]) -> Option<(TenantId, I)> {
-        let ([.., high, low, kind], mut rest) = key.split_first_chunk::<PREFIX_OCTETS>()?;
-        let is_partition = u16::from_be_bytes([*high, *low]) < PARTITIONS;
-        let id = I::read(&mut rest).filter(|_| *kind == self.kind && is_partition && rest.is_empty())?;
-        Some((tenant_of(key)?, id))
-    }
 }
 
 /// A part of a key that can be read back.

@@ -14,19 +14,14 @@ use crate::{
         Engine as _, Group, StoreError,
         fjall::{FjallEngine, journal::Journals},
     },
-    key::{
-        Key,
-        blob::{CHUNKS, UPLOADS},
-    },
+    key::blob::{CHUNKS, UPLOADS},
     options::Options,
     queue::Task,
-    read::Range,
     salvage::advance_counters,
     sequence::{self, Mark},
     space::SpaceGauge,
     store::Core,
     upgrade,
-    verify::sibling,
     view::View,
 };
 
@@ -352,9 +347,8 @@ pub(crate) fn discard_uploads(core: &Core) -> Result<u64, StoreError> {
     let mut discarded = 0;
     for upload in UPLOADS.keys(&view)? {
         let upload = upload?;
-        let chunks = Range::prefix(&sibling(&upload, &CHUNKS).bytes).keys(&view, CHUNKS.space, usize::MAX)?;
-        let space = CHUNKS.space;
-        let chunks = chunks.into_iter().map(|bytes| Key { space, bytes }).collect();
+        let chunks = view.keys(CHUNKS.sibling(&upload).into_range());
+        let chunks = chunks.collect::<Result<_, _>>()?;
         drop(core.queue.push(Task::Discard { upload, chunks }, 0));
         discarded += 1;
     }

@@ -1,6 +1,6 @@
 //! Records: a version octet, the fields in postcard, and a CRC-32 of both (big-endian).
 //!
-//! A damaged record is a value, [`Damaged`], not a panic: lists leave it out and report it.
+//! A damaged record is a value, [`Damaged`](crate::key::Damaged), not a panic: lists leave it out and report it.
 
 pub mod access;
 pub mod acme;
@@ -27,8 +27,6 @@ pub mod webhook;
 
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
-
-use crate::key::Key;
 
 /// A type that is stored under a key.
 ///
@@ -109,6 +107,8 @@ records! {
     properties::Metadata: "metadata",
     properties::RecentMark: "mark of recent messages",
     blob::BlobRow: "blob",
+    webhook::Webhooks: "webhooks",
+    webhook::WebhookAttempt: "attempt of a webhook",
     trail::Tracked: "tracking record of a script",
     trail::TrailStep: "message history" version 2,
     api::IdempotentRequest: "idempotent request",
@@ -127,12 +127,15 @@ const USUAL_OCTETS: usize = 160;
 pub fn encode<R: Record>(record: &R) -> Result<Bytes, RecordError> {
     let mut octets = Vec::with_capacity(USUAL_OCTETS);
     octets.push(R::VERSION);
-    let encoded = postcard::to_extend(record, octets);
-    let mut octets = encoded.map_err(|_| RecordError(R::NAME, "cannot be encoded"))?;
+    let encoded = postcard::to_extend(record, octets).map(with_checksum);
+    encoded.map_err(|_| RecordError(R::NAME, "cannot be encoded"))
+}
+
+fn with_checksum(mut octets: Vec<u8>) -> Bytes {
     let checksum = crc32fast::hash(&octets);
     octets.extend_from_slice(&checksum.to_be_bytes());
     // No spare capacity: the memtable keeps this allocation, and counts only its length.
-    Ok(octets.into_boxed_slice().into())
+    octets.into_boxed_slice().into()
 }
 
 /// Decodes a record.
@@ -141,47 +144,26 @@ pub fn encode<R: Record>(record: &R) -> Result<Bytes, RecordError> {
 /// [`RecordError`] when it is damaged, or of an unknown version.
 pub fn decode<R: Record>(octets: &[u8]) -> Result<R, RecordError> {
     let error = |why| RecordError(R::NAME, why);
-    let (summed, checksum) = octets.split_last_chunk::<4>().ok_or(error("too short"))?;
-    let (&version, encoded) = summed.split_first().ok_or(error("too short"))?;
-    if crc32fast::hash(summed) != u32::from_be_bytes(*checksum) {
-        return Err(error("wrong checksum"));
-    }
-    if version != R::VERSION {
-        return Err(error("unknown version"));
-    }
-    match postcard::take_from_bytes(encoded) {
-        Ok((fields, [])) => Ok(fields),
+    match postcard::take_from_bytes(checked_fields(octets, R::VERSION).map_err(error)?) {
+        Ok((record, [])) => Ok(record),
         Ok(_) | Err(_) => Err(error("malformed fields")),
     }
+}
+
+/// The encoded fields, if checksum and version are right.
+fn checked_fields(octets: &[u8], version: u8) -> Result<&[u8], &'static str> {
+    let (summed, checksum) = octets.split_last_chunk::<4>().ok_or("too short")?;
+    let (&found, fields) = summed.split_first().ok_or("too short")?;
+    if crc32fast::hash(summed) != u32::from_be_bytes(*checksum) {
+        return Err("wrong checksum");
+    }
+    (found == version).then_some(fields).ok_or("unknown version")
 }
 
 /// The name of a record, and what is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}: {1}")]
 pub struct RecordError(pub &'static str, pub &'static str);
-
-/// A damaged record, and where it is.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("damaged record at {key}: {why}")]
-pub struct Damaged {
-    /// The key.
-    pub key: Key,
-    /// What is wrong.
-    pub why: RecordError,
-}
-
-impl Damaged {
-    /// Decodes the record at a key.
-    ///
-    /// # Errors
-    /// As [`decode`].
-    pub fn check<R: Record>(key: &Key, octets: &[u8]) -> Result<R, Self> {
-        decode(octets).map_err(|why| Self {
-            key: key.clone(),
-            why,
-        })
-    }
-}
 
 #[cfg(test)]
 mod tests {

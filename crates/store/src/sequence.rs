@@ -33,10 +33,7 @@ impl Record for Sequence {
 }
 
 pub(crate) fn key() -> Key {
-    Key {
-        space: Keyspace::Meta,
-        bytes: KEY.to_vec(),
-    }
+    Key::new(Keyspace::Meta, KEY.to_vec())
 }
 
 pub(crate) fn write(sequence: u64) -> Write {

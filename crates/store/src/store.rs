@@ -125,7 +125,7 @@ impl Store {
             Some((gauge, lock, mark)) => (Some(gauge), Some(lock), Some(mark)),
             None => (None, None, None),
         };
-        let owners = webhook::owners(&View::new(engine.snapshot(), Arc::default()));
+        let owners = webhook::owners(&engine.snapshot().into());
         let core = Arc::new(Core {
             engine,
             queue: Queue::new(&options),
@@ -220,7 +220,7 @@ impl Store {
     #[must_use]
     pub fn snapshot(&self) -> View {
         let core = &self.inner.core;
-        View::new(core.engine.snapshot(), Arc::clone(&core.damaged)).of_tenant(self.tenant)
+        View::new(core.engine.snapshot(), Arc::clone(&core.damaged), self.tenant)
     }
 
     /// A handle whose snapshots have no records of other tenants; with `None` they have all.

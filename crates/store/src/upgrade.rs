@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::Appended,
-    engine::{DiskUse, Engine, Group, StoreError, Write},
+    engine::{DiskUse, Engine, Group, Row, StoreError, Write},
     key::{
         Key, KeyPart, Keyspace, Table,
         directory::DOMAINS,
@@ -23,7 +23,6 @@ use crate::{
         spool,
         trail::STEPS,
     },
-    read::Range,
     record::{
         self, Record,
         directory::Domain,
@@ -149,46 +148,38 @@ impl Upgrade<'_> {
         table: &Table<I, R>,
         convert: impl Fn(I, O) -> R,
     ) -> Result<(), StoreError> {
-        for prefix in table.prefixes(&self.view(), None)? {
-            self.range(table, Range::prefix(&prefix), |_, rows| {
-                let rows = rows
-                    .into_iter()
-                    .map(|(key, id, old)| write(key, &convert(id, old)));
-                rows.collect()
-            })?;
-        }
-        Ok(())
+        self.convert(table, &mut table.rows(&self.view())?, |_, rows| {
+            let rows = rows.into_iter();
+            rows.map(|(key, id, old)| write(key, &convert(id, old))).collect()
+        })
     }
 
-    /// Converts the old records of a range, page by page.
-    fn range<I: KeyPart, O: Record, R>(
+    /// Converts the old records among these rows, page by page.
+    fn convert<I: KeyPart, O: Record, R>(
         &mut self,
         table: &Table<I, R>,
-        range: Range,
+        rows: &mut dyn Iterator<Item = Result<Row, StoreError>>,
         convert: impl Fn(&Self, Vec<(Key, I, O)>) -> Result<Vec<Write>, StoreError>,
     ) -> Result<(), StoreError> {
-        let (view, space) = (self.view(), table.space);
-        let mut rest = Some(range);
-        while let Some(range) = rest {
-            let rows = range.rows(&view, space, PAGE)?;
-            let last = rows.last().filter(|_| rows.len() == PAGE);
-            rest = last.map(|(key, _)| range.after(Some(key)));
-            let old = rows.into_iter().filter_map(|(bytes, octets)| {
-                let (_, id) = table.parse(&bytes)?;
-                Some((Key { space, bytes }, id, record::decode(&octets).ok()?))
+        loop {
+            let page: Vec<Row> = (&mut *rows).take(PAGE).collect::<Result<_, _>>()?;
+            let old = page.iter().filter_map(|(key, value)| {
+                let (_, id) = table.parse(key)?;
+                Some((Key::new(table.space, &**key), id, record::decode(value).ok()?))
             });
             let old: Vec<_> = old.collect();
-            if old.is_empty() {
-                continue;
-            }
             let reported = self.converted / REPORT_EVERY;
             self.converted += old.len() as u64;
-            self.engine.write(Group::new(convert(self, old)?, false))?;
+            if !old.is_empty() {
+                self.engine.write(Group::new(convert(self, old)?, false))?;
+            }
             if self.converted / REPORT_EVERY > reported {
                 tracing::info!(target: "angarium::store", records = self.converted, "converting the store");
             }
+            if page.len() < PAGE {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     fn messages(&mut self) -> Result<(), StoreError> {
@@ -208,8 +199,9 @@ impl Upgrade<'_> {
             places.insert(MailboxKey::new(tenant, rest.owner, id));
         }
         for place in places {
-            let range = Range::prefix(&place.all(&MESSAGES));
-            self.range(&MESSAGES, range, |upgrade, rows| upgrade.in_mailbox(&place, rows))?;
+            let view = self.view();
+            let rows = &mut view.rows(place.all(&MESSAGES));
+            self.convert(&MESSAGES, rows, |upgrade, rows| upgrade.in_mailbox(&place, rows))?;
         }
         Ok(())
     }
@@ -276,18 +268,11 @@ impl Upgrade<'_> {
     /// Deletes the records by which repeated deliveries were recognised; the history of the messages does that now.
     fn delete_appended(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for prefix in OLD_APPENDED.prefixes(&view, None)? {
-            let mut rest = Some(Range::prefix(&prefix));
-            while let Some(range) = rest {
-                let keys = range.keys(&view, OLD_APPENDED.space, PAGE)?;
-                rest = keys
-                    .last()
-                    .filter(|_| keys.len() == PAGE)
-                    .map(|key| range.after(Some(key)));
-                let space = OLD_APPENDED.space;
-                let deleted = keys.into_iter().map(|bytes| (Key { space, bytes }, None));
-                self.engine.write(Group::new(deleted.collect(), false))?;
-            }
+        let mut keys = OLD_APPENDED.keys(&view)?.peekable();
+        while keys.peek().is_some() {
+            let page = keys.by_ref().take(PAGE).map(|key| Ok((key?, None)));
+            let deletions = page.collect::<Result<_, StoreError>>()?;
+            self.engine.write(Group::new(deletions, false))?;
         }
         Ok(())
     }

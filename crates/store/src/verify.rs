@@ -16,33 +16,19 @@ use crate::{
     blob::{BlobError, BlobRef, chunk},
     engine::StoreError,
     key::{
-        Key, KeyPart, Keyspace, PREFIX_OCTETS, Table,
-        access::{CREDENTIALS, ROLES, SECOND_FACTORS},
-        acme::{ACME_ACCOUNTS, ACME_CERTIFICATES, ACME_CHALLENGES},
-        after_prefix,
-        api::IDEMPOTENT_REQUESTS,
+        Damaged, Key, KeyPart, KeyRange, Keyspace, PREFIX_OCTETS, Table, TableId, after_prefix, all_tables,
         blob::{self, BLOBS, CHUNKS, UPLOADS},
-        directory::{
-            self, ACCOUNTS, ADDRESSES, BANS, DECOY_KEYS, DOMAIN_NAMES, DOMAINS, MAINTENANCE_JOBS,
-            TENANT_NAMES, TENANTS,
-        },
-        dmarc::{DMARC_COUNTS, DMARC_REPORTS},
-        filter::{TRAINING_EVENTS, TRAININGS},
-        inbound::{GREYLIST, INBOUND_POLICIES},
+        directory::{self, ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
         mailbox::{
             self, ACCOUNT_METADATA, ACCOUNT_STATES, ACLS, BLOB_TOMBSTONES, CHANGED, KEYWORDS,
             MAILBOX_METADATA, MAILBOXES, MailboxKey, NAMES, RECENT_MARKS, SHARED, STATES, SUBSCRIPTIONS,
             SUMMARIES, TENANT_STATES, TOMBSTONES, VANISHED,
         },
-        once::RESULTS,
-        outbound::{REFRESH_TOKENS, SITE_LIMITS, SOURCE_ADDRESSES, STS_POLICIES, SUPPRESSIONS, TLS_COUNTS},
         script::{self, MAIL_RULES, SCRIPT_LISTS, SCRIPTS},
-        spool::{self, DUE, DueKey, PAUSES, RECIPIENTS},
-        tenant::{BRANDINGS, DAYS, ERASURES, NOTICES, PENDING_DOMAINS, STORAGE_FULL, TERMS},
-        trail::{AUDIT, STEPS, TENANT_AUDIT, TRACKED},
-        webhook::{WEBHOOK_ATTEMPTS, WEBHOOKS},
+        spool::{self, DUE, DueKey, RECIPIENTS},
+        trail::AUDIT,
     },
-    read::{Range, undamaged},
+    read::undamaged,
     record::{
         Record,
         blob::BlobRow,
@@ -58,8 +44,8 @@ use crate::{
 pub const UNREADABLE: &str =
     "restore a backup, or stop the server and copy what can be read into a new store with `angarium salvage`";
 
-/// Rows read at once.
-const PAGE: usize = 1024;
+/// After so many records the caller can pause or stop a check.
+const PAGE: u64 = 1024;
 
 /// A problem of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +89,7 @@ pub fn verify(view: &View, mut found: impl FnMut(Finding)) -> Result<Summary, St
     Ok(summary)
 }
 
-/// Checks all records. `watch` is called after each page and may stop the check; then this returns `None`.
+/// Checks all records. `watch` is called at intervals and may stop the check; then this returns `None`.
 pub fn verify_records(
     view: &View,
     found: &mut dyn FnMut(Finding),
@@ -137,13 +123,16 @@ impl From<StoreError> for Stop {
     }
 }
 
+/// Checks a key and its value.
+type RowCheck<'f, C> = dyn Fn(&mut C, &Key, &[u8]) -> Result<Result<(), Damaged>, Stop> + 'f;
+
 struct StoreCheck<'c> {
     view: &'c View,
     found: &'c mut dyn FnMut(Finding),
     watch: &'c mut dyn FnMut(&Summary) -> ControlFlow<()>,
     summary: Summary,
     /// The tables that were checked.
-    tables: BTreeSet<(Keyspace, u8)>,
+    tables: BTreeSet<TableId>,
     sums: BTreeMap<&'static str, u128>,
     /// The mailbox of the last message or expunged message.
     mailbox: Option<Owner>,
@@ -165,42 +154,28 @@ struct Owner {
 
 impl StoreCheck<'_> {
     fn run(&mut self) -> Result<(), Stop> {
-        self.tenants()?;
         self.directory()?;
         self.spool()?;
         self.mailboxes()?;
         self.properties()?;
         self.messages()?;
         self.blobs()?;
-        self.each(&TRACKED, |_, _, _, _, _| Ok(()))?;
-        self.each(&TRAININGS, |_, _, _, _, _| Ok(()))?;
-        self.each(&TRAINING_EVENTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&STEPS, |_, _, _, _, _| Ok(()))?;
-        self.each(&RESULTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&IDEMPOTENT_REQUESTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&GREYLIST, |_, _, _, _, _| Ok(()))?;
-        self.each(&TENANT_AUDIT, |_, _, _, _, _| Ok(()))?;
         self.each(&AUDIT, |check, key, _, id, entry| {
             check.expect(key, entry.id == id.0, "the entry has another id");
             Ok(())
         })?;
+        // The records of the other tables depend on nothing.
+        for table in all_tables() {
+            if !self.tables.contains(&**table) {
+                self.each_row(table, &|_, key, value| Ok(table.check(&key.bytes, value)))?;
+            }
+        }
         for (what, sum) in std::mem::take(&mut self.sums) {
             if sum != 0 {
                 self.report(None, format!("{what} do not match the other records"), false);
             }
         }
         self.unknown_records()
-    }
-
-    fn tenants(&mut self) -> Result<(), Stop> {
-        self.each(&TERMS, |_, _, _, _, _| Ok(()))?;
-        self.each(&DAYS, |_, _, _, _, _| Ok(()))?;
-        self.each(&NOTICES, |_, _, _, _, _| Ok(()))?;
-        self.each(&STORAGE_FULL, |_, _, _, _, _| Ok(()))?;
-        self.each(&INBOUND_POLICIES, |_, _, _, _, _| Ok(()))?;
-        self.each(&ERASURES, |_, _, _, _, _| Ok(()))?;
-        self.each(&PENDING_DOMAINS, |_, _, _, _, _| Ok(()))?;
-        self.each(&BRANDINGS, |_, _, _, _, _| Ok(()))
     }
 
     fn directory(&mut self) -> Result<(), Stop> {
@@ -248,13 +223,7 @@ impl StoreCheck<'_> {
                 check.add("addresses of accounts", key, &(id, &row.address), -1);
             }
             Ok(())
-        })?;
-        self.each(&DECOY_KEYS, |_, _, _, (), _| Ok(()))?;
-        self.each(&CREDENTIALS, |_, _, _, _, _| Ok(()))?;
-        self.each(&ROLES, |_, _, _, _, _| Ok(()))?;
-        self.each(&SECOND_FACTORS, |_, _, _, _, _| Ok(()))?;
-        self.each(&BANS, |_, _, _, _, _| Ok(()))?;
-        self.each(&MAINTENANCE_JOBS, |_, _, _, (), _| Ok(()))
+        })
     }
 
     fn spool(&mut self) -> Result<(), Stop> {
@@ -292,21 +261,7 @@ impl StoreCheck<'_> {
         self.each(&DUE, |check, key, _, _, _| {
             check.add("entries of the due index", key, &(), -1);
             Ok(())
-        })?;
-        self.each(&PAUSES, |_, _, _, _, _| Ok(()))?;
-        self.each(&WEBHOOKS, |_, _, _, _, _| Ok(()))?;
-        self.each(&WEBHOOK_ATTEMPTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&SOURCE_ADDRESSES, |_, _, _, _, _| Ok(()))?;
-        self.each(&SUPPRESSIONS, |_, _, _, _, _| Ok(()))?;
-        self.each(&SITE_LIMITS, |_, _, _, _, _| Ok(()))?;
-        self.each(&ACME_ACCOUNTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&ACME_CERTIFICATES, |_, _, _, _, _| Ok(()))?;
-        self.each(&ACME_CHALLENGES, |_, _, _, _, _| Ok(()))?;
-        self.each(&DMARC_COUNTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&DMARC_REPORTS, |_, _, _, _, _| Ok(()))?;
-        self.each(&STS_POLICIES, |_, _, _, _, _| Ok(()))?;
-        self.each(&REFRESH_TOKENS, |_, _, _, _, _| Ok(()))?;
-        self.each(&TLS_COUNTS, |_, _, _, _, _| Ok(()))
+        })
     }
 
     fn mailboxes(&mut self) -> Result<(), Stop> {
@@ -427,8 +382,8 @@ impl StoreCheck<'_> {
     }
 
     /// Checks that the id of a record has a record in another table.
-    fn belongs<I, R>(&mut self, key: &Key, owners: &Table<I, R>) -> Result<(), Stop> {
-        let exists = self.view.has(&sibling(key, owners))?;
+    fn belongs(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
+        let exists = self.view.has(&owners.sibling(key))?;
         self.expect(key, exists, "its account or mailbox does not exist");
         Ok(())
     }
@@ -517,7 +472,7 @@ impl StoreCheck<'_> {
 
     /// The mailbox of a record whose key begins with one.
     fn owner(&mut self, tenant: TenantId, key: &Key) -> Result<Option<Owner>, Stop> {
-        let state_key = sibling(key, &STATES);
+        let state_key = STATES.sibling(key);
         let Some((_, id)) = STATES.parse(&state_key.bytes) else {
             return Ok(None);
         };
@@ -538,7 +493,7 @@ impl StoreCheck<'_> {
             self.mailbox = None;
             return Ok(None);
         };
-        let keywords: Option<Keywords> = undamaged(self.view, &sibling(key, &KEYWORDS))?;
+        let keywords: Option<Keywords> = undamaged(self.view, &KEYWORDS.sibling(key))?;
         let counters: Option<AccountState> = undamaged(self.view, &mailbox::account_state(tenant, account))?;
         self.mailbox = Some(Owner {
             key: MailboxKey::new(tenant, account, id),
@@ -562,22 +517,17 @@ impl StoreCheck<'_> {
             Ok(())
         })?;
         // Blobs that are being written.
-        self.tables.insert((UPLOADS.space, UPLOADS.kind));
+        self.tables.insert(*UPLOADS);
         for key in UPLOADS.keys(self.view)? {
-            self.summary.records += 1;
-            let chunks = Range::prefix(&sibling(&key?, &CHUNKS).bytes);
-            for bytes in chunks.keys(self.view, CHUNKS.space, usize::MAX)? {
-                let space = CHUNKS.space;
-                self.add("chunks", &Key { space, bytes }, &(), 1);
+            self.count_record()?;
+            for chunk in self.view.keys(CHUNKS.sibling(&key?).into_range()) {
+                self.add("chunks", &chunk?, &(), 1);
             }
         }
-        self.tables.insert((CHUNKS.space, CHUNKS.kind));
-        for (number, key) in CHUNKS.keys(self.view)?.enumerate() {
-            self.summary.records += 1;
+        self.tables.insert(*CHUNKS);
+        for key in CHUNKS.keys(self.view)? {
+            self.count_record()?;
             self.add("chunks", &key?, &(), -1);
-            if number.is_multiple_of(PAGE) {
-                self.pause()?;
-            }
         }
         Ok(())
     }
@@ -594,19 +544,13 @@ impl StoreCheck<'_> {
     }
 
     fn unknown_records(&mut self) -> Result<(), Stop> {
-        let spaces = Keyspace::ALL.into_iter().filter(|space| *space != Keyspace::Meta);
-        for space in spaces {
+        for space in Keyspace::with_tables() {
             let mut from = Some(Vec::new());
-            while let Some(start) = from {
-                let next = Range::prefix(&[]).starting(start).keys(self.view, space, 1)?;
-                let Some(bytes) = next.into_iter().next() else {
-                    break;
-                };
-                let prefix = bytes.get(..PREFIX_OCTETS).unwrap_or(&bytes);
-                from = after_prefix(prefix);
-                let kind = bytes.get(PREFIX_OCTETS - 1);
-                if !kind.is_some_and(|kind| self.tables.contains(&(space, *kind))) {
-                    let key = Key { space, bytes };
+            while let Some(start) = from
+                && let Some(key) = self.view.first_key(KeyRange::all(space).starting(start))?
+            {
+                from = after_prefix(key.bytes.get(..PREFIX_OCTETS).unwrap_or(&key.bytes));
+                if !TableId::of(&key).is_some_and(|table| self.tables.contains(&table)) {
                     self.report(Some(&key), "a record of an unknown kind".to_owned(), true);
                 }
             }
@@ -620,24 +564,28 @@ impl StoreCheck<'_> {
         table: &Table<I, R>,
         check: impl Fn(&mut Self, &Key, TenantId, I, R) -> Result<(), Stop>,
     ) -> Result<(), Stop> {
-        self.tables.insert((table.space, table.kind));
-        for prefix in table.prefixes(self.view, None)? {
-            let mut rest = Some(Range::prefix(&prefix));
-            while let Some(range) = rest {
-                let rows = range.rows(self.view, table.space, PAGE)?;
-                let last = rows.last().filter(|_| rows.len() == PAGE);
-                rest = last.map(|(key, _)| range.after(Some(key)));
-                self.summary.records += rows.len() as u64;
-                for (bytes, octets) in rows {
-                    let space = table.space;
-                    let key = Key { space, bytes };
-                    match table.decode(&key, &octets) {
-                        Ok((tenant, id, record)) => check(self, &key, tenant, id, record)?,
-                        Err(damaged) => self.report(Some(&key), damaged.why.to_string(), true),
-                    }
-                }
-                self.pause()?;
+        self.each_row(table, &|this, key, value| match table.decode(&key.bytes, value) {
+            Ok((tenant, id, record)) => check(this, key, tenant, id, record).map(Ok),
+            Err(damaged) => Ok(Err(damaged)),
+        })
+    }
+
+    fn each_row(&mut self, table: &TableId, check: &RowCheck<'_, Self>) -> Result<(), Stop> {
+        self.tables.insert(*table);
+        for row in table.rows(self.view)? {
+            let (key, value) = row?;
+            if let Err(damaged) = check(self, &Key::new(table.space, &*key), &value)? {
+                self.report(Some(&damaged.key), damaged.why.to_string(), true);
             }
+            self.count_record()?;
+        }
+        self.pause()
+    }
+
+    fn count_record(&mut self) -> Result<(), Stop> {
+        self.summary.records += 1;
+        if self.summary.records.is_multiple_of(PAGE) {
+            self.pause()?;
         }
         Ok(())
     }
@@ -685,19 +633,6 @@ impl StoreCheck<'_> {
 const REFERENCES: &str = "references to message data";
 const DELETED: &str = "numbers of messages with \\Deleted";
 
-/// The beginning of the keys with the same partition and id in another table of the keyspace.
-pub(crate) fn sibling<I, R>(key: &Key, table: &Table<I, R>) -> Key {
-    let end = PREFIX_OCTETS + message::id::ID_LENGTH;
-    let mut bytes = key.bytes.get(..end).unwrap_or(&key.bytes).to_vec();
-    if let Some(kind) = bytes.get_mut(PREFIX_OCTETS - 1) {
-        *kind = table.kind;
-    }
-    Key {
-        space: table.space,
-        bytes,
-    }
-}
-
 /// A part of a check of message data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MessageStep {
@@ -719,11 +654,7 @@ pub fn verify_messages(
 ) -> Result<MessageStep, StoreError> {
     let mut step = MessageStep::default();
     for prefix in BLOBS.prefixes(view, None)? {
-        if after.is_some_and(|after| after > &prefix[..] && !after.starts_with(&prefix)) {
-            continue;
-        }
-        let after = after.filter(|after| after.starts_with(&prefix));
-        for row in BLOBS.records(view, Range::prefix(&prefix).after(after)) {
+        for row in BLOBS.records(view, KeyRange::prefix(BLOBS.space, prefix).after(after)) {
             let (id, row) = row?;
             let tenant = crate::key::tenant_of(&prefix).unwrap_or_default();
             let key = blob::blob(tenant, id);

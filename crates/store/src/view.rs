@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    ops::{Bound, Deref},
+    iter,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -13,12 +13,13 @@ use bytes::Bytes;
 use message::id::TenantId;
 
 use crate::{
-    engine::{Rows, Snapshot, StoreError},
-    key::{Key, Keyspace, SYSTEM_TENANT, after_prefix, tenant_of},
-    record::Damaged,
+    engine::{Row, Scan, Snapshot, StoreError},
+    key::{Damaged, Key, KeyRange, SYSTEM_TENANT, tenant_of},
 };
 
 /// What was committed at one moment. Drop it soon: the engine keeps deleted data for it.
+///
+/// The view of a tenant has no keys of other tenants. It shows those of the system tenant to reads that ask for nothing else.
 pub struct View {
     snapshot: Box<dyn Snapshot>,
     damaged: Arc<DamagedRecords>,
@@ -26,24 +27,64 @@ pub struct View {
 }
 
 impl View {
-    pub(crate) fn new(snapshot: Box<dyn Snapshot>, damaged: Arc<DamagedRecords>) -> Self {
+    pub(crate) fn new(
+        snapshot: Box<dyn Snapshot>,
+        damaged: Arc<DamagedRecords>,
+        tenant: Option<TenantId>,
+    ) -> Self {
         Self {
             snapshot,
             damaged,
-            tenant: None,
+            tenant,
         }
     }
 
-    pub(crate) fn of_tenant(self, tenant: Option<TenantId>) -> Self {
-        let snapshot = match tenant {
-            Some(tenant) => Box::new(TenantSnapshot::new(self.snapshot, tenant)),
-            None => self.snapshot,
-        };
-        Self {
-            snapshot,
-            tenant,
-            ..self
+    /// The value of a key.
+    pub fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        if !self.shows(key) {
+            return Ok(None);
         }
+        self.snapshot.get(key)
+    }
+
+    /// Whether a key exists; a large value is not read for this.
+    pub fn has(&self, key: &Key) -> Result<bool, StoreError> {
+        Ok(self.shows(key) && self.snapshot.has(key)?)
+    }
+
+    /// The keys in a range with their values.
+    pub fn rows(&self, range: KeyRange) -> Scan<'_, Row> {
+        match self.visible(range) {
+            Some(range) => self.snapshot.rows(&range),
+            None => Box::new(iter::empty()),
+        }
+    }
+
+    /// The keys in a range; large values are not read for this.
+    pub fn keys(&self, range: KeyRange) -> Scan<'_, Key> {
+        let Some(range) = self.visible(range) else {
+            return Box::new(iter::empty());
+        };
+        let keys = self.snapshot.keys(&range);
+        Box::new(keys.map(move |bytes| Ok(Key::new(range.space, &*bytes?))))
+    }
+
+    pub(crate) fn first_key(&self, range: KeyRange) -> Result<Option<Key>, StoreError> {
+        self.keys(range).next().transpose()
+    }
+
+    fn shows(&self, key: &Key) -> bool {
+        self.tenant.is_none() || [self.tenant, Some(SYSTEM_TENANT)].contains(&tenant_of(&key.bytes))
+    }
+
+    /// The part of a range that may be read, if there is one.
+    fn visible(&self, mut range: KeyRange) -> Option<KeyRange> {
+        // The keys of the system tenant come before all others.
+        let is_of_system = range.end().and_then(tenant_of) == Some(SYSTEM_TENANT);
+        if let Some(tenant) = self.tenant.filter(|_| !is_of_system) {
+            range = range.within(&tenant.get().to_be_bytes());
+        }
+        (!range.is_empty()).then_some(range)
     }
 
     /// The tenant to which it is limited.
@@ -60,108 +101,7 @@ impl View {
 
 impl From<Box<dyn Snapshot>> for View {
     fn from(snapshot: Box<dyn Snapshot>) -> Self {
-        Self::new(snapshot, Arc::default())
-    }
-}
-
-impl Deref for View {
-    type Target = dyn Snapshot;
-
-    fn deref(&self) -> &Self::Target {
-        &*self.snapshot
-    }
-}
-
-impl std::fmt::Debug for View {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("View")
-    }
-}
-
-/// A snapshot without the keys of other tenants. Those of the system tenant are there for reads that ask for nothing else.
-struct TenantSnapshot {
-    all: Box<dyn Snapshot>,
-    prefix: [u8; 4],
-    end: Option<Vec<u8>>,
-}
-
-impl TenantSnapshot {
-    fn new(all: Box<dyn Snapshot>, tenant: TenantId) -> Self {
-        let prefix = tenant.get().to_be_bytes();
-        let end = after_prefix(&prefix);
-        Self { all, prefix, end }
-    }
-
-    fn shows(&self, key: &Key) -> bool {
-        key.bytes.starts_with(&self.prefix) || tenant_of(&key.bytes) == Some(SYSTEM_TENANT)
-    }
-
-    /// The part of a range that may be read, if there is one.
-    fn clamp<'k>(&'k self, from: Bound<&'k [u8]>, to: Bound<&'k [u8]>) -> Option<[Bound<&'k [u8]>; 2]> {
-        let [first, last] = [from, to].map(|bound| match bound {
-            Bound::Included(key) | Bound::Excluded(key) => Some(key),
-            Bound::Unbounded => None,
-        });
-        if last.and_then(tenant_of) == Some(SYSTEM_TENANT) {
-            return Some([from, to]);
-        }
-        let prefix = self.prefix.as_slice();
-        let from = match first {
-            Some(key) if key.starts_with(prefix) => from,
-            Some(key) if key > prefix => return None,
-            _ => Bound::Included(prefix),
-        };
-        let to = match last {
-            Some(key) if key <= prefix => return None,
-            Some(key) if key.starts_with(prefix) => to,
-            _ => self.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded),
-        };
-        Some([from, to])
-    }
-}
-
-impl Snapshot for TenantSnapshot {
-    fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        if self.shows(key) {
-            self.all.get(key)
-        } else {
-            Ok(None)
-        }
-    }
-
-    fn scan(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError> {
-        let range = self.clamp(from, to);
-        range.map_or(Ok(Vec::new()), |[from, to]| self.all.scan(space, from, to, limit))
-    }
-
-    fn scan_back(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError> {
-        let range = self.clamp(from, to);
-        range.map_or(Ok(Vec::new()), |[from, to]| {
-            self.all.scan_back(space, from, to, limit)
-        })
-    }
-
-    fn keys(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Vec<u8>>, StoreError> {
-        let range = self.clamp(from, to);
-        range.map_or(Ok(Vec::new()), |[from, to]| self.all.keys(space, from, to, limit))
+        Self::new(snapshot, Arc::default(), None)
     }
 }
 

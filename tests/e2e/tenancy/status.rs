@@ -1,13 +1,13 @@
 //! Restricted, suspended, deleted and erased tenants.
 
-use std::{collections::BTreeSet, fs, ops::Bound};
+use std::{collections::BTreeSet, fs};
 
 use message::id::TenantId;
 use runtime::admin::AdminContext;
 use serde_json::json;
 use store::{
     command::{Command, Erase},
-    key::Keyspace,
+    key::{KeyRange, Keyspace},
     read::{directory::find_tenant, tenant::next_erasure},
     store::Store,
     verify::verify,
@@ -100,13 +100,8 @@ async fn suspension_and_deletion_end_all_sessions_and_can_be_undone() -> Result<
 fn keyspaces(store: &Store, tenant: TenantId) -> Result<BTreeSet<&'static str>> {
     let mut found = BTreeSet::new();
     for space in Keyspace::ALL {
-        let keys = store
-            .snapshot()
-            .keys(space, Bound::Unbounded, Bound::Unbounded, usize::MAX)?;
-        if keys
-            .iter()
-            .any(|key| key.starts_with(&tenant.get().to_be_bytes()))
-        {
+        let range = KeyRange::prefix(space, tenant.get().to_be_bytes());
+        if store.snapshot().keys(range).next().transpose()?.is_some() {
             found.insert(space.name());
         }
     }

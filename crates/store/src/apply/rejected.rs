@@ -2,7 +2,7 @@
 
 use message::time::Timestamp;
 
-use crate::record::{Damaged, RecordError};
+use crate::{key::Damaged, record::RecordError};
 
 /// Why a command is rejected. It changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -13,7 +13,7 @@ use super::{rejected::Noun, *};
 use crate::{
     blob::{BlobRef, SealedBlob},
     command::*,
-    key::{self, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
+    key::{self, KeyRange, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
     record::{
         self,
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Suspension},

@@ -12,9 +12,8 @@ use super::{
 use crate::{
     disk,
     engine::StoreError,
-    key::{Key, Keyspace, blob::CHUNKS, directory::MAINTENANCE_JOBS},
+    key::{Key, KeyRange, Keyspace, blob::CHUNKS, directory::MAINTENANCE_JOBS},
     open::FORMAT,
-    read::Range,
     record, sequence,
     view::View,
 };
@@ -28,8 +27,6 @@ pub struct Taken {
     pub progress: Progress,
 }
 
-/// Keys read at once.
-const PAGE: usize = 4096;
 /// A segment has this many records on average.
 const RECORDS: u32 = 4096;
 /// A segment has this many chunks of messages on average.
@@ -68,7 +65,7 @@ pub fn take(
         octets: 0,
     };
     // The sequence is in the manifest.
-    for space in Keyspace::ALL.into_iter().filter(|space| *space != Keyspace::Meta) {
+    for space in Keyspace::with_tables() {
         backup.keyspace(space)?;
     }
     backup.end_segment()?;
@@ -98,15 +95,8 @@ struct Backup<'b, W> {
 
 impl<W: FnMut(&Progress) -> ControlFlow<()>> Backup<'_, W> {
     fn keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
-        let mut rest = Some(Range::prefix(&[]));
-        while let Some(range) = rest {
-            let keys = range.keys(self.view, space, PAGE)?;
-            let last = keys.last().filter(|_| keys.len() == PAGE);
-            rest = last.map(|key| range.after(Some(key)));
-            for bytes in keys {
-                self.record(Key { space, bytes })?;
-            }
-            self.ask()?;
+        for key in self.view.keys(KeyRange::all(space)) {
+            self.record(key?)?;
         }
         Ok(())
     }

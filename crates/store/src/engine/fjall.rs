@@ -8,12 +8,7 @@ pub(crate) mod journal;
 mod relocate;
 mod room;
 
-use std::{
-    ops::{Bound, ControlFlow},
-    path::Path,
-    sync::Arc,
-    time::Duration,
-};
+use std::{ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use fjall::{
@@ -23,10 +18,10 @@ use fjall::{
 };
 
 use self::{relocate::Relocation, room::Room};
-use super::{Compactions, DiskUse, Engine, Group, Rows, Snapshot, SpaceUse, StoreError};
+use super::{Compactions, DiskUse, Engine, Group, Row, Scan, Snapshot, SpaceUse, StoreError};
 use crate::{
     disk,
-    key::{Key, Keyspace},
+    key::{Key, KeyRange, Keyspace},
 };
 
 /// With more threads, fjall 3.1.13 uses a whole core as long as one of them compacts:
@@ -204,10 +199,7 @@ impl Engine for FjallEngine {
             self.flush_keyspace(space)?;
         }
         // fjall deletes files when a memtable is sealed that is not empty.
-        let unused = Key {
-            space: Keyspace::Meta,
-            bytes: b"unused".to_vec(),
-        };
+        let unused = Key::new(Keyspace::Meta, b"unused".to_vec());
         self.write(Group::new(vec![(unused, None)], false))?;
         self.flush_keyspace(Keyspace::Meta)
     }
@@ -255,72 +247,30 @@ impl Snapshot for FjallSnapshot {
         Ok(value.map(Bytes::from))
     }
 
-    fn visit(
-        &self,
-        space: Keyspace,
-        first: &[u8],
-        last: &[u8],
-        each: &mut dyn FnMut(&[u8], &[u8]),
-    ) -> Result<(), StoreError> {
-        for record in self.snapshot.range(self.keyspaces.of(space), first..=last) {
-            let (key, value) = record.into_inner().map_err(unreadable)?;
-            each(&key, &value);
-        }
-        Ok(())
-    }
-
     fn has(&self, key: &Key) -> Result<bool, StoreError> {
         self.snapshot
             .contains_key(self.keyspaces.of(key.space), &key.bytes)
             .map_err(unreadable)
     }
 
-    fn keys(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Vec<Vec<u8>>, StoreError> {
-        let range = self
-            .snapshot
-            .range::<&[u8], _>(self.keyspaces.of(space), (from, to));
-        range
-            .take(limit)
-            .map(|record| record.key().map(|key| key.to_vec()).map_err(unreadable))
-            .collect()
+    fn rows(&self, range: &KeyRange) -> Scan<'_, Row> {
+        Box::new(self.range(range).map(|row| {
+            let (key, value) = row.into_inner().map_err(unreadable)?;
+            Ok((key.into(), value.into()))
+        }))
     }
 
-    fn scan(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError> {
-        let range = self
-            .snapshot
-            .range::<&[u8], _>(self.keyspaces.of(space), (from, to));
-        range.take(limit).map(row).collect()
-    }
-
-    fn scan_back(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError> {
-        let range = self
-            .snapshot
-            .range::<&[u8], _>(self.keyspaces.of(space), (from, to));
-        range.rev().take(limit).map(row).collect()
+    fn keys(&self, range: &KeyRange) -> Scan<'_, Bytes> {
+        let rows = self.range(range);
+        Box::new(rows.map(|row| row.key().map(Bytes::from).map_err(unreadable)))
     }
 }
 
-fn row(record: fjall::Guard) -> Result<(Vec<u8>, Bytes), StoreError> {
-    let (key, value) = record.into_inner().map_err(unreadable)?;
-    Ok((key.to_vec(), Bytes::from(value)))
+impl FjallSnapshot {
+    fn range(&self, range: &KeyRange) -> fjall::Iter {
+        let keyspace = self.keyspaces.of(range.space);
+        self.snapshot.range::<&[u8], _>(keyspace, range.bounds())
+    }
 }
 
 fn no_room(space: Keyspace, needed: u64, room: u64) -> StoreError {
@@ -330,45 +280,20 @@ fn no_room(space: Keyspace, needed: u64, room: u64) -> StoreError {
     ))
 }
 
-/// Handles of all keyspaces.
+/// Handles of all keyspaces, in the order of [`Keyspace::ALL`].
 #[derive(Clone)]
-struct Keyspaces {
-    meta: fjall::Keyspace,
-    directory: fjall::Keyspace,
-    spool: fjall::Keyspace,
-    mailbox: fjall::Keyspace,
-    blob: fjall::Keyspace,
-    trail: fjall::Keyspace,
-    once: fjall::Keyspace,
-    summary: fjall::Keyspace,
-}
+struct Keyspaces(Arc<[fjall::Keyspace]>);
 
 impl Keyspaces {
     fn open(database: &Database) -> Result<Self, fjall::Error> {
         let open = |space: Keyspace| database.keyspace(space.name(), || options(space));
-        Ok(Self {
-            meta: open(Keyspace::Meta)?,
-            directory: open(Keyspace::Directory)?,
-            spool: open(Keyspace::Spool)?,
-            mailbox: open(Keyspace::Mailbox)?,
-            blob: open(Keyspace::Blob)?,
-            trail: open(Keyspace::Trail)?,
-            once: open(Keyspace::Once)?,
-            summary: open(Keyspace::Summary)?,
-        })
+        let handles = Keyspace::ALL.into_iter().map(open);
+        handles.collect::<Result<_, _>>().map(Self)
     }
 
-    const fn of(&self, space: Keyspace) -> &fjall::Keyspace {
-        match space {
-            Keyspace::Meta => &self.meta,
-            Keyspace::Directory => &self.directory,
-            Keyspace::Spool => &self.spool,
-            Keyspace::Mailbox => &self.mailbox,
-            Keyspace::Blob => &self.blob,
-            Keyspace::Trail => &self.trail,
-            Keyspace::Once => &self.once,
-            Keyspace::Summary => &self.summary,
-        }
+    #[expect(clippy::indexing_slicing, reason = "there is one for each variant")]
+    fn of(&self, space: Keyspace) -> &fjall::Keyspace {
+        &self.0[space as usize]
     }
 
     /// The octets that a compaction may write besides the tables of a keyspace.

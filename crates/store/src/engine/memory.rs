@@ -2,14 +2,13 @@
 
 use std::{
     collections::BTreeMap,
-    ops::Bound,
     sync::{Arc, PoisonError, RwLock},
 };
 
 use bytes::Bytes;
 
-use super::{Engine, Group, Rows, Snapshot, StoreError};
-use crate::key::{Key, Keyspace};
+use super::{Engine, Group, Row, Scan, Snapshot, StoreError};
+use crate::key::{Key, KeyRange, Keyspace};
 
 /// Ordered maps in memory, for tests.
 #[derive(Debug, Default)]
@@ -20,7 +19,7 @@ pub struct MemoryEngine {
 /// Keyspaces are copied only if they change while a snapshot exists.
 #[derive(Clone, Debug, Default)]
 struct MemorySnapshot {
-    spaces: BTreeMap<Keyspace, Arc<BTreeMap<Vec<u8>, Bytes>>>,
+    spaces: BTreeMap<Keyspace, Arc<BTreeMap<Bytes, Bytes>>>,
 }
 
 impl Engine for MemoryEngine {
@@ -36,8 +35,8 @@ impl Engine for MemoryEngine {
         for (key, value) in group.writes {
             let space = Arc::make_mut(snapshot.spaces.entry(key.space).or_default());
             match value {
-                Some(value) => space.insert(key.bytes, value),
-                None => space.remove(&key.bytes),
+                Some(value) => space.insert(key.bytes.into(), value),
+                None => space.remove(key.bytes.as_slice()),
             };
         }
         Ok(())
@@ -51,31 +50,14 @@ impl Engine for MemoryEngine {
 impl Snapshot for MemorySnapshot {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         let space = self.spaces.get(&key.space);
-        Ok(space.and_then(|space| space.get(&key.bytes)).cloned())
+        Ok(space.and_then(|space| space.get(key.bytes.as_slice())).cloned())
     }
 
-    fn scan(
-        &self,
-        space: Keyspace,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        limit: usize,
-    ) -> Result<Rows, StoreError> {
-        let Some(space) = self.spaces.get(&space).filter(|_| !is_empty(from, to)) else {
-            return Ok(Vec::new());
-        };
-        let range = space.range::<[u8], _>((from, to)).take(limit);
-        Ok(range.map(|(key, value)| (key.clone(), value.clone())).collect())
-    }
-}
-
-/// Whether no key can be between the bounds: the standard map panics on such a range.
-fn is_empty(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-    match (from, to) {
-        (Bound::Included(from), Bound::Included(to)) => from > to,
-        (Bound::Included(from) | Bound::Excluded(from), Bound::Included(to) | Bound::Excluded(to)) => {
-            from >= to
-        }
-        _ => false,
+    fn rows(&self, range: &KeyRange) -> Scan<'_, Row> {
+        let space = self.spaces.get(&range.space);
+        let rows = space
+            .map(|space| space.range::<[u8], _>(range.bounds()))
+            .unwrap_or_default();
+        Box::new(rows.map(|(key, value)| Ok((key.clone(), value.clone()))))
     }
 }

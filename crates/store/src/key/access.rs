@@ -1,14 +1,16 @@
 //! Keys of roles, tokens, sessions and second factors.
 
-use super::{Key, Keyspace, Table};
+use super::{Key, Table, tables};
 use crate::record::access::{Grant, SecondFactor, StoredCredential};
 
-/// Tokens and sessions, by id. Those of operators without an account belong to [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
-pub const CREDENTIALS: Table<String, StoredCredential> = Table::new(Keyspace::Directory, b'C');
-/// The roles of administrators, by the id of the account.
-pub const ROLES: Table<String, Grant> = Table::new(Keyspace::Directory, b'R');
-/// Second factors, by the id of the account.
-pub const SECOND_FACTORS: Table<String, SecondFactor> = Table::new(Keyspace::Directory, b'S');
+tables! {
+    /// Tokens and sessions, by id. Those of operators without an account belong to [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    CREDENTIALS: Table<String, StoredCredential> = (Directory, b'C');
+    /// The roles of administrators, by the id of the account.
+    ROLES: Table<String, Grant> = (Directory, b'R');
+    /// Second factors, by the id of the account.
+    SECOND_FACTORS: Table<String, SecondFactor> = (Directory, b'S');
+}
 
 /// Whether a key belongs to one of these tables.
 pub(crate) fn is_of_access(key: &Key) -> bool {

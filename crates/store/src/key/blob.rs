@@ -2,11 +2,14 @@
 
 use message::id::{BlobId, TenantId};
 
-use super::{Key, Keyspace, Partition, Table};
+use super::{Key, Keyspace, Partition, Table, tables};
 use crate::record::blob::BlobRow;
 
-/// Blobs with the number of references to them.
-pub const BLOBS: Table<BlobId, BlobRow> = Table::new(Keyspace::Blob, b'b');
+tables! {
+    /// Blobs with the number of references to them.
+    BLOBS: Table<BlobId, BlobRow> = (Blob, b'b');
+}
+
 /// Chunks of blobs. They have a format of their own.
 pub const CHUNKS: Table<(BlobId, u32), ()> = Table::new(Keyspace::Blob, b'c');
 /// Marks of blobs that are being written. A command that refers to a blob of several chunks removes its mark.

@@ -5,32 +5,34 @@ use message::{
     id::{AccountId, TenantId},
 };
 
-use super::{Key, KeyPart, Keyspace, Partition, SYSTEM_TENANT, Table, take};
+use super::{Key, KeyPart, Partition, SYSTEM_TENANT, Table, tables, take};
 use crate::record::{
     ban::{Ban, Network},
     directory::{Account, Address, Claim, DecoyKey, Domain, Tenant},
     maintenance::MaintenanceJob,
 };
 
-/// Tenants.
-pub const TENANTS: Table<(), Tenant> = Table::new(Keyspace::Directory, b't');
-/// Names of tenants, unique over all tenants.
-pub const TENANT_NAMES: Table<String, Claim> = Table::new(Keyspace::Directory, b'n');
-/// Domains.
-pub const DOMAINS: Table<DomainName, Domain> = Table::new(Keyspace::Directory, b'd');
-/// Names of domains, unique over all tenants.
-pub const DOMAIN_NAMES: Table<DomainName, Claim> = Table::new(Keyspace::Directory, b'e');
-/// Accounts.
-pub const ACCOUNTS: Table<AccountId, Account> = Table::new(Keyspace::Directory, b'a');
-/// Addresses of accounts and aliases, by
-/// [`EmailAddress::lookup_key`](message::address::EmailAddress::lookup_key).
-pub const ADDRESSES: Table<String, Address> = Table::new(Keyspace::Directory, b'@');
-/// The secret for SCRAM salts of unknown accounts.
-pub const DECOY_KEYS: Table<(), DecoyKey> = Table::new(Keyspace::Directory, b'k');
-/// Banned networks.
-pub const BANS: Table<Network, Ban> = Table::new(Keyspace::Directory, b'b');
-/// The maintenance job that is running.
-pub const MAINTENANCE_JOBS: Table<(), MaintenanceJob> = Table::new(Keyspace::Directory, b'w');
+tables! {
+    /// Tenants.
+    TENANTS: Table<(), Tenant> = (Directory, b't');
+    /// Names of tenants, unique over all tenants.
+    TENANT_NAMES: Table<String, Claim> = (Directory, b'n');
+    /// Domains.
+    DOMAINS: Table<DomainName, Domain> = (Directory, b'd');
+    /// Names of domains, unique over all tenants.
+    DOMAIN_NAMES: Table<DomainName, Claim> = (Directory, b'e');
+    /// Accounts.
+    ACCOUNTS: Table<AccountId, Account> = (Directory, b'a');
+    /// Addresses of accounts and aliases, by
+    /// [`EmailAddress::lookup_key`](message::address::EmailAddress::lookup_key).
+    ADDRESSES: Table<String, Address> = (Directory, b'@');
+    /// The secret for SCRAM salts of unknown accounts.
+    DECOY_KEYS: Table<(), DecoyKey> = (Directory, b'k');
+    /// Banned networks.
+    BANS: Table<Network, Ban> = (Directory, b'b');
+    /// The maintenance job that is running.
+    MAINTENANCE_JOBS: Table<(), MaintenanceJob> = (Directory, b'w');
+}
 
 /// A tenant.
 #[must_use]

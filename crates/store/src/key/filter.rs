@@ -2,13 +2,15 @@
 
 use message::id::{AccountId, MessageId, TenantId};
 
-use super::{Key, Keyspace, Partition, SYSTEM_TENANT, Table};
+use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::filter::{Training, TrainingEvent};
 
-/// The state of each model, by the id of its account.
-pub const TRAININGS: Table<String, Training> = Table::new(Keyspace::Mailbox, b'F');
-/// Training events, by account and [`inverted`] message.
-pub const TRAINING_EVENTS: Table<(AccountId, MessageId), TrainingEvent> = Table::new(Keyspace::Mailbox, b'G');
+tables! {
+    /// The state of each model, by the id of its account.
+    TRAININGS: Table<String, Training> = (Mailbox, b'F');
+    /// Training events, by account and [`inverted`] message.
+    TRAINING_EVENTS: Table<(AccountId, MessageId), TrainingEvent> = (Mailbox, b'G');
+}
 
 /// Names the model of an account, or that of the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

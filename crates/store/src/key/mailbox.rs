@@ -3,9 +3,11 @@
 //! Everything in a mailbox is found by the mailbox's id, which is unique, so that these keys need not contain
 //! the account.
 
+use std::ops::RangeInclusive;
+
 use message::id::{AccountId, BlobId, MailboxId, TenantId};
 
-use super::{Key, Keyspace, Partition, Table};
+use super::{Key, KeyRange, Partition, Table, TableId, successor, tables};
 use crate::record::{
     mailbox::{
         BlobTombstone, Changed, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
@@ -15,42 +17,44 @@ use crate::record::{
     state::{AccountState, TenantState},
 };
 
-/// Usage, limits and counters of tenants.
-pub const TENANT_STATES: Table<(), TenantState> = Table::new(Keyspace::Mailbox, b't');
-/// Usage, limits and counters of accounts.
-pub const ACCOUNT_STATES: Table<AccountId, AccountState> = Table::new(Keyspace::Mailbox, b'a');
-/// Names of mailboxes.
-pub const NAMES: Table<(AccountId, MailboxName), Named> = Table::new(Keyspace::Mailbox, b'n');
-/// Names and owners of mailboxes.
-pub const MAILBOXES: Table<MailboxId, Mailbox> = Table::new(Keyspace::Mailbox, b'x');
-/// Counters of mailboxes: UIDs, MODSEQ, usage.
-pub const STATES: Table<MailboxId, MailboxState> = Table::new(Keyspace::Mailbox, b's');
-/// Messages.
-pub const MESSAGES: Table<(MailboxId, Uid), MailboxMessage> = Table::new(Keyspace::Mailbox, b'm');
-/// What is written once of each message: envelope, body structure, header fields.
-pub const SUMMARIES: Table<(MailboxId, Uid), MessageSummary> = Table::new(Keyspace::Summary, b'm');
-/// The keywords of mailboxes.
-pub const KEYWORDS: Table<MailboxId, Keywords> = Table::new(Keyspace::Mailbox, b'k');
-/// The index of messages whose flags have changed.
-pub const CHANGED: Table<(MailboxId, ModSeq, Uid), Changed> = Table::new(Keyspace::Mailbox, b'c');
-/// UIDs of expunged messages.
-pub const VANISHED: Table<(MailboxId, ModSeq), Vanished> = Table::new(Keyspace::Mailbox, b'v');
-/// Subscriptions of accounts.
-pub const SUBSCRIPTIONS: Table<AccountId, Subscriptions> = Table::new(Keyspace::Mailbox, b'u');
-/// Access control lists.
-pub const ACLS: Table<MailboxId, Acl> = Table::new(Keyspace::Mailbox, b'l');
-/// The mailboxes that are shared with each account.
-pub const SHARED: Table<AccountId, SharedMailboxes> = Table::new(Keyspace::Mailbox, b'h');
-/// Metadata of accounts.
-pub const ACCOUNT_METADATA: Table<AccountId, Metadata> = Table::new(Keyspace::Mailbox, b'd');
-/// Metadata of mailboxes.
-pub const MAILBOX_METADATA: Table<MailboxId, Metadata> = Table::new(Keyspace::Mailbox, b'e');
-/// Marks for `\Recent`.
-pub const RECENT_MARKS: Table<MailboxId, RecentMark> = Table::new(Keyspace::Mailbox, b'r');
-/// Deleted mailboxes whose messages are still there.
-pub const TOMBSTONES: Table<MailboxId, MailboxTombstone> = Table::new(Keyspace::Mailbox, b'z');
-/// Deleted blobs whose chunks are still there.
-pub const BLOB_TOMBSTONES: Table<BlobId, BlobTombstone> = Table::new(Keyspace::Mailbox, b'y');
+tables! {
+    /// Usage, limits and counters of tenants.
+    TENANT_STATES: Table<(), TenantState> = (Mailbox, b't');
+    /// Usage, limits and counters of accounts.
+    ACCOUNT_STATES: Table<AccountId, AccountState> = (Mailbox, b'a');
+    /// Names of mailboxes.
+    NAMES: Table<(AccountId, MailboxName), Named> = (Mailbox, b'n');
+    /// Names and owners of mailboxes.
+    MAILBOXES: Table<MailboxId, Mailbox> = (Mailbox, b'x');
+    /// Counters of mailboxes: UIDs, MODSEQ, usage.
+    STATES: Table<MailboxId, MailboxState> = (Mailbox, b's');
+    /// Messages.
+    MESSAGES: Table<(MailboxId, Uid), MailboxMessage> = (Mailbox, b'm');
+    /// What is written once of each message: envelope, body structure, header fields.
+    SUMMARIES: Table<(MailboxId, Uid), MessageSummary> = (Summary, b'm');
+    /// The keywords of mailboxes.
+    KEYWORDS: Table<MailboxId, Keywords> = (Mailbox, b'k');
+    /// The index of messages whose flags have changed.
+    CHANGED: Table<(MailboxId, ModSeq, Uid), Changed> = (Mailbox, b'c');
+    /// UIDs of expunged messages.
+    VANISHED: Table<(MailboxId, ModSeq), Vanished> = (Mailbox, b'v');
+    /// Subscriptions of accounts.
+    SUBSCRIPTIONS: Table<AccountId, Subscriptions> = (Mailbox, b'u');
+    /// Access control lists.
+    ACLS: Table<MailboxId, Acl> = (Mailbox, b'l');
+    /// The mailboxes that are shared with each account.
+    SHARED: Table<AccountId, SharedMailboxes> = (Mailbox, b'h');
+    /// Metadata of accounts.
+    ACCOUNT_METADATA: Table<AccountId, Metadata> = (Mailbox, b'd');
+    /// Metadata of mailboxes.
+    MAILBOX_METADATA: Table<MailboxId, Metadata> = (Mailbox, b'e');
+    /// Marks for `\Recent`.
+    RECENT_MARKS: Table<MailboxId, RecentMark> = (Mailbox, b'r');
+    /// Deleted mailboxes whose messages are still there.
+    TOMBSTONES: Table<MailboxId, MailboxTombstone> = (Mailbox, b'z');
+    /// Deleted blobs whose chunks are still there.
+    BLOB_TOMBSTONES: Table<BlobId, BlobTombstone> = (Mailbox, b'y');
+}
 
 /// Usage, limits and counters of a tenant.
 #[must_use]
@@ -90,11 +94,11 @@ pub fn name(tenant: TenantId, account: AccountId, name: &MailboxName) -> Key {
     NAMES.key(tenant, Partition::of_account(account), &parts)
 }
 
-/// The beginning of the keys of all names of an account.
-pub(crate) fn names(tenant: TenantId, account: AccountId) -> Vec<u8> {
+/// The keys of all names of an account.
+pub(crate) fn names(tenant: TenantId, account: AccountId) -> KeyRange {
     NAMES
         .key(tenant, Partition::of_account(account), &[account.as_bytes()])
-        .bytes
+        .into_range()
 }
 
 /// What is left of a deleted mailbox. Tombstones of a tenant have one prefix, so that one scan finds them.
@@ -132,15 +136,22 @@ impl MailboxKey {
     }
 
     /// The key of a record of this mailbox.
-    fn key<I, R>(&self, table: &Table<I, R>, parts: [&[u8]; 2]) -> Key {
+    fn key(&self, table: &TableId, parts: [&[u8]; 2]) -> Key {
         let [first, second] = parts;
         let partition = Partition::of_account(self.account);
         table.key(self.tenant, partition, &[self.mailbox.as_bytes(), first, second])
     }
 
-    /// The beginning of the keys of all records of this mailbox in a table.
-    pub(crate) fn all<I, R>(&self, table: &Table<I, R>) -> Vec<u8> {
-        self.key(table, [&[], &[]]).bytes
+    /// The keys of all records of this mailbox in a table.
+    pub(crate) fn all(&self, table: &TableId) -> KeyRange {
+        self.key(table, [&[], &[]]).into_range()
+    }
+
+    /// The keys of the messages with these UIDs in a table.
+    pub(crate) fn uids(&self, table: &TableId, uids: &RangeInclusive<Uid>) -> KeyRange {
+        let key = |uid: &Uid| self.key(table, [&uid.get().to_be_bytes(), &[]]).bytes;
+        let (first, end) = (key(uids.start()), successor(&key(uids.end())));
+        KeyRange::all(table.space).starting(first).before(end)
     }
 
     /// Name and owner.

@@ -2,11 +2,13 @@
 
 use message::id::CommandId;
 
-use super::{Key, Keyspace, Partition, SYSTEM_TENANT, Table};
+use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::apply::Outcome;
 
-/// Outcomes of commands. Ids begin with their time, so the oldest come first.
-pub const RESULTS: Table<CommandId, Outcome> = Table::new(Keyspace::Once, b'r');
+tables! {
+    /// Outcomes of commands. Ids begin with their time, so the oldest come first.
+    RESULTS: Table<CommandId, Outcome> = (Once, b'r');
+}
 
 /// The outcome of a command.
 #[must_use]

@@ -2,15 +2,17 @@
 
 use message::id::{AccountId, TenantId};
 
-use super::{Key, Keyspace, Partition, Table};
+use super::{Key, Partition, Table, tables};
 use crate::record::script::{MailRules, ScriptList, ScriptSource};
 
-/// The names of the scripts of each account.
-pub const SCRIPT_LISTS: Table<AccountId, ScriptList> = Table::new(Keyspace::Mailbox, b'S');
-/// Scripts, by account and name.
-pub const SCRIPTS: Table<(AccountId, String), ScriptSource> = Table::new(Keyspace::Mailbox, b'T');
-/// The rules of those accounts that have some.
-pub const MAIL_RULES: Table<AccountId, MailRules> = Table::new(Keyspace::Mailbox, b'R');
+tables! {
+    /// The names of the scripts of each account.
+    SCRIPT_LISTS: Table<AccountId, ScriptList> = (Mailbox, b'S');
+    /// Scripts, by account and name.
+    SCRIPTS: Table<(AccountId, String), ScriptSource> = (Mailbox, b'T');
+    /// The rules of those accounts that have some.
+    MAIL_RULES: Table<AccountId, MailRules> = (Mailbox, b'R');
+}
 
 pub(crate) fn list(tenant: TenantId, account: AccountId) -> Key {
     SCRIPT_LISTS.key(tenant, Partition::of_account(account), &[account.as_bytes()])

@@ -6,19 +6,21 @@ use message::{
     time::Timestamp,
 };
 
-use super::{Key, KeyPart, Keyspace, Partition, Table, take};
+use super::{Key, KeyPart, KeyRange, Partition, Table, tables, take};
 use crate::record::spool::{
     Destination, Due, Pause, Priority, RecipientNumber, SpoolMessage, SpoolRecipient,
 };
 
-/// Messages with pending recipients.
-pub const MESSAGES: Table<MessageId, SpoolMessage> = Table::new(Keyspace::Spool, b'm');
-/// Pending recipients.
-pub const RECIPIENTS: Table<(MessageId, RecipientNumber), SpoolRecipient> = Table::new(Keyspace::Spool, b'r');
-/// The due index: by destination, priority and time.
-pub const DUE: Table<DueKey, Due> = Table::new(Keyspace::Spool, b'q');
-/// Domains whose servers cannot be reached.
-pub const PAUSES: Table<DomainName, Pause> = Table::new(Keyspace::Spool, b'p');
+tables! {
+    /// Messages with pending recipients.
+    MESSAGES: Table<MessageId, SpoolMessage> = (Spool, b'm');
+    /// Pending recipients.
+    RECIPIENTS: Table<(MessageId, RecipientNumber), SpoolRecipient> = (Spool, b'r');
+    /// The due index: by destination, priority and time.
+    DUE: Table<DueKey, Due> = (Spool, b'q');
+    /// Domains whose servers cannot be reached.
+    PAUSES: Table<DomainName, Pause> = (Spool, b'p');
+}
 
 /// The pause of a domain.
 #[must_use]
@@ -39,11 +41,11 @@ pub fn recipient(tenant: TenantId, message: MessageId, recipient: RecipientNumbe
     RECIPIENTS.key(tenant, Partition::of_message(message), &parts)
 }
 
-/// The beginning of the keys of all recipients of a message.
-pub(crate) fn recipients(tenant: TenantId, message: MessageId) -> Vec<u8> {
+/// The keys of all recipients of a message.
+pub(crate) fn recipients(tenant: TenantId, message: MessageId) -> KeyRange {
     RECIPIENTS
         .key(tenant, Partition::of_message(message), &[message.as_bytes()])
-        .bytes
+        .into_range()
 }
 
 /// An entry of the due index.
@@ -65,15 +67,16 @@ impl DueKey {
     /// The key.
     #[must_use]
     pub fn key(&self, tenant: TenantId) -> Key {
-        let partition = Partition::of_message(self.message);
-        let mut bytes = Self::all(tenant, partition, &self.destination, self.priority);
-        bytes.extend_from_slice(&self.due.as_millis().to_be_bytes());
-        bytes.extend_from_slice(self.message.as_bytes());
-        bytes.extend_from_slice(&self.recipient.get().to_be_bytes());
-        Key {
-            space: DUE.space,
-            bytes,
-        }
+        let queue = self.destination.as_str().as_bytes();
+        let parts: [&[u8]; 6] = [
+            &[queue.len() as u8],
+            queue,
+            &[self.priority as u8],
+            &self.due.as_millis().to_be_bytes(),
+            self.message.as_bytes(),
+            &self.recipient.get().to_be_bytes(),
+        ];
+        DUE.key(tenant, Partition::of_message(self.message), &parts)
     }
 
     /// The beginning of all keys of one priority of a queue in a partition; the time follows.

@@ -18,9 +18,18 @@ fn the_key_after_a_prefix() {
     }
 }
 
+#[test]
+fn no_two_tables_share_their_keys() {
+    let mut seen = std::collections::BTreeSet::from([*blob::CHUNKS, *blob::UPLOADS]);
+    for table in all_tables() {
+        assert!(seen.insert(**table), "{:?}", **table);
+    }
+}
+
 /// The keys are part of the format.
 #[test]
 fn keys_do_not_change() {
+    assert_eq!(Keyspace::ALL.map(|space| space as u8), [0, 1, 2, 3, 4, 5, 6, 7]);
     let tenant = TenantId::new(1);
     let id = Id::compose(Timestamp::from_millis(0x0102), NodeId::new(2), 3);
     let place = MailboxKey::new(tenant, AccountId::from_bytes([7; ID_LENGTH]), id.into());

@@ -5,21 +5,23 @@ use message::{
     time::Timestamp,
 };
 
-use super::{Key, KeyPart, Keyspace, Partition, SYSTEM_TENANT, Table, take};
+use super::{Key, KeyPart, KeyRange, Partition, SYSTEM_TENANT, Table, tables, take};
 use crate::record::{
     audit::{AuditEntry, AuditReference},
     spool::RecipientNumber,
     trail::{Tracked, TrailStep},
 };
 
-/// The history of messages.
-pub const STEPS: Table<TrailKey, TrailStep> = Table::new(Keyspace::Trail, b'h');
-/// What `vacation` and `duplicate` of Sieve remember, by the account, a slash and a digest.
-pub const TRACKED: Table<String, Tracked> = Table::new(Keyspace::Trail, b'd');
-/// The audit log, the newest entry first.
-pub const AUDIT: Table<AuditKey, AuditEntry> = Table::new(Keyspace::Trail, b'u');
-/// The entries of the audit log that a tenant sees, by [`AuditKey::name`].
-pub const TENANT_AUDIT: Table<String, AuditReference> = Table::new(Keyspace::Trail, b'v');
+tables! {
+    /// The history of messages.
+    STEPS: Table<TrailKey, TrailStep> = (Trail, b'h');
+    /// What `vacation` and `duplicate` of Sieve remember, by the account, a slash and a digest.
+    TRACKED: Table<String, Tracked> = (Trail, b'd');
+    /// The audit log, the newest entry first.
+    AUDIT: Table<AuditKey, AuditEntry> = (Trail, b'u');
+    /// The entries of the audit log that a tenant sees, by [`AuditKey::name`].
+    TENANT_AUDIT: Table<String, AuditReference> = (Trail, b'v');
+}
 
 /// A step in the history of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -79,11 +81,11 @@ impl KeyPart for TrailKey {
     }
 }
 
-/// The beginning of the keys of all steps of a message.
-pub(crate) fn steps(tenant: TenantId, message: MessageId) -> Vec<u8> {
+/// The keys of all steps of a message.
+pub(crate) fn steps(tenant: TenantId, message: MessageId) -> KeyRange {
     STEPS
         .key(tenant, Partition::of_message(message), &[message.as_bytes()])
-        .bytes
+        .into_range()
 }
 
 /// The id of an audit entry. In keys all its bits are inverted, because ids begin with their time and ranges

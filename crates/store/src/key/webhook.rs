@@ -2,13 +2,15 @@
 
 use message::id::{Id, TenantId};
 
-use super::{Key, Keyspace, Partition, Table};
+use super::{Key, Partition, Table, tables};
 use crate::record::webhook::{WebhookAttempt, Webhooks};
 
-/// The webhooks of each tenant.
-pub const WEBHOOKS: Table<(), Webhooks> = Table::new(Keyspace::Directory, b'h');
-/// Attempts, by [`attempt_name`].
-pub const WEBHOOK_ATTEMPTS: Table<String, WebhookAttempt> = Table::new(Keyspace::Trail, b'w');
+tables! {
+    /// The webhooks of each tenant.
+    WEBHOOKS: Table<(), Webhooks> = (Directory, b'h');
+    /// Attempts, by [`attempt_name`].
+    WEBHOOK_ATTEMPTS: Table<String, WebhookAttempt> = (Trail, b'w');
+}
 
 /// The webhooks of a tenant.
 #[must_use]

@@ -2,11 +2,11 @@
 
 use message::{id::ReceiptId, time::Timestamp};
 
-use super::{Page, Range, ReadError, outbound::all_saved, record, undamaged};
+use super::{Page, ReadError, outbound::all_saved, record, undamaged};
 use crate::{
     engine::StoreError,
     key::{
-        Partition, SYSTEM_TENANT,
+        KeyRange, SYSTEM_TENANT,
         trail::{AUDIT, AuditKey, TENANT_AUDIT, audit as audit_key, audit_before},
     },
     record::audit::AuditEntry,
@@ -42,7 +42,7 @@ pub fn newest(
         });
     }
     let after = older_than.map(|receipt| audit_key(receipt).bytes);
-    let page = AUDIT.page(view, &range().after(after.as_deref()), limit)?;
+    let page = AUDIT.page(view, range().after(after.as_deref()), limit)?;
     let id = |key: Vec<u8>| AUDIT.parse(&key).map(|(_, AuditKey(id))| id);
     Ok(Page {
         rows: page.rows.into_iter().map(|(_, entry)| entry).collect(),
@@ -52,13 +52,10 @@ pub fn newest(
 
 /// At most `limit` entries from before a time.
 pub fn before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<ReceiptId>, StoreError> {
-    let keys = range()
-        .starting(audit_before(time).bytes)
-        .keys(view, AUDIT.space, limit)?;
-    let ids = keys.iter().filter_map(|key| AUDIT.parse(key));
-    Ok(ids.map(|(_, AuditKey(id))| id).collect())
+    let old = AUDIT.ids(view, range().starting(audit_before(time).bytes), limit)?;
+    Ok(old.into_iter().map(|AuditKey(id)| id).collect())
 }
 
-fn range() -> Range {
-    AUDIT.range(SYSTEM_TENANT, Partition::OF_TENANT)
+fn range() -> KeyRange {
+    AUDIT.of_tenant(SYSTEM_TENANT)
 }

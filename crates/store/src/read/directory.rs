@@ -1,23 +1,20 @@
 //! Reads of tenants, domains, accounts, addresses and bans.
 
-use std::ops::Bound;
-
 use message::{
     address::{DomainName, EmailAddress},
     id::{AccountId, MailboxId, TenantId},
     time::Timestamp,
 };
 
-use super::{PAGE, Page, ReadError, record, undamaged};
+use super::{Page, ReadError, record, undamaged};
 use crate::{
     engine::StoreError,
     key::{
-        Key, Keyspace, Partition, SYSTEM_TENANT, after_prefix,
+        Damaged, Key, KeyRange, Keyspace, SYSTEM_TENANT, after_prefix,
         directory::{self as keys, ACCOUNTS, ADDRESSES, BANS, DOMAIN_NAMES, DOMAINS, TENANTS},
         mailbox,
     },
     record::{
-        Damaged,
         ban::{Ban, Network},
         directory::{Account, Address, Claim, DecoyKey, Domain, Tenant},
         mailbox::{MailboxName, Named},
@@ -57,19 +54,19 @@ impl DirectoryRecord {
     /// `None` for records of other kinds.
     fn decode(key: &Key, octets: &[u8]) -> Result<Option<Self>, Damaged> {
         Ok(Some(if TENANTS.has(key) {
-            let (tenant, (), record) = TENANTS.decode(key, octets)?;
+            let (tenant, (), record) = TENANTS.decode(&key.bytes, octets)?;
             Self::Tenant(tenant, record)
         } else if DOMAIN_NAMES.has(key) {
-            let (_, name, claim) = DOMAIN_NAMES.decode(key, octets)?;
+            let (_, name, claim) = DOMAIN_NAMES.decode(&key.bytes, octets)?;
             Self::DomainName(claim.tenant, name)
         } else if DOMAINS.has(key) {
-            let (tenant, _, record) = DOMAINS.decode(key, octets)?;
+            let (tenant, _, record) = DOMAINS.decode(&key.bytes, octets)?;
             Self::Domain(tenant, record)
         } else if ADDRESSES.has(key) {
-            let (tenant, _, record) = ADDRESSES.decode(key, octets)?;
+            let (tenant, _, record) = ADDRESSES.decode(&key.bytes, octets)?;
             Self::Address(tenant, record)
         } else if ACCOUNTS.has(key) {
-            let (tenant, id, record) = ACCOUNTS.decode(key, octets)?;
+            let (tenant, id, record) = ACCOUNTS.decode(&key.bytes, octets)?;
             Self::Account(tenant, id, record)
         } else {
             return Ok(None);
@@ -81,37 +78,30 @@ impl DirectoryRecord {
 /// parts are unreadable, in which there may be others; a damaged address is one.
 pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
     let space = Keyspace::Directory;
-    let (mut after, mut limit, mut lost) = (Vec::new(), PAGE, 0);
-    loop {
-        let rows = match view.scan(space, Bound::Excluded(&after), Bound::Unbounded, limit) {
-            Ok(rows) => rows,
-            // To read the rows before the unreadable one.
-            Err(_) if limit > 1 => {
-                limit /= 2;
-                continue;
+    let (mut after, mut lost) = (Vec::new(), 0);
+    let mut rows = view.rows(KeyRange::all(space));
+    while let Some(row) = rows.next() {
+        match row {
+            Ok((key, value)) => {
+                let key = Key::new(space, &*key);
+                match DirectoryRecord::decode(&key, &value) {
+                    Ok(record) => record.into_iter().for_each(&mut each),
+                    Err(damaged) => {
+                        view.report(&damaged);
+                        lost += usize::from(ADDRESSES.has(&key));
+                    }
+                }
+                after = key.bytes;
             }
             Err(why) => {
                 tracing::error!(%why, "a part of the directory cannot be read: run `check store`");
                 lost += 1;
                 after = end_of_unreadable(view, space, &after);
-                limit = PAGE;
-                continue;
-            }
-        };
-        let Some((last, _)) = rows.last() else {
-            return lost;
-        };
-        after.clone_from(last);
-        for (bytes, octets) in rows {
-            match DirectoryRecord::decode(&Key { space, bytes }, &octets) {
-                Ok(record) => record.into_iter().for_each(&mut each),
-                Err(damaged) => {
-                    view.report(&damaged);
-                    lost += usize::from(ADDRESSES.has(&damaged.key));
-                }
+                rows = view.rows(KeyRange::all(space).after(Some(&after)));
             }
         }
     }
+    lost
 }
 
 /// Octets of a key that are compared to find the end of an unreadable part.
@@ -119,10 +109,7 @@ const COMPARED_OCTETS: usize = 40;
 
 /// The key after which the directory can be read again, found by bisection.
 fn end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
-    let is_unreadable = |place: &[u8]| {
-        let next = view.scan(space, Bound::Excluded(place), Bound::Unbounded, 1);
-        next.is_err()
-    };
+    let is_unreadable = |place: &[u8]| view.first_key(KeyRange::all(space).after(Some(place))).is_err();
     let set = |place: &mut [u8; COMPARED_OCTETS], bit: usize| {
         if let Some(octet) = place.get_mut(bit / 8) {
             *octet |= 0x80 >> (bit % 8);
@@ -178,7 +165,7 @@ pub fn tenant_state(view: &View, tenant: TenantId) -> Result<Option<TenantState>
 
 /// Every domain of a tenant, by name.
 pub fn domains(view: &View, tenant: TenantId, mut each: impl FnMut(Domain)) -> Result<(), StoreError> {
-    let mut records = DOMAINS.records(view, DOMAINS.range(tenant, Partition::OF_TENANT));
+    let mut records = DOMAINS.records(view, DOMAINS.of_tenant(tenant));
     records.try_for_each(|row| row.map(|(_, domain)| each(domain)))
 }
 
@@ -189,9 +176,7 @@ pub fn domains_after<'v>(
     after: Option<&DomainName>,
 ) -> impl Iterator<Item = Result<Domain, StoreError>> + use<'v> {
     let after = after.map(|name| keys::domain(tenant, name).bytes);
-    let range = DOMAINS
-        .range(tenant, Partition::OF_TENANT)
-        .after(after.as_deref());
+    let range = DOMAINS.of_tenant(tenant).after(after.as_deref());
     DOMAINS
         .records(view, range)
         .map(|row| row.map(|(_, domain)| domain))
@@ -231,7 +216,7 @@ pub fn find_address(view: &View, wanted: &EmailAddress) -> Result<Option<(Tenant
 
 /// Every address of a tenant.
 pub fn addresses(view: &View, tenant: TenantId, mut each: impl FnMut(Address)) -> Result<(), StoreError> {
-    let mut records = ADDRESSES.records(view, ADDRESSES.range(tenant, Partition::OF_TENANT));
+    let mut records = ADDRESSES.records(view, ADDRESSES.of_tenant(tenant));
     records.try_for_each(|row| row.map(|(_, address)| each(address)))
 }
 
@@ -242,7 +227,7 @@ pub fn address(view: &View, tenant: TenantId, lookup_key: &str) -> Result<Option
 
 /// Every account of a tenant, the oldest first.
 pub fn accounts(view: &View, tenant: TenantId, mut each: impl FnMut(AccountEntry)) -> Result<(), StoreError> {
-    for row in ACCOUNTS.records(view, ACCOUNTS.range(tenant, Partition::OF_TENANT)) {
+    for row in ACCOUNTS.records(view, ACCOUNTS.of_tenant(tenant)) {
         let (id, account) = row?;
         let inbox: Option<Named> = undamaged(view, &mailbox::name(tenant, id, &MailboxName::inbox()))?;
         let inbox = inbox.map(|named| named.mailbox);
@@ -258,11 +243,7 @@ pub fn accounts_page(
     after: Option<&[u8]>,
     limit: usize,
 ) -> Result<Page<(AccountId, Account)>, StoreError> {
-    ACCOUNTS.page(
-        view,
-        &ACCOUNTS.range(tenant, Partition::OF_TENANT).after(after),
-        limit,
-    )
+    ACCOUNTS.page(view, ACCOUNTS.of_tenant(tenant).after(after), limit)
 }
 
 /// An account.
@@ -292,7 +273,7 @@ pub fn decoy_key(view: &View) -> Result<Option<DecoyKey>, ReadError> {
 
 /// Every ban, also those that have ended.
 pub fn bans(view: &View, mut each: impl FnMut(Network, Ban)) -> Result<(), StoreError> {
-    let mut records = BANS.records(view, BANS.range(SYSTEM_TENANT, Partition::OF_TENANT));
+    let mut records = BANS.records(view, BANS.of_tenant(SYSTEM_TENANT));
     records.try_for_each(|row| row.map(|(network, ban)| each(network, ban)))
 }
 

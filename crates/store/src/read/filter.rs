@@ -2,7 +2,7 @@
 
 use message::id::MessageId;
 
-use super::{Range, undamaged};
+use super::undamaged;
 use crate::{
     command::{MAX_TRAINED, Train, TrainingChange},
     engine::StoreError,
@@ -39,7 +39,7 @@ pub fn events(
     limit: usize,
 ) -> Result<Vec<(MessageId, TrainingEvent)>, StoreError> {
     let rows = TRAINING_EVENTS
-        .page(view, &Range::prefix(&model.events().bytes), limit)?
+        .page(view, model.events().into_range(), limit)?
         .rows;
     Ok(rows
         .into_iter()
@@ -49,9 +49,8 @@ pub fn events(
 
 /// A command that deletes some events of a model, also damaged ones; `None` if none are left.
 pub fn next_forget(view: &View, model: ModelKey) -> Result<Option<Train>, StoreError> {
-    let keys = Range::prefix(&model.events().bytes).keys(view, TRAINING_EVENTS.space, MAX_TRAINED)?;
-    let parsed = keys.iter().filter_map(|key| TRAINING_EVENTS.parse(key));
-    let messages: Vec<_> = parsed.map(|(_, (_, message))| inverted(message)).collect();
+    let ids = TRAINING_EVENTS.ids(view, model.events().into_range(), MAX_TRAINED)?;
+    let messages: Vec<_> = ids.into_iter().map(|(_, message)| inverted(message)).collect();
     Ok((!messages.is_empty()).then_some(Train {
         model,
         change: TrainingChange::Forget(messages),

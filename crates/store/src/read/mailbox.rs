@@ -8,16 +8,16 @@ use std::{
 use bytes::Bytes;
 use message::id::{AccountId, MailboxId, TenantId};
 
-use super::{Page, Range, ReadError, blob, record, undamaged};
+use super::{Page, ReadError, blob, record, undamaged};
 use crate::{
     blob::BlobRef,
     engine::StoreError,
     key::{
-        Key, Table,
+        Table,
         mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
     },
     record::{
-        Record, decode,
+        Record,
         mailbox::{
             Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState, MessageSummary, ModSeq, Named,
             Rights, Uid, Vanished,
@@ -69,7 +69,7 @@ pub fn names(
     tenant: TenantId,
     account: AccountId,
 ) -> Result<Vec<(MailboxName, MailboxId)>, StoreError> {
-    let names = NAMES.records(view, Range::prefix(&keys::names(tenant, account)));
+    let names = NAMES.records(view, keys::names(tenant, account));
     names
         .map(|row| row.map(|((_, name), named)| (name, named.mailbox)))
         .collect()
@@ -106,7 +106,7 @@ pub fn messages(
     uids: RangeInclusive<Uid>,
     limit: usize,
 ) -> Result<Page<(Uid, MailboxMessage), RangeInclusive<Uid>>, StoreError> {
-    page(view, &MESSAGES, uids, |uid| key.message(uid), limit)
+    page(view, &MESSAGES, uids, key, limit)
 }
 
 /// Calls `each` for all messages with these UIDs, in order. Faster than [`messages`]: nothing is copied.
@@ -116,20 +116,8 @@ pub fn each_message(
     uids: RangeInclusive<Uid>,
     mut each: impl FnMut(Uid, MailboxMessage),
 ) -> Result<(), StoreError> {
-    if uids.is_empty() {
-        return Ok(());
-    }
-    let (first, last) = uids.into_inner();
-    let (space, first, last) = (MESSAGES.space, key.message(first), key.message(last));
-    view.visit(space, &first.bytes, &last.bytes, &mut |bytes, value| {
-        if let (Some((_, (_, uid))), Ok(message)) = (MESSAGES.parse(bytes), decode(value)) {
-            return each(uid, message);
-        }
-        let bytes = bytes.to_vec();
-        if let Err(damaged) = MESSAGES.decode(&Key { space, bytes }, value) {
-            view.report(&damaged);
-        }
-    })
+    let mut messages = MESSAGES.records(view, key.uids(&MESSAGES, &uids));
+    messages.try_for_each(|row| row.map(|((_, uid), message)| each(uid, message)))
 }
 
 /// The summaries of the first `limit` messages with these UIDs; see [`messages`].
@@ -139,31 +127,23 @@ pub fn summaries(
     uids: RangeInclusive<Uid>,
     limit: usize,
 ) -> Result<Page<(Uid, MessageSummary), RangeInclusive<Uid>>, StoreError> {
-    page(view, &SUMMARIES, uids, |uid| key.summary(uid), limit)
+    page(view, &SUMMARIES, uids, key, limit)
 }
 
 fn page<R: Record>(
     view: &View,
     table: &Table<(MailboxId, Uid), R>,
     uids: RangeInclusive<Uid>,
-    key: impl Fn(Uid) -> Key,
+    key: MailboxKey,
     limit: usize,
 ) -> Result<Page<(Uid, R), RangeInclusive<Uid>>, StoreError> {
-    let (first, last) = uids.into_inner();
-    if first > last {
-        return Ok(Page {
-            rows: Vec::new(),
-            next: None,
-        });
-    }
-    let range = Range::through(key(first).bytes, key(last).bytes);
-    let page = table.page(view, &range, limit)?;
+    let page = table.page(view, key.uids(table, &uids), limit)?;
     let rows = page.rows.into_iter().map(|((_, uid), row)| (uid, row));
     let read = page.next.and_then(|key| table.parse(&key));
     let next = read.and_then(|(_, (_, uid))| uid.next());
     Ok(Page {
         rows: rows.collect(),
-        next: next.map(|next| next..=last),
+        next: next.map(|next| next..=*uids.end()),
     })
 }
 
@@ -189,7 +169,9 @@ pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTr
     let Some(next) = modseq.next() else {
         return Ok(BTreeSet::new());
     };
-    let changed = Range::prefix(&key.all(&CHANGED)).starting(key.changed(next, Uid::default()).bytes);
+    let changed = key
+        .all(&CHANGED)
+        .starting(key.changed(next, Uid::default()).bytes);
     let changed = CHANGED.records(view, changed);
     changed.map(|row| row.map(|((.., uid), _)| uid)).collect()
 }
@@ -206,7 +188,7 @@ pub fn vanished_since(
         return Ok(None);
     };
     let mut runs = Vec::new();
-    let range = Range::prefix(&key.all(&VANISHED)).starting(key.vanished(next).bytes);
+    let range = key.all(&VANISHED).starting(key.vanished(next).bytes);
     for row in VANISHED.records(view, range) {
         runs.extend(row?.1.runs);
     }
@@ -216,7 +198,7 @@ pub fn vanished_since(
 
 /// At most `limit` records of expunged messages, the oldest first.
 pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSeq, Vanished)>, StoreError> {
-    let page = VANISHED.page(view, &Range::prefix(&key.all(&VANISHED)), limit)?;
+    let page = VANISHED.page(view, key.all(&VANISHED), limit)?;
     Ok(page
         .rows
         .into_iter()

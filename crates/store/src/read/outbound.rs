@@ -3,12 +3,7 @@
 use message::id::TenantId;
 
 use super::{Page, undamaged};
-use crate::{
-    engine::StoreError,
-    key::{Partition, Table},
-    record::Record,
-    view::View,
-};
+use crate::{engine::StoreError, key::Table, record::Record, view::View};
 
 /// The record with a name; a damaged one counts as absent.
 pub fn saved<R: Record>(
@@ -29,6 +24,6 @@ pub fn all_saved<R: Record>(
     limit: usize,
 ) -> Result<Page<(String, R)>, StoreError> {
     let after = after.map(|name| table.named(tenant, name).bytes);
-    let range = table.range(tenant, Partition::OF_TENANT).after(after.as_deref());
-    table.page(view, &range, limit)
+    let range = table.of_tenant(tenant).after(after.as_deref());
+    table.page(view, range, limit)
 }

@@ -2,14 +2,12 @@
 
 use message::{id::TenantId, time::Timestamp};
 
-use super::{
-    Range, ReadError, directory, job::next_reap, mailbox, outbound::saved, record, spool, undamaged,
-};
+use super::{ReadError, directory, job::next_reap, mailbox, outbound::saved, record, spool, undamaged};
 use crate::{
     command::{Command, DeleteAccount, DeleteAlias, DeleteDomain, DeleteTenant, Erase, MAX_SWEEP, Remove},
     engine::StoreError,
     key::{
-        Key, Keyspace, Partition,
+        KeyRange, Keyspace,
         directory::{ADDRESSES, DOMAINS},
         mailbox::tenant_state,
         tenant::{DAYS, ONLY, TERMS, day_name},
@@ -130,18 +128,12 @@ fn stored_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError>
 /// Aliases, then domains, then the tenant.
 fn names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
-    for (_, row) in ADDRESSES
-        .page(view, &ADDRESSES.range(tenant, Partition::OF_TENANT), STEP)?
-        .rows
-    {
+    for (_, row) in ADDRESSES.page(view, ADDRESSES.of_tenant(tenant), STEP)?.rows {
         let address = row.address;
         commands.push(Command::DeleteAlias(DeleteAlias { tenant, address }));
     }
     if commands.is_empty() {
-        for (name, _) in DOMAINS
-            .page(view, &DOMAINS.range(tenant, Partition::OF_TENANT), STEP)?
-            .rows
-        {
+        for (name, _) in DOMAINS.page(view, DOMAINS.of_tenant(tenant), STEP)?.rows {
             commands.push(Command::DeleteDomain(DeleteDomain { tenant, name }));
         }
     }
@@ -155,11 +147,11 @@ fn names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
 
 fn other_keys(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
-    for space in Keyspace::ALL.into_iter().filter(|space| *space != Keyspace::Meta) {
-        let keys = Range::prefix(&tenant.get().to_be_bytes()).keys(view, space, MAX_SWEEP)?;
+    for space in Keyspace::with_tables() {
+        let keys = view.keys(KeyRange::prefix(space, tenant.get().to_be_bytes()));
+        let keys: Vec<_> = keys.take(MAX_SWEEP).collect::<Result<_, _>>()?;
         if !keys.is_empty() {
-            let keys = keys.into_iter().map(|bytes| Key { space, bytes });
-            commands.push(Command::Erase(Erase::Keys(tenant, keys.collect())));
+            commands.push(Command::Erase(Erase::Keys(tenant, keys)));
         }
     }
     Ok(commands)

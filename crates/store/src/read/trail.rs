@@ -1,20 +1,17 @@
 //! Reads of the history of messages.
 
-use std::{
-    collections::BinaryHeap,
-    ops::{Bound, ControlFlow},
-};
+use std::{collections::BinaryHeap, ops::ControlFlow};
 
 use message::{
     id::{Id, MessageId, NodeId, TenantId},
     time::Timestamp,
 };
 
-use super::{Range, ReadError, record};
+use super::{ReadError, record};
 use crate::{
     engine::StoreError,
     key::{
-        Key, PREFIX_OCTETS,
+        KeyRange, PREFIX_OCTETS,
         trail::{STEPS, TrailKey, steps},
     },
     record::trail::TrailStep,
@@ -27,7 +24,7 @@ pub fn of_message(
     tenant: TenantId,
     message: MessageId,
 ) -> Result<Vec<(TrailKey, TrailStep)>, StoreError> {
-    let found = STEPS.records(view, Range::prefix(&steps(tenant, message)));
+    let found = STEPS.records(view, steps(tenant, message));
     let found = found.map(|row| row.map(|(key, step)| (key, step.lengthened(message))));
     let mut found = found.collect::<Result<Vec<_>, _>>()?;
     found.sort_by_key(|(key, step)| (step.at, key.recipient, key.step));
@@ -37,8 +34,7 @@ pub fn of_message(
 /// The tenant with the history of a message.
 pub fn tenant_of(view: &View, message: MessageId) -> Result<Option<TenantId>, StoreError> {
     for tenant in tenants(view)? {
-        let steps = Range::prefix(&steps(tenant, message));
-        if !steps.keys(view, STEPS.space, 1)?.is_empty() {
+        if view.first_key(steps(tenant, message))?.is_some() {
             return Ok(Some(tenant));
         }
     }
@@ -62,15 +58,9 @@ pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Opti
     let mut first = None;
     for partition in STEPS.partitions(view, tenant)? {
         let from = [&STEPS.prefix(tenant, partition)[..], &lowest].concat();
-        let keys = STEPS
-            .range(tenant, partition)
-            .starting(from)
-            .keys(view, STEPS.space, 1)?;
-        let found = keys.iter().filter_map(|key| STEPS.parse(key));
-        first = found
-            .map(|(_, step)| step.message.id().timestamp())
-            .chain(first)
-            .min();
+        let found = STEPS.ids(view, STEPS.range(tenant, partition).starting(from), 1)?;
+        let times = found.iter().map(|step| step.message.id().timestamp());
+        first = times.chain(first).min();
     }
     Ok(first)
 }
@@ -85,7 +75,7 @@ pub fn before(
 ) -> Result<Vec<TrailKey>, StoreError> {
     let mut found = Vec::new();
     for partition in STEPS.partitions(view, tenant)? {
-        for key in STEPS.keys_in(view, STEPS.range(tenant, partition)) {
+        for key in view.keys(STEPS.range(tenant, partition)) {
             let Some((_, step)) = STEPS.parse(&key?.bytes) else {
                 continue;
             };
@@ -114,44 +104,27 @@ pub fn newest_first(
     let mut steps = BinaryHeap::new();
     let read = |before: &[u8], limit: usize, steps: &mut BinaryHeap<_>| {
         let prefix = before.get(..PREFIX_OCTETS).unwrap_or_default();
-        let rows = view.scan_back(
-            STEPS.space,
-            Bound::Included(prefix),
-            Bound::Excluded(before),
-            limit,
-        )?;
-        steps.extend((1..).zip(rows).map(|(number, (key, value))| {
+        let rows = view.rows(KeyRange::prefix(STEPS.space, prefix).before(before.to_vec()));
+        for (number, row) in (1..=limit).zip(rows.rev()) {
+            let row = row?;
             let next = (number == limit).then_some(MAX_READ_BACK.min(limit * 4));
-            (key.get(PREFIX_OCTETS..).map(<[u8]>::to_vec), key, value, next)
-        }));
+            steps.push((row.0.get(PREFIX_OCTETS..).map(<[u8]>::to_vec), row, next));
+        }
         Ok::<_, StoreError>(())
     };
     for prefix in STEPS.prefixes(view, None)? {
         read(&[&prefix[..], &end].concat(), 1, &mut steps)?;
     }
-    while let Some((_, bytes, value, next)) = steps.pop() {
+    while let Some((_, row, next)) = steps.pop() {
         if let Some(limit) = next {
-            read(&bytes, limit, &mut steps)?;
+            read(&row.0, limit, &mut steps)?;
         }
-        if STEPS
-            .parse(&bytes)
-            .is_some_and(|(_, key)| key.recipient.is_some())
+        let is_first = STEPS.parse(&row.0).is_none_or(|(_, key)| key.recipient.is_none());
+        if is_first
+            && let Some((tenant, key, step)) = STEPS.undamaged(view, &row)
+            && each(tenant, key.message, step).is_break()
         {
-            continue;
-        }
-        match STEPS.decode(
-            &Key {
-                space: STEPS.space,
-                bytes,
-            },
-            &value,
-        ) {
-            Ok((tenant, key, step)) => {
-                if each(tenant, key.message, step).is_break() {
-                    break;
-                }
-            }
-            Err(damaged) => view.report(&damaged),
+            break;
         }
     }
     Ok(())

@@ -5,11 +5,11 @@ use message::{
     time::Timestamp,
 };
 
-use super::{Page, Range, undamaged};
+use super::{Page, undamaged};
 use crate::{
     engine::StoreError,
     key::{
-        Partition,
+        KeyRange,
         webhook::{self as keys, WEBHOOK_ATTEMPTS, WEBHOOKS, attempt_name},
     },
     record::webhook::{Webhook, WebhookAttempt, Webhooks},
@@ -35,7 +35,7 @@ pub fn attempts(
     older_than: Option<Id>,
     limit: usize,
 ) -> Result<Page<WebhookAttempt, Id>, StoreError> {
-    let page = WEBHOOK_ATTEMPTS.page(view, &range(tenant, webhook, older_than), limit)?;
+    let page = WEBHOOK_ATTEMPTS.page(view, range(tenant, webhook, older_than), limit)?;
     let rows: Vec<_> = page.rows.into_iter().map(|(_, attempt)| attempt).collect();
     let next = page.next.and(rows.last()).map(|last| last.id);
     Ok(Page { rows, next })
@@ -48,17 +48,14 @@ pub fn attempts_before(
     time: Timestamp,
     limit: usize,
 ) -> Result<Vec<String>, StoreError> {
-    let names = |range: &Range, limit| -> Result<Vec<String>, StoreError> {
-        let keys = range.keys(view, WEBHOOK_ATTEMPTS.space, limit)?;
-        Ok(keys
-            .iter()
-            .filter_map(|key| Some(WEBHOOK_ATTEMPTS.parse(key)?.1))
-            .collect())
-    };
+    let names = |range, limit| WEBHOOK_ATTEMPTS.ids(view, range, limit);
     let lowest = Id::compose(time, NodeId::new(0), 0);
-    let mut rest = WEBHOOK_ATTEMPTS.range(tenant, Partition::OF_TENANT);
-    while let Some((webhook, _)) = names(&rest, 1)?.first().and_then(|name| name.split_once('/')) {
-        let old = names(&range(tenant, webhook, Some(lowest)), limit)?;
+    let mut rest = WEBHOOK_ATTEMPTS.of_tenant(tenant);
+    while let Some((webhook, _)) = names(rest.clone(), 1)?
+        .first()
+        .and_then(|name| name.split_once('/'))
+    {
+        let old = names(range(tenant, webhook, Some(lowest)), limit)?;
         if !old.is_empty() {
             return Ok(old);
         }
@@ -68,8 +65,8 @@ pub fn attempts_before(
     Ok(Vec::new())
 }
 
-fn range(tenant: TenantId, webhook: &str, older_than: Option<Id>) -> Range {
+fn range(tenant: TenantId, webhook: &str, older_than: Option<Id>) -> KeyRange {
     let key = |name: String| WEBHOOK_ATTEMPTS.named(tenant, &name).bytes;
     let after = older_than.map(|id| key(attempt_name(webhook, id)));
-    Range::prefix(&key(format!("{webhook}/"))).after(after.as_deref())
+    KeyRange::prefix(WEBHOOK_ATTEMPTS.space, key(format!("{webhook}/"))).after(after.as_deref())
 }

@@ -9,10 +9,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{
-    Record,
-    event::{Event, EventType},
-};
+use super::event::{Event, EventType};
 
 /// Webhooks of a tenant, and of the server.
 pub const MAX_WEBHOOKS: usize = 10;
@@ -23,10 +20,6 @@ pub const QUEUE_SUFFIX: &str = ".webhook.invalid";
 /// The webhooks of a tenant. They are one record, because commands read no ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhooks(pub Vec<Webhook>);
-
-impl Record for Webhooks {
-    const NAME: &'static str = "webhooks";
-}
 
 /// A URL to which events are sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,8 +82,4 @@ pub struct WebhookAttempt {
     pub response: String,
     /// How long it took.
     pub took: Duration,
-}
-
-impl Record for WebhookAttempt {
-    const NAME: &'static str = "attempt of a webhook";
 }

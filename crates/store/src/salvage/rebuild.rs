@@ -18,7 +18,7 @@ use crate::{
     command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME},
     engine::{Engine, Group, StoreError},
     key::{
-        Key, PREFIX_OCTETS, Partition, Table,
+        Damaged, Key, KeyRange, PREFIX_OCTETS, TableId,
         blob::{BLOBS, CHUNKS, UPLOADS, blob as blob_key},
         directory::{
             self, ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, MAINTENANCE_JOBS, TENANT_NAMES, TENANTS,
@@ -31,9 +31,9 @@ use crate::{
         script::{self, MAIL_RULES, SCRIPT_LISTS, SCRIPTS},
         spool::{self, DUE, DueKey, RECIPIENTS},
     },
-    read::{Range, mailbox::acl, trail},
+    read::{mailbox::acl, trail},
     record::{
-        Damaged, Record,
+        Record,
         blob::BlobRow,
         directory::{Account, Address, AddressOwner, Claim, Domain, Tenant},
         encode,
@@ -46,7 +46,7 @@ use crate::{
         spool::{Due, RecipientState, SpoolMessage, SpoolRecipient},
         state::{AccountState, TenantState, Usage},
     },
-    verify::{Finding, read_blob, sibling, verify_blob, verify_records},
+    verify::{Finding, read_blob, verify_blob, verify_records},
     view::View,
 };
 
@@ -246,8 +246,8 @@ impl Rebuild<'_> {
 
     /// An address in the first domain of a tenant.
     fn recovered_address(&self, tenant: TenantId, id: AccountId) -> Result<EmailAddress, StoreError> {
-        let domains = DOMAINS.range(tenant, Partition::OF_TENANT);
-        let domains = DOMAINS.page(&self.view(), &domains, 1)?.rows;
+        let domains = DOMAINS.of_tenant(tenant);
+        let domains = DOMAINS.page(&self.view(), domains, 1)?.rows;
         // RFC 2606 §2. A domain belongs to one tenant.
         let invalid = format!("recovered-{}.invalid", tenant.get());
         let domain = domains.first().map_or(&*invalid, |(name, _)| name.as_str());
@@ -397,7 +397,7 @@ impl Rebuild<'_> {
         }
         for key in MESSAGES.keys(&view)? {
             let key = key?;
-            let place = sibling(&key, &MAILBOXES);
+            let place = MAILBOXES.sibling(&key);
             let Some((tenant, id)) = MAILBOXES.parse(&place.bytes) else {
                 continue;
             };
@@ -418,14 +418,10 @@ impl Rebuild<'_> {
     }
 
     /// Removes the records of a table whose id has no record in another one.
-    fn remove_without<I, R, J, O>(
-        &self,
-        table: &Table<I, R>,
-        owners: &Table<J, O>,
-    ) -> Result<(), StoreError> {
+    fn remove_without(&self, table: &TableId, owners: &TableId) -> Result<(), StoreError> {
         for key in table.keys(&self.view())? {
             let key = key?;
-            if !self.has(&sibling(&key, owners))? {
+            if !self.has(&owners.sibling(&key))? {
                 self.delete(key)?;
             }
         }
@@ -472,9 +468,12 @@ impl Rebuild<'_> {
 
     /// The account in the partition of a key, if there is only one.
     fn only_account(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
-        let accounts = sibling(key, &ACCOUNT_STATES).bytes;
-        let accounts = Range::prefix(accounts.get(..PREFIX_OCTETS).unwrap_or_default());
-        let accounts = ACCOUNT_STATES.page(&self.view(), &accounts, 2)?;
+        let accounts = ACCOUNT_STATES.sibling(key).bytes;
+        let accounts = KeyRange::prefix(
+            ACCOUNT_STATES.space,
+            accounts.get(..PREFIX_OCTETS).unwrap_or_default(),
+        );
+        let accounts = ACCOUNT_STATES.page(&self.view(), accounts, 2)?;
         Ok(match accounts.rows.as_slice() {
             [(id, _)] => Some(*id),
             _ => None,
@@ -532,7 +531,7 @@ impl Rebuild<'_> {
         let mut next_document = DocumentId::default();
         let keywords: Keywords = self.get(&place.keywords())?.unwrap_or_default();
         let mut lost_keywords = 0;
-        for message in MESSAGES.records(&self.view(), Range::prefix(&place.all(&MESSAGES))) {
+        for message in MESSAGES.records(&self.view(), place.all(&MESSAGES)) {
             let ((_, uid), mut message) = message?;
             last = uid;
             next_document = next_document.max(message.document.next().unwrap_or(message.document));
@@ -645,7 +644,7 @@ impl Rebuild<'_> {
     }
 
     fn remove_deleted(&self, place: &MailboxKey) -> Result<(), StoreError> {
-        for message in MESSAGES.records(&self.view(), Range::prefix(&place.all(&MESSAGES))) {
+        for message in MESSAGES.records(&self.view(), place.all(&MESSAGES)) {
             let ((_, uid), message) = message?;
             let blob = blob_key(place.tenant, message.blob());
             if self.get(&blob)?.is_some_and(|row: BlobRow| row.refs == 0) {
@@ -708,7 +707,7 @@ impl Rebuild<'_> {
             }
             // It may be the first of those without a name, because it was created before all others.
             let recovered = mailbox::name(tenant, account, &MailboxName::new(RECOVERED).map_err(impossible)?);
-            let recovered = NAMES.page(&view, &Range::prefix(&recovered.bytes), 1)?.rows;
+            let recovered = NAMES.page(&view, recovered.into_range(), 1)?.rows;
             let Some(((_, old), named)) = recovered.first() else {
                 let place = MailboxKey::new(tenant, account, account.id().into());
                 self.mailbox(place, new_mailbox(inbox, place))?;
@@ -726,10 +725,7 @@ impl Rebuild<'_> {
     fn remove_orphans(&self) -> Result<(), StoreError> {
         for key in SUMMARIES.keys(&self.view())? {
             let key = key?;
-            let message = Key {
-                space: MESSAGES.space,
-                bytes: key.bytes.clone(),
-            };
+            let message = Key::new(MESSAGES.space, key.bytes.clone());
             if !self.has(&message)? {
                 self.delete(key)?;
             }
@@ -776,7 +772,7 @@ impl Rebuild<'_> {
     /// Counts the recipients of a message, and puts them into the due index.
     fn queued(&self, tenant: TenantId, id: MessageId, mut row: SpoolMessage) -> Result<(), StoreError> {
         let (key, blob) = (spool::message(tenant, id), row.blob(id));
-        let recipients = Range::prefix(&spool::recipients(tenant, id));
+        let recipients = spool::recipients(tenant, id);
         let recipients: Vec<((_, _), SpoolRecipient)> = RECIPIENTS
             .records(&self.view(), recipients)
             .collect::<Result<_, _>>()?;

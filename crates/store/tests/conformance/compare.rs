@@ -508,9 +508,11 @@ fn compare_rest(snapshot: &View, model: &Model) {
 }
 
 fn compare_blobs(snapshot: &View, model: &Model) {
-    let rows = snapshot
-        .scan(Keyspace::Blob, Bound::Unbounded, Bound::Unbounded, ALL)
-        .unwrap();
+    let rows = Vec::from_iter(
+        snapshot
+            .rows(key::KeyRange::all(Keyspace::Blob))
+            .map(Result::unwrap),
+    );
     let there: BTreeSet<BlobId> = rows
         .iter()
         .filter_map(|(key, _)| key::blob::BLOBS.parse(key))

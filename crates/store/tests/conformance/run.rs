@@ -1,15 +1,12 @@
 //! Gives commands to a store and to the model.
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    ops::Bound,
-};
+use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use message::id::CommandId;
 use store::{
     command::{Command, Proposal, Settle},
-    key::Keyspace,
+    key::{KeyRange, Keyspace},
     propose::{Answer, ProposeError},
     read::job::next_reap,
     store::Store,
@@ -184,12 +181,10 @@ pub(crate) fn dump(store: &Store) -> Vec<Row> {
 }
 
 pub(crate) fn dump_view(snapshot: &View) -> Vec<Row> {
-    let spaces = Keyspace::ALL.into_iter().filter(|space| *space != Keyspace::Meta);
+    let spaces = Keyspace::with_tables();
     let rows = spaces.flat_map(|space| {
-        let rows = snapshot
-            .scan(space, Bound::Unbounded, Bound::Unbounded, usize::MAX)
-            .unwrap();
-        rows.into_iter().map(move |(key, value)| (space, key, value))
+        let rows = snapshot.rows(KeyRange::all(space)).map(Result::unwrap);
+        rows.map(move |(key, value)| (space, key.to_vec(), value))
     });
     rows.collect()
 }

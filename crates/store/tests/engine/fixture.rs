@@ -1,6 +1,6 @@
 //! A store with one account, and messages for it.
 
-use std::{collections::BTreeMap, ops::Bound, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 use bytes::Bytes;
 use message::{
@@ -15,7 +15,7 @@ use store::{
         Accept, Addressee, Append, Command, CreateAccount, CreateDomain, CreateTenant, DEFAULT_TENANT,
         NewMailbox, Proposal, Spooled,
     },
-    key::{Keyspace, mailbox::MailboxKey},
+    key::{KeyRange, Keyspace, mailbox::MailboxKey},
     options::Options,
     read,
     record::{
@@ -212,12 +212,10 @@ pub(crate) type Rows = BTreeMap<(Keyspace, Vec<u8>), Bytes>;
 
 pub(crate) fn rows(store: &Store) -> Rows {
     let view = store.snapshot();
-    let spaces = Keyspace::ALL.into_iter().filter(|space| *space != Keyspace::Meta);
+    let spaces = Keyspace::with_tables();
     let rows = spaces.flat_map(|space| {
-        let rows = view
-            .scan(space, Bound::Unbounded, Bound::Unbounded, usize::MAX)
-            .unwrap();
-        rows.into_iter().map(move |(key, value)| ((space, key), value))
+        let rows = view.rows(KeyRange::all(space)).map(Result::unwrap);
+        rows.map(move |(key, value)| ((space, key.to_vec()), value))
     });
     rows.collect()
 }
