@@ -1,4 +1,7 @@
-//! Care for the data of a running server: removal of expired records, and maintenance jobs.
+//! Background work on the store of a running server.
+//!
+//! The [`sweeper`] removes deleted and expired records. The [`maintenance`] actor runs one [`job`] at a time: a check, a backup,
+//! or reclaiming disk space. [`operations`] has the commands with which administrators start and watch these jobs.
 
 pub mod job;
 pub mod maintenance;

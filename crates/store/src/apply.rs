@@ -1,6 +1,6 @@
-//! The store's state machine: what a command changes.
+//! The transaction in which a command is applied, and its results.
 //!
-//! [`apply`] reads single records, never ranges, and depends on nothing but these and the proposal: it knows
+//! A command reads single records, never ranges, and depends on nothing but these and the proposal: it knows
 //! no clock and no random numbers. A command that concerns a range, such as all mailboxes of an account,
 //! lists its members and is rejected as [`Stale`](Rejected::Stale) when they have changed since.
 
@@ -10,20 +10,12 @@ pub mod rejected;
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use message::{
-    id::{CommandId, MailboxId},
-    time::Timestamp,
-};
-use serde::{Deserialize, Serialize};
+use message::{id::CommandId, time::Timestamp};
 
+pub use crate::record::outcome::{Appended, Copied, Expunged, FlagsChanged, Outcome};
 use crate::{
-    command::{Proposal, events},
-    engine::StoreError,
     key::{Damaged, Key},
-    record::{
-        self, Record,
-        mailbox::{ModSeq, Uid, UidValidity},
-    },
+    record::{self, Record},
 };
 pub use change::Change;
 pub use rejected::Rejected;
@@ -36,7 +28,7 @@ pub const MAX_WRITE_OCTETS: usize = 8 << 20;
 const USUAL_WRITES: usize = 12;
 
 /// Reads the newest value of a key.
-pub type Read<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, StoreError> + 'r;
+pub type Read<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, Rejected> + 'r;
 
 /// The new values of keys; `None` deletes the key.
 pub type Writes = HashMap<Key, Option<Bytes>>;
@@ -52,38 +44,6 @@ pub struct Applied {
     pub changes: Vec<Change>,
 }
 
-/// Says what a command changes.
-///
-/// # Errors
-/// [`Rejected`]: the command changes nothing.
-pub fn apply(proposal: &Proposal, read: &Read<'_>) -> Result<Applied, Rejected> {
-    let mut tx = Transaction {
-        id: proposal.id,
-        at: proposal.at,
-        has_events: proposal.has_events,
-        read,
-        writes: Writes::with_capacity(USUAL_WRITES),
-        changes: Vec::new(),
-    };
-    let outcome = proposal.command.apply(&mut tx)?;
-    let octets: usize = tx.writes.iter().map(octets_of).sum();
-    if tx.writes.len() > MAX_WRITES || octets > MAX_WRITE_OCTETS {
-        let keys = tx.writes.len();
-        return Err(Rejected::Broken(format!(
-            "it writes {keys} keys and {octets} octets"
-        )));
-    }
-    // After the check: webhooks must not make a command too large.
-    if tx.has_events {
-        events::mailboxes_changed(&mut tx)?;
-    }
-    Ok(Applied {
-        writes: tx.writes,
-        outcome,
-        changes: tx.changes,
-    })
-}
-
 /// Octets of a key and its new value.
 pub(crate) fn octets_of((key, value): (&Key, &Option<Bytes>)) -> usize {
     key.bytes.len() + value.as_ref().map_or(0, Bytes::len)
@@ -95,18 +55,48 @@ pub(crate) struct Transaction<'r> {
     pub(crate) id: CommandId,
     /// When the command was proposed.
     pub(crate) at: Timestamp,
-    /// See [`Proposal::has_events`].
+    /// See [`Proposal::has_events`](crate::command::Proposal::has_events).
     pub(crate) has_events: bool,
     read: &'r Read<'r>,
     writes: Writes,
     changes: Vec<Change>,
 }
 
-impl Transaction<'_> {
+impl<'r> Transaction<'r> {
+    pub(crate) fn new(id: CommandId, at: Timestamp, has_events: bool, read: &'r Read<'r>) -> Self {
+        let (writes, changes) = (Writes::with_capacity(USUAL_WRITES), Vec::new());
+        Self {
+            id,
+            at,
+            has_events,
+            read,
+            writes,
+            changes,
+        }
+    }
+
+    pub(crate) fn check_size(&self) -> Result<(), Rejected> {
+        let (keys, octets): (_, usize) = (self.writes.len(), self.writes.iter().map(octets_of).sum());
+        if keys > MAX_WRITES || octets > MAX_WRITE_OCTETS {
+            return Err(Rejected::Broken(format!(
+                "it writes {keys} keys and {octets} octets"
+            )));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn finish(self, outcome: Outcome) -> Applied {
+        Applied {
+            writes: self.writes,
+            outcome,
+            changes: self.changes,
+        }
+    }
+
     pub(crate) fn value(&self, key: &Key) -> Result<Option<Bytes>, Rejected> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
-            None => (self.read)(key).map_err(|error| Rejected::Unreadable(error.to_string())),
+            None => (self.read)(key),
         }
     }
 
@@ -143,19 +133,6 @@ impl Transaction<'_> {
         self.writes.insert(key, value);
     }
 
-    /// Changes a record in place.
-    pub(crate) fn update<R: Record>(
-        &mut self,
-        key: Key,
-        absent: Rejected,
-        change: impl FnOnce(&mut R) -> Result<(), Rejected>,
-    ) -> Result<R, Rejected> {
-        let mut record = self.get(&key, absent)?;
-        change(&mut record)?;
-        self.put(key, &record)?;
-        Ok(record)
-    }
-
     pub(crate) fn notify(&mut self, change: Change) {
         self.changes.push(change);
     }
@@ -177,79 +154,3 @@ pub(crate) fn bounded(what: &'static str, size: usize, limit: usize) -> Result<(
     }
     Ok(())
 }
-
-/// What the caller of a committed command is told.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Outcome {
-    /// The command is done.
-    Done,
-    /// The message is in a mailbox, by this command or by an earlier one.
-    Appended(Appended),
-    /// The flags are changed.
-    FlagsChanged(FlagsChanged),
-    /// The messages are removed.
-    Expunged(Expunged),
-    /// The mailbox is created.
-    MailboxCreated {
-        /// Its UIDVALIDITY.
-        uid_validity: UidValidity,
-    },
-    /// One step of a removal is done.
-    Reaped {
-        /// Whether nothing is left to remove.
-        finished: bool,
-    },
-    /// The messages are copied or moved.
-    Copied(Copied),
-    /// The mark for `\Recent` is raised.
-    MarkedRecent {
-        /// The mark before: messages above it are recent for the caller alone.
-        previous: Uid,
-    },
-}
-
-/// The messages that were copied: COPYUID of RFC 4315 §3.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Copied {
-    /// The UIDVALIDITY of the destination.
-    pub uid_validity: UidValidity,
-    /// The UIDs of each original and its copy, ascending.
-    pub uids: Vec<(Uid, Uid)>,
-}
-
-/// Where a message was appended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Appended {
-    /// The mailbox.
-    pub mailbox: MailboxId,
-    /// The mailbox's UIDVALIDITY.
-    pub uid_validity: UidValidity,
-    /// The message's UID.
-    pub uid: Uid,
-    /// The MODSEQ of the append.
-    pub modseq: ModSeq,
-}
-
-/// The messages whose flags were changed, and those that were left alone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FlagsChanged {
-    /// The mailbox's highest MODSEQ after the command.
-    pub modseq: ModSeq,
-    /// Messages whose flags changed.
-    pub changed: Vec<Uid>,
-    /// Messages that had changed after `unchanged_since`: MODIFIED of RFC 7162 §3.1.3.
-    pub modified: Vec<Uid>,
-}
-
-/// The messages that were expunged.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Expunged {
-    /// The mailbox's highest MODSEQ after the command.
-    pub modseq: ModSeq,
-    /// Their UIDs, ascending.
-    pub uids: Vec<Uid>,
-}
-
-#[cfg(test)]
-mod tests;

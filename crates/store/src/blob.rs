@@ -9,33 +9,14 @@ mod reader;
 mod writer;
 
 use bytes::Bytes;
-use message::id::{BlobId, MessageId};
+use message::id::BlobId;
 
 pub use self::{
     reader::BlobReader,
     writer::{BlobWriter, PendingBlob},
 };
+pub use crate::record::blob::BlobRef;
 use crate::{engine::StoreError, record::trail::Headline};
-
-/// A reference to a blob.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlobRef {
-    /// The blob.
-    pub id: BlobId,
-    /// Octets of the message.
-    pub octets: u64,
-    /// BLAKE3 of the message.
-    pub checksum: [u8; 32],
-    /// How many chunks it has: at least one.
-    pub chunks: u32,
-}
-
-impl BlobRef {
-    /// The id of the blob, if it is not that of its message.
-    pub(crate) fn other_than(&self, message: MessageId) -> Option<BlobId> {
-        (self.id.id() != message.id()).then_some(self.id)
-    }
-}
 
 /// A complete blob, for the command that refers to it.
 #[derive(Clone, Debug, PartialEq, Eq)]

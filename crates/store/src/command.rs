@@ -13,14 +13,24 @@ pub mod mailbox;
 pub mod messages;
 pub mod operator;
 pub mod properties;
+mod references;
 pub mod save;
 pub mod script;
+pub mod settle;
 pub mod spool;
 pub mod tenant;
 pub mod terms;
 
-use message::{id::CommandId, time::Timestamp};
+use message::{
+    id::{AccountId, CommandId, TenantId},
+    time::Timestamp,
+};
 
+use crate::{
+    apply::{Applied, Outcome, Read, Rejected, Transaction},
+    key::mailbox::{MailboxKey, account_state},
+    record::mailbox::MailboxState,
+};
 pub use account::{CreateAccount, DeleteAccount, FollowingAlias, LimitAccount, MAX_FOLLOWING, RenameAccount};
 pub use cleanup::{MAX_SWEEP, Reap, ReapStep, Sweep, SweepRows};
 pub use credential::{
@@ -40,11 +50,13 @@ pub use operator::{Ban, BanDuration, SetMaintenanceJob, Unban, WriteAuditEntry};
 pub use properties::{MarkRecent, SetAcl, SetMetadata, Subscribe};
 pub use save::{MAX_SAVED_OCTETS, Save};
 pub use script::{ChangeScripts, ScriptChange, SetMailRules};
-pub use spool::{Accept, Addressee, PauseDomain, Remove, Settle, Spooled};
+pub use settle::{PauseDomain, Remove, Settle};
+pub use spool::Accept;
+
 pub use tenant::{CreateTenant, DEFAULT_TENANT, DEFAULT_TENANT_NAME, DeleteTenant, LimitTenant};
 pub use terms::{Erase, RecordUsage, SetTerms};
 
-use crate::apply::{Outcome, Rejected, Transaction};
+pub use crate::record::spool::{Addressee, Spooled};
 
 /// A command with its id and time.
 #[derive(Clone, Debug)]
@@ -82,6 +94,18 @@ impl Proposal {
             command,
             has_events: false,
         }
+    }
+
+    /// Says what the command changes, given the newest values of keys.
+    pub fn apply(&self, read: &Read<'_>) -> Result<Applied, Rejected> {
+        let mut tx = Transaction::new(self.id, self.at, self.has_events, read);
+        let outcome = self.command.apply(&mut tx)?;
+        tx.check_size()?;
+        // After the check: webhooks must not make a command too large.
+        if self.has_events {
+            events::mailboxes_changed(&mut tx)?;
+        }
+        Ok(tx.finish(outcome))
     }
 }
 
@@ -226,3 +250,18 @@ impl Command {
         appended + self.accepted().map_or(0, Accept::octets)
     }
 }
+
+/// The counters of a mailbox, if it belongs to the account that its key names.
+fn mailbox_state(key: &MailboxKey, tx: &Transaction<'_>) -> Result<MailboxState, Rejected> {
+    let state: Option<MailboxState> = tx.find(&key.state())?;
+    let state = state.filter(|state| state.owner == key.account);
+    state.ok_or(Rejected::NoSuchMailbox)
+}
+
+fn require_account(tenant: TenantId, account: AccountId, tx: &Transaction<'_>) -> Result<(), Rejected> {
+    let exists = tx.exists(&account_state(tenant, account))?;
+    exists.then_some(()).ok_or(Rejected::NoSuchAccount)
+}
+
+#[cfg(test)]
+mod tests;

@@ -18,7 +18,7 @@ use message::id::CommandId;
 use tokio::sync::oneshot;
 
 use crate::{
-    apply::{Applied, Outcome, Rejected, Writes, apply, octets_of},
+    apply::{Applied, Outcome, Rejected, Writes, octets_of},
     command::Proposal,
     engine::{Group, StoreError},
     feed::Committed,
@@ -27,7 +27,7 @@ use crate::{
     queue::{Queued, Reply, Task},
     record,
     sequence::{self, Mark},
-    store::Core,
+    shared::Core,
 };
 
 /// How long commands wait for the engine; then they are refused until it can take a batch again. An SMTP
@@ -76,36 +76,9 @@ impl Committer {
             writes: std::mem::take(&mut self.deferred),
             ..Batch::default()
         };
-        for Queued { task, reply, .. } in self
-            .core
-            .queue
-            .take()
-            .into_iter()
-            .filter(|task| !task.is_withdrawn())
-        {
-            let answer = match task {
-                Task::Propose(_) | Task::Write(_) if !self.has_room => Err(ProposeError::Overloaded),
-                Task::Propose(proposal) => self.propose(&mut batch, &proposal).map(Some),
-                Task::Recall(step) => match self.read(&batch, &step) {
-                    Ok(found) => Ok(found.map(|_| Outcome::Done)),
-                    Err(_) => Err(ProposeError::Unknown),
-                },
-                Task::Outcome(id) => self.outcome(&batch, id).map_err(|_| ProposeError::Unknown),
-                Task::Write(chunks) => {
-                    let chunks = chunks.into_iter().map(|(key, value)| (key, Some(value)));
-                    batch.writes.extend(chunks);
-                    Ok(None)
-                }
-                Task::Discard { upload, chunks } => {
-                    // Without its mark the blob was accepted, or discarded already. An unreadable one is left
-                    // to the next start.
-                    if let Ok(Some(_)) = self.read(&batch, &upload) {
-                        let keys = chunks.into_iter().chain([upload]);
-                        batch.writes.extend(keys.map(|key| (key, None)));
-                    }
-                    Ok(None)
-                }
-            };
+        let tasks = self.core.queue.take();
+        for Queued { task, reply, .. } in tasks.into_iter().filter(|task| !task.is_withdrawn()) {
+            let answer = self.perform(&mut batch, task);
             batch.replies.push((reply, answer));
         }
         let (writes, changes) = (batch.writes, Arc::new(batch.changes));
@@ -130,6 +103,33 @@ impl Committer {
         Ok(())
     }
 
+    /// Adds the writes of a task to the batch, and returns the answer to give once they are written.
+    fn perform(&mut self, batch: &mut Batch, task: Task) -> Reply {
+        match task {
+            Task::Propose(_) | Task::Write(_) if !self.has_room => Err(ProposeError::Overloaded),
+            Task::Propose(proposal) => self.propose(batch, &proposal).map(Some),
+            Task::Recall(step) => match self.read(batch, &step) {
+                Ok(found) => Ok(found.map(|_| Outcome::Done)),
+                Err(_) => Err(ProposeError::Unknown),
+            },
+            Task::Outcome(id) => self.outcome(batch, id).map_err(|_| ProposeError::Unknown),
+            Task::Write(chunks) => {
+                let chunks = chunks.into_iter().map(|(key, value)| (key, Some(value)));
+                batch.writes.extend(chunks);
+                Ok(None)
+            }
+            Task::Discard { upload, chunks } => {
+                // Without its mark the blob was accepted, or discarded already. An unreadable one is left
+                // to the next start.
+                if let Ok(Some(_)) = self.read(batch, &upload) {
+                    let keys = chunks.into_iter().chain([upload]);
+                    batch.writes.extend(keys.map(|key| (key, None)));
+                }
+                Ok(None)
+            }
+        }
+    }
+
     fn wait_for_room(&mut self) -> Result<(), StoreError> {
         let limit = if self.has_room { MAX_WAIT } else { Duration::ZERO };
         let had_room = std::mem::replace(&mut self.has_room, self.core.engine.wait_for_room(limit)?);
@@ -146,14 +146,13 @@ impl Committer {
     fn propose(&mut self, batch: &mut Batch, proposal: &Proposal) -> Result<Outcome, ProposeError> {
         let keeps_result = proposal.command.keeps_result();
         if keeps_result {
-            let known = self.outcome(batch, proposal.id);
-            let known = known.map_err(|error| Rejected::Unreadable(error.to_string()))?;
+            let known = self.outcome(batch, proposal.id).map_err(Rejected::from)?;
             if let Some(outcome) = known {
                 self.core.measured().repeated += 1;
                 return Ok(outcome);
             }
         }
-        let applied = apply(proposal, &|key| self.read(batch, key));
+        let applied = proposal.apply(&|key| Ok(self.read(batch, key)?));
         let Applied {
             writes,
             outcome,

@@ -8,6 +8,7 @@ use std::{ops::ControlFlow, sync::Arc, time::Duration};
 use bytes::Bytes;
 
 use crate::{
+    apply::Rejected,
     feed::Committed,
     key::{Key, KeyRange, Keyspace},
 };
@@ -174,4 +175,10 @@ pub enum StoreError {
     /// The engine cannot read a value.
     #[error("cannot read: {0}")]
     Unreadable(String),
+}
+
+impl From<StoreError> for Rejected {
+    fn from(error: StoreError) -> Self {
+        Self::Unreadable(error.to_string())
+    }
 }

@@ -1,8 +1,16 @@
-//! Everything that must survive a power cut.
+//! Durable storage of accounts, mail, the queue and the audit log. Start at [`Store`](store::Store).
 //!
-//! Every change is a [`Command`](command::Command). The committer thread of the [`Store`](store::Store)
-//! applies one command after another ([`apply`](apply::apply)), writes those that wait together as one batch,
-//! and answers when it is durable.
+//! Every change is a [`Command`](command::Command). The committer thread applies one command after another, writes
+//! those that waited together as one batch, and answers when it is durable. Reads use a snapshot and never wait for it.
+//!
+//! | subject | modules |
+//! |---|---|
+//! | the schema | [`record`] has the stored types, [`key`] their tables |
+//! | changes | [`command`] has the effects, [`apply`] the transaction, [`propose`] the answers, [`feed`] the notifications |
+//! | reads | [`read`] has the queries on a [`View`](view::View) |
+//! | message data | [`blob`] writes and reads it in compressed chunks |
+//! | the disk | [`engine`] is the key-value interface, with fjall behind it; [`open`] and [`upgrade`] run at the start |
+//! | maintenance | [`verify`], [`backup`], [`salvage`] |
 
 pub mod apply;
 pub mod backup;
@@ -26,6 +34,7 @@ pub mod verify;
 pub mod view;
 
 mod committer;
-mod health;
 mod queue;
+mod rebuild;
 mod sequence;
+mod shared;

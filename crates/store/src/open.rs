@@ -17,10 +17,10 @@ use crate::{
     key::blob::{CHUNKS, UPLOADS},
     options::Options,
     queue::Task,
-    salvage::advance_counters,
+    rebuild::advance_counters,
     sequence::{self, Mark},
+    shared::Core,
     space::SpaceGauge,
-    store::Core,
     upgrade,
     view::View,
 };

@@ -19,9 +19,9 @@ pub(crate) type Reply = Result<Option<Outcome>, ProposeError>;
 pub(crate) enum Task {
     /// Applies a command.
     Propose(Box<Proposal>),
-    /// Looks the step up with which the history of an accepted message begins.
+    /// Looks up the first step of a message's history.
     Recall(Key),
-    /// Looks the kept outcome of a command up.
+    /// Looks up the kept outcome of a command.
     Outcome(CommandId),
     /// Writes chunks of a blob that nothing refers to yet, without a sync.
     Write(Vec<(Key, Bytes)>),
@@ -52,7 +52,7 @@ pub(crate) struct Queue {
 
 #[derive(Debug)]
 struct Waiting {
-    limits: QueueLimits,
+    limits: Options,
     tasks: VecDeque<Queued>,
     octets: usize,
     /// Why no more tasks are taken.
@@ -60,31 +60,11 @@ struct Waiting {
     committer_sleeps: bool,
 }
 
-/// How many tasks and octets may wait, and how many share one sync.
-#[derive(Clone, Copy, Debug)]
-struct QueueLimits {
-    tasks: usize,
-    octets: usize,
-    group: usize,
-    group_octets: usize,
-}
-
-impl QueueLimits {
-    fn of(options: &Options) -> Self {
-        Self {
-            tasks: options.max_queue,
-            octets: options.max_queue_octets,
-            group: options.max_group.max(1),
-            group_octets: options.max_group_octets,
-        }
-    }
-}
-
 impl Queue {
     pub(crate) fn new(options: &Options) -> Self {
         Self {
             waiting: Mutex::new(Waiting {
-                limits: QueueLimits::of(options),
+                limits: options.clone(),
                 tasks: VecDeque::new(),
                 octets: 0,
                 closed: None,
@@ -95,7 +75,7 @@ impl Queue {
     }
 
     pub(crate) fn configure(&self, options: &Options) {
-        self.lock().limits = QueueLimits::of(options);
+        self.lock().limits = options.clone();
     }
 
     /// Adds a task, or refuses it at once if the queue is full or closed. Tasks without octets are never
@@ -104,8 +84,8 @@ impl Queue {
         let (reply, receiver) = oneshot::channel();
         let mut waiting = self.lock();
         let is_full = octets > 0
-            && (waiting.tasks.len() >= waiting.limits.tasks
-                || waiting.octets + octets > waiting.limits.octets);
+            && (waiting.tasks.len() >= waiting.limits.max_queue
+                || waiting.octets + octets > waiting.limits.max_queue_octets);
         let refusal = waiting
             .closed
             .clone()
@@ -138,16 +118,13 @@ impl Queue {
     /// Takes the tasks that share the next sync.
     pub(crate) fn take(&self) -> Vec<Queued> {
         let mut waiting = self.lock();
-        let QueueLimits {
-            group, group_octets, ..
-        } = waiting.limits;
+        let limits = &waiting.limits;
         let (mut count, mut octets) = (0, 0);
-        for task in waiting.tasks.iter().take(group) {
-            octets += task.octets;
-            if octets > group_octets && count > 0 {
-                octets -= task.octets;
+        for task in waiting.tasks.iter().take(limits.max_group.max(1)) {
+            if count > 0 && octets + task.octets > limits.max_group_octets {
                 break;
             }
+            octets += task.octets;
             count += 1;
         }
         waiting.octets -= octets;

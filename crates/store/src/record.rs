@@ -16,6 +16,7 @@ pub mod inbound;
 pub mod mailbox;
 pub mod maintenance;
 pub mod outbound;
+pub mod outcome;
 pub mod properties;
 pub mod reason;
 pub mod script;
@@ -47,6 +48,8 @@ macro_rules! records {
         }
     )+};
 }
+
+pub(crate) use records;
 
 records! {
     directory::Tenant: "tenant",
@@ -114,7 +117,7 @@ records! {
     api::IdempotentRequest: "idempotent request",
     audit::AuditReference: "audit entry of a tenant",
     audit::AuditEntry: "audit entry",
-    crate::apply::Outcome: "outcome of a command",
+    outcome::Outcome: "outcome of a command",
 }
 
 /// What most records need, so that encoding one allocates once.
@@ -158,6 +161,13 @@ fn checked_fields(octets: &[u8], version: u8) -> Result<&[u8], &'static str> {
         return Err("wrong checksum");
     }
     (found == version).then_some(fields).ok_or("unknown version")
+}
+
+/// Reads a last field that may be absent.
+fn empty_at_end<'de, D: serde::Deserializer<'de>, T: DeserializeOwned + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
 /// The name of a record, and what is wrong with it.

@@ -1,11 +1,8 @@
 //! Copies what can be read of a damaged store into a new one.
 
-mod rebuild;
-
 use std::{fs::File, path::Path};
 
-pub(crate) use self::rebuild::advance_counters;
-pub use self::rebuild::{is_derived, rebuild};
+pub use crate::rebuild::{is_derived, rebuild};
 use crate::{
     backup::{BackupError, NewStore},
     disk::Lock,
@@ -13,7 +10,7 @@ use crate::{
     open::{FORMAT, Layout, OpenError},
     sequence::{self, Mark},
     upgrade::upgrade,
-    verify::{Summary, verify_records},
+    verify::{CheckSummary, verify_records},
 };
 
 /// What happens during a salvage.
@@ -29,7 +26,7 @@ pub enum SalvageEvent {
 ///
 /// # Errors
 /// [`BackupError`] if the store is in use or does not exist, or if the new one cannot be written; then start again.
-pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<Summary, BackupError> {
+pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<CheckSummary, BackupError> {
     let layout = Layout::of(from);
     let lock = File::open(&layout.lock).ok().map(Lock::try_take).transpose();
     let _lock = lock.map_err(|_| OpenError::InUse {
@@ -65,8 +62,8 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
     upgrade(engine)?;
     rebuild(engine, &lost)?;
     let mut found = |finding: crate::verify::Finding| lost(finding.to_string());
-    let goes_on = &mut |_: &Summary| std::ops::ControlFlow::Continue(());
-    let summary = verify_records(&engine.snapshot().into(), &mut found, goes_on)?;
+    let proceed = &mut |_: &CheckSummary| std::ops::ControlFlow::Continue(());
+    let summary = verify_records(&engine.snapshot().into(), &mut found, proceed)?;
     store.finish(newest.max(promised), FORMAT)?;
     Ok(summary.unwrap_or_default())
 }

@@ -4,35 +4,31 @@ use std::{
     ops::ControlFlow,
     path::Path,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError, RwLock,
+        Arc, Mutex, PoisonError, RwLock,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     thread::JoinHandle,
 };
 
-use message::{
-    id::{BlobId, CommandId, MessageId, TenantId},
-    time::Timestamp,
-};
-use tokio::sync::broadcast;
+use message::id::{BlobId, CommandId, MessageId, TenantId};
+use tokio::sync::{broadcast, watch};
 
 use crate::{
-    apply::{Outcome, Writes, apply},
-    backup::{self, BackupError, Progress, Taken},
+    apply::{Outcome, Writes},
     blob::{BlobError, BlobReader, BlobRef, BlobWriter},
     command::{Command, Proposal},
     committer::Committer,
     disk::Lock,
     engine::{DiskUse, Engine, StoreError, memory::MemoryEngine},
-    feed::{Changes, Committed, MAX_FEED},
-    health::Health,
-    key::{Keyspace, blob, trail::TrailKey},
+    feed::{Changes, MAX_FEED},
+    key::{Keyspace, trail::TrailKey},
     open::{self, OpenError, OpenReport, Opened},
     options::Options,
     propose::{Answer, ProposeError},
-    queue::{Queue, Task},
+    queue::{Queue, Reply, Task},
     read::webhook,
     sequence::{self, Mark},
+    shared::Core,
     space::{Space, SpaceGauge},
     statistics::Statistics,
     view::{DamagedRecords, View},
@@ -51,38 +47,12 @@ pub struct Store {
 struct StoreParts {
     core: Arc<Core>,
     committer: Mutex<Option<JoinHandle<()>>>,
-}
-
-/// What the committer, readers and writers share.
-pub(crate) struct Core {
-    pub(crate) engine: Box<dyn Engine>,
-    pub(crate) queue: Queue,
-    pub(crate) feed: broadcast::Sender<Arc<Vec<Committed>>>,
-    /// What the committer measures.
-    statistics: Mutex<Statistics>,
-    /// Absent for a store in memory.
-    pub(crate) gauge: Option<Arc<SpaceGauge>>,
-    health: Health,
     /// Whether there has been a webhook since the start.
     has_webhooks: AtomicBool,
     /// Each further reference is a subscriber of events.
     event_subscribers: Arc<()>,
     damaged: Arc<DamagedRecords>,
     options: RwLock<Options>,
-    /// Last, because the directory stays locked until the engine has closed its files.
-    _lock: Option<Lock>,
-}
-
-impl Core {
-    pub(crate) fn measured(&self) -> MutexGuard<'_, Statistics> {
-        self.statistics.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A write has failed: nothing more can be promised.
-    pub(crate) fn poison(&self, why: String) {
-        self.health.poison(why);
-        self.queue.poison();
-    }
 }
 
 impl Store {
@@ -135,11 +105,7 @@ impl Store {
                 ..Statistics::default()
             }),
             gauge,
-            health: Health::default(),
-            has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
-            event_subscribers: Arc::default(),
-            damaged: Arc::default(),
-            options: RwLock::new(options),
+            failure: watch::Sender::new(None),
             _lock: lock,
         });
         let committer = Committer {
@@ -151,10 +117,15 @@ impl Store {
         };
         let thread = std::thread::Builder::new().name("committer".to_owned());
         let committer = Mutex::new(Some(thread.spawn(move || committer.run())?));
-        Ok(Self {
-            inner: Arc::new(StoreParts { core, committer }),
-            tenant: None,
-        })
+        let inner = Arc::new(StoreParts {
+            core,
+            committer,
+            has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
+            event_subscribers: Arc::default(),
+            damaged: Arc::default(),
+            options: RwLock::new(options),
+        });
+        Ok(Self { inner, tenant: None })
     }
 
     /// Proposes a command. The answer comes when the command is durable or rejected, which may take minutes
@@ -164,21 +135,12 @@ impl Store {
     /// it, unless it has been applied already: [`recall`](Self::recall) tells for messages.
     pub fn propose(&self, mut proposal: Proposal) -> impl Future<Output = Answer> + Send + use<> {
         if matches!(proposal.command, Command::SetWebhook(_)) {
-            self.inner.core.has_webhooks.store(true, SeqCst);
+            self.inner.has_webhooks.store(true, SeqCst);
         }
         proposal.has_events = self.has_events();
         let octets = COMMAND_OCTETS + proposal.command.payload_octets();
-        let reply = self
-            .inner
-            .core
-            .queue
-            .push(Task::Propose(Box::new(proposal)), octets);
-        async move {
-            reply
-                .await
-                .unwrap_or(Err(ProposeError::Unknown))?
-                .ok_or(ProposeError::Unknown)
-        }
+        let reply = self.ask(Task::Propose(Box::new(proposal)), octets);
+        async move { reply.await?.ok_or(ProposeError::Unknown) }
     }
 
     /// Reads what a command will read, so that the committer finds it in memory and does not wait for the disk.
@@ -188,7 +150,7 @@ impl Store {
     /// account got no mail lately, because its counters are in memory otherwise.
     pub fn read_ahead(&self, proposal: &Proposal) {
         // The result does not matter: the committer applies the command to what is newest then.
-        drop(apply(proposal, &|key| self.inner.core.engine.get(key)));
+        drop(proposal.apply(&|key| Ok(self.inner.core.engine.get(key)?)));
     }
 
     /// Whether a message was accepted, as long as its history is kept. This is answered after everything that
@@ -199,11 +161,8 @@ impl Store {
         message: MessageId,
     ) -> impl Future<Output = Result<bool, ProposeError>> + Send + use<> {
         let step = TrailKey::accepted(message).key(tenant);
-        let reply = self.inner.core.queue.push(Task::Recall(step), 0);
-        async move {
-            let known = reply.await.unwrap_or(Err(ProposeError::Unknown))?;
-            Ok(known.is_some())
-        }
+        let reply = self.ask(Task::Recall(step), 0);
+        async move { Ok(reply.await?.is_some()) }
     }
 
     /// The [kept](crate::command::Command::keeps_result) outcome of a command; `None` if it was rejected or
@@ -212,7 +171,11 @@ impl Store {
         &self,
         id: CommandId,
     ) -> impl Future<Output = Result<Option<Outcome>, ProposeError>> + Send + use<> {
-        let reply = self.inner.core.queue.push(Task::Outcome(id), 0);
+        self.ask(Task::Outcome(id), 0)
+    }
+
+    fn ask(&self, task: Task, octets: usize) -> impl Future<Output = Reply> + Send + use<> {
+        let reply = self.inner.core.queue.push(task, octets);
         async move { reply.await.unwrap_or(Err(ProposeError::Unknown)) }
     }
 
@@ -220,7 +183,11 @@ impl Store {
     #[must_use]
     pub fn snapshot(&self) -> View {
         let core = &self.inner.core;
-        View::new(core.engine.snapshot(), Arc::clone(&core.damaged), self.tenant)
+        View::new(
+            core.engine.snapshot(),
+            Arc::clone(&self.inner.damaged),
+            self.tenant,
+        )
     }
 
     /// A handle whose snapshots have no records of other tenants; with `None` they have all.
@@ -269,19 +236,27 @@ impl Store {
     /// Makes the commands that are proposed from now on publish their events on the change feed, until the result is dropped.
     #[must_use]
     pub fn want_events(&self) -> Arc<()> {
-        Arc::clone(&self.inner.core.event_subscribers)
+        Arc::clone(&self.inner.event_subscribers)
     }
 
     /// Whether anybody may want events.
     #[must_use]
     pub fn has_events(&self) -> bool {
-        let core = &self.inner.core;
-        core.has_webhooks.load(SeqCst) || Arc::strong_count(&core.event_subscribers) > 1
+        self.inner.has_webhooks.load(SeqCst) || Arc::strong_count(&self.inner.event_subscribers) > 1
     }
 
     /// Waits until the store fails, and returns the reason. The process must then end.
     pub fn poisoned(&self) -> impl Future<Output = String> + Send + use<> {
-        self.inner.core.health.poisoned()
+        let mut failures = self.inner.core.failure.subscribe();
+        async move {
+            if let Ok(failure) = failures.wait_for(Option::is_some).await
+                && let Some(why) = failure.clone()
+            {
+                return why;
+            }
+            // The store was closed without a failure.
+            std::future::pending().await
+        }
     }
 
     /// Whether there is enough free space for a new message of this size.
@@ -300,7 +275,7 @@ impl Store {
             queued,
             queued_octets,
             free_octets: core.gauge.as_ref().map(|gauge| gauge.free()),
-            damaged_records: core.damaged.found(),
+            damaged_records: self.inner.damaged.found(),
             compactions: core.engine.compactions(),
             ..core.measured().clone()
         }
@@ -335,30 +310,17 @@ impl Store {
         self.inner.core.engine.flush()
     }
 
-    /// Takes a backup of what is committed now. Blocks for long; other work goes on.
-    ///
-    /// # Errors
-    /// [`BackupError`]; earlier backups in the directory stay intact.
-    pub fn backup(
-        &self,
-        dir: &Path,
-        at: Timestamp,
-        watch: impl FnMut(&Progress) -> ControlFlow<()>,
-    ) -> Result<Taken, BackupError> {
-        backup::take(&self.snapshot(), dir, at, watch)
-    }
-
     /// The current options.
     #[must_use]
     pub fn options(&self) -> Options {
-        let options = self.inner.core.options.read();
+        let options = self.inner.options.read();
         options.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Changes the options, except the size of the cache.
     pub fn configure(&self, options: &Options) {
         let core = &self.inner.core;
-        let mut current = core.options.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.inner.options.write().unwrap_or_else(PoisonError::into_inner);
         *current = Options {
             cache_octets: current.cache_octets,
             ..options.clone()
@@ -377,33 +339,14 @@ impl Store {
     /// [`StoreError::Poisoned`] if a write has failed.
     pub fn close(&self) -> Result<(), StoreError> {
         self.inner.stop();
-        let failure = self.inner.core.health.failure();
+        let failure = self.inner.core.failure.borrow().clone();
         failure.map_or(Ok(()), |why| Err(StoreError::Poisoned(why)))
-    }
-}
-
-impl Core {
-    /// Deletes the first chunks of a blob, unless a command refers to it.
-    pub(crate) fn discard(&self, tenant: TenantId, id: BlobId, chunks: u32) {
-        if chunks > 0 {
-            let upload = blob::upload(tenant, id);
-            let chunks = (0..chunks)
-                .map(|number| blob::chunk(tenant, id, number))
-                .collect();
-            drop(self.queue.push(Task::Discard { upload, chunks }, 0));
-        }
     }
 }
 
 impl std::fmt::Debug for Store {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Store").finish_non_exhaustive()
-    }
-}
-
-impl std::fmt::Debug for Core {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Core").finish_non_exhaustive()
     }
 }
 

@@ -3,18 +3,14 @@
 //! Only this module knows them. It runs before anything else reads the store, in batches that leave each record
 //! either old or new. After a crash it runs again, and converts what is still old.
 
+mod format3;
+
 use std::collections::BTreeSet;
 
-use message::{
-    address::{DomainName, EmailAddress, ReversePath},
-    envelope::{BodyKind, MailOptions, RecipientOptions},
-    id::{AccountId, BlobId, CommandId, MailboxId, MessageId},
-    time::Timestamp,
-};
-use serde::{Deserialize, Serialize};
+use message::id::MailboxId;
 
+use self::format3::*;
 use crate::{
-    apply::Appended,
     engine::{DiskUse, Engine, Group, Row, StoreError, Write},
     key::{
         Key, KeyPart, Keyspace, Table,
@@ -25,14 +21,11 @@ use crate::{
     },
     record::{
         self, Record,
-        directory::Domain,
         mailbox::{
-            DocumentId, Flags, Keyword, Keywords, MAX_MAILBOX_KEYWORDS, MailboxMessage, MailboxState,
-            MessageSummary, ModSeq, Parsed, SystemFlags, Uid, UidValidity, own_thread,
+            DocumentId, Flags, Keywords, MAX_MAILBOX_KEYWORDS, MailboxMessage, MailboxState, MessageSummary,
+            Uid, own_thread,
         },
-        spool::{Arrival, Attempt, Priority, RecipientState, Route, SpoolMessage, SpoolRecipient},
-        state::{AccountState, Limits, Usage},
-        trail::{Settlement, TrailEvent, TrailRecipient, TrailStep},
+        state::AccountState,
     },
     sequence,
     view::View,
@@ -60,65 +53,13 @@ pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
 /// Converts all old records. New ones stay as they are, and so do damaged ones.
 pub fn upgrade(engine: &dyn Engine) -> Result<(), StoreError> {
     let mut upgrade = Upgrade { engine, converted: 0 };
-    upgrade.table(&ACCOUNT_STATES, |_, old: OldAccountState| AccountState {
-        usage: old.usage,
-        limits: old.limits,
-        modseq: old.modseq,
-        next_uid_validity: old.next_uid_validity,
-        list_modseq: old.list_modseq,
-        mailboxes: old.mailboxes,
-        next_document: DocumentId::default(),
-    })?;
-    upgrade.table(&STATES, |_, old: OldMailboxState| MailboxState {
-        owner: old.owner,
-        uid_validity: old.uid_validity,
-        uid_next: old.uid_next,
-        highest_modseq: old.highest_modseq,
-        usage: old.usage,
-        unseen: old.unseen,
-        deleted: 0,
-        vanished: old.vanished,
-        vanished_floor: old.vanished_floor,
-    })?;
+    upgrade.table(&ACCOUNT_STATES, |_, old: OldAccountState| old.converted())?;
+    upgrade.table(&STATES, |_, old: OldMailboxState| old.converted())?;
     upgrade.messages()?;
-    upgrade.table(&spool::MESSAGES, |id, old: OldSpoolMessage| SpoolMessage {
-        reverse_path: old.reverse_path,
-        body: old.body,
-        other_blob: old.blob.other_than(id),
-        octets: old.blob.octets,
-        arrived: old.arrival.at,
-        login: old.arrival.login,
-        priority: old.priority,
-        recipients: old.recipients,
-        pending: old.pending,
-        options: old.options,
-        signatures: bytes::Bytes::new(),
-        screening: Default::default(),
-    })?;
-    upgrade.table(&DOMAINS, |_, old: OldDomain| Domain {
-        name: old.name,
-        catch_all: old.catch_all,
-        created: old.created,
-        addresses: old.addresses,
-        dkim_keys: Vec::new(),
-    })?;
-    upgrade.table(&spool::RECIPIENTS, |_, old: OldSpoolRecipient| SpoolRecipient {
-        address: old.address,
-        original: old.original,
-        route: old.route,
-        state: old.state,
-        attempts: old.attempts,
-        last: old.last,
-        options: old.options,
-        warned: false,
-    })?;
-    upgrade.table(&STEPS, |_, old: OldTrailStep| TrailStep {
-        at: old.at,
-        command: matches!(old.event, OldTrailEvent::Settled(_)).then_some(old.command),
-        headline: Default::default(),
-        actor: old.actor,
-        event: old.event.into(),
-    })?;
+    upgrade.table(&spool::MESSAGES, |id, old: OldSpoolMessage| old.converted(id))?;
+    upgrade.table(&DOMAINS, |_, old: OldDomain| old.converted())?;
+    upgrade.table(&spool::RECIPIENTS, |_, old: OldSpoolRecipient| old.converted())?;
+    upgrade.table(&STEPS, |_, old: OldTrailStep| old.converted())?;
     upgrade.delete_appended()?;
     // Makes everything durable.
     let sequence = engine.get(&sequence::key())?;
@@ -185,23 +126,23 @@ impl Upgrade<'_> {
     fn messages(&mut self) -> Result<(), StoreError> {
         let view = self.view();
         // If one record of a mailbox is damaged, another one tells its owner.
-        let mut places = BTreeSet::new();
+        let mut mailboxes = BTreeSet::new();
         for row in STATES.all(&view)? {
             let (tenant, id, state) = row?;
-            places.insert(MailboxKey::new(tenant, state.owner, id));
+            mailboxes.insert(MailboxKey::new(tenant, state.owner, id));
         }
         for row in MAILBOXES.all(&view)? {
             let (tenant, id, mailbox) = row?;
-            places.insert(MailboxKey::new(tenant, mailbox.owner, id));
+            mailboxes.insert(MailboxKey::new(tenant, mailbox.owner, id));
         }
         for row in TOMBSTONES.all(&view)? {
             let (tenant, id, rest) = row?;
-            places.insert(MailboxKey::new(tenant, rest.owner, id));
+            mailboxes.insert(MailboxKey::new(tenant, rest.owner, id));
         }
-        for place in places {
+        for keys in mailboxes {
             let view = self.view();
-            let rows = &mut view.rows(place.all(&MESSAGES));
-            self.convert(&MESSAGES, rows, |upgrade, rows| upgrade.in_mailbox(&place, rows))?;
+            let rows = &mut view.rows(keys.all(&MESSAGES));
+            self.convert(&MESSAGES, rows, |upgrade, rows| upgrade.in_mailbox(&keys, rows))?;
         }
         Ok(())
     }
@@ -209,15 +150,15 @@ impl Upgrade<'_> {
     /// Converts messages of one mailbox, and counts them in the same batch.
     fn in_mailbox(
         &self,
-        place: &MailboxKey,
+        keys: &MailboxKey,
         rows: Vec<(Key, (MailboxId, Uid), OldMailboxMessage)>,
     ) -> Result<Vec<Write>, StoreError> {
-        let account_key = account_state(place.tenant, place.account);
+        let account_key = account_state(keys.tenant, keys.account);
         // Both are gone if the mailbox was deleted, and absent here if they are damaged.
-        let mut state: Option<MailboxState> = self.get(&place.state())?;
+        let mut state: Option<MailboxState> = self.get(&keys.state())?;
         let mut account: Option<AccountState> = self.get(&account_key)?;
-        let mut keywords: Keywords = self.get(&place.keywords())?.unwrap_or_default();
-        let is_deleted = state.is_none() && self.engine.get(&place.mailbox())?.is_none();
+        let mut keywords: Keywords = self.get(&keys.keywords())?.unwrap_or_default();
+        let is_deleted = state.is_none() && self.engine.get(&keys.mailbox())?.is_none();
         let mut writes = Vec::with_capacity(2 * rows.len() + 3);
         for (key, (_, uid), old) in rows {
             let flags = Flags::new(old.flags.system, old.flags.keywords);
@@ -251,13 +192,13 @@ impl Upgrade<'_> {
                 summary: None,
             };
             writes.push(write(key, &message)?);
-            writes.push(write(place.summary(uid), &summary)?);
+            writes.push(write(keys.summary(uid), &summary)?);
         }
         if let Some(state) = state {
-            writes.push(write(place.state(), &state)?);
+            writes.push(write(keys.state(), &state)?);
         }
         if !is_deleted && !keywords.all().is_empty() {
-            writes.push(write(place.keywords(), &keywords)?);
+            writes.push(write(keys.keywords(), &keywords)?);
         }
         if let Some(account) = account {
             writes.push(write(account_key, &account)?);
@@ -281,183 +222,4 @@ impl Upgrade<'_> {
 fn write<R: Record>(key: Key, row: &R) -> Result<Write, StoreError> {
     let octets = record::encode(row).map_err(|why| StoreError::Unreadable(why.to_string()))?;
     Ok((key, Some(octets)))
-}
-
-const OLD_APPENDED: Table<(), ()> = Table::new(Keyspace::Once, b'a');
-
-macro_rules! old_records {
-    ($($record:ty: $name:literal,)+) => {$(
-        impl Record for $record {
-            const NAME: &'static str = $name;
-        }
-    )+};
-}
-
-old_records! {
-    OldAccountState: "account's usage of format 3",
-    OldMailboxState: "mailbox counters of format 3",
-    OldMailboxMessage: "message of format 3",
-    OldSpoolMessage: "spooled message of format 3",
-    OldSpoolRecipient: "recipient of format 3",
-    OldTrailStep: "message history of format 3",
-    OldDomain: "domain of format 3",
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldBlobRef {
-    id: BlobId,
-    octets: u64,
-    checksum: [u8; 32],
-    chunks: u32,
-}
-
-impl OldBlobRef {
-    fn other_than(&self, message: MessageId) -> Option<BlobId> {
-        (self.id.id() != message.id()).then_some(self.id)
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldAccountState {
-    usage: Usage,
-    limits: Limits,
-    modseq: ModSeq,
-    next_uid_validity: UidValidity,
-    list_modseq: ModSeq,
-    mailboxes: u32,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldMailboxState {
-    owner: AccountId,
-    uid_validity: UidValidity,
-    uid_next: Uid,
-    highest_modseq: ModSeq,
-    usage: Usage,
-    unseen: u32,
-    vanished: u32,
-    vanished_floor: ModSeq,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldMailboxMessage {
-    message: MessageId,
-    blob: OldBlobRef,
-    prefix: bytes::Bytes,
-    size: u64,
-    flags: OldFlags,
-    internal_date: Timestamp,
-    appended: ModSeq,
-    modseq: ModSeq,
-    parsed: Parsed,
-    structure: Option<bytes::Bytes>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldFlags {
-    system: SystemFlags,
-    keywords: Vec<Keyword>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldDomain {
-    name: DomainName,
-    catch_all: Option<EmailAddress>,
-    created: Timestamp,
-    addresses: u32,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldSpoolMessage {
-    reverse_path: ReversePath,
-    body: BodyKind,
-    blob: OldBlobRef,
-    arrival: Arrival,
-    priority: Priority,
-    recipients: u16,
-    pending: u16,
-    options: MailOptions,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldSpoolRecipient {
-    address: EmailAddress,
-    original: String,
-    route: Route,
-    state: RecipientState,
-    attempts: u32,
-    last: Option<Attempt>,
-    options: RecipientOptions,
-}
-
-#[derive(Serialize, Deserialize)]
-struct OldTrailStep {
-    at: Timestamp,
-    command: CommandId,
-    actor: String,
-    event: OldTrailEvent,
-}
-
-#[derive(Serialize, Deserialize)]
-enum OldTrailEvent {
-    Accepted {
-        arrival: Box<Arrival>,
-        reverse_path: ReversePath,
-        options: Box<MailOptions>,
-        recipients: Vec<TrailRecipient>,
-        octets: u64,
-        reply: String,
-    },
-    Appended {
-        account: AccountId,
-        mailbox: MailboxId,
-        uid_validity: UidValidity,
-        uid: Uid,
-        parsed: Parsed,
-    },
-    Settled(Settlement),
-    Removed {
-        why: String,
-    },
-}
-
-impl From<OldTrailEvent> for TrailEvent {
-    fn from(old: OldTrailEvent) -> Self {
-        match old {
-            OldTrailEvent::Accepted {
-                arrival,
-                reverse_path,
-                options,
-                recipients,
-                octets,
-                reply,
-            } => Self::Accepted {
-                arrival,
-                reverse_path,
-                options,
-                recipients,
-                octets,
-                reply,
-            },
-            OldTrailEvent::Appended {
-                account,
-                mailbox,
-                uid_validity,
-                uid,
-                parsed,
-            } => Self::Appended {
-                account,
-                appended: Appended {
-                    mailbox,
-                    uid_validity,
-                    uid,
-                    // It was in another record; nobody repeats a command of the version before.
-                    modseq: ModSeq::default(),
-                },
-                parsed,
-            },
-            OldTrailEvent::Settled(settlement) => Self::Settled(settlement),
-            OldTrailEvent::Removed { why } => Self::Removed { why },
-        }
-    }
 }

@@ -9,14 +9,13 @@ use message::{
 };
 
 use crate::{
-    command::Spooled,
     key::{Key, filter::ModelKey},
     record::{
         ban::{Ban, Network},
         event::Event,
         filter::Training,
         mailbox::{Flags, MailboxState, Uid},
-        spool::{Destination, Priority, RecipientNumber},
+        spool::{Destination, Priority, RecipientNumber, Spooled},
     },
 };
 

@@ -16,7 +16,7 @@ use crate::{
     options::Options,
     sequence::{self, Mark},
     store::Store,
-    verify::{Finding, Summary, verify},
+    verify::{CheckSummary, Finding, verify},
 };
 
 /// A restored backup.
@@ -34,7 +34,7 @@ pub struct Verified {
     /// The backup.
     pub manifest: Manifest,
     /// What was checked.
-    pub summary: Summary,
+    pub summary: CheckSummary,
     /// Messages that were being received when the backup was taken, and are not in it.
     pub uploads: u64,
     /// The first `MAX_FINDINGS` problems, which the store had when the backup was taken.

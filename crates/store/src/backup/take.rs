@@ -15,6 +15,7 @@ use crate::{
     key::{Key, KeyRange, Keyspace, blob::CHUNKS, directory::MAINTENANCE_JOBS},
     open::FORMAT,
     record, sequence,
+    store::Store,
     view::View,
 };
 
@@ -37,6 +38,18 @@ const MAX_RECORDS: usize = 8192;
 const MAX_OCTETS: usize = 4 << 20;
 /// After how many records free space is checked again.
 const CHECK_EVERY: usize = 16;
+
+impl Store {
+    /// Takes a backup of what is committed now; see [`take`].
+    pub fn backup(
+        &self,
+        dir: &Path,
+        at: Timestamp,
+        watch: impl FnMut(&Progress) -> ControlFlow<()>,
+    ) -> Result<Taken, BackupError> {
+        take(&self.snapshot(), dir, at, watch)
+    }
+}
 
 /// Takes a backup of a view into a directory, which is created if it is missing. Blocks; `watch` is called
 /// often and may stop the backup.

@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use message::id::{BlobId, TenantId};
 
 use super::{BlobError, BlobRef, chunk};
-use crate::{key::blob, store::Core};
+use crate::{key::blob, shared::Core};
 
 /// Reads one blob. All reads may touch the disk and block.
 #[derive(Clone, Debug)]

@@ -13,8 +13,8 @@ use crate::{
     propose::ProposeError,
     queue::Task,
     record::trail::Headline,
+    shared::Core,
     space::{Reservation, Space},
-    store::Core,
 };
 
 /// Writes one blob. If it is dropped before [`seal`](Self::seal), its chunks are deleted.

@@ -10,7 +10,7 @@ use message::{
 use super::{
     credential::check_password,
     domain::count_address,
-    mailbox::{MAX_MAILBOXES, NewMailbox, add_mailbox, bury_mailbox},
+    mailbox::{MAX_MAILBOXES, NewMailbox, add_mailbox, delete_mailbox},
     properties::notify_grantees,
     terms::terms,
 };
@@ -74,12 +74,7 @@ impl CreateAccount {
         if tx.exists(&key)? {
             return Err(Rejected::Exists(Noun::Account));
         }
-        count_address(
-            self.tenant,
-            &self.address,
-            |addresses| addresses.saturating_add(1),
-            tx,
-        )?;
+        count_address(self.tenant, &self.address, 1, tx)?;
         tenant.accounts = tenant.accounts.saturating_add(1);
         tx.put(tenant_state(self.tenant), &tenant)?;
         let row = Account {
@@ -161,24 +156,15 @@ impl DeleteAccount {
                 return Err(Rejected::Stale("a mailbox has another name"));
             }
             let key = MailboxKey::new(self.tenant, self.account, *mailbox);
-            bury_mailbox(&key, text, state.modseq, tx)?;
+            delete_mailbox(&key, text, state.modseq, tx)?;
         }
-        count_address(
-            self.tenant,
-            &self.address,
-            |addresses| addresses.saturating_sub(1),
-            tx,
-        )?;
-        tx.update(
-            tenant_state(self.tenant),
-            Rejected::NoSuchTenant,
-            |tenant: &mut TenantState| {
-                tenant.accounts = tenant.accounts.saturating_sub(1);
-                tenant.usage = tenant.usage.minus(state.usage);
-                tenant.next_uid_validity = tenant.next_uid_validity.max(state.next_uid_validity);
-                Ok(())
-            },
-        )?;
+        count_address(self.tenant, &self.address, -1, tx)?;
+        let tenant_key = tenant_state(self.tenant);
+        let mut tenant: TenantState = tx.get(&tenant_key, Rejected::NoSuchTenant)?;
+        tenant.accounts = tenant.accounts.saturating_sub(1);
+        tenant.usage = tenant.usage.minus(state.usage);
+        tenant.next_uid_validity = tenant.next_uid_validity.max(state.next_uid_validity);
+        tx.put(tenant_key, &tenant)?;
         tx.delete(key);
         tx.delete(address(self.tenant, &self.address.lookup_key()));
         tx.delete(state_key);
@@ -215,14 +201,10 @@ pub struct LimitAccount {
 
 impl LimitAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        tx.update(
-            account_state(self.tenant, self.account),
-            Rejected::NoSuchAccount,
-            |state: &mut AccountState| {
-                state.limits = self.limits;
-                Ok(())
-            },
-        )?;
+        let key = account_state(self.tenant, self.account);
+        let mut state: AccountState = tx.get(&key, Rejected::NoSuchAccount)?;
+        state.limits = self.limits;
+        tx.put(key, &state)?;
         tx.notify(Change::Account(self.tenant, self.account));
         Ok(Outcome::Done)
     }
@@ -295,12 +277,7 @@ impl RenameAccount {
         let (from_key, to_key) = (address(self.tenant, &from), address(self.tenant, &to));
         let known: Option<Address> = tx.find(&to_key)?;
         let is_new = from != to && known.is_none();
-        count_address(
-            self.tenant,
-            &self.to,
-            |addresses| addresses.saturating_add(is_new.into()),
-            tx,
-        )?;
+        count_address(self.tenant, &self.to, is_new.into(), tx)?;
         if from == to {
             // Only its capitals change.
             if self.keeps_alias {
@@ -317,12 +294,7 @@ impl RenameAccount {
                 };
                 tx.put(from_key, &alias)?;
             } else {
-                count_address(
-                    self.tenant,
-                    &self.from,
-                    |addresses| addresses.saturating_sub(1),
-                    tx,
-                )?;
+                count_address(self.tenant, &self.from, -1, tx)?;
                 tx.delete(from_key);
             }
         }
@@ -334,17 +306,13 @@ impl RenameAccount {
     }
 
     fn change_catch_all(&self, name: &DomainName, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        tx.update(
-            domain(self.tenant, name),
-            Rejected::NoSuchDomain,
-            |row: &mut Domain| match &row.catch_all {
-                Some(known) if known.lookup_key() == self.from.lookup_key() => {
-                    row.catch_all = Some(self.to.clone());
-                    Ok(())
-                }
-                _ => Err(Rejected::Stale("a domain has another catch-all address")),
-            },
-        )?;
+        let key = domain(self.tenant, name);
+        let mut row: Domain = tx.get(&key, Rejected::NoSuchDomain)?;
+        let old = row.catch_all.replace(self.to.clone());
+        if old.is_none_or(|old| old.lookup_key() != self.from.lookup_key()) {
+            return Err(Rejected::Stale("a domain has another catch-all address"));
+        }
+        tx.put(key, &row)?;
         tx.notify(Change::Domain(self.tenant, name.clone()));
         Ok(())
     }
@@ -360,17 +328,13 @@ impl RenameAccount {
                 "the account's own address is not one of its aliases",
             ));
         }
-        let row = tx.update(
-            address(self.tenant, &lookup_key),
-            Rejected::Stale("an alias was deleted"),
-            |row: &mut Address| {
-                if row.owner != AddressOwner::Alias(alias.before.clone()) {
-                    return Err(Rejected::Stale("an alias has other targets"));
-                }
-                row.owner = AddressOwner::Alias(alias.after.clone());
-                Ok(())
-            },
-        )?;
+        let key = address(self.tenant, &lookup_key);
+        let mut row: Address = tx.get(&key, Rejected::Stale("an alias was deleted"))?;
+        if row.owner != AddressOwner::Alias(alias.before.clone()) {
+            return Err(Rejected::Stale("an alias has other targets"));
+        }
+        row.owner = AddressOwner::Alias(alias.after.clone());
+        tx.put(key, &row)?;
         tx.notify(Change::Address(self.tenant, row.address));
         Ok(())
     }

@@ -9,9 +9,9 @@ use message::{
 
 use super::messages::{MAX_EXPUNGED, remove_message};
 use crate::{
-    apply::{Change, MAX_WRITES, Outcome, Rejected, Transaction, bounded},
+    apply::{Outcome, Rejected, Transaction, bounded},
     key::{
-        blob::{blob as blob_key, chunk as chunk_key},
+        blob::chunk as chunk_key,
         directory::ban as ban_key,
         mailbox::{MailboxKey, blob_tombstone},
         once,
@@ -21,43 +21,12 @@ use crate::{
     },
     record::{
         ban::{Ban, Network},
-        blob::BlobRow,
         mailbox::{BlobTombstone, MailboxMessage, MailboxState, MailboxTombstone, ModSeq, Uid, Vanished},
     },
 };
 
 /// How many records one step removes.
 pub const MAX_SWEEP: usize = 1000;
-/// A blob of at most so many chunks is deleted with its last reference; a larger one leaves a tombstone.
-const MAX_CHUNKS_AT_ONCE: u32 = 16;
-
-/// Ends a reference to a blob, and deletes the blob with the last one. If the count is missing or damaged,
-/// the blob stays: it must not block the deletion of a message.
-pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    let key = blob_key(tenant, blob);
-    let Some(mut row) = tx.find_undamaged::<BlobRow>(&key)? else {
-        return Ok(());
-    };
-    row.refs = row.refs.saturating_sub(1);
-    if row.refs > 0 {
-        return tx.put(key, &row);
-    }
-    tx.delete(key);
-    // The second half of the transaction's limit is for the other messages of the command.
-    if row.chunks <= MAX_CHUNKS_AT_ONCE && tx.written() < MAX_WRITES / 2 {
-        for chunk in 0..row.chunks {
-            tx.delete(chunk_key(tenant, blob, chunk));
-        }
-        return Ok(());
-    }
-    let rest = BlobTombstone {
-        next: 0,
-        chunks: row.chunks,
-    };
-    tx.put(blob_tombstone(tenant, blob), &rest)?;
-    tx.notify(Change::Tombstone(tenant));
-    Ok(())
-}
 
 /// Removes a part of what a deletion left. The outcome says whether it was the last.
 #[derive(Clone, Debug)]
@@ -222,17 +191,24 @@ pub enum SweepRows {
     Audit(Vec<ReceiptId>),
 }
 
+impl SweepRows {
+    /// How many records there are.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        match self {
+            Self::Results(rows) => rows.len(),
+            Self::Trail(rows) => rows.len(),
+            Self::WebhookAttempts(rows) => rows.len(),
+            Self::Vanished { modseqs, .. } => modseqs.len(),
+            Self::Bans(rows) => rows.len(),
+            Self::Audit(rows) => rows.len(),
+        }
+    }
+}
+
 impl Sweep {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let count = match &self.rows {
-            SweepRows::Results(rows) => rows.len(),
-            SweepRows::Trail(rows) => rows.len(),
-            SweepRows::WebhookAttempts(rows) => rows.len(),
-            SweepRows::Vanished { modseqs, .. } => modseqs.len(),
-            SweepRows::Bans(rows) => rows.len(),
-            SweepRows::Audit(rows) => rows.len(),
-        };
-        bounded("records", count, MAX_SWEEP)?;
+        bounded("records", self.rows.count(), MAX_SWEEP)?;
         match &self.rows {
             SweepRows::Results(ids) => {
                 let old = ids.iter().filter(|id| id.id().timestamp() < self.before);

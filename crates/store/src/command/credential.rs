@@ -19,7 +19,10 @@ fn change(
     tx: &mut Transaction<'_>,
     change: impl FnOnce(&mut Account) -> Result<(), Rejected>,
 ) -> Result<Outcome, Rejected> {
-    tx.update(account(tenant, id), Rejected::NoSuchAccount, change)?;
+    let key = account(tenant, id);
+    let mut row = tx.get(&key, Rejected::NoSuchAccount)?;
+    change(&mut row)?;
+    tx.put(key, &row)?;
     tx.notify(Change::Account(tenant, id));
     Ok(Outcome::Done)
 }

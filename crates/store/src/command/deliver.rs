@@ -10,10 +10,9 @@ use message::{
 
 use super::{
     Accept, CreateMailbox, NewMailbox,
-    cleanup::release_blob,
-    import::add_blob,
-    messages::{AddedMessage, check_account_quota, check_tenant_quota, count_reference},
-    spool::PendingRecipient,
+    messages::{AddedMessage, check_account_quota, check_tenant_quota},
+    references::{add_blob, count_reference, release_blob},
+    settle::PendingRecipient,
 };
 use crate::{
     apply::{Appended, Outcome, Rejected, Transaction, bounded, rejected::Noun},
@@ -87,17 +86,11 @@ pub struct TrackedName {
 
 impl Deliver {
     pub(super) fn octets(&self) -> usize {
-        let filed = self.filings.iter().map(
-            |Filing {
-                 edited,
-                 summary,
-                 mailboxes,
-                 ..
-             }| {
-                let each = summary.prefix.len() + summary.summary.as_ref().map_or(0, Bytes::len);
-                each * mailboxes.len() + edited.as_ref().map_or(0, |blob| blob.sealed.last_chunk.len())
-            },
-        );
+        let filed = self.filings.iter().map(|filing| {
+            let (summary, edited) = (&filing.summary, filing.edited.as_ref());
+            let each = summary.prefix.len() + summary.summary.as_ref().map_or(0, Bytes::len);
+            each * filing.mailboxes.len() + edited.map_or(0, |blob| blob.sealed.last_chunk.len())
+        });
         filed
             .chain(self.sent.iter().map(|(accept, _)| accept.octets()))
             .sum()
@@ -145,18 +138,10 @@ impl Deliver {
 
     /// Writes the tracking records and the note.
     fn remember(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        for &TrackedName {
-            ref name,
-            expires,
-            is_new,
-        } in &self.tracked
-        {
-            let key = TRACKED.named(self.tenant, name);
-            if is_new
-                && tx
-                    .find_undamaged::<Tracked>(&key)?
-                    .is_some_and(|known| known.expires > tx.at)
-            {
+        for tracked in &self.tracked {
+            let (key, expires) = (TRACKED.named(self.tenant, &tracked.name), tracked.expires);
+            let is_valid = |known: Tracked| known.expires > tx.at;
+            if tracked.is_new && tx.find_undamaged(&key)?.is_some_and(is_valid) {
                 return Err(Rejected::Exists(Noun::Message));
             }
             tx.put(key, &Tracked { expires })?;
@@ -199,7 +184,12 @@ impl Deliver {
         let mut first = None;
         for (mailbox, flags) in &filing.mailboxes {
             match (&filing.edited, first) {
-                (Some(edited), None) => add_blob(self.tenant, &edited.sealed, tx)?,
+                (Some(edited), None) => add_blob(
+                    self.tenant,
+                    &edited.sealed.blob,
+                    edited.sealed.last_chunk.clone(),
+                    tx,
+                )?,
                 _ => count_reference(self.tenant, blob, tx)?,
             }
             let added = AddedMessage {

@@ -36,9 +36,10 @@ pub struct CreateDomain {
 
 impl CreateDomain {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
+        let mut state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
         terms(self.tenant, tx)?.check_room(Resource::Domains, state.domains)?;
-        count_domain(self.tenant, |domains| domains.saturating_add(1), tx)?;
+        state.domains = state.domains.saturating_add(1);
+        tx.put(tenant_state(self.tenant), &state)?;
         let name_key = domain_name(&self.name);
         if tx.exists(&name_key)? {
             return Err(Rejected::Exists(Noun::Domain));
@@ -85,7 +86,10 @@ fn change(
     tx: &mut Transaction<'_>,
     change: impl FnOnce(&mut Domain) -> Result<(), Rejected>,
 ) -> Result<Outcome, Rejected> {
-    tx.update(domain(tenant, name), Rejected::NoSuchDomain, change)?;
+    let key = domain(tenant, name);
+    let mut row = tx.get(&key, Rejected::NoSuchDomain)?;
+    change(&mut row)?;
+    tx.put(key, &row)?;
     tx.notify(Change::Domain(tenant, name.clone()));
     Ok(Outcome::Done)
 }
@@ -151,7 +155,9 @@ pub struct DeleteDomain {
 
 impl DeleteDomain {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        count_domain(self.tenant, |domains| domains.saturating_sub(1), tx)?;
+        let mut state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
+        state.domains = state.domains.saturating_sub(1);
+        tx.put(tenant_state(self.tenant), &state)?;
         let key = domain(self.tenant, &self.name);
         let row: Domain = tx.get(&key, Rejected::NoSuchDomain)?;
         if row.addresses > 0 {
@@ -187,12 +193,7 @@ impl CreateAlias {
         if tx.exists(&key)? {
             return Err(Rejected::Exists(Noun::Address));
         }
-        count_address(
-            self.tenant,
-            &self.address,
-            |addresses| addresses.saturating_add(1),
-            tx,
-        )?;
+        count_address(self.tenant, &self.address, 1, tx)?;
         let row = Address {
             address: self.address.clone(),
             owner: AddressOwner::Alias(self.targets.clone()),
@@ -219,49 +220,23 @@ impl DeleteAlias {
         if !matches!(row.owner, AddressOwner::Alias(_)) {
             return Err(Rejected::NoSuchAlias);
         }
-        count_address(
-            self.tenant,
-            &self.address,
-            |addresses| addresses.saturating_sub(1),
-            tx,
-        )?;
+        count_address(self.tenant, &self.address, -1, tx)?;
         tx.delete(key);
         tx.notify(Change::Address(self.tenant, self.address.clone()));
         Ok(Outcome::Done)
     }
 }
 
-fn count_domain(
-    tenant: TenantId,
-    count: impl FnOnce(u32) -> u32,
-    tx: &mut Transaction<'_>,
-) -> Result<(), Rejected> {
-    tx.update(
-        tenant_state(tenant),
-        Rejected::NoSuchTenant,
-        |state: &mut TenantState| {
-            state.domains = count(state.domains);
-            Ok(())
-        },
-    )?;
-    Ok(())
-}
-
 /// Changes the number of addresses of an address's domain, which must be a domain of the tenant.
 pub(super) fn count_address(
     tenant: TenantId,
     address: &EmailAddress,
-    count: impl FnOnce(u32) -> u32,
+    by: i32,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
     let name = address.domain().name().ok_or(Rejected::NoSuchDomain)?;
-    tx.update(
-        domain(tenant, name),
-        Rejected::NoSuchDomain,
-        |row: &mut Domain| {
-            row.addresses = count(row.addresses);
-            Ok(())
-        },
-    )?;
-    Ok(())
+    let key = domain(tenant, name);
+    let mut row: Domain = tx.get(&key, Rejected::NoSuchDomain)?;
+    row.addresses = row.addresses.saturating_add_signed(by);
+    tx.put(key, &row)
 }

@@ -10,19 +10,20 @@ use message::{
     id::{AccountId, MessageId, TenantId},
 };
 
-use super::{Addressee, DEFAULT_TENANT, Spooled, messages::count_reference};
+use super::{
+    Addressee, DEFAULT_TENANT, Spooled,
+    references::{add_blob, count_reference},
+};
 use crate::{
     apply::{Appended, Change, Outcome, Rejected, Transaction, bounded, change::MailboxEvent},
     blob::{BlobRef, chunk},
     key::{
         SYSTEM_TENANT,
-        blob::{blob as blob_key, chunk as chunk_key},
         spool::{DueKey, message as message_key, recipient as recipient_key},
         webhook::webhooks as webhooks_key,
     },
     options::Compression,
     record::{
-        blob::BlobRow,
         event::{Event, EventData, EventType, MailboxFacts, MessageFacts, derived_id},
         reason::ReasonKind,
         spool::{Due, MAX_RECIPIENTS, Priority, RecipientNumber, Route, SpoolMessage, SpoolRecipient},
@@ -297,17 +298,23 @@ fn add_recipients(
             recipient_key(tenant, id, due.recipient),
             &addressee.pending(due.due),
         )?;
-        tx.put(due.key(tenant), &Due)?;
-        tx.notify(Change::Deferred {
-            tenant,
-            message: id,
-            recipient: due.recipient,
-            destination: due.destination,
-            priority: due.priority,
-            due: due.due,
-        });
+        schedule(tenant, due, tx)?;
     }
     tx.put(message_key(tenant, id), message)
+}
+
+/// Adds an entry to the due index, and notifies its queue.
+pub(super) fn schedule(tenant: TenantId, key: DueKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    tx.put(key.key(tenant), &Due)?;
+    tx.notify(Change::Deferred {
+        tenant,
+        message: key.message,
+        recipient: key.recipient,
+        destination: key.destination,
+        priority: key.priority,
+        due: key.due,
+    });
+    Ok(())
 }
 
 /// Adds a message to the spool that has only webhooks as recipients. It is empty, or shares the data of mail that has no room for
@@ -334,11 +341,7 @@ fn spool(
                 checksum: *blake3::hash(&[]).as_bytes(),
                 chunks: 1,
             };
-            tx.put(blob_key(tenant, blob.id), &BlobRow::new(&blob, 1))?;
-            tx.write(
-                chunk_key(tenant, blob.id, 0),
-                Some(chunk::encode(&[], Compression::None)),
-            );
+            add_blob(tenant, &blob, chunk::encode(&[], Compression::None), tx)?;
         }
     }
     let mut message = SpoolMessage {

@@ -4,23 +4,21 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use message::{
-    id::{MessageId, TenantId, ThreadId},
+    id::{MessageId, ThreadId},
     time::Timestamp,
 };
 
 use super::{
-    mailbox::mailbox_state,
-    messages::{AddedMessage, Expunge, check_account_quota, check_tenant_quota, count_reference},
+    mailbox_state,
+    messages::{AddedMessage, Expunge, check_account_quota, check_tenant_quota},
+    references::{add_blob, count_reference},
 };
 use crate::{
-    apply::{Copied, Outcome, Rejected, Transaction, bounded, rejected::Noun},
-    blob::{PendingBlob, SealedBlob},
-    key::{blob as blob_keys, mailbox::MailboxKey},
-    record::{
-        blob::BlobRow,
-        mailbox::{
-            Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid, own_thread,
-        },
+    apply::{Copied, Outcome, Rejected, Transaction, bounded},
+    blob::PendingBlob,
+    key::mailbox::MailboxKey,
+    record::mailbox::{
+        Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid, own_thread,
     },
 };
 
@@ -70,7 +68,12 @@ impl NewMessage {
     }
 
     fn import(&self, key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        add_blob(key.tenant, &self.blob.sealed, tx)?;
+        add_blob(
+            key.tenant,
+            &self.blob.sealed.blob,
+            self.blob.sealed.last_chunk.clone(),
+            tx,
+        )?;
         let blob = &self.blob.sealed.blob;
         let message = MessageId::new(blob.id.id());
         let added = AddedMessage {
@@ -89,31 +92,6 @@ impl NewMessage {
         };
         added.add(key, tx).map(Outcome::Appended)
     }
-}
-
-/// Completes a blob, with one reference.
-pub(super) fn add_blob(
-    tenant: TenantId,
-    sealed: &SealedBlob,
-    tx: &mut Transaction<'_>,
-) -> Result<(), Rejected> {
-    let SealedBlob { blob, last_chunk, .. } = sealed;
-    let row = blob_keys::blob(tenant, blob.id);
-    if tx.exists(&row)? {
-        return Err(Rejected::Exists(Noun::Message));
-    }
-    let last = blob.chunks.checked_sub(1);
-    let last = last.ok_or(Rejected::NotPermitted("a blob needs a chunk"))?;
-    if last > 0 {
-        let upload = blob_keys::upload(tenant, blob.id);
-        if !tx.exists(&upload)? {
-            return Err(Rejected::Stale("the data of the message was discarded"));
-        }
-        tx.delete(upload);
-    }
-    tx.put(row, &BlobRow::new(blob, 1))?;
-    tx.write(blob_keys::chunk(tenant, blob.id, last), Some(last_chunk.clone()));
-    Ok(())
 }
 
 impl ImportMessages {

@@ -208,7 +208,7 @@ impl DeleteMailbox {
         }
         list_changed(key.tenant, key.account, &mut account, tx)?;
         notify_grantees(key.tenant, key.account, [key.mailbox], tx)?;
-        let usage = bury_mailbox(key, &mailbox.name, account.modseq, tx)?;
+        let usage = delete_mailbox(key, &mailbox.name, account.modseq, tx)?;
         account.usage = account.usage.minus(usage);
         account.mailboxes = account.mailboxes.saturating_sub(1);
         tx.put(account_key, &account)?;
@@ -219,7 +219,7 @@ impl DeleteMailbox {
 
 /// Deletes a mailbox, leaves a tombstone if it has messages, and says what it stored. The counters of its
 /// account and tenant are left to the caller.
-pub(super) fn bury_mailbox(
+pub(super) fn delete_mailbox(
     key: &MailboxKey,
     text: &MailboxName,
     modseq: ModSeq,
@@ -312,11 +312,4 @@ fn list_changed(
 pub(super) fn next_modseq(account: &AccountState) -> Result<ModSeq, Rejected> {
     let next = account.modseq.next();
     next.ok_or_else(|| Rejected::broken("no MODSEQ is left"))
-}
-
-/// The counters of a mailbox, if it belongs to the account that its key names.
-pub(super) fn mailbox_state(key: &MailboxKey, tx: &Transaction<'_>) -> Result<MailboxState, Rejected> {
-    let state: Option<MailboxState> = tx.find(&key.state())?;
-    let state = state.filter(|state| state.owner == key.account);
-    state.ok_or(Rejected::NoSuchMailbox)
 }

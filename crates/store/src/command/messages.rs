@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-pub use message::mailbox::FlagChange;
 use message::{
     id::{AccountId, BlobId, MailboxId, MessageId, TenantId, ThreadId},
     time::Timestamp,
 };
 
 use super::{
-    cleanup::release_blob,
-    mailbox::{mailbox_state, next_modseq},
-    spool::{Accept, PendingRecipient},
+    mailbox::next_modseq,
+    mailbox_state,
+    references::{count_reference, release_blob},
+    settle::PendingRecipient,
+    spool::Accept,
     tenant::reduce_usage,
 };
 use crate::{
@@ -22,12 +23,10 @@ use crate::{
         rejected::Noun,
     },
     key::{
-        blob::blob as blob_key,
         mailbox::{MailboxKey, account_state, tenant_state},
         trail::TrailKey,
     },
     record::{
-        blob::BlobRow,
         mailbox::{
             Changed, DocumentId, Flags, Keywords, MAX_KEYWORDS, MAX_MAILBOX_KEYWORDS, MAX_PREFIX_OCTETS,
             MAX_SUMMARY_OCTETS, MailboxMessage, MailboxState, MessageSummary, ModSeq, Parsed, StoredFlags,
@@ -38,6 +37,7 @@ use crate::{
         trail::{TrailEvent, TrailStep},
     },
 };
+pub use message::mailbox::FlagChange;
 
 /// Moves a message from the spool into a mailbox: the message is stored and its recipient is done in one
 /// transaction.
@@ -217,23 +217,6 @@ pub(super) fn check_tenant_quota(tenant: TenantId, tx: &Transaction<'_>) -> Resu
     let tenant: TenantState = tx.get(&tenant_state(tenant), Rejected::NoSuchTenant)?;
     let allowed = tenant.limits.allow(tenant.usage).then_some(());
     allowed.ok_or(Rejected::OverQuota { whose: Noun::Tenant })
-}
-
-pub(super) fn count_reference(
-    tenant: TenantId,
-    blob: BlobId,
-    tx: &mut Transaction<'_>,
-) -> Result<(), Rejected> {
-    tx.update(
-        blob_key(tenant, blob),
-        Rejected::broken("a message has no blob"),
-        |row: &mut BlobRow| {
-            let refs = row.refs.checked_add(1);
-            row.refs = refs.ok_or_else(|| Rejected::broken("a blob has too many references"))?;
-            Ok(())
-        },
-    )?;
-    Ok(())
 }
 
 /// Counts a message whose flags have changed, or one that was appended or removed.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use message::id::{AccountId, MailboxId, TenantId};
 
-use super::mailbox::mailbox_state;
+use super::{mailbox_state, require_account};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
     key::mailbox::{self as keys, MailboxKey, account_state},
@@ -238,13 +238,4 @@ impl MarkRecent {
         }
         Ok(Outcome::MarkedRecent { previous })
     }
-}
-
-pub(super) fn require_account(
-    tenant: TenantId,
-    account: AccountId,
-    tx: &Transaction<'_>,
-) -> Result<(), Rejected> {
-    let exists = tx.exists(&account_state(tenant, account))?;
-    exists.then_some(()).ok_or(Rejected::NoSuchAccount)
 }

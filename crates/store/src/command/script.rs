@@ -2,7 +2,7 @@
 
 use message::id::{AccountId, TenantId};
 
-use super::properties::require_account;
+use super::require_account;
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::script as keys,

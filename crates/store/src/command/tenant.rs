@@ -80,15 +80,11 @@ pub struct LimitTenant {
 
 impl LimitTenant {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        tx.update(
-            tenant_state(self.tenant),
-            Rejected::NoSuchTenant,
-            |state: &mut TenantState| {
-                state.limits = self.limits;
-                state.max_accounts = self.max_accounts;
-                Ok(())
-            },
-        )?;
+        let key = tenant_state(self.tenant);
+        let mut state: TenantState = tx.get(&key, Rejected::NoSuchTenant)?;
+        state.limits = self.limits;
+        state.max_accounts = self.max_accounts;
+        tx.put(key, &state)?;
         tx.notify(Change::Tenant(self.tenant));
         Ok(Outcome::Done)
     }
@@ -127,13 +123,8 @@ impl DeleteTenant {
 
 /// Subtracts deleted messages from the usage of a tenant.
 pub(super) fn reduce_usage(tenant: TenantId, by: Usage, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    tx.update(
-        tenant_state(tenant),
-        Rejected::NoSuchTenant,
-        |state: &mut TenantState| {
-            state.usage = state.usage.minus(by);
-            Ok(())
-        },
-    )?;
-    Ok(())
+    let key = tenant_state(tenant);
+    let mut state: TenantState = tx.get(&key, Rejected::NoSuchTenant)?;
+    state.usage = state.usage.minus(by);
+    tx.put(key, &state)
 }

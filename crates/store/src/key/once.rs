@@ -3,7 +3,7 @@
 use message::id::CommandId;
 
 use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
-use crate::apply::Outcome;
+use crate::record::outcome::Outcome;
 
 tables! {
     /// Outcomes of commands. Ids begin with their time, so the oldest come first.

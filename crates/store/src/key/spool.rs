@@ -8,7 +8,7 @@ use message::{
 
 use super::{Key, KeyPart, KeyRange, Partition, Table, tables, take};
 use crate::record::spool::{
-    Destination, Due, Pause, Priority, RecipientNumber, SpoolMessage, SpoolRecipient,
+    Destination, Due, Pause, Priority, RecipientNumber, RecipientState, SpoolMessage, SpoolRecipient,
 };
 
 tables! {
@@ -64,6 +64,25 @@ pub struct DueKey {
 }
 
 impl DueKey {
+    /// The entry of a recipient; one that is held has none.
+    pub(crate) fn of(
+        message: MessageId,
+        number: RecipientNumber,
+        priority: Priority,
+        recipient: &SpoolRecipient,
+    ) -> Option<Self> {
+        let RecipientState::Due(due) = recipient.state else {
+            return None;
+        };
+        Some(Self {
+            destination: recipient.route.destination(),
+            priority,
+            due,
+            message,
+            recipient: number,
+        })
+    }
+
     /// The key.
     #[must_use]
     pub fn key(&self, tenant: TenantId) -> Key {

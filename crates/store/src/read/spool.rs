@@ -9,8 +9,8 @@ use message::{
 
 pub use self::due::*;
 use super::{Page, ReadError, blob, record, undamaged};
+pub use crate::record::spool::SpoolView;
 use crate::{
-    blob::BlobRef,
     engine::StoreError,
     key::{
         Partition,
@@ -43,17 +43,6 @@ pub fn tenant_of(view: &View, id: MessageId) -> Result<Option<TenantId>, StoreEr
         }
     }
     Ok(None)
-}
-
-/// A recipient and its message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SpoolView {
-    /// The message.
-    pub message: SpoolMessage,
-    /// The message's data.
-    pub blob: BlobRef,
-    /// The recipient.
-    pub recipient: SpoolRecipient,
 }
 
 /// A pending recipient and its message.

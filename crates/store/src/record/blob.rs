@@ -1,9 +1,27 @@
 //! Blobs with the number of references to them.
 
-use message::id::BlobId;
+use message::id::{BlobId, MessageId};
 use serde::{Deserialize, Serialize};
 
-use crate::blob::BlobRef;
+/// A reference to a blob.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BlobRef {
+    /// The blob.
+    pub id: BlobId,
+    /// Octets of the message.
+    pub octets: u64,
+    /// BLAKE3 of the message.
+    pub checksum: [u8; 32],
+    /// How many chunks it has: at least one.
+    pub chunks: u32,
+}
+
+impl BlobRef {
+    /// The id of the blob, if it is not that of its message.
+    pub(crate) fn other_than(&self, message: MessageId) -> Option<BlobId> {
+        (self.id.id() != message.id()).then_some(self.id)
+    }
+}
 
 /// A blob; it is deleted with the last reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,8 +6,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{mailbox::ModSeq, trail::Settlement};
-use crate::apply::Appended;
+use super::{mailbox::ModSeq, outcome::Appended, trail::Settlement};
 
 macro_rules! types {
     ($($(#[$comment:meta])* $type:ident = $name:literal;)+) => {

@@ -7,9 +7,8 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::{empty_at_end, state::Usage};
 pub use message::mailbox::*;
-
-use super::state::Usage;
 
 /// Octets of header fields before a message.
 pub const MAX_PREFIX_OCTETS: usize = 3 << 10;
@@ -95,16 +94,12 @@ pub struct MailboxMessage {
     /// Its conversation.
     pub thread: ThreadId,
     /// Seconds from the time in its id to its [save date](Self::saved). Must stay the last field: 0 is not stored.
-    #[serde(skip_serializing_if = "is_zero", deserialize_with = "zero_at_end")]
+    #[serde(skip_serializing_if = "is_zero", deserialize_with = "empty_at_end")]
     pub saved_after: i64,
 }
 
 const fn is_zero(number: &i64) -> bool {
     *number == 0
-}
-
-fn zero_at_end<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error> {
-    Ok(i64::deserialize(deserializer).unwrap_or(0))
 }
 
 impl MailboxMessage {

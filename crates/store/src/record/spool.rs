@@ -12,8 +12,9 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    blob::BlobRef,
+    empty_at_end,
     reason::{Reason, ReasonKind},
-    trail::empty_at_end,
     webhook::WebhookRoute,
 };
 
@@ -318,4 +319,57 @@ impl Pause {
     pub fn holds(&self, now: Timestamp) -> bool {
         self.since <= now && now < self.until
     }
+}
+
+/// A message as it enters the spool.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Spooled {
+    /// The message's tenant.
+    pub tenant: TenantId,
+    /// A new id.
+    pub message: MessageId,
+    /// The envelope sender.
+    pub reverse_path: ReversePath,
+    /// The BODY parameter of MAIL.
+    pub body: BodyKind,
+    /// The message's data.
+    pub blob: BlobRef,
+    /// When and from whom it came.
+    pub arrival: Arrival,
+    /// Its place in the queue.
+    pub priority: Priority,
+    /// When its delivery may begin.
+    pub due: Timestamp,
+    /// The other parameters of MAIL.
+    pub options: MailOptions,
+    /// DKIM-Signature fields, which are sent to other servers before the data: at most [`MAX_SIGNATURES_OCTETS`].
+    pub signatures: Bytes,
+    /// The result of its checks.
+    pub screening: Screening,
+    /// 1 to [`MAX_RECIPIENTS`] recipients, numbered from 0 in this order.
+    pub recipients: Vec<Addressee>,
+}
+
+/// A recipient of a message that is accepted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Addressee {
+    /// The address.
+    pub address: EmailAddress,
+    /// The path as the client wrote it.
+    pub original: String,
+    /// How the message gets there.
+    pub route: Route,
+    /// The parameters of RCPT.
+    pub options: RecipientOptions,
+}
+
+/// A recipient and its message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SpoolView {
+    /// The message.
+    pub message: SpoolMessage,
+    /// The message's data.
+    pub blob: BlobRef,
+    /// The recipient.
+    pub recipient: SpoolRecipient,
 }

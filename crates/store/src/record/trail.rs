@@ -10,8 +10,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{mailbox::Parsed, reason::Reason, spool::Arrival};
-use crate::apply::Appended;
+use super::{empty_at_end, mailbox::Parsed, outcome::Appended, reason::Reason, spool::Arrival};
 
 /// Octets of an actor's path.
 pub const MAX_ACTOR_OCTETS: usize = 256;
@@ -82,13 +81,6 @@ impl Headline {
     fn is_empty(&self) -> bool {
         self.subject.is_empty() && self.message_id.is_empty() && self.aliases.is_empty()
     }
-}
-
-/// Reads a last field that may be absent.
-pub(super) fn empty_at_end<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
 /// Stands for an id at the end of a text of the first step. Replies end with the message's id, and paths of actors

@@ -19,7 +19,7 @@ use lsm_tree::{
     table::Scanner,
 };
 
-use super::journal;
+use super::journal::{self, numbers, take};
 use crate::{
     engine::{StoreError, Write},
     key::{Key, Keyspace},
@@ -81,18 +81,6 @@ pub(crate) fn read(
     journal::salvage(dir, &mut each, lost)
 }
 
-/// The numbers of files that are named `<number><ending>`, in order.
-pub(super) fn numbers(dir: &Path, ending: &str) -> io::Result<Vec<u64>> {
-    let mut numbers = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let name = entry?.file_name();
-        let number = name.to_str().and_then(|name| name.strip_suffix(ending));
-        numbers.extend(number.and_then(|number| number.parse::<u64>().ok()));
-    }
-    numbers.sort_unstable();
-    Ok(numbers)
-}
-
 /// The tables of a keyspace: those that its newest version lists, or all that are there.
 fn tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
     let folder = dir.join("tables");
@@ -130,12 +118,6 @@ fn listed(dir: &Path) -> io::Result<Vec<u64>> {
         }
     }
     Ok(listed)
-}
-
-pub(super) fn take<const N: usize>(from: &mut impl io::Read) -> io::Result<[u8; N]> {
-    let mut octets = [0; N];
-    from.read_exact(&mut octets)?;
-    Ok(octets)
 }
 
 /// The rows in the intact blocks of a table.

@@ -16,7 +16,6 @@ use bytes::Bytes;
 use rustix::fs::{SeekFrom, seek};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::files::{numbers, take};
 use crate::{
     disk,
     engine::{StoreError, Write},
@@ -268,6 +267,24 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
         .rposition(|&octet| octet != 0)
         .map_or(0, |last| last + 1);
     octets.truncate(written);
+    Ok(octets)
+}
+
+/// The numbers of files that are named `<number><ending>`, in order.
+pub(super) fn numbers(dir: &Path, ending: &str) -> io::Result<Vec<u64>> {
+    let mut numbers = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let name = entry?.file_name();
+        let number = name.to_str().and_then(|name| name.strip_suffix(ending));
+        numbers.extend(number.and_then(|number| number.parse::<u64>().ok()));
+    }
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
+pub(super) fn take<const N: usize>(from: &mut impl io::Read) -> io::Result<[u8; N]> {
+    let mut octets = [0; N];
+    from.read_exact(&mut octets)?;
     Ok(octets)
 }
 

@@ -9,11 +9,11 @@ use message::{
     id::{AccountId, BlobId, Id, MailboxId, MessageId, NodeId, TenantId, ThreadId},
 };
 
-use super::{rejected::Noun, *};
+use super::*;
 use crate::{
+    apply::{rejected::Noun, *},
     blob::{BlobRef, SealedBlob},
-    command::*,
-    key::{self, KeyRange, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
+    key::{self, Key, KeyRange, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
     record::{
         self,
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Suspension},
@@ -80,7 +80,7 @@ impl Map {
     }
 
     fn propose(&mut self, proposal: &Proposal) -> Result<Applied, Rejected> {
-        let applied = apply(proposal, &|key: &Key| Ok(self.rows.get(key).cloned()))?;
+        let applied = proposal.apply(&|key: &Key| Ok(self.rows.get(key).cloned()))?;
         for (key, value) in applied.writes.clone() {
             match value {
                 Some(value) => self.rows.insert(key, value),

@@ -1,0 +1,289 @@
+use message::id::ThreadId;
+use store::{
+    command::{Append, CopyMessages, Proposal, Save, WriteAuditEntry},
+    key::{access::CREDENTIALS, outbound::SUPPRESSIONS, trail::TRACKED},
+    read::outbound::all_saved,
+    record::{
+        access::{CredentialKind, Grant, Maker, StoredCredential},
+        audit::{AuditEntry, AuditOutcome},
+        mailbox::{Flags, Parsed, Rights, Uid},
+        outbound::Suppression,
+        spool::RecipientNumber,
+        trail::Tracked,
+    },
+};
+
+use super::*;
+use fixture::Fixture;
+use runtime::admin::DEFAULT_TENANT;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Delivers a message to the INBOX; returns its id.
+async fn deliver(fixture: &Fixture) -> MessageId {
+    let now = fixture.clock.timestamp();
+    let message = fixture.accept(fixture.account, now, now).await.message;
+    let append = Append {
+        tenant: DEFAULT_TENANT,
+        message,
+        recipient: RecipientNumber::new(0),
+        attempt: 1,
+        account: fixture.account,
+        mailbox: fixture.inbox.mailbox,
+        prefix: bytes::Bytes::new(),
+        flags: Flags::default(),
+        internal_date: now,
+        thread: ThreadId::default(),
+        parsed: Parsed::Not,
+        summary: None,
+        accept: None,
+    };
+    commit(fixture, Command::Append(append), now).await;
+    message
+}
+
+async fn commit(fixture: &Fixture, command: Command, at: Timestamp) {
+    let proposal = Proposal::new(fixture.ids.id(), at, command);
+    fixture.store.propose(proposal).await.unwrap();
+}
+
+async fn deliver_and_expunge(fixture: &Fixture) -> MessageId {
+    let message = deliver(fixture).await;
+    let expunge = Expunge {
+        mailbox: fixture.inbox,
+        uids: vec![Uid::new(1)],
+        only_deleted: false,
+    };
+    commit(fixture, Command::Expunge(expunge), fixture.clock.timestamp()).await;
+    message
+}
+
+/// Removes everything that has expired by then; returns the number of commands.
+async fn sweep(fixture: &Fixture, now: Timestamp) -> usize {
+    let mut round = Round::default();
+    round.begin(&fixture.store.snapshot()).unwrap();
+    let mut steps = 0;
+    for mut search in round.searches {
+        loop {
+            let (found, next) = step(&fixture.store.snapshot(), &fixture.config, &search, now).unwrap();
+            let is_done = found.is_none() && next.is_none();
+            search.position = next;
+            if let Some(command) = found {
+                fixture.store.propose(fixture.proposal(command)).await.unwrap();
+                steps += 1;
+                assert!(steps < 100, "{search:?} does not end");
+            }
+            if is_done {
+                break;
+            }
+        }
+    }
+    steps
+}
+
+#[tokio::test]
+async fn removes_records_after_their_retention_time() {
+    let fixture = Fixture::new().await;
+    let message = deliver_and_expunge(&fixture).await;
+    let now = fixture.clock.timestamp();
+    let vanished = || {
+        mailbox::vanished(&fixture.store.snapshot(), fixture.inbox, 10)
+            .unwrap()
+            .len()
+    };
+    let trail = || {
+        trail::of_message(&fixture.store.snapshot(), DEFAULT_TENANT, message)
+            .unwrap()
+            .len()
+    };
+
+    for (name, until) in [
+        ("a@far.test", Some(now)),
+        ("b@far.test", Some(now + DAY * 9)),
+        ("c@far.test", None),
+    ] {
+        let (since, why) = (now, "550".into());
+        let save = Save::new(
+            &SUPPRESSIONS,
+            DEFAULT_TENANT,
+            name,
+            &Suppression { since, until, why },
+        );
+        let command = Command::Save(save.unwrap());
+        fixture.store.propose(fixture.proposal(command)).await.unwrap();
+    }
+    let suppressed = || {
+        let page = all_saved(&fixture.store.snapshot(), &SUPPRESSIONS, DEFAULT_TENANT, None, 10);
+        page.unwrap().rows.len()
+    };
+
+    assert_eq!(sweep(&fixture, now).await, 0);
+    assert_eq!((vanished(), trail()), (1, 2));
+    assert!(fixture.store.recall(DEFAULT_TENANT, message).await.unwrap());
+
+    assert!(sweep(&fixture, now + DAY * 31).await >= 3);
+    assert_eq!((vanished(), trail(), suppressed()), (0, 0, 2));
+    assert!(!fixture.store.recall(DEFAULT_TENANT, message).await.unwrap());
+    assert_eq!(sweep(&fixture, now + DAY * 31).await, 0);
+}
+
+#[tokio::test]
+async fn removes_tracking_records_that_have_expired_or_lost_their_account() {
+    let fixture = Fixture::new().await;
+    let (now, own) = (fixture.clock.timestamp(), fixture.account);
+    for (account, days) in [(own, 0), (own, 2), (fixture.ids.id(), 2)] {
+        let record = Tracked {
+            expires: now + DAY * days,
+        };
+        let save = Save::new(&TRACKED, DEFAULT_TENANT, &format!("{account}/{days}"), &record);
+        fixture.propose(Command::Save(save.unwrap())).await.unwrap();
+    }
+    sweep(&fixture, now + DAY).await;
+    let left = all_saved(&fixture.store.snapshot(), &TRACKED, DEFAULT_TENANT, None, 10).unwrap();
+    assert!(matches!(&*left.rows, [(name, _)] if *name == format!("{own}/2")));
+}
+
+#[tokio::test]
+async fn removes_credentials_that_have_expired_or_lost_their_account() {
+    let fixture = Fixture::new().await;
+    let now = fixture.clock.timestamp();
+    let owner = |account| Grant::Owner(DEFAULT_TENANT, account);
+    for (name, grant, expires) in [
+        ("expired", Grant::Operator, Some(now)),
+        ("kept", Grant::Operator, Some(now + DAY * 2)),
+        ("kept", owner(fixture.account), None),
+        ("orphan", owner(fixture.ids.id()), None),
+    ] {
+        let tenant = grant.tenant().unwrap_or(SYSTEM_TENANT);
+        let record = StoredCredential {
+            hash: [0; 32],
+            name: name.to_owned(),
+            kind: CredentialKind::Link,
+            grant,
+            maker: Maker::Local,
+            created: now,
+            expires,
+            last_used: None,
+        };
+        let save = Save::new(&CREDENTIALS, tenant, name, &record).unwrap();
+        commit(&fixture, Command::Save(save), now).await;
+    }
+    sweep(&fixture, now + DAY).await;
+    for tenant in [SYSTEM_TENANT, DEFAULT_TENANT] {
+        let page = all_saved(&fixture.store.snapshot(), &CREDENTIALS, tenant, None, 10).unwrap();
+        assert_eq!(Vec::from_iter(page.rows.iter().map(|(name, _)| name)), ["kept"]);
+    }
+}
+
+#[tokio::test]
+async fn junk_and_trash_expire_by_save_date() {
+    let mut fixture = Fixture::new().await;
+    let (now, store, from) = (fixture.clock.timestamp(), fixture.store.clone(), fixture.inbox);
+    deliver(&fixture).await;
+    let entries = || mailbox::mailboxes(&store.snapshot(), from.tenant, from.account).unwrap();
+    // Archive, Drafts, INBOX, Junk, Sent, Trash.
+    let counts = || Vec::from_iter(entries().iter().map(|entry| entry.state.usage.messages));
+    for entry in entries() {
+        // At first the clock is wrong.
+        for days in [900, 0, 10] {
+            let copy = CopyMessages {
+                from,
+                to: MailboxKey::new(from.tenant, from.account, entry.id),
+                uids: vec![Uid::new(1)],
+                remove: false,
+                rights: Rights::ALL,
+            };
+            commit(&fixture, Command::CopyMessages(copy), now + DAY * days).await;
+        }
+    }
+    sweep(&fixture, now + DAY * 500).await;
+    assert_eq!(counts(), [3, 3, 4, 3, 3, 3]);
+
+    let mut config = Config::clone(&fixture.config);
+    (config.imap.junk_retention, config.imap.trash_retention) = (DAY * 5, DAY * 15);
+    fixture.config = config.into();
+    let mut round = Round::default();
+    round.begin(&store.snapshot()).unwrap();
+    let after_jump = round.next(&store.snapshot(), &fixture.config, now + DAY * 16, Tick::ZERO);
+    assert!(after_jump.unwrap().is_none());
+    sweep(&fixture, now + DAY * 16).await;
+    assert_eq!(counts(), [3, 3, 4, 1, 3, 2]);
+}
+
+#[tokio::test]
+async fn only_mail_in_quarantine_expires() {
+    let fixture = Fixture::new().await;
+    let (now, mut accepted) = (fixture.clock.timestamp(), Vec::new());
+    for number in 0..41 {
+        let why = (number % 20 == 0).then(|| "forged".to_owned());
+        accepted.push(
+            fixture
+                .accept_text(b"\r\n", |it| it.screening.quarantine = why)
+                .await
+                .message,
+        );
+    }
+    let gone = || {
+        let view = fixture.store.snapshot();
+        Vec::from_iter((0..41).filter(|number| !is_spooled(&view, DEFAULT_TENANT, accepted[*number])))
+    };
+    let release = store::command::Settle {
+        tenant: DEFAULT_TENANT,
+        message: accepted[0],
+        recipient: RecipientNumber::new(0),
+        attempt: 2,
+        settlement: store::record::trail::Settlement::Deferred {
+            next_due: now,
+            why: "released".into(),
+        },
+        route: None,
+        actor: String::new(),
+        accept: None,
+    };
+    commit(&fixture, Command::Settle(release), now).await;
+    sweep(&fixture, now + DAY * 9).await;
+    assert!(gone().is_empty());
+    sweep(&fixture, now + DAY * 11).await;
+    assert_eq!(gone(), [20, 40]);
+    let steps = trail::of_message(&fixture.store.snapshot(), DEFAULT_TENANT, accepted[20]).unwrap();
+    assert!(format!("{steps:?}").contains("not released from quarantine within 10d"));
+}
+
+#[tokio::test]
+async fn old_messages_in_the_queue_keep_no_other_history() {
+    let fixture = Fixture::new().await;
+    let now = fixture.clock.timestamp();
+    for _ in 0..STEP {
+        fixture.accept(fixture.account, now, now).await;
+    }
+    let delivered = deliver_and_expunge(&fixture).await;
+    sweep(&fixture, now + DAY * 31).await;
+    assert!(!fixture.store.recall(DEFAULT_TENANT, delivered).await.unwrap());
+}
+
+#[tokio::test]
+async fn keeps_the_audit_log_for_its_own_time() {
+    let fixture = Fixture::new().await;
+    let now = fixture.clock.timestamp();
+    let entry = AuditEntry {
+        id: fixture.ids.id(),
+        at: now,
+        who: "uid 0".to_owned(),
+        line: "ban add 192.0.2.1".to_owned(),
+        reason: None,
+        touches: 1,
+        what: "bans 192.0.2.1".to_owned(),
+        inverse: None,
+        outcome: AuditOutcome::Begun,
+        ended: None,
+        detail: String::new(),
+    };
+    let record = Command::WriteAuditEntry(Box::new(WriteAuditEntry { entry: entry.clone() }));
+    fixture.store.propose(fixture.proposal(record)).await.unwrap();
+    let kept = || audit::newest(&fixture.store.snapshot(), None, 10).unwrap().rows;
+
+    sweep(&fixture, now + DAY * 399).await;
+    assert_eq!(kept(), [entry]);
+    sweep(&fixture, now + DAY * 401).await;
+    assert_eq!(kept(), []);
+}

@@ -1,0 +1,84 @@
+//! Reference counts of message data: a blob is added with one reference, and deleted with its last.
+
+use bytes::Bytes;
+use message::id::{BlobId, TenantId};
+
+use crate::{
+    apply::{Change, MAX_WRITES, Rejected, Transaction, rejected::Noun},
+    blob::BlobRef,
+    key::{
+        blob::{blob as blob_key, chunk as chunk_key, upload as upload_key},
+        mailbox::blob_tombstone,
+    },
+    record::{blob::BlobRow, mailbox::BlobTombstone},
+};
+
+/// A blob of at most so many chunks is deleted with its last reference; a larger one leaves a tombstone.
+const MAX_CHUNKS_AT_ONCE: u32 = 16;
+
+/// Completes a blob, with one reference.
+pub(super) fn add_blob(
+    tenant: TenantId,
+    blob: &BlobRef,
+    last_chunk: Bytes,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let row = blob_key(tenant, blob.id);
+    // The count of an existing blob must not be reset.
+    if tx.exists(&row)? {
+        return Err(Rejected::Exists(Noun::Message));
+    }
+    let last = blob.chunks.checked_sub(1);
+    let last = last.ok_or(Rejected::NotPermitted("a blob needs a chunk"))?;
+    if last > 0 {
+        let upload = upload_key(tenant, blob.id);
+        if !tx.exists(&upload)? {
+            return Err(Rejected::Stale("the data of the message was discarded"));
+        }
+        tx.delete(upload);
+    }
+    tx.put(row, &BlobRow::new(blob, 1))?;
+    tx.write(chunk_key(tenant, blob.id, last), Some(last_chunk));
+    Ok(())
+}
+
+/// Adds a reference to a blob.
+pub(super) fn count_reference(
+    tenant: TenantId,
+    blob: BlobId,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let key = blob_key(tenant, blob);
+    let mut row: BlobRow = tx.get(&key, Rejected::broken("a message has no blob"))?;
+    let refs = row.refs.checked_add(1);
+    row.refs = refs.ok_or_else(|| Rejected::broken("a blob has too many references"))?;
+    tx.put(key, &row)
+}
+
+/// Ends a reference to a blob, and deletes the blob with the last one. If the count is missing or damaged,
+/// the blob stays: it must not block the deletion of a message.
+pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    let key = blob_key(tenant, blob);
+    let Some(mut row) = tx.find_undamaged::<BlobRow>(&key)? else {
+        return Ok(());
+    };
+    row.refs = row.refs.saturating_sub(1);
+    if row.refs > 0 {
+        return tx.put(key, &row);
+    }
+    tx.delete(key);
+    // The second half of the transaction's limit is for the other messages of the command.
+    if row.chunks <= MAX_CHUNKS_AT_ONCE && tx.written() < MAX_WRITES / 2 {
+        for chunk in 0..row.chunks {
+            tx.delete(chunk_key(tenant, blob, chunk));
+        }
+        return Ok(());
+    }
+    let rest = BlobTombstone {
+        next: 0,
+        chunks: row.chunks,
+    };
+    tx.put(blob_tombstone(tenant, blob), &rest)?;
+    tx.notify(Change::Tombstone(tenant));
+    Ok(())
+}

@@ -1,0 +1,175 @@
+//! Makes a consistent store of records of which any may be missing.
+//!
+//! Accounts, mailboxes, messages and the spool stay. What follows from them is computed again: names,
+//! indexes, counters. A missing record that others refer to is replaced by one with what is known: an account
+//! then has no password, and a mailbox that lost its name is called `Recovered-` and its id.
+
+mod directory;
+mod mailboxes;
+mod spool;
+
+use std::ops::ControlFlow;
+
+use crate::{
+    engine::{Engine, Group, StoreError},
+    key::{
+        Damaged, Key, TableId,
+        blob::UPLOADS,
+        directory::{DOMAIN_NAMES, MAINTENANCE_JOBS, TENANT_NAMES},
+        mailbox::{self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, MailboxKey, SHARED, STATES, VANISHED},
+        spool::DUE,
+    },
+    record::{
+        Record, encode,
+        mailbox::{DocumentId, MailboxState, ModSeq, Uid, UidValidity},
+        state::AccountState,
+    },
+    verify::{Finding, verify_records},
+    view::View,
+};
+
+/// How far the counters of UIDs, UIDVALIDITY, MODSEQ and documents are advanced when their newest values may be
+/// lost: none of them may name another message again.
+const ADVANCE: u32 = 1 << 20;
+
+/// Whether a record follows from others: [`rebuild`] computes it again.
+#[must_use]
+pub fn is_derived(key: &Key) -> bool {
+    TENANT_NAMES.has(key)
+        || DOMAIN_NAMES.has(key)
+        || MAINTENANCE_JOBS.has(key)
+        || SHARED.has(key)
+        || CHANGED.has(key)
+        || VANISHED.has(key)
+        || BLOB_TOMBSTONES.has(key)
+        || DUE.has(key)
+        || UPLOADS.has(key)
+}
+
+/// Makes a consistent store of an engine's records, which must be without those that are
+/// [derived](is_derived). `lost` is told what is missing.
+pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreError> {
+    let rebuild = Rebuild { engine, lost };
+    rebuild.remove_damaged()?;
+    rebuild.find_mailboxes()?;
+    rebuild.find_accounts()?;
+    rebuild.directory()?;
+    rebuild.mailboxes()?;
+    rebuild.spool()?;
+    rebuild.find_messages()?;
+    rebuild.inboxes()?;
+    rebuild.remove_orphans()?;
+    rebuild.properties()?;
+    rebuild.scripts()?;
+    advance_counters(engine)
+}
+
+/// Advances the counters of UIDs, UIDVALIDITY and MODSEQ after the newest commands were lost. Clients are
+/// told that all messages that they know and that are missing have vanished.
+pub(crate) fn advance_counters(engine: &dyn Engine) -> Result<(), StoreError> {
+    let rebuild = Rebuild {
+        engine,
+        lost: &|_| {},
+    };
+    let view = rebuild.view();
+    for row in ACCOUNT_STATES.all(&view)? {
+        let (tenant, id, row) = row?;
+        let modseq = ModSeq::new(row.modseq.get().saturating_add(ADVANCE.into()));
+        let state = AccountState {
+            next_document: DocumentId::new(row.next_document.get().saturating_add(ADVANCE)),
+            modseq,
+            list_modseq: modseq,
+            next_uid_validity: advanced(row.next_uid_validity),
+            ..row
+        };
+        rebuild.put(&mailbox::account_state(tenant, id), &state)?;
+    }
+    for row in STATES.all(&view)? {
+        let (tenant, id, row) = row?;
+        let account: Option<AccountState> = rebuild.get(&mailbox::account_state(tenant, row.owner))?;
+        let modseq = account.map_or(row.highest_modseq, |account| account.modseq);
+        let state = MailboxState {
+            uid_next: Uid::new(row.uid_next.get().saturating_add(ADVANCE)),
+            highest_modseq: modseq,
+            vanished_floor: modseq,
+            ..row
+        };
+        rebuild.put(&MailboxKey::new(tenant, row.owner, id).state(), &state)?;
+    }
+    Ok(())
+}
+
+fn advanced(uid_validity: UidValidity) -> UidValidity {
+    UidValidity::new(uid_validity.get().saturating_add(ADVANCE))
+}
+
+struct Rebuild<'r> {
+    engine: &'r dyn Engine,
+    lost: &'r dyn Fn(String),
+}
+
+impl Rebuild<'_> {
+    fn view(&self) -> View {
+        self.engine.snapshot().into()
+    }
+
+    fn has(&self, key: &Key) -> Result<bool, StoreError> {
+        Ok(self.engine.get(key)?.is_some())
+    }
+
+    fn get<R: Record>(&self, key: &Key) -> Result<Option<R>, StoreError> {
+        let octets = self.engine.get(key)?;
+        Ok(octets.and_then(|octets| Damaged::check(key, &octets).ok()))
+    }
+
+    fn put<R: Record>(&self, key: &Key, row: &R) -> Result<(), StoreError> {
+        let octets = encode(row).map_err(impossible)?;
+        let writes = vec![(key.clone(), Some(octets))];
+        self.engine.write(Group::new(writes, false))
+    }
+
+    fn update<R: Record>(&self, key: &Key, change: impl FnOnce(&mut R)) -> Result<(), StoreError> {
+        let Some(mut row) = self.get(key)? else {
+            return Ok(());
+        };
+        change(&mut row);
+        self.put(key, &row)
+    }
+
+    fn delete(&self, key: Key) -> Result<(), StoreError> {
+        self.engine.write(Group::new(vec![(key, None)], false))
+    }
+
+    /// Removes the records of a table whose id has no record in another one.
+    fn remove_without(&self, table: &TableId, owners: &TableId) -> Result<(), StoreError> {
+        for key in table.keys(&self.view())? {
+            let key = key?;
+            if !self.has(&owners.sibling(&key))? {
+                self.delete(key)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn remove_damaged(&self) -> Result<(), StoreError> {
+        let mut deleted = Ok(());
+        let mut found = |finding: Finding| {
+            if let Some(key) = finding
+                .key
+                .clone()
+                .filter(|_| finding.is_damaged && deleted.is_ok())
+            {
+                (self.lost)(finding.to_string());
+                deleted = self.delete(key);
+            }
+        };
+        verify_records(&self.view(), &mut found, &mut |_| ControlFlow::Continue(()))?;
+        deleted
+    }
+}
+
+/// Names and records that are written here are well formed.
+#[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
+fn impossible(why: impl ToString) -> StoreError {
+    StoreError::Unreadable(why.to_string())
+}

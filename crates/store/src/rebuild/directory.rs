@@ -1,0 +1,268 @@
+//! Rebuilds tenants, domains, aliases, and accounts with their properties and scripts.
+
+use message::{
+    address::EmailAddress,
+    id::{AccountId, TenantId},
+    time::Timestamp,
+};
+
+use super::{Rebuild, advanced, impossible};
+use crate::{
+    command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME},
+    engine::StoreError,
+    key::{
+        directory::{self, ACCOUNTS, ADDRESSES, DOMAINS, TENANTS},
+        mailbox::{
+            self, ACCOUNT_METADATA, ACCOUNT_STATES, MAILBOXES, MailboxKey, SUBSCRIPTIONS, TENANT_STATES,
+        },
+        script::{self, MAIL_RULES, SCRIPT_LISTS, SCRIPTS},
+    },
+    read::mailbox::acl,
+    record::{
+        directory::{Account, Address, AddressOwner, Claim, Domain, Tenant},
+        mailbox::UidValidity,
+        properties::SharedMailboxes,
+        script::ScriptList,
+        state::{AccountState, TenantState, Usage},
+    },
+};
+
+impl Rebuild<'_> {
+    /// Creates accounts of which only the address or mailboxes are left.
+    pub(super) fn find_accounts(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in ADDRESSES.all(&view)? {
+            let (tenant, lookup_key, row) = row?;
+            if let AddressOwner::Account(id) = row.owner {
+                self.delete(directory::address(tenant, &lookup_key))?;
+                self.ensure_account(tenant, id, Some(row.address))?;
+            }
+        }
+        for row in MAILBOXES.all(&view)? {
+            let (tenant, _, row) = row?;
+            self.ensure_account(tenant, row.owner, None)?;
+        }
+        for row in ACCOUNT_STATES.all(&view)? {
+            let (tenant, id, _) = row?;
+            if !self.has(&directory::account(tenant, id))? {
+                self.delete(mailbox::account_state(tenant, id))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn ensure_account(
+        &self,
+        tenant: TenantId,
+        id: AccountId,
+        address: Option<EmailAddress>,
+    ) -> Result<(), StoreError> {
+        if self.has(&directory::account(tenant, id))? {
+            return Ok(());
+        }
+        let address = self.new_account(tenant, id, address)?.address;
+        (self.lost)(format!("the record of account {address}: set a new password"));
+        Ok(())
+    }
+
+    pub(super) fn new_account(
+        &self,
+        tenant: TenantId,
+        id: AccountId,
+        address: Option<EmailAddress>,
+    ) -> Result<Account, StoreError> {
+        let account = Account {
+            address: address.map_or_else(|| self.recovered_address(tenant, id), Ok)?,
+            password: None,
+            app_passwords: Vec::new(),
+            identities: Vec::new(),
+            created: id.id().timestamp(),
+            suspended: None,
+        };
+        let state = mailbox::account_state(tenant, id);
+        if !self.has(&state)? {
+            self.put(&state, &AccountState::default())?;
+        }
+        self.put(&directory::account(tenant, id), &account)?;
+        Ok(account)
+    }
+
+    /// An address in the first domain of a tenant.
+    fn recovered_address(&self, tenant: TenantId, id: AccountId) -> Result<EmailAddress, StoreError> {
+        let domains = DOMAINS.of_tenant(tenant);
+        let domains = DOMAINS.page(&self.view(), domains, 1)?.rows;
+        // RFC 2606 §2. A domain belongs to one tenant.
+        let invalid = format!("recovered-{}.invalid", tenant.get());
+        let domain = domains.first().map_or(&*invalid, |(name, _)| name.as_str());
+        EmailAddress::parse(format!("recovered-{id}@{domain}").as_bytes()).map_err(impossible)
+    }
+
+    pub(super) fn directory(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in TENANTS.all(&view)? {
+            let (id, (), row) = row?;
+            self.tenant(id, &row)?;
+        }
+        for row in TENANT_STATES.all(&view)? {
+            let (id, (), _) = row?;
+            self.count(id, |_| {})?;
+        }
+        for row in DOMAINS.all(&view)? {
+            let (tenant, _, row) = row?;
+            self.domain(tenant, row)?;
+        }
+        for row in ACCOUNTS.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.account(tenant, id, row)?;
+        }
+        for row in ADDRESSES.all(&view)? {
+            let (tenant, _, row) = row?;
+            if matches!(row.owner, AddressOwner::Alias(_)) {
+                self.address(tenant, &row)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn tenant(&self, id: TenantId, row: &Tenant) -> Result<(), StoreError> {
+        let key = mailbox::tenant_state(id);
+        let state: Option<TenantState> = self.get(&key)?;
+        if state.is_none() {
+            (self.lost)(format!("the limits of tenant {}", row.name));
+        }
+        let state = TenantState {
+            usage: Usage::default(),
+            accounts: 0,
+            domains: 0,
+            ..state.unwrap_or_default()
+        };
+        self.put(&key, &state)?;
+        self.put(&directory::tenant(id), row)?;
+        self.put(&directory::tenant_name(&row.name), &Claim { tenant: id })
+    }
+
+    /// Changes the counters of a tenant, which is created if its record is lost.
+    pub(super) fn count(&self, id: TenantId, count: impl FnOnce(&mut TenantState)) -> Result<(), StoreError> {
+        if !self.has(&directory::tenant(id))? {
+            let name = match id {
+                DEFAULT_TENANT => DEFAULT_TENANT_NAME.to_owned(),
+                _ => format!("recovered-{}", id.get()),
+            };
+            (self.lost)(format!("the record of tenant {name}"));
+            let created = Timestamp::default();
+            self.tenant(id, &Tenant { name, created })?;
+        }
+        self.update(&mailbox::tenant_state(id), count)
+    }
+
+    fn domain(&self, tenant: TenantId, row: Domain) -> Result<(), StoreError> {
+        self.count(tenant, |state| state.domains += 1)?;
+        self.put(&directory::domain_name(&row.name), &Claim { tenant })?;
+        self.put(
+            &directory::domain(tenant, &row.name),
+            &Domain { addresses: 0, ..row },
+        )
+    }
+
+    fn address(&self, tenant: TenantId, row: &Address) -> Result<(), StoreError> {
+        if let Some(name) = row.address.domain().name() {
+            let key = directory::domain(tenant, name);
+            if !self.has(&key)? {
+                (self.lost)(format!(
+                    "the record of domain {name}, with its catch-all address and its DKIM keys"
+                ));
+                let domain = Domain {
+                    name: name.clone(),
+                    catch_all: None,
+                    created: Timestamp::default(),
+                    addresses: 0,
+                    dkim_keys: Vec::new(),
+                };
+                self.domain(tenant, domain)?;
+            }
+            self.update(&key, |domain: &mut Domain| domain.addresses += 1)?;
+        }
+        self.put(&directory::address(tenant, &row.address.lookup_key()), row)
+    }
+
+    pub(super) fn account(
+        &self,
+        tenant: TenantId,
+        id: AccountId,
+        mut row: Account,
+    ) -> Result<(), StoreError> {
+        let other: Option<Address> = self.get(&directory::address(tenant, &row.address.lookup_key()))?;
+        if other.is_some_and(|other| matches!(other.owner, AddressOwner::Account(_))) {
+            // One of them was deleted or renamed, and that change is lost.
+            let address = self.recovered_address(tenant, id)?;
+            (self.lost)(format!(
+                "which of two accounts has the address {}: the other one has {address} now",
+                row.address
+            ));
+            row.address = address;
+            self.put(&directory::account(tenant, id), &row)?;
+        }
+        let key = mailbox::account_state(tenant, id);
+        let state: Option<AccountState> = self.get(&key)?;
+        if state.is_none() {
+            (self.lost)(format!("the limits of account {}", row.address));
+        }
+        let state = state.unwrap_or_default();
+        // As for a new account: the second of its creation.
+        let created = UidValidity::new(u32::try_from(row.created.as_secs()).unwrap_or(u32::MAX));
+        let state = AccountState {
+            usage: Usage::default(),
+            mailboxes: 0,
+            next_uid_validity: advanced(state.next_uid_validity.max(created)),
+            ..state
+        };
+        self.put(&key, &state)?;
+        self.count(tenant, |state| state.accounts += 1)?;
+        let (address, owner) = (row.address, AddressOwner::Account(id));
+        self.address(tenant, &Address { address, owner })
+    }
+
+    /// The address of an account, for reports.
+    pub(super) fn name_of(&self, tenant: TenantId, id: AccountId) -> Result<String, StoreError> {
+        let row: Option<Account> = self.get(&directory::account(tenant, id))?;
+        Ok(row.map_or_else(|| id.id().to_string(), |row| row.address.to_string()))
+    }
+
+    /// Removes the properties of lost accounts, and makes the index of shared mailboxes.
+    pub(super) fn properties(&self) -> Result<(), StoreError> {
+        self.remove_without(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
+        self.remove_without(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
+        for row in MAILBOXES.all(&self.view())? {
+            let (tenant, id, row) = row?;
+            for (grantee, _) in
+                acl(&self.view(), MailboxKey::new(tenant, row.owner, id)).map_err(impossible)?
+            {
+                let key = mailbox::shared(tenant, grantee);
+                let mut shared: SharedMailboxes = self.get(&key)?.unwrap_or_default();
+                shared.0.insert((row.owner, id));
+                self.put(&key, &shared)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the scripts that are left.
+    pub(super) fn scripts(&self) -> Result<(), StoreError> {
+        self.remove_without(&MAIL_RULES, &ACCOUNT_STATES)?;
+        self.remove_without(&SCRIPTS, &ACCOUNT_STATES)?;
+        let before = self.view();
+        for key in SCRIPT_LISTS.keys(&before)? {
+            self.delete(key?)?;
+        }
+        for row in SCRIPTS.all(&before)? {
+            let (tenant, (account, name), _) = row?;
+            let key = script::list(tenant, account);
+            let old = crate::read::script::script_list(&before, tenant, account).map_err(impossible)?;
+            let mut list: ScriptList = self.get(&key)?.unwrap_or_default();
+            list.names.insert(name);
+            list.active = old.active.filter(|active| list.names.contains(active));
+            self.put(&key, &list)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,312 @@
+//! Rebuilds mailboxes from their messages.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use message::id::{AccountId, MailboxId, TenantId};
+
+use super::{Rebuild, impossible};
+use crate::{
+    engine::StoreError,
+    key::{
+        Key, KeyRange, PREFIX_OCTETS,
+        blob::{BLOBS, blob as blob_key},
+        directory::ACCOUNTS,
+        mailbox::{
+            self, ACCOUNT_STATES, ACLS, KEYWORDS, MAILBOX_METADATA, MAILBOXES, MESSAGES, MailboxKey, NAMES,
+            RECENT_MARKS, STATES, TOMBSTONES,
+        },
+    },
+    record::{
+        blob::BlobRow,
+        mailbox::{
+            Changed, DocumentId, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
+            MessageSummary, ModSeq, Named, Parsed, StoredFlags, Uid, own_thread,
+        },
+        state::{AccountState, Usage},
+    },
+};
+
+/// The beginning of the names of mailboxes that lost theirs.
+const RECOVERED: &str = "Recovered-";
+
+/// The summary of a message of which nothing else is known.
+const NO_SUMMARY: MessageSummary = MessageSummary {
+    prefix: Bytes::new(),
+    parsed: Parsed::Whole,
+    summary: None,
+};
+
+/// What follows from the messages of a mailbox.
+#[derive(Default)]
+struct Totals {
+    usage: Usage,
+    unseen: u32,
+    deleted: u32,
+    last: Uid,
+    newest: ModSeq,
+    next_document: DocumentId,
+}
+
+impl Rebuild<'_> {
+    /// Creates mailboxes of which only the name, the counters or messages are left.
+    pub(super) fn find_mailboxes(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in NAMES.all(&view)? {
+            let (tenant, (account, name), row) = row?;
+            self.delete(mailbox::name(tenant, account, &name))?;
+            self.ensure_mailbox(MailboxKey::new(tenant, account, row.mailbox), Some(name))?;
+        }
+        for row in STATES.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.ensure_mailbox(MailboxKey::new(tenant, row.owner, id), None)?;
+        }
+        for key in MESSAGES.keys(&view)? {
+            let key = key?;
+            let mailbox_key = MAILBOXES.sibling(&key);
+            let Some((tenant, id)) = MAILBOXES.parse(&mailbox_key.bytes) else {
+                continue;
+            };
+            if self.has(&mailbox_key)? || self.has(&mailbox::tombstone(tenant, id))? {
+                continue;
+            }
+            match self.only_account(&mailbox_key)? {
+                Some(owner) => self.ensure_mailbox(MailboxKey::new(tenant, owner, id), None)?,
+                // Its data is found by `find_messages`.
+                None => self.delete(key)?,
+            }
+        }
+        self.remove_without(&KEYWORDS, &MAILBOXES)?;
+        self.remove_without(&ACLS, &MAILBOXES)?;
+        self.remove_without(&MAILBOX_METADATA, &MAILBOXES)?;
+        // Without the counters, UIDs may be used again under a new UIDVALIDITY.
+        self.remove_without(&RECENT_MARKS, &STATES)
+    }
+
+    /// The account in the partition of a key, if there is only one.
+    fn only_account(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
+        let accounts = ACCOUNT_STATES.sibling(key).bytes;
+        let accounts = KeyRange::prefix(
+            ACCOUNT_STATES.space,
+            accounts.get(..PREFIX_OCTETS).unwrap_or_default(),
+        );
+        let accounts = ACCOUNT_STATES.page(&self.view(), accounts, 2)?;
+        Ok(match accounts.rows.as_slice() {
+            [(id, _)] => Some(*id),
+            _ => None,
+        })
+    }
+
+    fn ensure_mailbox(&self, keys: MailboxKey, name: Option<MailboxName>) -> Result<(), StoreError> {
+        if self.has(&keys.mailbox())? {
+            return Ok(());
+        }
+        let name = name.map_or_else(|| recovered_name(keys.mailbox), Ok)?;
+        let owner = self.name_of(keys.tenant, keys.account)?;
+        (self.lost)(format!("the record of mailbox {name} of {owner}"));
+        self.put(&keys.mailbox(), &new_mailbox(name, keys))
+    }
+
+    pub(super) fn mailboxes(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in BLOBS.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.put(&blob_key(tenant, id), &BlobRow { refs: 0, ..row })?;
+        }
+        for row in MAILBOXES.all(&view)? {
+            let (tenant, id, row) = row?;
+            let keys = MailboxKey::new(tenant, row.owner, id);
+            if !self.has(&keys.state())? {
+                let (name, owner) = (&row.name, self.name_of(tenant, row.owner)?);
+                (self.lost)(format!(
+                    "the UIDVALIDITY of mailbox {name} of {owner}: clients read it again"
+                ));
+            }
+            self.mailbox(keys, row)?;
+        }
+        for row in TOMBSTONES.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.remove_deleted(&MailboxKey::new(tenant, row.owner, id))?;
+        }
+        Ok(())
+    }
+
+    /// Computes the counters of a mailbox.
+    fn mailbox(&self, keys: MailboxKey, mut row: Mailbox) -> Result<(), StoreError> {
+        let (tenant, account) = (keys.tenant, keys.account);
+        let owner = self.name_of(tenant, account)?;
+        if self.has(&mailbox::name(tenant, account, &row.name))? {
+            let (taken, name) = (&row.name, recovered_name(keys.mailbox)?);
+            (self.lost)(format!(
+                "which of two mailboxes of {owner} is {taken}: the other one is {name} now"
+            ));
+            row.name = name;
+        }
+        let found = self.messages(keys, &format!("mailbox {} of {owner}", row.name))?;
+        let newest = found.newest.max(ModSeq::new(1));
+        let state: Option<MailboxState> = self.get(&keys.state())?;
+        let mut uid_validity = state.map(|state| state.uid_validity);
+        let account_key = mailbox::account_state(tenant, account);
+        self.update(&account_key, |account: &mut AccountState| {
+            let own = *uid_validity.get_or_insert(account.next_uid_validity);
+            let next = own.next().unwrap_or(own);
+            account.next_uid_validity = account.next_uid_validity.max(next);
+            account.modseq = account.modseq.max(newest);
+            account.usage = account.usage.plus(found.usage);
+            account.mailboxes += 1;
+            account.next_document = account.next_document.max(found.next_document);
+        })?;
+        self.count(tenant, |tenant| tenant.usage = tenant.usage.plus(found.usage))?;
+        let next = found.last.next().unwrap_or(found.last);
+        let state = MailboxState {
+            owner: account,
+            uid_validity: uid_validity.unwrap_or_default(),
+            uid_next: state.map_or(next, |state| state.uid_next.max(next)),
+            highest_modseq: newest,
+            usage: found.usage,
+            unseen: found.unseen,
+            deleted: found.deleted,
+            vanished: 0,
+            vanished_floor: newest,
+        };
+        self.put(&keys.state(), &state)?;
+        self.put(&keys.mailbox(), &row)?;
+        let mailbox = keys.mailbox;
+        self.put(&mailbox::name(tenant, account, &row.name), &Named { mailbox })
+    }
+
+    /// Repairs and counts the messages of a mailbox, which reports call `shown`. Those without data are deleted.
+    fn messages(&self, keys: MailboxKey, shown: &str) -> Result<Totals, StoreError> {
+        let keywords: Keywords = self.get(&keys.keywords())?.unwrap_or_default();
+        let (mut found, mut lost_keywords) = (Totals::default(), 0);
+        for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
+            let ((_, uid), mut message) = message?;
+            found.last = uid;
+            let next_document = message.document.next().unwrap_or(message.document);
+            found.next_document = found.next_document.max(next_document);
+            let summary: Option<MessageSummary> = self.get(&keys.summary(uid))?;
+            let added = summary.as_ref().map(|summary| summary.prefix.len() as u64);
+            let octets = added.map(|added| message.size.saturating_sub(added));
+            let Some(octets) = self.refer(keys.tenant, message.blob(), octets)? else {
+                (self.lost)(format!("message {uid} in {shown}"));
+                self.delete(keys.message(uid))?;
+                self.delete(keys.summary(uid))?;
+                continue;
+            };
+            let known = keywords.numbers(&keywords.flags(&message.flags));
+            if summary.is_none() || known != message.flags {
+                lost_keywords += u32::from(known != message.flags);
+                message.flags = known;
+                message.size = octets.saturating_add(added.unwrap_or(0));
+                self.put(&keys.message(uid), &message)?;
+            }
+            if summary.is_none() {
+                (self.lost)(format!("the Return-Path of message {uid} in {shown}"));
+                self.put(&keys.summary(uid), &NO_SUMMARY)?;
+            }
+            found.usage = found.usage.plus(Usage::of_message(message.size));
+            found.unseen += u32::from(message.flags.system.unseen());
+            found.deleted += u32::from(message.flags.system.deleted());
+            found.newest = found.newest.max(message.modseq);
+            if message.modseq != message.appended {
+                self.put(&keys.changed(message.modseq, uid), &Changed)?;
+            }
+        }
+        if lost_keywords > 0 {
+            (self.lost)(format!("the keywords of {lost_keywords} messages in {shown}"));
+        }
+        Ok(found)
+    }
+
+    fn remove_deleted(&self, keys: &MailboxKey) -> Result<(), StoreError> {
+        for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
+            let ((_, uid), message) = message?;
+            let blob = blob_key(keys.tenant, message.blob());
+            if self.get(&blob)?.is_some_and(|row: BlobRow| row.refs == 0) {
+                self.delete(blob)?;
+            }
+            self.delete(keys.message(uid))?;
+            self.delete(keys.summary(uid))?;
+        }
+        self.delete(keys.tombstone())
+    }
+
+    /// Puts messages that nothing refers to into an account of their own, one for each tenant.
+    pub(super) fn find_messages(&self) -> Result<(), StoreError> {
+        let mut found: BTreeMap<TenantId, (MailboxKey, Uid)> = BTreeMap::new();
+        for row in BLOBS.all(&self.view())? {
+            let (tenant, id, row) = row?;
+            if row.refs > 0 {
+                continue;
+            }
+            let first = MailboxKey::new(tenant, id.id().into(), id.id().into());
+            let (keys, uid) = found.entry(tenant).or_insert((first, Uid::default()));
+            *uid = uid.next().unwrap_or(*uid);
+            let modseq = ModSeq::new(uid.get().into());
+            let message = MailboxMessage {
+                message: id.id().into(),
+                other_blob: None,
+                size: row.octets,
+                flags: StoredFlags::default(),
+                internal_date: id.id().timestamp(),
+                appended: modseq,
+                modseq,
+                document: DocumentId::new(uid.get()),
+                thread: own_thread(id.id().into()),
+                saved_after: 0,
+            };
+            self.put(&keys.message(*uid), &message)?;
+            self.put(&keys.summary(*uid), &NO_SUMMARY)?;
+        }
+        for (tenant, (keys, messages)) in found {
+            let account = self.new_account(tenant, keys.account, None)?;
+            let address = &account.address;
+            (self.lost)(format!(
+                "the mailboxes of {messages} messages: they are in account {address} now"
+            ));
+            self.account(tenant, keys.account, account)?;
+            self.mailbox(keys, new_mailbox(MailboxName::inbox(), keys))?;
+        }
+        Ok(())
+    }
+
+    /// Gives an INBOX to each account without one, which could not get mail.
+    pub(super) fn inboxes(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in ACCOUNTS.all(&view)? {
+            let (tenant, account, _) = row?;
+            let inbox = MailboxName::inbox();
+            let name = mailbox::name(tenant, account, &inbox);
+            if self.has(&name)? {
+                continue;
+            }
+            // It may be the first of those without a name, because it was created before all others.
+            let recovered = mailbox::name(tenant, account, &MailboxName::new(RECOVERED).map_err(impossible)?);
+            let recovered = NAMES.page(&view, recovered.into_range(), 1)?.rows;
+            let Some(((_, old), named)) = recovered.first() else {
+                let keys = MailboxKey::new(tenant, account, account.id().into());
+                self.mailbox(keys, new_mailbox(inbox, keys))?;
+                continue;
+            };
+            self.delete(mailbox::name(tenant, account, old))?;
+            self.put(&name, named)?;
+            let keys = MailboxKey::new(tenant, account, named.mailbox);
+            self.update(&keys.mailbox(), |row: &mut Mailbox| row.name = inbox)?;
+        }
+        Ok(())
+    }
+}
+
+fn new_mailbox(name: MailboxName, keys: MailboxKey) -> Mailbox {
+    Mailbox {
+        name,
+        owner: keys.account,
+        special_use: None,
+        unused: false,
+        created: keys.mailbox.id().timestamp(),
+    }
+}
+
+fn recovered_name(mailbox: MailboxId) -> Result<MailboxName, StoreError> {
+    MailboxName::new(&format!("{RECOVERED}{mailbox}")).map_err(impossible)
+}

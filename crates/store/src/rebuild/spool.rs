@@ -1,0 +1,141 @@
+//! Rebuilds the spool, and the references to message data.
+
+use message::id::{BlobId, MessageId, TenantId};
+
+use super::Rebuild;
+use crate::{
+    blob::BlobError,
+    engine::StoreError,
+    key::{
+        Key,
+        blob::{CHUNKS, blob as blob_key},
+        mailbox::{MESSAGES, SUMMARIES},
+        spool::{self, DueKey, RECIPIENTS},
+    },
+    read::trail,
+    record::{
+        blob::BlobRow,
+        spool::{Due, SpoolMessage, SpoolRecipient},
+    },
+    verify::{read_blob, verify_blob},
+};
+
+impl Rebuild<'_> {
+    pub(super) fn spool(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in RECIPIENTS.all(&view)? {
+            let (tenant, (id, number), row) = row?;
+            let steps = trail::of_message(&view, tenant, id)?;
+            let mut steps = steps.iter().filter(|(key, _)| key.recipient == Some(number));
+            let is_delivered = steps.any(|(_, step)| step.event.is_last());
+            if !is_delivered && self.has(&spool::message(tenant, id))? {
+                continue;
+            }
+            if !is_delivered {
+                (self.lost)(format!("queued message {id} for {}", row.address));
+            }
+            self.delete(spool::recipient(tenant, id, number))?;
+        }
+        for row in spool::MESSAGES.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.queued(tenant, id, row)?;
+        }
+        Ok(())
+    }
+
+    /// Counts the recipients of a message, and puts them into the due index.
+    fn queued(&self, tenant: TenantId, id: MessageId, mut row: SpoolMessage) -> Result<(), StoreError> {
+        let (key, blob) = (spool::message(tenant, id), row.blob(id));
+        let recipients = spool::recipients(tenant, id);
+        let recipients: Vec<((_, _), SpoolRecipient)> = RECIPIENTS
+            .records(&self.view(), recipients)
+            .collect::<Result<_, _>>()?;
+        let Some(((_, last), _)) = recipients.last() else {
+            (self.lost)(format!("the recipients of queued message {id}"));
+            // The message is found by `find_messages`.
+            self.find_blob(tenant, blob, Some(row.octets))?;
+            return self.delete(key);
+        };
+        row.recipients = row.recipients.max(last.get().saturating_add(1));
+        row.pending = recipients.len() as u16;
+        let is_whole = self.refer(tenant, blob, Some(row.octets))?.is_some();
+        for ((_, recipient), pending) in recipients {
+            if !is_whole {
+                (self.lost)(format!("queued message {id} for {}", pending.address));
+                self.delete(spool::recipient(tenant, id, recipient))?;
+            } else if let Some(due) = DueKey::of(id, recipient, row.priority, &pending) {
+                self.put(&due.key(tenant), &Due)?;
+            }
+        }
+        if is_whole {
+            self.put(&key, &row)
+        } else {
+            self.delete(key)
+        }
+    }
+
+    /// Counts a reference to a blob; returns its octets, or `None` if its data is not complete.
+    pub(super) fn refer(
+        &self,
+        tenant: TenantId,
+        blob: BlobId,
+        octets: Option<u64>,
+    ) -> Result<Option<u64>, StoreError> {
+        let Some(row) = self.find_blob(tenant, blob, octets)? else {
+            return Ok(None);
+        };
+        let refs = row.refs + 1;
+        self.put(&blob_key(tenant, blob), &BlobRow { refs, ..row })?;
+        Ok(Some(row.octets))
+    }
+
+    /// The record of a blob whose data is complete. A lost record is made again from the data, if that has the
+    /// expected size.
+    pub(super) fn find_blob(
+        &self,
+        tenant: TenantId,
+        id: BlobId,
+        octets: Option<u64>,
+    ) -> Result<Option<BlobRow>, StoreError> {
+        let (key, view) = (blob_key(tenant, id), self.view());
+        let known: Option<BlobRow> = self.get(&key)?;
+        if known.is_some_and(|row| row.refs > 0) {
+            return Ok(known);
+        }
+        let found = match known {
+            Some(row) => verify_blob(&view, tenant, &row.blob(id)).map(|()| row),
+            None => read_blob(&view, tenant, id, None).map(|blob| BlobRow::new(&blob, 0)),
+        };
+        match found {
+            Ok(row) if known.is_some() || octets.is_none_or(|octets| octets == row.octets) => {
+                self.put(&key, &row)?;
+                Ok(Some(row))
+            }
+            Err(BlobError::Store(why)) => Err(why),
+            Ok(_) | Err(_) => self.delete(key).map(|()| None),
+        }
+    }
+
+    /// Removes data and summaries that belong to no message.
+    pub(super) fn remove_orphans(&self) -> Result<(), StoreError> {
+        for key in SUMMARIES.keys(&self.view())? {
+            let key = key?;
+            let message = Key::new(MESSAGES.space, key.bytes.clone());
+            if !self.has(&message)? {
+                self.delete(key)?;
+            }
+        }
+        for key in CHUNKS.keys(&self.view())? {
+            let key = key?;
+            let blob = CHUNKS.parse(&key.bytes);
+            let is_used = match blob {
+                Some((tenant, (blob, _))) => self.has(&blob_key(tenant, blob))?,
+                None => false,
+            };
+            if !is_used {
+                self.delete(key)?;
+            }
+        }
+        Ok(())
+    }
+}

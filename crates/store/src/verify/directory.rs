@@ -1,0 +1,60 @@
+//! Checks tenants, domains, accounts and addresses.
+
+use super::{Stop, StoreCheck};
+use crate::{
+    key::{
+        directory::{self, ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
+        mailbox::{self, TENANT_STATES},
+    },
+    record::directory::AddressOwner,
+};
+
+impl StoreCheck<'_> {
+    pub(super) fn directory(&mut self) -> Result<(), Stop> {
+        self.each(&TENANTS, |check, _, tenant, (), row| {
+            check.add("names of tenants", &directory::tenant_name(&row.name), &tenant, 1);
+            check.count("tenants", &mailbox::tenant_state(tenant), 1);
+            Ok(())
+        })?;
+        self.each(&TENANT_NAMES, |check, key, _, _, row| {
+            check.add("names of tenants", key, &row.tenant, -1);
+            Ok(())
+        })?;
+        self.each(&TENANT_STATES, |check, key, _, (), row| {
+            check.count("tenants", key, -1);
+            check.counter("numbers of accounts", key, row.accounts);
+            check.counter("numbers of domains", key, row.domains);
+            check.add_usage("usages of tenants", key, row.usage, -1);
+            Ok(())
+        })?;
+        self.each(&DOMAINS, |check, key, tenant, name, row| {
+            check.expect(key, row.name == name, "the domain has another name");
+            check.add("names of domains", &directory::domain_name(&name), &tenant, 1);
+            check.count("numbers of domains", &mailbox::tenant_state(tenant), 1);
+            check.counter("numbers of addresses", key, row.addresses);
+            Ok(())
+        })?;
+        self.each(&DOMAIN_NAMES, |check, key, _, _, row| {
+            check.add("names of domains", key, &row.tenant, -1);
+            Ok(())
+        })?;
+        self.each(&ACCOUNTS, |check, _, tenant, id, row| {
+            let address = directory::address(tenant, &row.address.lookup_key());
+            check.add("addresses of accounts", &address, &(id, &row.address), 1);
+            check.count("accounts", &mailbox::account_state(tenant, id), 1);
+            check.count("numbers of accounts", &mailbox::tenant_state(tenant), 1);
+            Ok(())
+        })?;
+        self.each(&ADDRESSES, |check, key, tenant, lookup_key, row| {
+            let is_same = row.address.lookup_key() == lookup_key;
+            check.expect(key, is_same, "the address is another one");
+            if let Some(name) = row.address.domain().name() {
+                check.count("numbers of addresses", &directory::domain(tenant, name), 1);
+            }
+            if let AddressOwner::Account(id) = row.owner {
+                check.add("addresses of accounts", key, &(id, &row.address), -1);
+            }
+            Ok(())
+        })
+    }
+}

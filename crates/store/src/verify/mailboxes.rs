@@ -1,0 +1,273 @@
+//! Checks mailboxes with their properties and messages.
+
+use message::id::{MailboxId, TenantId};
+
+use super::{Stop, StoreCheck};
+use crate::{
+    key::{
+        Key, TableId, blob,
+        mailbox::{
+            self, ACCOUNT_METADATA, ACCOUNT_STATES, ACLS, CHANGED, KEYWORDS, MAILBOX_METADATA, MAILBOXES,
+            MailboxKey, NAMES, RECENT_MARKS, SHARED, STATES, SUBSCRIPTIONS, SUMMARIES, TOMBSTONES, VANISHED,
+        },
+        script::{self, MAIL_RULES, SCRIPT_LISTS, SCRIPTS},
+    },
+    read::undamaged,
+    record::{
+        blob::BlobRow,
+        mailbox::{
+            DocumentId, Keywords, MailboxMessage, MailboxState, MailboxTombstone, MessageSummary, ModSeq, Uid,
+        },
+        state::{AccountState, Usage},
+    },
+};
+
+const DELETED: &str = "numbers of messages with \\Deleted";
+
+/// The mailbox that a message belongs to.
+#[derive(Clone, Copy)]
+pub(super) struct Owner {
+    key: MailboxKey,
+    /// `None` if the mailbox was deleted.
+    state: Option<MailboxState>,
+    /// How many keywords it has.
+    keywords: usize,
+    /// The next document id of the account.
+    next_document: DocumentId,
+    /// The MODSEQ of the last message at append.
+    newest: ModSeq,
+}
+
+impl StoreCheck<'_> {
+    pub(super) fn mailboxes(&mut self) -> Result<(), Stop> {
+        self.each(&ACCOUNT_STATES, |check, key, tenant, _, row| {
+            check.count("accounts", key, -1);
+            check.counter("numbers of mailboxes", key, row.mailboxes);
+            check.add_usage("usages of accounts", key, row.usage, -1);
+            check.add_usage("usages of tenants", &mailbox::tenant_state(tenant), row.usage, 1);
+            Ok(())
+        })?;
+        self.each(&NAMES, |check, key, tenant, (account, _), row| {
+            check.add("names of mailboxes", key, &row.mailbox, -1);
+            check.count(
+                "numbers of mailboxes",
+                &mailbox::account_state(tenant, account),
+                1,
+            );
+            Ok(())
+        })?;
+        self.each(&MAILBOXES, |check, key, tenant, id, row| {
+            let keys = MailboxKey::new(tenant, row.owner, id);
+            check.expect(key, keys.mailbox() == *key, "the mailbox has another owner");
+            check.add(
+                "names of mailboxes",
+                &mailbox::name(tenant, row.owner, &row.name),
+                &id,
+                1,
+            );
+            check.count("mailboxes", &keys.state(), 1);
+            Ok(())
+        })?;
+        self.each(&STATES, |check, key, tenant, _, row| {
+            let account_key = mailbox::account_state(tenant, row.owner);
+            check.count("mailboxes", key, -1);
+            check.counter("numbers of unseen messages", key, row.unseen);
+            check.counter(DELETED, key, row.deleted);
+            check.counter("numbers of expunged messages", key, row.vanished);
+            check.add_usage("usages of mailboxes", key, row.usage, -1);
+            check.add_usage("usages of accounts", &account_key, row.usage, 1);
+            if let Some(account) = undamaged::<AccountState>(check.view, &account_key)? {
+                let is_behind =
+                    row.highest_modseq <= account.modseq && row.uid_validity < account.next_uid_validity;
+                check.expect(key, is_behind, "MODSEQ or UIDVALIDITY is ahead of the account's");
+            }
+            Ok(())
+        })?;
+        self.each(&KEYWORDS, |check, key, tenant, _, _| {
+            let is_there = check
+                .owner(tenant, key)?
+                .is_some_and(|owner| owner.state.is_some());
+            check.expect(key, is_there, "the mailbox does not exist");
+            Ok(())
+        })?;
+        self.each(&TOMBSTONES, |check, key, _, _, row| {
+            check.counter("numbers of deleted messages", key, row.messages);
+            check.counter("numbers of expunged messages", key, row.vanished);
+            Ok(())
+        })
+    }
+
+    pub(super) fn properties(&mut self) -> Result<(), Stop> {
+        self.scripts()?;
+        self.each(&SUBSCRIPTIONS, |check, key, _, _, _| {
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&ACCOUNT_METADATA, |check, key, _, _, _| {
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&MAILBOX_METADATA, |check, key, _, _, _| {
+            check.belongs(key, &STATES)
+        })?;
+        self.each(&RECENT_MARKS, |check, key, _, _, _| check.belongs(key, &STATES))?;
+        // Entries for deleted accounts and mailboxes may be left in both tables.
+        self.each(&ACLS, |check, key, tenant, _, row| {
+            for grantee in row.0.into_keys() {
+                if check.view.has(&mailbox::account_state(tenant, grantee))? {
+                    check.add("indexes of shared mailboxes", key, &grantee, 1);
+                }
+            }
+            check.belongs(key, &STATES)
+        })?;
+        self.each(&SHARED, |check, key, tenant, grantee, row| {
+            for (owner, id) in row.0 {
+                let keys = MailboxKey::new(tenant, owner, id);
+                if check.view.has(&keys.state())? {
+                    check.add("indexes of shared mailboxes", &keys.acl(), &grantee, -1);
+                }
+            }
+            check.belongs(key, &ACCOUNT_STATES)
+        })
+    }
+
+    fn scripts(&mut self) -> Result<(), Stop> {
+        self.each(&MAIL_RULES, |check, key, _, _, _| {
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&SCRIPT_LISTS, |check, key, _, _, row| {
+            row.names
+                .iter()
+                .for_each(|name| check.add("lists of scripts", key, name, 1));
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&SCRIPTS, |check, _, tenant, (account, name), _| {
+            check.add("lists of scripts", &script::list(tenant, account), &name, -1);
+            Ok(())
+        })
+    }
+
+    /// Checks that the id of a record has a record in another table.
+    fn belongs(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
+        let exists = self.view.has(&owners.sibling(key))?;
+        self.expect(key, exists, "its account or mailbox does not exist");
+        Ok(())
+    }
+
+    pub(super) fn message(
+        &mut self,
+        key: &Key,
+        tenant: TenantId,
+        (_, uid): (MailboxId, Uid),
+        row: MailboxMessage,
+    ) -> Result<(), Stop> {
+        self.refer(tenant, row.blob());
+        let Some(owner) = self.owner(tenant, key)? else {
+            return Ok(());
+        };
+        let summary_key = owner.key.summary(uid);
+        self.count("summaries of messages", &summary_key, 1);
+        let summary: Option<MessageSummary> = undamaged(self.view, &summary_key)?;
+        let blob: Option<BlobRow> = undamaged(self.view, &blob::blob(tenant, row.blob()))?;
+        if let Some((summary, blob)) = summary.zip(blob) {
+            let size = blob.octets.saturating_add(summary.prefix.len() as u64);
+            self.expect(key, row.size == size, "the message has another size");
+        }
+        if row.modseq != row.appended {
+            let entry = owner.key.changed(row.modseq, uid);
+            self.count("entries of the index of changed messages", &entry, 1);
+        }
+        let is_newer = owner.newest < row.appended;
+        self.expect(key, is_newer, "MODSEQ at append does not grow with the UID");
+        self.mailbox = Some(Owner {
+            newest: row.appended,
+            ..owner
+        });
+        let Some(state) = owner.state else {
+            self.count("numbers of deleted messages", &owner.key.tombstone(), 1);
+            return Ok(());
+        };
+        let is_behind = uid < state.uid_next && row.modseq <= state.highest_modseq;
+        self.expect(key, is_behind, "UID or MODSEQ is ahead of the mailbox's");
+        let is_numbered = row
+            .flags
+            .keywords()
+            .last()
+            .is_none_or(|&last| usize::from(last) < owner.keywords);
+        self.expect(key, is_numbered, "the message has an unknown keyword");
+        let is_counted = row.document < owner.next_document;
+        self.expect(key, is_counted, "the document id is ahead of the account's");
+        let (unseen, deleted) = (row.flags.system.unseen(), row.flags.system.deleted());
+        self.count("numbers of unseen messages", &owner.key.state(), unseen.into());
+        self.count(DELETED, &owner.key.state(), deleted.into());
+        self.add_usage(
+            "usages of mailboxes",
+            &owner.key.state(),
+            Usage::of_message(row.size),
+            1,
+        );
+        Ok(())
+    }
+
+    pub(super) fn message_indexes(&mut self) -> Result<(), Stop> {
+        self.each(&SUMMARIES, |check, key, _, _, _| {
+            check.count("summaries of messages", key, -1);
+            Ok(())
+        })?;
+        self.each(&CHANGED, |check, key, _, _, _| {
+            check.count("entries of the index of changed messages", key, -1);
+            Ok(())
+        })?;
+        self.each(&VANISHED, |check, key, tenant, _, row| {
+            let mut last = Uid::default();
+            let is_ascending = row.runs.iter().all(|&(first, end)| {
+                let is_next = last < first && first <= end;
+                last = end;
+                is_next
+            });
+            check.expect(key, is_ascending, "the UIDs are not in order");
+            if let Some(Owner { key, state, .. }) = check.owner(tenant, key)? {
+                let counter = if state.is_some() {
+                    key.state()
+                } else {
+                    key.tombstone()
+                };
+                check.count("numbers of expunged messages", &counter, 1);
+            }
+            Ok(())
+        })
+    }
+
+    /// The mailbox of a record whose key begins with one.
+    fn owner(&mut self, tenant: TenantId, key: &Key) -> Result<Option<Owner>, Stop> {
+        let state_key = STATES.sibling(key);
+        let Some((_, id)) = STATES.parse(&state_key.bytes) else {
+            return Ok(None);
+        };
+        if let Some(owner) = self
+            .mailbox
+            .filter(|owner| owner.key.mailbox == id && owner.key.tenant == tenant)
+        {
+            return Ok(Some(owner));
+        }
+        let state: Option<MailboxState> = undamaged(self.view, &state_key)?;
+        let account = match state {
+            Some(state) => Some(state.owner),
+            None => undamaged(self.view, &mailbox::tombstone(tenant, id))?
+                .map(|rest: MailboxTombstone| rest.owner),
+        };
+        self.expect(key, account.is_some(), "the mailbox does not exist");
+        let Some(account) = account else {
+            self.mailbox = None;
+            return Ok(None);
+        };
+        let keywords: Option<Keywords> = undamaged(self.view, &KEYWORDS.sibling(key))?;
+        let counters: Option<AccountState> = undamaged(self.view, &mailbox::account_state(tenant, account))?;
+        self.mailbox = Some(Owner {
+            key: MailboxKey::new(tenant, account, id),
+            state,
+            next_document: counters.unwrap_or_default().next_document,
+            keywords: keywords.map_or(0, |keywords| keywords.all().len()),
+            newest: ModSeq::default(),
+        });
+        Ok(self.mailbox)
+    }
+}

@@ -1,0 +1,82 @@
+//! Checks the spool, and the references to message data.
+
+use message::id::{BlobId, TenantId};
+
+use super::{Stop, StoreCheck};
+use crate::{
+    key::{
+        blob::{self, BLOBS, CHUNKS, UPLOADS},
+        mailbox::BLOB_TOMBSTONES,
+        spool::{self, DUE, DueKey, RECIPIENTS},
+    },
+    read::undamaged,
+    record::spool::SpoolMessage,
+};
+
+const REFERENCES: &str = "references to message data";
+
+impl StoreCheck<'_> {
+    pub(super) fn spool(&mut self) -> Result<(), Stop> {
+        self.each(&spool::MESSAGES, |check, key, tenant, id, row| {
+            check.refer(tenant, row.blob(id));
+            check.counter("numbers of pending recipients", key, row.pending);
+            check.expect(key, row.pending > 0, "the message has no pending recipient");
+            Ok(())
+        })?;
+        self.each(&RECIPIENTS, |check, key, tenant, (id, number), row| {
+            let message_key = spool::message(tenant, id);
+            check.count("numbers of pending recipients", &message_key, 1);
+            let Some(message) = undamaged::<SpoolMessage>(check.view, &message_key)? else {
+                return Ok(());
+            };
+            let is_known = number.get() < message.recipients;
+            check.expect(key, is_known, "the message has fewer recipients");
+            if let Some(due) = DueKey::of(id, number, message.priority, &row) {
+                check.count("entries of the due index", &due.key(tenant), 1);
+            }
+            Ok(())
+        })?;
+        self.each(&DUE, |check, key, _, _, _| {
+            check.count("entries of the due index", key, -1);
+            Ok(())
+        })
+    }
+
+    pub(super) fn blobs(&mut self) -> Result<(), Stop> {
+        self.each(&BLOBS, |check, key, tenant, id, row| {
+            check.summary.messages += 1;
+            check.counter(REFERENCES, key, row.refs);
+            check.add_chunks(tenant, id, 0..row.chunks);
+            Ok(())
+        })?;
+        self.each(&BLOB_TOMBSTONES, |check, _, tenant, id, row| {
+            check.add_chunks(tenant, id, row.next..row.chunks);
+            Ok(())
+        })?;
+        // Blobs that are being written.
+        self.tables.insert(*UPLOADS);
+        for key in UPLOADS.keys(self.view)? {
+            self.count_record()?;
+            for chunk in self.view.keys(CHUNKS.sibling(&key?).into_range()) {
+                self.count("chunks", &chunk?, 1);
+            }
+        }
+        self.tables.insert(*CHUNKS);
+        for key in CHUNKS.keys(self.view)? {
+            self.count_record()?;
+            self.count("chunks", &key?, -1);
+        }
+        Ok(())
+    }
+
+    fn add_chunks(&mut self, tenant: TenantId, id: BlobId, chunks: std::ops::Range<u32>) {
+        for chunk in chunks {
+            self.count("chunks", &blob::chunk(tenant, id, chunk), 1);
+        }
+    }
+
+    /// Counts a reference to a blob.
+    pub(super) fn refer(&mut self, tenant: TenantId, blob: BlobId) {
+        self.count(REFERENCES, &blob::blob(tenant, blob), 1);
+    }
+}
