@@ -10,19 +10,17 @@ use message::{
     time::Timestamp,
 };
 
-use super::{Addressee, Spooled, events};
+use super::{Addressee, Spooled, events, references::add_blob};
 use crate::{
-    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    apply::{Change, Outcome, Rejected, Transaction, bounded},
     blob::{BlobRef, SealedBlob},
     key::{
         Key,
-        blob::{blob as blob_key, chunk as chunk_key, upload as upload_key},
         spool::{DueKey, message as message_key, recipient as recipient_key},
         trail::TrailKey,
     },
     record::{
         self,
-        blob::BlobRow,
         spool::{
             Arrival, Due, MAX_FACT_OCTETS, MAX_RECIPIENTS, MAX_SCREENING_OCTETS, MAX_SIGNATURES_OCTETS,
             MAX_VERDICTS, Priority, RecipientNumber, RecipientState, Screening, SpoolMessage, SpoolRecipient,
@@ -149,15 +147,16 @@ impl Accept {
         }
     }
 
-    /// Encodes the records: five, and two for each recipient.
+    /// Encodes the records: two for the message, and two for each recipient.
     pub(super) fn encode(&mut self, at: Timestamp) {
         self.records = self.check().and_then(|()| self.encoded(at));
     }
 
-    /// Octets of the records, which include the last chunk.
+    /// Octets of the records and of the last chunk.
     pub(super) fn octets(&self) -> usize {
         let records = self.records.iter().flatten();
-        records.map(|(key, value)| key.bytes.len() + value.len()).sum()
+        let octets: usize = records.map(|(key, value)| key.bytes.len() + value.len()).sum();
+        octets + self.last_chunk.len()
     }
 
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
@@ -166,17 +165,12 @@ impl Accept {
         if tx.exists(&TrailKey::accepted(self.spooled.message).key(tenant))? {
             return Ok(Outcome::Done);
         }
-        // It must not reset the count of references.
-        if tx.exists(&blob_key(tenant, blob.id))? {
-            return Err(Rejected::Exists(Noun::Message));
-        }
+        add_blob(tenant, blob, self.last_chunk.clone(), tx)?;
         super::terms::count_message(&self.spooled, tx)?;
         for (key, value) in records {
             tx.write(key.clone(), Some(value.clone()));
         }
-        if blob.chunks > 1 {
-            tx.delete(upload_key(tenant, blob.id));
-        }
+
         tx.notify(Change::Accepted(Arc::clone(&self.spooled)));
         match &self.spooled.screening.quarantine {
             Some(why) => self.quarantine(why, tx)?,
@@ -189,7 +183,6 @@ impl Accept {
         let Spooled {
             recipients,
             arrival,
-            blob,
             signatures,
             screening,
             ..
@@ -197,9 +190,7 @@ impl Accept {
         if recipients.is_empty() {
             return Err(Rejected::NotPermitted("a message needs a recipient"));
         }
-        if blob.chunks == 0 {
-            return Err(Rejected::NotPermitted("a blob needs a chunk"));
-        }
+
         bounded("recipients", recipients.len(), MAX_RECIPIENTS)?;
         bounded("signatures", signatures.len(), MAX_SIGNATURES_OCTETS)?;
         bounded(
@@ -246,15 +237,11 @@ impl Accept {
                 reply: shortened(&self.reply, Some(message.id())),
             },
         };
-        let mut records = Vec::with_capacity(4 + 2 * spooled.recipients.len());
+        let mut records = Vec::with_capacity(2 + 2 * spooled.recipients.len());
         let mut put = |key, value| records.push((key, value));
         put(message_key(tenant, message), record::encode(&row)?);
         put(TrailKey::accepted(message).key(tenant), record::encode(&step)?);
-        put(blob_key(tenant, blob.id), record::encode(&BlobRow::new(blob, 1))?);
-        put(
-            chunk_key(tenant, blob.id, blob.chunks - 1),
-            self.last_chunk.clone(),
-        );
+
         for (number, addressee) in (0..).map(RecipientNumber::new).zip(&spooled.recipients) {
             let row = addressee.pending(spooled.due);
             let due = DueKey {

@@ -80,6 +80,15 @@ impl Map {
     }
 
     fn propose(&mut self, proposal: &Proposal) -> Result<Applied, Rejected> {
+        // As after the upload of the first chunks.
+        if let Some(accept) = proposal
+            .command
+            .accepted()
+            .filter(|it| it.spooled.blob.chunks > 1)
+        {
+            self.rows
+                .insert(key::blob::upload(TENANT, accept.spooled.blob.id), Bytes::new());
+        }
         let applied = proposal.apply(&|key: &Key| Ok(self.rows.get(key).cloned()))?;
         for (key, value) in applied.writes.clone() {
             match value {

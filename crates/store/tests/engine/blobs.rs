@@ -234,3 +234,12 @@ fn uploads_that_no_command_accepted_are_deleted_at_the_next_start() {
     let stored = crate::fixture::stored_blob(&store, 2);
     store.blob_reader(TENANT, &stored).whole(1 << 20).unwrap();
 }
+
+#[test]
+fn a_message_whose_chunks_were_discarded_is_not_accepted() {
+    let store = Store::memory().unwrap();
+    let sealed = wait(write_blob(&store, 1, &noise(1, 400_000)));
+    store.discard_blob(TENANT, &sealed.blob);
+    let refusal = wait(store.propose(accept(1, sealed))).unwrap_err();
+    assert!(refusal.to_string().contains("was discarded"), "{refusal}");
+}
