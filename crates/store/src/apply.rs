@@ -10,6 +10,7 @@ pub mod rejected;
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use foldhash::fast::RandomState;
 use message::{id::CommandId, time::Timestamp};
 
 pub use crate::record::outcome::{Appended, Copied, Expunged, FlagsChanged, Outcome};
@@ -25,13 +26,13 @@ pub const MAX_WRITES: usize = 8192;
 /// The most octets of keys and values that one command may write.
 pub const MAX_WRITE_OCTETS: usize = 8 << 20;
 /// Keys that most commands write.
-const USUAL_WRITES: usize = 12;
+pub(crate) const USUAL_WRITES: usize = 12;
 
 /// Reads the newest value of a key.
 pub type Read<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, Rejected> + 'r;
 
 /// The new values of keys; `None` deletes the key.
-pub type Writes = HashMap<Key, Option<Bytes>>;
+pub type Writes = HashMap<Key, Option<Bytes>, RandomState>;
 
 /// What a command does.
 #[derive(Clone, Debug)]
@@ -64,7 +65,8 @@ pub(crate) struct Transaction<'r> {
 
 impl<'r> Transaction<'r> {
     pub(crate) fn new(id: CommandId, at: Timestamp, has_events: bool, read: &'r Read<'r>) -> Self {
-        let (writes, changes) = (Writes::with_capacity(USUAL_WRITES), Vec::new());
+        let writes = Writes::with_capacity_and_hasher(USUAL_WRITES, RandomState::default());
+        let changes = Vec::new();
         Self {
             id,
             at,

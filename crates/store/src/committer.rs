@@ -18,7 +18,7 @@ use message::id::CommandId;
 use tokio::sync::oneshot;
 
 use crate::{
-    apply::{Applied, Outcome, Rejected, Writes, octets_of},
+    apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, octets_of},
     command::Proposal,
     engine::{Group, StoreError},
     feed::Committed,
@@ -77,6 +77,7 @@ impl Committer {
             ..Batch::default()
         };
         let tasks = self.core.queue.take();
+        batch.writes.reserve(tasks.len() * USUAL_WRITES);
         for Queued { task, reply, .. } in tasks.into_iter().filter(|task| !task.is_withdrawn()) {
             let answer = self.perform(&mut batch, task);
             batch.replies.push((reply, answer));

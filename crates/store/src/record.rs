@@ -120,8 +120,8 @@ records! {
     outcome::Outcome: "outcome of a command",
 }
 
-/// What most records need, so that encoding one allocates once.
-const USUAL_OCTETS: usize = 160;
+/// The size of the buffer for encoding, which few records outgrow.
+const USUAL_OCTETS: usize = 1024;
 
 /// Encodes a record.
 ///
@@ -137,8 +137,8 @@ pub fn encode<R: Record>(record: &R) -> Result<Bytes, RecordError> {
 fn with_checksum(mut octets: Vec<u8>) -> Bytes {
     let checksum = crc32fast::hash(&octets);
     octets.extend_from_slice(&checksum.to_be_bytes());
-    // No spare capacity: the memtable keeps this allocation, and counts only its length.
-    octets.into_boxed_slice().into()
+    // A copy without spare capacity: the memtable keeps this allocation, and counts only its length.
+    Bytes::copy_from_slice(&octets)
 }
 
 /// Decodes a record.

@@ -113,7 +113,7 @@ impl Store {
             mark,
             sequence,
             has_room: true,
-            deferred: Writes::new(),
+            deferred: Writes::default(),
         };
         let thread = std::thread::Builder::new().name("committer".to_owned());
         let committer = Mutex::new(Some(thread.spawn(move || committer.run())?));

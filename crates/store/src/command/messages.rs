@@ -77,15 +77,18 @@ pub struct Append {
 
 impl Append {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let pending = PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx);
         let step = TrailKey::of_recipient(self.message, self.recipient, self.attempt);
-        if let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))? {
+        // An attempt that is still open has no step in the history, so only a repetition needs this read.
+        if pending.is_err()
+            && let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))?
+        {
             return match step.event {
                 TrailEvent::Appended { appended, .. } => Ok(Outcome::Appended(appended)),
                 _ => Err(Rejected::Stale("the attempt has ended")),
             };
         }
-        let mut pending =
-            PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx)?;
+        let mut pending = pending?;
         let key = MailboxKey::new(self.tenant, self.account, self.mailbox);
         let message = AddedMessage {
             message: self.message,

@@ -56,9 +56,11 @@ pub struct Settle {
 
 impl Settle {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let pending = PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx);
         let step = TrailKey::of_recipient(self.message, self.recipient, self.attempt);
-        // A damaged record is written again: it must not keep the recipient in the spool for ever.
-        if let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))? {
+        if pending.is_err()
+            && let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))?
+        {
             if step.command == Some(tx.id) {
                 return Ok(Outcome::Done);
             }
@@ -66,8 +68,7 @@ impl Settle {
         }
         bounded("reason", self.settlement.text().len(), MAX_FACT_OCTETS)?;
         bounded("actor's path", self.actor.len(), MAX_ACTOR_OCTETS)?;
-        let mut pending =
-            PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx)?;
+        let mut pending = pending?;
         pending.publish(None, Some(&self.settlement), tx)?;
         if let Some(accept) = &self.accept {
             accept.apply(tx)?;

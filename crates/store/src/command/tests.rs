@@ -1,6 +1,6 @@
 //! Limits and repetitions of commands. `tests/conformance` compares their effects with a model.
 
-use std::collections::HashMap;
+use std::{cell::Cell, collections::HashMap};
 
 use bytes::Bytes;
 use message::{
@@ -33,6 +33,7 @@ const AT: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 struct Map {
     rows: HashMap<Key, Bytes>,
     commands: u64,
+    reads: Cell<usize>,
 }
 
 impl Map {
@@ -89,7 +90,10 @@ impl Map {
             self.rows
                 .insert(key::blob::upload(TENANT, accept.spooled.blob.id), Bytes::new());
         }
-        let applied = proposal.apply(&|key: &Key| Ok(self.rows.get(key).cloned()))?;
+        let applied = proposal.apply(&|key: &Key| {
+            self.reads.update(|reads| reads + 1);
+            Ok(self.rows.get(key).cloned())
+        })?;
         for (key, value) in applied.writes.clone() {
             match value {
                 Some(value) => self.rows.insert(key, value),
@@ -225,18 +229,19 @@ fn settle(number: u64, attempt: u32, settlement: Settlement) -> Command {
     })
 }
 
-/// Each write costs time for every message. `--nocapture` shows them all.
+/// Each read and write costs time for every message. `--nocapture` shows them all.
 #[test]
-fn a_delivery_writes_few_records() {
+fn a_delivery_reads_and_writes_few_records() {
     let mut map = Map::with_account(0);
-    for (command, what, writes) in [
-        (accept(1, 1, 1), "accept", 7),
-        (append(1, 0), "append for the last recipient", 9),
-        (accept(2, 2, 1), "accept for two recipients", 9),
-        (append(2, 0), "append", 10),
-        (accept(3, 1, 1), "accept", 7),
-        (settle(3, 1, delivered()), "settle for the last recipient", 6),
+    for (command, what, reads, writes) in [
+        (accept(1, 1, 1), "first accept of a day", 4, 7),
+        (append(1, 0), "append for the last recipient", 5, 9),
+        (accept(2, 2, 1), "accept for two recipients", 3, 9),
+        (append(2, 0), "append", 6, 10),
+        (accept(3, 1, 1), "accept", 3, 7),
+        (settle(3, 1, delivered()), "settle for the last recipient", 3, 6),
     ] {
+        map.reads.set(0);
         let written = map.must(command).writes;
         println!("{what}:");
         for (key, value) in &written {
@@ -246,7 +251,7 @@ fn a_delivery_writes_few_records() {
                 .map_or("deleted".to_owned(), |value| value.len().to_string());
             println!("  {} {kind}: key {octets}, value {value}", key.space.name());
         }
-        assert_eq!(written.len(), writes, "{what}");
+        assert_eq!((map.reads.get(), written.len()), (reads, writes), "{what}");
     }
 }
 

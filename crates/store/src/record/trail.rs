@@ -85,12 +85,12 @@ impl Headline {
 
 /// Stands for an id at the end of a text of the first step. Replies end with the message's id, and paths of actors
 /// with the connection's, which are known anyway: this saves 50 octets for each message.
-const OWN_ID: char = '\0';
+const OWN_ID: &str = "\0";
 
 /// Replaces an id at the end of a text.
 pub(crate) fn shortened(text: &str, id: Option<Id>) -> String {
     match id.and_then(|id| text.strip_suffix(&*id.to_string())) {
-        Some(rest) => format!("{rest}{OWN_ID}"),
+        Some(rest) => [rest, OWN_ID].concat(),
         None => text.to_owned(),
     }
 }
