@@ -172,7 +172,7 @@ impl State {
         let read = self.node.read(move |store| {
             let snapshot = store.snapshot();
             let begun = if is_new { round.begin(&snapshot) } else { Ok(()) };
-            let command = begun.and_then(|()| round.next(&snapshot, &config, now, tick));
+            let command = begun.map(|()| round.next(&snapshot, &config, now, tick));
             (round, command)
         });
         let (round, command) = read.await?;
@@ -191,8 +191,7 @@ impl State {
             && let Err(why) = self.remove(command).await
         {
             tracing::warn!(target: "angarium::store", %why, "cannot remove expired records");
-            // Other records may still be removable.
-            self.round.searches.rotate_left(1);
+            self.round.postpone(&why);
             return Ok(RETRY);
         }
         Ok(match self.round.searches.is_empty() {
@@ -241,6 +240,15 @@ impl Round {
         Ok(())
     }
 
+    /// Lets the other searches go on after the command of the first one has failed.
+    fn postpone(&mut self, why: &ProposeError) {
+        match why {
+            // It may be rejected for ever, and no new round begins before this one has ended.
+            ProposeError::Rejected(_) => drop(self.searches.pop_front()),
+            _ => self.searches.rotate_left(1),
+        }
+    }
+
     /// Examines next what a deletion has left.
     fn search_deleted(&mut self, tenant: TenantId) {
         let search = Search::new(tenant, Expired::Deleted);
@@ -254,32 +262,33 @@ impl Round {
     }
 
     /// The next command, if there is something to remove. Blocks.
-    fn next(
-        &mut self,
-        snapshot: &View,
-        config: &Config,
-        now: Timestamp,
-        tick: Tick,
-    ) -> Result<Option<Command>, StoreError> {
+    fn next(&mut self, snapshot: &View, config: &Config, now: Timestamp, tick: Tick) -> Option<Command> {
         for _ in 0..SEARCHES {
             let Some(search) = self.searches.front_mut() else {
                 break;
             };
-            let (command, position) = step(snapshot, config, search, now)?;
+            let (command, position) = match step(snapshot, config, search, now) {
+                Ok(step) => step,
+                Err(why) => {
+                    // An unreadable record must not block the other searches. The next round tries again.
+                    tracing::error!(target: "angarium::store", %why, kind = ?search.kind, "cannot read expired records");
+                    (None, None)
+                }
+            };
             let is_for_age =
                 command.is_some() && !matches!(search.kind, Expired::Deleted | Expired::Training);
             // While the clock may be wrong, nothing is removed for its age.
             let is_untrusted = is_for_age && !self.retention.is_trusted(now, tick, snapshot);
             if command.is_some() && !is_untrusted {
                 search.position = position;
-                return Ok(command);
+                return command;
             }
             search.position = position.filter(|_| !is_untrusted);
             if search.position.is_none() {
                 self.searches.pop_front();
             }
         }
-        Ok(None)
+        None
     }
 }
 

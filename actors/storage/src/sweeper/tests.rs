@@ -1,7 +1,14 @@
+use fixture::{Fixture, bad_disk::BadDisk};
 use message::id::ThreadId;
+use runtime::admin::DEFAULT_TENANT;
 use store::{
+    apply::Rejected,
     command::{Append, CopyMessages, Proposal, Save, WriteAuditEntry},
-    key::{access::CREDENTIALS, outbound::SUPPRESSIONS, trail::TRACKED},
+    key::{
+        access::CREDENTIALS,
+        outbound::SUPPRESSIONS,
+        trail::{TRACKED, TrailKey},
+    },
     read::outbound::all_saved,
     record::{
         access::{CredentialKind, Grant, Maker, StoredCredential},
@@ -11,11 +18,10 @@ use store::{
         spool::RecipientNumber,
         trail::Tracked,
     },
+    store::Store,
 };
 
 use super::*;
-use fixture::Fixture;
-use runtime::admin::DEFAULT_TENANT;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -205,7 +211,7 @@ async fn junk_and_trash_expire_by_save_date() {
     let mut round = Round::default();
     round.begin(&store.snapshot()).unwrap();
     let after_jump = round.next(&store.snapshot(), &fixture.config, now + DAY * 16, Tick::ZERO);
-    assert!(after_jump.unwrap().is_none());
+    assert!(after_jump.is_none());
     sweep(&fixture, now + DAY * 16).await;
     assert_eq!(counts(), [3, 3, 4, 1, 3, 2]);
 }
@@ -286,4 +292,23 @@ async fn keeps_the_audit_log_for_its_own_time() {
     assert_eq!(kept(), [entry]);
     sweep(&fixture, now + DAY * 401).await;
     assert_eq!(kept(), []);
+}
+
+#[tokio::test]
+async fn unreadable_records_do_not_keep_a_round_from_ending() {
+    let disk = BadDisk::default();
+    let fixture = Fixture::over(Store::over(disk.clone(), Default::default()).unwrap()).await;
+    let message = deliver(&fixture).await;
+    let (view, now) = (fixture.store.snapshot(), fixture.clock.timestamp());
+    let mut round = Round::default();
+    round.begin(&view).unwrap();
+    disk.fail_on(TrailKey::accepted(message).key(DEFAULT_TENANT));
+    assert!(round.next(&view, &fixture.config, now, Tick::ZERO).is_none());
+    assert_eq!(round.searches, []);
+
+    round.search_deleted(DEFAULT_TENANT);
+    round.postpone(&ProposeError::Overloaded);
+    assert_eq!(round.searches.len(), 1);
+    round.postpone(&Rejected::Unreadable("bad block".to_owned()).into());
+    assert_eq!(round.searches, []);
 }
