@@ -64,9 +64,10 @@ fn first<R: Record>(
     let last = page.next.and_then(|key| table.parse(&key));
     let mut rows = page.rows.into_iter();
     Ok(match rows.find(|(name, record)| is_expired(name, record)) {
-        Some((name, _)) => {
-            let delete = Save::delete(table, search.tenant, &name);
-            (Some(Command::Save(delete)), Some(name.into_bytes()))
+        Some((name, record)) => {
+            // Unless it is renewed in the meantime. A record that was decoded can be encoded.
+            let delete = Save::delete(table, search.tenant, &name).replacing(Some(&record));
+            (delete.ok().map(Command::Save), Some(name.into_bytes()))
         }
         None => (None, last.map(|(_, name)| name.into_bytes())),
     })

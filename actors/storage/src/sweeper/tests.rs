@@ -312,3 +312,22 @@ async fn unreadable_records_do_not_keep_a_round_from_ending() {
     round.postpone(&Rejected::Unreadable("bad block".to_owned()).into());
     assert_eq!(round.searches, []);
 }
+
+#[tokio::test]
+async fn a_record_that_is_renewed_during_a_sweep_stays() {
+    let fixture = Fixture::new().await;
+    let now = fixture.clock.timestamp();
+    let save =
+        |expires| Command::Save(Save::new(&TRACKED, DEFAULT_TENANT, "a", &Tracked { expires }).unwrap());
+    commit(&fixture, save(now - DAY), now).await;
+    let (view, search) = (
+        fixture.store.snapshot(),
+        Search::new(DEFAULT_TENANT, Expired::Table(0)),
+    );
+    let delete = EXPIRING
+        .iter()
+        .find_map(|table| table(&view, &search, now).unwrap().0);
+    commit(&fixture, save(now + DAY), now).await;
+    let answer = fixture.propose(delete.unwrap()).await;
+    assert!(matches!(answer, Err(ProposeError::Rejected(Rejected::Stale(_)))));
+}
