@@ -166,7 +166,7 @@ impl Job<'_> {
         let control = self.control;
         control.update(|progress| {
             progress.stage = "records";
-            progress.position.clone_from(&record.place);
+            progress.position.clone_from(&record.position);
             progress.found = record.found;
         });
         let mut found = |finding: Finding| {
@@ -193,7 +193,7 @@ impl Job<'_> {
             progress.total = Some(summary.messages).filter(|total| *total >= messages);
             progress.found_in_records = progress.found.saturating_sub(record.found);
         });
-        let mut position = record.place.clone();
+        let mut position = record.position.clone();
         loop {
             let step = verify_messages(
                 &self.store.snapshot(),
@@ -225,7 +225,7 @@ impl Job<'_> {
     fn backup(mut self, dir: &Path, keep: Option<u32>, now: Timestamp) -> JobResult {
         let control = self.control;
         control.update(|progress| progress.stage = "segments");
-        let mut before = backup::Progress::default();
+        let mut before = backup::BackupProgress::default();
         let store = self.store;
         let taken = store.backup(dir, now, |written| {
             control.update(|progress| {

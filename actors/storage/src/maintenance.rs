@@ -280,7 +280,7 @@ impl State {
             line: request.line,
             reason: request.reason,
             task: request.task,
-            place: None,
+            position: None,
             done: 0,
             found: 0,
         };
@@ -333,10 +333,10 @@ impl State {
     async fn save_position(&mut self) {
         let Some(job) = &mut self.running else { return };
         let progress = job.control.progress();
-        if progress.position.is_none() || progress.position == job.record.place {
+        if progress.position.is_none() || progress.position == job.record.position {
             return;
         }
-        job.record.place = progress.position;
+        job.record.position = progress.position;
         job.record.done = progress.done;
         job.record.found = progress.found.saturating_sub(progress.found_in_records);
         let record = job.record.clone();

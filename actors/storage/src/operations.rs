@@ -90,7 +90,7 @@ async fn run_job(
             line,
             reason: None,
             task,
-            place: None,
+            position: None,
             done: 0,
             found: 0,
         };

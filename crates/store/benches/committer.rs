@@ -21,7 +21,7 @@ use std::{
 
 use store::{options::Options, store::Store};
 
-use fixture::{TENANT, accept, append, blob, furnish, noise, octets};
+use fixture::{TENANT, accept, add_account, append, blob, noise, octets};
 
 const BODY_OCTETS: usize = 4096;
 const RUNS: usize = 3;
@@ -92,7 +92,7 @@ fn median(case: Case, length: Duration, place: &Path) -> Figures {
 fn run(case: Case, length: Duration, place: &Path) -> Figures {
     let dir = tempfile::tempdir_in(place).unwrap();
     let (store, _) = Store::open(dir.path(), Options::default()).unwrap();
-    furnish(&store);
+    add_account(&store);
     let bodies: Arc<Vec<Vec<u8>>> = Arc::new((0..64).map(|n| body(case, n)).collect());
     let next = Arc::new(AtomicU64::new(0));
     let runtime = tokio::runtime::Builder::new_multi_thread()

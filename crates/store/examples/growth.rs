@@ -38,7 +38,7 @@ use store::{
     store::Store,
 };
 
-use fixture::{NOW, TENANT, accept, append, blob, furnish, id, noise, propose};
+use fixture::{NOW, TENANT, accept, add_account, append, blob, id, noise, propose};
 
 const BODY_OCTETS: usize = 4096;
 /// Octets that are kept about each message for listings.
@@ -70,7 +70,7 @@ fn main() {
         memory() >> 20
     );
     if report.created {
-        furnish(&store);
+        add_account(&store);
         propose(&store, (1..MAILBOXES).map(create_account));
     }
     // Each message takes two commands, so this number was not used.

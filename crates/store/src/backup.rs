@@ -88,7 +88,7 @@ impl Manifest {
 
 /// The progress of a backup or a restoration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct BackupProgress {
     /// Records so far.
     pub records: u64,
     /// Octets of segments that were written or read.
@@ -207,7 +207,7 @@ impl BackupDir {
     }
 
     /// Fails if so many octets more would fill the disk.
-    fn need(&self, octets: u64) -> Result<(), BackupError> {
+    fn require_space(&self, octets: u64) -> Result<(), BackupError> {
         let stat =
             rustix::fs::statvfs(&self.dir).map_err(|error| BackupError::io(&self.dir)(error.into()))?;
         let free = stat.f_bavail.saturating_mul(stat.f_frsize);

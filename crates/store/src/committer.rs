@@ -149,7 +149,7 @@ impl Committer {
         if keeps_result {
             let known = self.outcome(batch, proposal.id).map_err(Rejected::from)?;
             if let Some(outcome) = known {
-                self.core.measured().repeated += 1;
+                self.core.statistics().repeated += 1;
                 return Ok(outcome);
             }
         }
@@ -158,7 +158,7 @@ impl Committer {
             writes,
             outcome,
             changes,
-        } = applied.inspect_err(|_| self.core.measured().rejected += 1)?;
+        } = applied.inspect_err(|_| self.core.statistics().rejected += 1)?;
         if keeps_result {
             let result = record::encode(&outcome).map_err(Rejected::from)?;
             batch.writes.insert(key::once::result(proposal.id), Some(result));
@@ -208,9 +208,9 @@ impl Committer {
             changes,
             sync,
         })?;
-        let mut measured = self.core.measured();
-        measured.count_write(commands as u64, octets, start.elapsed(), self.sequence);
-        drop(measured);
+        let mut statistics = self.core.statistics();
+        statistics.count_write(commands as u64, octets, start.elapsed(), self.sequence);
+        drop(statistics);
         if let Some(mark) = self.mark.as_mut().filter(|_| sync) {
             let written = mark.write(self.sequence);
             written.map_err(|error| StoreError::Poisoned(format!("sequence mark: {error}")))?;

@@ -29,7 +29,7 @@ pub(crate) struct Core {
 }
 
 impl Core {
-    pub(crate) fn measured(&self) -> MutexGuard<'_, Statistics> {
+    pub(crate) fn statistics(&self) -> MutexGuard<'_, Statistics> {
         self.statistics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -277,7 +277,7 @@ impl Store {
             free_octets: core.gauge.as_ref().map(|gauge| gauge.free()),
             damaged_records: self.inner.damaged.found(),
             compactions: core.engine.compactions(),
-            ..core.measured().clone()
+            ..core.statistics().clone()
         }
     }
 

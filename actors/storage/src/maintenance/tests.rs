@@ -98,7 +98,7 @@ async fn an_interrupted_check_continues_after_its_position() {
         reason: None,
         task: MaintenanceTask::Check,
         // After the last message.
-        place: Some(vec![0xff; 40]),
+        position: Some(vec![0xff; 40]),
         done: 41,
         found: 1,
     };

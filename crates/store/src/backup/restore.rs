@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{BackupDir, BackupError, Manifest, Progress, find, segment};
+use super::{BackupDir, BackupError, BackupProgress, Manifest, find, segment};
 use crate::{
     apply::{MAX_WRITE_OCTETS, octets_of},
     disk::{self, Lock},
@@ -25,7 +25,7 @@ pub struct Restored {
     /// The backup.
     pub manifest: Manifest,
     /// What was read.
-    pub progress: Progress,
+    pub progress: BackupProgress,
 }
 
 /// A verified backup.
@@ -54,7 +54,7 @@ pub fn restore(
     dir: &Path,
     name: Option<&str>,
     data: &Path,
-    mut watch: impl FnMut(&Progress) -> ControlFlow<()>,
+    mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open(dir)?;
     let manifest = find(dir, name)?;
@@ -66,9 +66,9 @@ pub fn restore(
         }));
     }
     let mut store = NewStore::begin(data)?;
-    let mut progress = Progress {
+    let mut progress = BackupProgress {
         total: Some(manifest.parts.len() as u64),
-        ..Progress::default()
+        ..BackupProgress::default()
     };
     for part in &manifest.parts {
         segment::read(&backups.segment(&part.name), part, |record| {
@@ -102,7 +102,7 @@ pub fn verify_backup(
     dir: &Path,
     name: Option<&str>,
     aside: &Path,
-    watch: impl FnMut(&Progress) -> ControlFlow<()>,
+    watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Verified, BackupError> {
     let restored = restore(dir, name, aside, watch).inspect_err(|_| drop(remove_unfinished(aside)))?;
     // Only a successful restore proves that the directory holds nothing else.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use message::time::Timestamp;
 
 use super::{
-    BackupDir, BackupError, Manifest, Progress,
+    BackupDir, BackupError, BackupProgress, Manifest,
     segment::{self, SegmentWriter},
 };
 use crate::{
@@ -25,7 +25,7 @@ pub struct Taken {
     /// The backup.
     pub manifest: Manifest,
     /// What was done for it.
-    pub progress: Progress,
+    pub progress: BackupProgress,
 }
 
 /// A segment has this many records on average.
@@ -45,7 +45,7 @@ impl Store {
         &self,
         dir: &Path,
         at: Timestamp,
-        watch: impl FnMut(&Progress) -> ControlFlow<()>,
+        watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
     ) -> Result<Taken, BackupError> {
         take(&self.snapshot(), dir, at, watch)
     }
@@ -60,7 +60,7 @@ pub fn take(
     view: &View,
     dir: &Path,
     at: Timestamp,
-    watch: impl FnMut(&Progress) -> ControlFlow<()>,
+    watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Taken, BackupError> {
     let manifest = Manifest {
         format: FORMAT,
@@ -73,7 +73,7 @@ pub fn take(
         view,
         watch,
         manifest,
-        progress: Progress::default(),
+        progress: BackupProgress::default(),
         segment: Vec::new(),
         octets: 0,
     };
@@ -85,7 +85,7 @@ pub fn take(
     backup.manifest.records = backup.progress.records;
     let octets =
         record::encode(&backup.manifest).map_err(|why| BackupError::unusable(dir, why.to_string()))?;
-    backup.target.need(octets.len() as u64)?;
+    backup.target.require_space(octets.len() as u64)?;
     let path = backup.target.manifest(&backup.manifest.name());
     disk::write_file(&path, 0o600, &octets).map_err(BackupError::io(&path))?;
     Ok(Taken {
@@ -99,14 +99,14 @@ struct Backup<'b, W> {
     view: &'b View,
     watch: W,
     manifest: Manifest,
-    progress: Progress,
+    progress: BackupProgress,
     /// The records of the next segment. Chunks of messages are read only if the segment must be written.
     segment: Vec<(Key, Option<Bytes>)>,
     /// Octets of the values in it.
     octets: usize,
 }
 
-impl<W: FnMut(&Progress) -> ControlFlow<()>> Backup<'_, W> {
+impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
     fn keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
         for key in self.view.keys(KeyRange::all(space)) {
             self.record(key?)?;
@@ -157,8 +157,8 @@ impl<W: FnMut(&Progress) -> ControlFlow<()>> Backup<'_, W> {
                 for (number, (key, value)) in records.into_iter().enumerate() {
                     let value = value.map_or_else(|| self.read(&key), Ok)?;
                     if number.is_multiple_of(CHECK_EVERY) {
-                        self.target.need((value.len() * CHECK_EVERY) as u64)?;
-                        self.ask()?;
+                        self.target.require_space((value.len() * CHECK_EVERY) as u64)?;
+                        self.report_progress()?;
                     }
                     writer.push(&key, &value).map_err(BackupError::io(&path))?;
                 }
@@ -169,7 +169,7 @@ impl<W: FnMut(&Progress) -> ControlFlow<()>> Backup<'_, W> {
             }
         };
         self.manifest.parts.push(part);
-        self.ask()
+        self.report_progress()
     }
 
     /// The value of a key in the view.
@@ -184,7 +184,7 @@ impl<W: FnMut(&Progress) -> ControlFlow<()>> Backup<'_, W> {
         Ok(value?.unwrap_or_default())
     }
 
-    fn ask(&mut self) -> Result<(), BackupError> {
+    fn report_progress(&mut self) -> Result<(), BackupError> {
         match (self.watch)(&self.progress) {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(()) => Err(BackupError::Stopped),

@@ -154,7 +154,7 @@ impl SetMaintenanceJob {
             return Ok(Outcome::Done);
         };
         let reason = job.reason.as_deref().map_or(0, str::len);
-        let place = job.place.as_ref().map_or(0, Vec::len);
+        let position = job.position.as_ref().map_or(0, Vec::len);
         let dir = match &job.task {
             MaintenanceTask::Backup { dir, .. } => dir.len(),
             MaintenanceTask::Check | MaintenanceTask::Reclaim => 0,
@@ -162,7 +162,7 @@ impl SetMaintenanceJob {
         bounded("user", job.who.len(), MAX_AUDIT_TEXT_OCTETS)?;
         bounded("reason", reason, MAX_AUDIT_TEXT_OCTETS)?;
         bounded("line", job.line.len(), MAX_JOB_LINE_OCTETS)?;
-        bounded("place", place, MAX_JOB_LINE_OCTETS)?;
+        bounded("position", position, MAX_JOB_LINE_OCTETS)?;
         bounded("directory", dir, MAX_JOB_LINE_OCTETS)?;
         tx.put(job_key(), job)?;
         Ok(Outcome::Done)

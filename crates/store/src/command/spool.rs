@@ -28,7 +28,7 @@ use crate::{
         },
         trail::{
             Headline, MAX_ACTOR_OCTETS, MAX_TRAIL_RECIPIENTS, TrailEvent, TrailRecipient, TrailStep,
-            shortened,
+            without_id,
         },
     },
 };
@@ -227,14 +227,14 @@ impl Accept {
             at,
             command: None,
             headline: self.headline.clone(),
-            actor: shortened(&self.actor, spooled.arrival.connection.map(ConnectionId::id)),
+            actor: without_id(&self.actor, spooled.arrival.connection.map(ConnectionId::id)),
             event: TrailEvent::Accepted {
                 arrival: Box::new(spooled.arrival.clone()),
                 reverse_path: spooled.reverse_path.clone(),
                 options: Box::new(spooled.options.clone()),
                 recipients: named.collect(),
                 octets: blob.octets,
-                reply: shortened(&self.reply, Some(message.id())),
+                reply: without_id(&self.reply, Some(message.id())),
             },
         };
         let mut records = Vec::with_capacity(2 + 2 * spooled.recipients.len());

@@ -13,7 +13,7 @@ use super::*;
 use crate::{
     apply::{rejected::Noun, *},
     blob::{BlobRef, SealedBlob},
-    key::{self, Key, KeyRange, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
+    key::{self, Key, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
     record::{
         self,
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Suspension},

@@ -3,10 +3,10 @@
 //! fjall fixes the options of a keyspace when it creates it: changing a constant here changes new stores
 //! only. `docs/store.md` lists them.
 
+mod backpressure;
 pub(crate) mod files;
 pub(crate) mod journal;
 mod relocate;
-mod room;
 
 use std::{ops::ControlFlow, path::Path, sync::Arc, time::Duration};
 
@@ -17,7 +17,7 @@ use fjall::{
     config::{BloomConstructionPolicy, FilterPolicy, FilterPolicyEntry},
 };
 
-use self::{relocate::Relocation, room::Room};
+use self::{backpressure::Backpressure, relocate::Relocation};
 use super::{Compactions, DiskUse, Engine, Group, Row, Scan, Snapshot, SpaceUse, StoreError};
 use crate::{
     disk,
@@ -56,7 +56,7 @@ const FLUSH_CHECK: Duration = Duration::from_millis(5);
 pub struct FjallEngine {
     database: Database,
     keyspaces: Keyspaces,
-    room: Room,
+    backpressure: Backpressure,
     relocations: Relocations,
 }
 
@@ -92,7 +92,7 @@ impl FjallEngine {
         Ok(Self {
             database,
             keyspaces,
-            room: Room::default(),
+            backpressure: Backpressure::default(),
             relocations,
         })
     }
@@ -116,7 +116,7 @@ impl Engine for FjallEngine {
     }
 
     fn wait_for_room(&self, limit: Duration) -> Result<bool, StoreError> {
-        let room = self.room.wait(&self.database, &self.keyspaces, limit);
+        let room = self.backpressure.wait(&self.database, &self.keyspaces, limit);
         room.map_err(poisoned)
     }
 
@@ -138,7 +138,7 @@ impl Engine for FjallEngine {
             }
         }
         batch.commit().map_err(poisoned)?;
-        self.room.written(&self.keyspaces);
+        self.backpressure.written(&self.keyspaces);
         Ok(())
     }
 
@@ -207,7 +207,7 @@ impl Engine for FjallEngine {
 
 impl FjallEngine {
     /// Writes the tables of a keyspace again without deleted records. Meanwhile fjall's worker compacts
-    /// nothing in this keyspace, and does not flush; `room` limits how much memory that takes.
+    /// nothing in this keyspace, and does not flush; `backpressure` limits how much memory that takes.
     fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
         self.flush_keyspace(space)?;
         self.keyspaces.room_beside_tables(space, room)?;

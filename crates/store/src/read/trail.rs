@@ -25,7 +25,7 @@ pub fn of_message(
     message: MessageId,
 ) -> Result<Vec<(TrailKey, TrailStep)>, StoreError> {
     let found = STEPS.records(view, steps(tenant, message));
-    let found = found.map(|row| row.map(|(key, step)| (key, step.lengthened(message))));
+    let found = found.map(|row| row.map(|(key, step)| (key, step.with_ids(message))));
     let mut found = found.collect::<Result<Vec<_>, _>>()?;
     found.sort_by_key(|(key, step)| (step.at, key.recipient, key.step));
     Ok(found)
@@ -49,7 +49,7 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
 /// The first step in the history of a message, which says from whom it came.
 pub fn accepted(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<TrailStep>, ReadError> {
     let step: Option<TrailStep> = record(view, &TrailKey::accepted(message).key(tenant))?;
-    Ok(step.map(|step| step.lengthened(message)))
+    Ok(step.map(|step| step.with_ids(message)))
 }
 
 /// The arrival of the first message that came at a time or later.

@@ -22,7 +22,7 @@ pub struct MaintenanceJob {
     /// The kind of job.
     pub task: MaintenanceTask,
     /// The key after which it continues.
-    pub place: Option<Vec<u8>>,
+    pub position: Option<Vec<u8>>,
     /// How many messages were checked before that.
     pub done: u64,
     /// How many problems were found before that.

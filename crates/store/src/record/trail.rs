@@ -88,14 +88,14 @@ impl Headline {
 const OWN_ID: &str = "\0";
 
 /// Replaces an id at the end of a text.
-pub(crate) fn shortened(text: &str, id: Option<Id>) -> String {
+pub(crate) fn without_id(text: &str, id: Option<Id>) -> String {
     match id.and_then(|id| text.strip_suffix(&*id.to_string())) {
         Some(rest) => [rest, OWN_ID].concat(),
         None => text.to_owned(),
     }
 }
 
-fn lengthen(text: &mut String, id: Option<Id>) {
+fn restore_id(text: &mut String, id: Option<Id>) {
     if let Some(id) = id.filter(|_| text.ends_with(OWN_ID)) {
         text.pop();
         text.push_str(&id.to_string());
@@ -104,10 +104,10 @@ fn lengthen(text: &mut String, id: Option<Id>) {
 
 impl TrailStep {
     /// The step with the texts as they were before it was stored.
-    pub(crate) fn lengthened(mut self, message: MessageId) -> Self {
+    pub(crate) fn with_ids(mut self, message: MessageId) -> Self {
         if let TrailEvent::Accepted { arrival, reply, .. } = &mut self.event {
-            lengthen(reply, Some(message.id()));
-            lengthen(&mut self.actor, arrival.connection.map(ConnectionId::id));
+            restore_id(reply, Some(message.id()));
+            restore_id(&mut self.actor, arrival.connection.map(ConnectionId::id));
         }
         self
     }
@@ -239,9 +239,9 @@ mod tests {
             (format!("250 {other}"), 30),
             (String::new(), 0),
         ] {
-            let mut stored = shortened(&text, Some(own));
+            let mut stored = without_id(&text, Some(own));
             assert_eq!(stored.len(), octets);
-            lengthen(&mut stored, Some(own));
+            restore_id(&mut stored, Some(own));
             assert_eq!(stored, text);
         }
     }

@@ -1,9 +1,6 @@
 //! Compares everything that can be read from a store with the model.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Bound,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use message::{
     id::{AccountId, BlobId, TenantId},

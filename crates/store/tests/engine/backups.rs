@@ -2,7 +2,7 @@
 
 use std::{fs, ops::ControlFlow, time::Duration};
 
-use store::backup::{BackupError, Progress, list, prune, restore, verify_backup};
+use store::backup::{BackupError, BackupProgress, list, prune, restore, verify_backup};
 use tempfile::TempDir;
 
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     salvages::files,
 };
 
-fn go_on(_: &Progress) -> ControlFlow<()> {
+fn go_on(_: &BackupProgress) -> ControlFlow<()> {
     ControlFlow::Continue(())
 }
 

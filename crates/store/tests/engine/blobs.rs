@@ -13,7 +13,7 @@ use store::{
 
 use crate::{
     fixture::{
-        TENANT, accept, accept_command, blob, furnish, inbox, large, message, noise, octets, open, small,
+        TENANT, accept, accept_command, add_account, blob, inbox, large, message, noise, octets, open, small,
         stored_blob, wait, write_blob,
     },
     gate::GatedEngine,
@@ -31,7 +31,7 @@ fn uploaded(store: &Store, n: u64) -> usize {
 
 fn memory() -> Store {
     let store = Store::memory().unwrap();
-    furnish(&store);
+    add_account(&store);
     store
 }
 
@@ -148,7 +148,7 @@ fn unused_data_is_deleted_even_if_the_queue_is_full() {
         ..Options::default()
     };
     let store = Store::over(engine.clone(), options).unwrap();
-    furnish(&store);
+    add_account(&store);
     let mut writer = store.blob_writer(TENANT, blob(1));
     wait(writer.push(&noise(1, 300 << 10))).unwrap();
     engine.shut();
@@ -167,7 +167,7 @@ fn unused_data_is_deleted_even_if_the_queue_is_full() {
 fn damaged_and_missing_chunks_are_errors() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    furnish(&store);
+    add_account(&store);
     wait(store.propose(large(&store, 1, 300 << 10))).unwrap();
     let stored = crate::fixture::stored_blob(&store, 1);
     drop(store);
@@ -219,7 +219,7 @@ fn a_writer_holds_only_one_chunk_in_memory() {
 fn uploads_that_no_command_accepted_are_deleted_at_the_next_start() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    furnish(&store);
+    add_account(&store);
     let octets = noise(1, 300 << 10);
     drop(wait(write_blob(&store, 1, &octets)));
     wait(store.propose(large(&store, 2, 300 << 10))).unwrap();

@@ -71,13 +71,13 @@ pub(crate) fn open(dir: &Path) -> Store {
 /// A new store on disk with an account and this many small messages in the spool.
 pub(crate) fn filled(dir: &Path, messages: u64) -> Store {
     let store = open(dir);
-    furnish(&store);
+    add_account(&store);
     propose(&store, (0..messages).map(|n| small(&store, n)));
     store
 }
 
 /// Creates the tenant, a domain and an account.
-pub(crate) fn furnish(store: &Store) {
+pub(crate) fn add_account(store: &Store) {
     let domain = DomainName::parse(b"example.org").unwrap();
     let commands = [
         Command::CreateTenant(CreateTenant {

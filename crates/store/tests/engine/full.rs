@@ -17,7 +17,7 @@ use store::{
 use tempfile::TempDir;
 
 use crate::{
-    fixture::{NOW, filled, findings, furnish, large, open, options, propose, rows, small, wait},
+    fixture::{NOW, add_account, filled, findings, large, open, options, propose, rows, small, wait},
     space::{deliver, expunge},
 };
 
@@ -84,7 +84,7 @@ fn deletes_mail_on_a_disk_that_is_nearly_full() {
         ..options()
     };
     let (store, _) = Store::open(&disk.join("data"), options).unwrap();
-    furnish(&store);
+    add_account(&store);
     deliver(&store, MESSAGES, 100_000);
     expunge(&store, (0..MESSAGES).filter(|n| n % 10 < 3));
     let free = || {

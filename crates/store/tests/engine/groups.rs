@@ -19,7 +19,8 @@ use store::{
 
 use crate::{
     fixture::{
-        NOW, TENANT, accept, accept_command, blob, furnish, message, noise, small, spooled, wait, write_blob,
+        NOW, TENANT, accept, accept_command, add_account, blob, message, noise, small, spooled, wait,
+        write_blob,
     },
     gate::{Failure, GatedEngine, Room},
 };
@@ -30,7 +31,7 @@ fn gated(
     options: Options,
 ) -> (Store, impl Future<Output = Result<Outcome, ProposeError>>) {
     let store = Store::over(engine.clone(), options).unwrap();
-    furnish(&store);
+    add_account(&store);
     engine.shut();
     let first = store.propose(small(&store, 0));
     engine.wait_for_writer();
@@ -216,7 +217,7 @@ fn a_command_that_is_being_written_cannot_be_withdrawn_but_recalled() {
 fn commands_wait_for_room_in_the_queue_where_they_can_be_withdrawn() {
     let engine = GatedEngine::default();
     let store = Store::over(engine.clone(), Options::default()).unwrap();
-    furnish(&store);
+    add_account(&store);
     engine.set_room(Room::Awaited);
     let kept = store.propose(small(&store, 1));
     let withdrawn = store.propose(small(&store, 2));
@@ -232,7 +233,7 @@ fn commands_wait_for_room_in_the_queue_where_they_can_be_withdrawn() {
 fn commands_that_find_no_room_in_time_are_refused_until_there_is_room() {
     let engine = GatedEngine::default();
     let store = Store::over(engine.clone(), Options::default()).unwrap();
-    furnish(&store);
+    add_account(&store);
     let body = wait(write_blob(&store, 3, &noise(3, 300 << 10)));
     assert!(has_chunk(&store, 3));
     wait(store.propose(small(&store, 0))).unwrap();
@@ -287,7 +288,7 @@ fn nothing_is_answered_or_visible_before_it_is_durable() {
 #[test]
 fn the_changes_of_a_command_are_published_before_its_answer() {
     let store = Store::over(GatedEngine::default(), Options::default()).unwrap();
-    furnish(&store);
+    add_account(&store);
     let mut changes = store.changes();
     for n in 0..100 {
         wait(store.propose(small(&store, n))).unwrap();
@@ -299,7 +300,7 @@ fn the_changes_of_a_command_are_published_before_its_answer() {
 #[test]
 fn a_slow_subscriber_is_told_that_it_lags() {
     let store = Store::over(GatedEngine::default(), Options::default()).unwrap();
-    furnish(&store);
+    add_account(&store);
     let mut changes = store.changes();
     for n in 0..1030 {
         wait(store.propose(small(&store, n))).unwrap();

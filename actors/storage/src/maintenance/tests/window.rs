@@ -137,7 +137,7 @@ async fn an_interrupted_reclamation_is_not_repeated_in_the_same_window() {
         line: "space reclaim".to_owned(),
         reason: None,
         task: MaintenanceTask::Reclaim,
-        place: None,
+        position: None,
         done: 0,
         found: 0,
     };

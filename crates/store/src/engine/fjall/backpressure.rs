@@ -1,7 +1,7 @@
 //! Makes writers wait for the engine's worker thread before its queue is full.
 //!
 //! After each batch, a keyspace with a full memtable asks the worker for a rotation, through a queue of 1,000
-//! places. When the worker rotates, it puts a flush into the same queue and waits for a place. If 1,000
+//! slots. When the worker rotates, it puts a flush into the same queue and waits for a slot. If 1,000
 //! batches were written during a long compaction, it waits for itself for ever, and memtables and journal
 //! grow until the memory is used up (fjall 3.1.13, pull request 323). So the requests are counted here, and
 //! writers wait in time. `docs/decisions/0051-room-in-the-engine.md`.
@@ -21,28 +21,28 @@ use crate::{
     key::Keyspace,
 };
 
-/// Requests that may be in the worker's queue, which has 1,000 places.
+/// Requests that may be in the worker's queue, which has 1,000 slots.
 const MAX_REQUESTS: usize = 512;
 /// With this many requests, or an oversized memtable, the worker is assumed to be busy, and full memtables
 /// are sealed here.
-const HELD_UP: usize = 64;
+const BUSY_REQUESTS: usize = 64;
 /// How many sealed memtables a keyspace may have; with four the engine makes writers sleep.
 const MAX_SEALED: usize = 2;
 /// A memtable may grow to this many times its size; then writers wait.
 const MAX_GROWTH: u64 = 2;
 /// How often a waiting writer checks.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Longer waits are logged.
-const LONG: Duration = Duration::from_secs(1);
+const LONG_WAIT: Duration = Duration::from_secs(1);
 
 /// Counts the requests to the worker.
 #[derive(Debug, Default)]
-pub(super) struct Room {
+pub(super) struct Backpressure {
     requests: AtomicUsize,
     waiting: AtomicBool,
 }
 
-impl Room {
+impl Backpressure {
     /// Waits at most `limit` until a batch may be written; says whether it may.
     pub(super) fn wait(
         &self,
@@ -50,23 +50,23 @@ impl Room {
         keyspaces: &Keyspaces,
         limit: Duration,
     ) -> Result<bool, fjall::Error> {
-        if self.requests.load(Acquire) < HELD_UP && !keyspaces.any_grown() {
+        if self.requests.load(Acquire) < BUSY_REQUESTS && !keyspaces.any_oversized() {
             return Ok(true);
         }
         let began = Instant::now();
         let mut is_logged = false;
-        while !self.enough(database, keyspaces)? {
+        while !self.make_room(database, keyspaces)? {
             // Writes nothing, but fails if the engine has failed.
             database.persist(PersistMode::Buffer)?;
             if began.elapsed() >= limit {
                 return Ok(false);
             }
             self.waiting.store(true, Release);
-            if !is_logged && began.elapsed() > LONG {
+            if !is_logged && began.elapsed() > LONG_WAIT {
                 tracing::warn!("commits wait for a compaction");
                 is_logged = true;
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_INTERVAL);
         }
         self.waiting.store(false, Release);
         if is_logged {
@@ -92,7 +92,7 @@ impl Room {
         self.waiting.load(Acquire)
     }
 
-    fn enough(&self, database: &Database, keyspaces: &Keyspaces) -> Result<bool, fjall::Error> {
+    fn make_room(&self, database: &Database, keyspaces: &Keyspaces) -> Result<bool, fjall::Error> {
         for space in Keyspace::ALL {
             if keyspaces.is_full(space) && keyspaces.sealed(space) < MAX_SEALED {
                 keyspaces.of(space).rotate_memtable()?;
@@ -105,13 +105,13 @@ impl Room {
             self.requests.store(0, Release);
             return Ok(true);
         }
-        Ok(!keyspaces.any_grown() && self.requests.load(Acquire) < MAX_REQUESTS)
+        Ok(!keyspaces.any_oversized() && self.requests.load(Acquire) < MAX_REQUESTS)
     }
 }
 
 impl Keyspaces {
     /// Whether a memtable is larger than allowed.
-    fn any_grown(&self) -> bool {
+    fn any_oversized(&self) -> bool {
         Keyspace::ALL
             .iter()
             .any(|&space| self.active_octets(space) > MAX_GROWTH * memtable_octets(space))

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// How long anything here may take before it is taken for stuck.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(60);
 
 fn key(space: Keyspace, n: u64) -> Key {
     Key {
@@ -30,7 +30,7 @@ fn put(space: Keyspace, n: u64, octets: usize) -> Vec<Write> {
 fn until(what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
-        assert!(began.elapsed() < PATIENCE, "never: {what}");
+        assert!(began.elapsed() < DEADLINE, "never: {what}");
         std::thread::yield_now();
     }
 }
@@ -42,7 +42,7 @@ fn held(engine: &FjallEngine, space: Keyspace) -> u64 {
 
 /// Holds the worker up in a flush, lets a writer run against it, and lets go; says how much was held in
 /// memory.
-fn held_up_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
+fn with_blocked_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
     let dir = tempfile::tempdir().unwrap();
     let engine = Arc::new(FjallEngine::open(dir.path(), 1 << 20).unwrap());
     // Whoever has this lock flushes this keyspace: the worker waits for it as it does for a long compaction.
@@ -65,17 +65,17 @@ fn held_up_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
             done.send(()).unwrap();
         }
     });
-    until("the writer waits for the worker", || engine.room.waits());
+    until("the writer waits for the worker", || engine.backpressure.waits());
     let most = held(&engine, space);
     assert!(over.try_recv().is_err(), "nothing held the writer up");
     drop(lock);
 
-    over.recv_timeout(PATIENCE).expect("the writer is stuck");
+    over.recv_timeout(DEADLINE).expect("the writer is stuck");
     writer.join().unwrap();
     until("the worker has read everything", || {
         engine.database.outstanding_flushes() == 0 && engine.keyspaces.sealed(space) == 0
     });
-    // It is still there for what comes.
+    // The worker still runs.
     engine.compact(space, u64::MAX).unwrap();
     for n in 0..batches {
         assert_eq!(
@@ -87,15 +87,15 @@ fn held_up_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
 }
 
 #[test]
-fn more_small_batches_than_the_queue_has_places_do_not_stop_a_held_up_worker() {
+fn many_small_batches_do_not_deadlock_a_busy_worker() {
     // The first fills the memtables of the keyspace, the others ask for a rotation each.
-    let most = held_up_worker(Keyspace::Meta, 3_000, 5_000);
+    let most = with_blocked_worker(Keyspace::Meta, 3_000, 5_000);
     assert!(most > 2 << 20, "{most}: memtables were not sealed in its place");
 }
 
 #[test]
-fn large_batches_wait_before_the_memory_is_theirs() {
-    let most = held_up_worker(Keyspace::Blob, 1 << 20, 70);
+fn large_batches_wait_so_that_memory_stays_bounded() {
+    let most = with_blocked_worker(Keyspace::Blob, 1 << 20, 70);
     let one = memtable_octets(Keyspace::Blob) * MAX_GROWTH + (2 << 20);
     let bound = one * (MAX_SEALED as u64 + 1);
     assert!(most < bound, "{most} octets, at most {bound}");
