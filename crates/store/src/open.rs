@@ -329,14 +329,23 @@ fn refuse(loss: &Option<String>, layout: &Layout, options: &Options) -> Result<(
 fn open_engine(layout: &Layout, options: &Options) -> Result<FjallEngine, OpenError> {
     // fjall panics on some damaged files.
     match catch_unwind(|| FjallEngine::open(&layout.store, options.cache_octets)) {
-        Ok(Ok(engine)) => Ok(engine),
-        Ok(Err(fjall::Error::Locked)) => Err(OpenError::InUse {
-            path: layout.store.join("lock"),
-            pid: None,
-        }),
-        Ok(Err(fjall::Error::Io(error))) => Err(OpenError::io(&layout.store)(error)),
-        Ok(Err(error)) => Err(OpenError::damaged(&layout.store, error)),
+        Ok(opened) => opened.map_err(|error| engine_error(&layout.store, error)),
         Err(_) => Err(OpenError::damaged(&layout.store, "the engine cannot read it")),
+    }
+}
+
+fn engine_error(dir: &Path, error: fjall::Error) -> OpenError {
+    match error {
+        fjall::Error::Locked => OpenError::InUse {
+            path: dir.join("lock"),
+            pid: None,
+        },
+        fjall::Error::Io(error) => OpenError::io(dir)(error),
+        // Other errors of this kind mean that a table is missing or truncated.
+        fjall::Error::Storage(fjall::LsmError::Io(error)) if error.kind() == ErrorKind::PermissionDenied => {
+            OpenError::io(dir)(error)
+        }
+        error => OpenError::damaged(dir, error),
     }
 }
 
@@ -353,4 +362,20 @@ pub(crate) fn discard_uploads(core: &Core) -> Result<u64, StoreError> {
         discarded += 1;
     }
     Ok(discarded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_permissions_are_not_reported_as_damage() {
+        for (kind, is_damage) in [
+            (ErrorKind::PermissionDenied, false),
+            (ErrorKind::UnexpectedEof, true),
+        ] {
+            let error = engine_error(Path::new("store"), fjall::LsmError::Io(kind.into()).into());
+            assert_eq!(matches!(error, OpenError::Damaged { .. }), is_damage);
+        }
+    }
 }
