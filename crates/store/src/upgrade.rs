@@ -13,7 +13,7 @@ use self::format3::*;
 use crate::{
     engine::{DiskUse, Engine, Group, Row, StoreError, Write},
     key::{
-        Key, KeyPart, Keyspace, Table,
+        Key, KeyPart, KeyRange, Keyspace, Table,
         directory::DOMAINS,
         mailbox::{ACCOUNT_STATES, MAILBOXES, MESSAGES, MailboxKey, STATES, TOMBSTONES, account_state},
         spool,
@@ -89,10 +89,15 @@ impl Upgrade<'_> {
         table: &Table<I, R>,
         convert: impl Fn(I, O) -> R,
     ) -> Result<(), StoreError> {
-        self.convert(table, &mut table.rows(&self.view())?, |_, rows| {
-            let rows = rows.into_iter();
-            rows.map(|(key, id, old)| write(key, &convert(id, old))).collect()
-        })
+        for prefix in table.prefixes(&self.view(), None)? {
+            let view = self.view();
+            let rows = &mut view.rows(KeyRange::prefix(table.space, prefix));
+            self.convert(table, rows, |_, rows| {
+                let rows = rows.into_iter();
+                rows.map(|(key, id, old)| write(key, &convert(id, old))).collect()
+            })?;
+        }
+        Ok(())
     }
 
     /// Converts the old records among these rows, page by page.
