@@ -20,7 +20,7 @@ use store::{
         SuspendAccount,
     },
     propose::ProposeError,
-    read::{ReadError, directory, mailbox, tenant::terms},
+    read::{ReadError, directory, mailbox, tenant::plan},
     record::{
         directory::{self as records, AddressOwner},
         state::{AccountState, Limits},
@@ -213,7 +213,7 @@ pub(super) fn find_in(store: &Store, address: &EmailAddress) -> Result<FoundAcco
 fn check_room(store: &Store, tenant: TenantId) -> Result<(), Problem> {
     let view = store.snapshot();
     let accounts = directory::tenant_state(&view, tenant)?.map_or(0, |state| state.accounts);
-    let room = terms(&view, tenant)?.check_room(Resource::Accounts, accounts);
+    let room = plan(&view, tenant)?.check_room(Resource::Accounts, accounts);
     Ok(room.map_err(ProposeError::Rejected)?)
 }
 

@@ -12,7 +12,7 @@ use store::{
     apply::{Rejected, rejected::Noun},
     command::{Command, CreateAlias, DeleteAlias, DeleteDomain, SetCatchAll},
     propose::ProposeError,
-    read::{ReadError, directory, tenant::terms},
+    read::{ReadError, directory, tenant::plan},
     record::{
         directory::{Address, AddressOwner, Domain, MAX_ALIAS_TARGETS},
         spool::Route,
@@ -255,7 +255,7 @@ fn check_new_alias(view: &View, address: &EmailAddress) -> Result<TenantId, Prob
     if directory::find_address(view, address)?.is_some() {
         return Err(taken(address));
     }
-    terms(view, tenant)?
+    plan(view, tenant)?
         .check_active()
         .map_err(ProposeError::Rejected)?;
     Ok(tenant)

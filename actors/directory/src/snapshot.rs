@@ -16,7 +16,7 @@ use rpds::HashTrieMapSync;
 use store::record::{
     directory::{AddressOwner, AppPassword, DecoyKey, Suspension},
     spool::Route,
-    tenant::{Resource, Status, Terms},
+    tenant::{Resource, Status, TenantPlan},
 };
 
 pub use self::resolve::{Resolution, Routes};
@@ -56,7 +56,7 @@ pub struct DirectoryTenant {
     /// Its name.
     pub name: String,
     /// Its tier, limits and status.
-    pub terms: Arc<Terms>,
+    pub plan: Arc<TenantPlan>,
     /// Whether it has a quota.
     is_limited: bool,
 }
@@ -151,32 +151,32 @@ impl DirectorySnapshot {
     }
 
     fn is_locked(&self, account: &DirectoryAccount) -> bool {
-        let terms = self.terms(account.tenant);
-        account.suspended.is_some() || terms.is_some_and(|terms| !terms.status().allows_login())
+        let plan = self.plan(account.tenant);
+        account.suspended.is_some() || plan.is_some_and(|plan| !plan.status().allows_login())
     }
 
     /// Tier, limits and status of a tenant.
     #[must_use]
-    pub fn terms(&self, tenant: TenantId) -> Option<&Terms> {
-        self.tenants.get(&tenant).map(|tenant| &*tenant.terms)
+    pub fn plan(&self, tenant: TenantId) -> Option<&TenantPlan> {
+        self.tenants.get(&tenant).map(|tenant| &*tenant.plan)
     }
 
     /// The status of a tenant. An unknown one counts as deleted.
     #[must_use]
     pub fn status(&self, tenant: TenantId) -> Status {
-        self.terms(tenant).map_or(Status::Deleted, Terms::status)
+        self.plan(tenant).map_or(Status::Deleted, TenantPlan::status)
     }
 
     /// Whether a tenant has a feature.
     #[must_use]
     pub fn has(&self, tenant: TenantId, feature: Feature) -> bool {
-        self.terms(tenant).is_some_and(|terms| terms.has(feature.word()))
+        self.plan(tenant).is_some_and(|plan| plan.has(feature.word()))
     }
 
     /// A limit of a tenant, if it has one.
     #[must_use]
     pub fn limit(&self, tenant: TenantId, resource: Resource) -> Option<u64> {
-        self.terms(tenant)?.limit(resource)
+        self.plan(tenant)?.limit(resource)
     }
 
     fn named(&self, name: &str) -> Option<(AccountId, &DirectoryAccount)> {

@@ -16,7 +16,7 @@ mod verdict;
 use ::operations::Problem;
 use config::Feature;
 use message::TenantId;
-use store::{blob::BlobRef, key::filter::ModelKey, read::tenant::terms, store::Store, view::View};
+use store::{blob::BlobRef, key::filter::ModelKey, read::tenant::plan, store::Store, view::View};
 
 pub use self::{
     explain::{FilterExplain, MailExplain},
@@ -31,7 +31,7 @@ pub use self::{
 
 /// Whether the tier of the tenant includes the filter. Blocks.
 fn is_enabled(view: &View, model: ModelKey) -> Result<bool, Problem> {
-    Ok(model == ModelKey::SERVER || terms(view, model.tenant)?.has(Feature::SpamFilter.word()))
+    Ok(model == ModelKey::SERVER || plan(view, model.tenant)?.has(Feature::SpamFilter.word()))
 }
 
 /// The first octets of a message. Blocks.

@@ -111,17 +111,17 @@ impl SmtpSession {
             return Ok(());
         };
         let (directory, now) = (self.directory(), parts.node.clock.timestamp());
-        let Some(terms) = directory.terms(tenant) else {
+        let Some(plan) = directory.plan(tenant) else {
             return Ok(());
         };
-        let today = match terms.limit(Resource::Sent) {
+        let today = match plan.limit(Resource::Sent) {
             Some(_) => {
                 self.read_quickly(move |view| Ok(read::tenant::day(view, tenant, now)?))
                     .await
             }
             None => None,
         };
-        let checked = terms.check_sending(&today.flatten().unwrap_or_default(), now);
+        let checked = plan.check_sending(&today.flatten().unwrap_or_default(), now);
         checked.map_err(|why| not_sent(&why).unwrap_or(table::LOCAL_ERROR))
     }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use store::{
     command::{Command, Save},
     key::tenant::BRANDINGS,
-    read::{ReadError, directory::tenant_of_domain, outbound::saved, tenant::terms},
+    read::{ReadError, directory::tenant_of_domain, outbound::saved, tenant::plan},
     record::tenant::Branding,
 };
 
@@ -42,7 +42,7 @@ pub async fn of_host(context: &AdminContext, host: &str) -> Result<Branding, Pro
             let view = store.snapshot();
             for name in names {
                 if let Some(tenant) = tenant_of_domain(&view, &name)?
-                    && terms(&view, tenant)?.deleted.is_none()
+                    && plan(&view, tenant)?.deleted.is_none()
                     && let Some(branding) = saved(&view, &BRANDINGS, tenant, name.as_str())?
                 {
                     return Ok(branding);

@@ -20,7 +20,7 @@ use store::{
     key::tenant::PENDING_DOMAINS,
     propose::ProposeError,
     read::{self, ReadError, outbound::all_saved},
-    record::tenant::{PendingDomain, Resource, Terms},
+    record::tenant::{PendingDomain, Resource, TenantPlan},
 };
 
 use crate::find;
@@ -32,7 +32,7 @@ const MAX_PENDING: usize = 20;
 struct Applicant {
     id: TenantId,
     name: String,
-    terms: Terms,
+    plan: TenantPlan,
     domains: u32,
     pending: Vec<(String, PendingDomain)>,
 }
@@ -52,7 +52,7 @@ impl Applicant {
                 Ok::<_, ReadError>(Self {
                     id,
                     name: name.unwrap_or_else(|| DEFAULT_TENANT_NAME.to_owned()),
-                    terms: read::tenant::terms(&view, id)?,
+                    plan: read::tenant::plan(&view, id)?,
                     domains: read::directory::tenant_state(&view, id)?
                         .unwrap_or_default()
                         .domains,
@@ -71,7 +71,7 @@ impl Applicant {
 
     /// Whether the caller must prove a domain. An error if it cannot be added at all.
     fn needs_proof(&self, name: &DomainName, call: &Call, config: &Config) -> Result<bool, Problem> {
-        self.terms
+        self.plan
             .check_room(Resource::Domains, self.domains)
             .map_err(ProposeError::Rejected)?;
         // One label, so that it is not below that of another tenant.
@@ -87,7 +87,7 @@ impl Applicant {
         if call.caller.reach == Reach::Server || is_own {
             return Ok(false);
         }
-        if self.terms.has(Feature::OwnDomains.word()) {
+        if self.plan.has(Feature::OwnDomains.word()) {
             return Ok(true);
         }
         let instead = own.map_or_else(String::new, |own| format!("use {own} or a name below it, or "));

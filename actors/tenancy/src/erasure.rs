@@ -134,9 +134,9 @@ impl Operation for TenantErase {
     type Answer = Changed<ErasureRow>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let NamedTenant { id, state, terms } = find(context, &self.tenant).await?;
+        let NamedTenant { id, state, plan } = find(context, &self.tenant).await?;
         let (name, accounts, messages) = (quoted(&self.tenant), state.accounts, state.usage.messages);
-        if terms.deleted.is_none() {
+        if plan.deleted.is_none() {
             return Err(Problem::failed(format!(
                 "the tenant {name} is not deleted: delete it first"
             )));

@@ -19,7 +19,7 @@ use store::{
         tenant::{DAYS, ERASURES, day_name},
     },
     read::{ReadError, outbound::all_saved, tenant::next_erasure},
-    record::tenant::{Day, Terms},
+    record::tenant::{Day, TenantPlan},
     view::View,
 };
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer};
@@ -27,7 +27,7 @@ use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
     erasure::{RESTORABLE, erase, reports},
-    notices, set_terms,
+    notices, set_plan,
     tiers::follow_tier,
     usage,
 };
@@ -87,7 +87,7 @@ impl Actor for TenantKeeper {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         let config = ctx.settings().shared_of::<Config>();
-        state.apply_terms(&config, matches!(msg, Msg::Configured)).await;
+        state.apply_plan(&config, matches!(msg, Msg::Configured)).await;
         // A start writes as little as possible: the disk may be full.
         if state.rounds > 0 {
             let Args { context, directory } = &state.args;
@@ -126,25 +126,25 @@ fn log_failure<T>(task: &str, result: Result<T, impl Into<Problem>>) {
 }
 
 impl State {
-    /// Copies changed values of tiers into the terms of tenants, and sends notices.
-    async fn apply_terms(&self, config: &Config, is_new: bool) {
+    /// Copies changed values of tiers into the plans of tenants, and sends notices.
+    async fn apply_plan(&self, config: &Config, is_new: bool) {
         let (context, directory) = (&self.args.context, self.args.directory.snapshot());
         for (&id, tenant) in directory
             .tenants()
             .iter()
-            .filter(|(_, tenant)| tenant.terms.deleted.is_none())
+            .filter(|(_, tenant)| tenant.plan.deleted.is_none())
         {
-            let terms = Terms::clone(&tenant.terms);
-            match follow_tier(terms.clone(), config) {
-                Ok(after) if after != terms => {
-                    log_failure("apply tiers", commit(context, set_terms(id, terms, after)).await)
+            let plan = TenantPlan::clone(&tenant.plan);
+            match follow_tier(plan.clone(), config) {
+                Ok(after) if after != plan => {
+                    log_failure("apply tiers", commit(context, set_plan(id, plan, after)).await)
                 }
                 Err(why) if is_new => {
                     tracing::warn!(target: "angarium::directory", tenant = tenant.name, %why, "the tenant keeps its last limits");
                 }
                 Ok(_) | Err(_) => {}
             }
-            if !tenant.terms.limits.is_empty() {
+            if !tenant.plan.limits.is_empty() {
                 log_failure(
                     "check limits",
                     notices::send_due(context, &directory, id, &tenant.name).await,
@@ -227,7 +227,7 @@ fn expired(
     let oldest_kept = day_name(Day(Day::of(now).0.saturating_sub(usage::KEPT_DAYS)));
     for (&id, tenant) in directory.snapshot().tenants().iter() {
         if tenant
-            .terms
+            .plan
             .deleted
             .is_some_and(|deleted| now.since(deleted) >= RESTORABLE)
         {

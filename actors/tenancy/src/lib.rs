@@ -19,27 +19,27 @@ use message::id::TenantId;
 use operations::Problem;
 use runtime::admin::AdminContext;
 use store::{
-    command::{Command, SetTerms},
-    read::tenant::terms,
-    record::{state::TenantState, tenant::Terms},
+    command::{Command, SetPlan},
+    read::tenant::plan,
+    record::{state::TenantState, tenant::TenantPlan},
 };
 
 /// A tenant that an operation names.
 struct NamedTenant {
     id: TenantId,
     state: TenantState,
-    terms: Terms,
+    plan: TenantPlan,
 }
 
 async fn find(context: &AdminContext, name: &str) -> Result<NamedTenant, Problem> {
     let found = directory::tenants::find(context, name).await?;
     let (id, state) = (found.id, found.state);
-    let terms = context.read(move |store| terms(&store.snapshot(), id)).await?;
-    Ok(NamedTenant { id, state, terms })
+    let plan = context.read(move |store| plan(&store.snapshot(), id)).await?;
+    Ok(NamedTenant { id, state, plan })
 }
 
-fn set_terms(tenant: TenantId, before: Terms, after: Terms) -> Command {
-    Command::SetTerms(Box::new(SetTerms {
+fn set_plan(tenant: TenantId, before: TenantPlan, after: TenantPlan) -> Command {
+    Command::SetPlan(Box::new(SetPlan {
         tenant,
         before,
         after,

@@ -11,13 +11,13 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
     read::{self, ReadError},
-    record::tenant::{Status, Terms},
+    record::tenant::{Status, TenantPlan},
 };
 
 use crate::{
     NamedTenant,
     erasure::{RESTORABLE, erase},
-    find, set_terms,
+    find, set_plan,
     tiers::options,
 };
 
@@ -82,27 +82,27 @@ async fn change_standing(
     name: &str,
     standing: Status,
 ) -> Result<Changed, Problem> {
-    let NamedTenant { id, terms, .. } = find_for(context, name, standing).await?;
+    let NamedTenant { id, plan, .. } = find_for(context, name, standing).await?;
     let name = quoted(name);
     let mail = if standing.refuses_mail() {
         "; its mail is refused"
     } else {
         ""
     };
-    let option = if terms.standing.refuses_mail() {
+    let option = if plan.standing.refuses_mail() {
         " --refuse-mail"
     } else {
         ""
     };
     let change = call
         .change(format!("{} the tenant {name}{mail}", verb(standing)))
-        .undone_by(format!("tenant {} {name}{option}", verb(terms.standing)));
-    let after = Terms {
+        .undone_by(format!("tenant {} {name}{option}", verb(plan.standing)));
+    let after = TenantPlan {
         standing,
-        ..terms.clone()
+        ..plan.clone()
     };
     change
-        .make(context, switch(context.clone(), id, terms, after))
+        .make(context, switch(context.clone(), id, plan, after))
         .await
 }
 
@@ -119,7 +119,7 @@ const fn verb(status: Status) -> &'static str {
 /// A tenant that can get this status.
 async fn find_for(context: &AdminContext, name: &str, wanted: Status) -> Result<NamedTenant, Problem> {
     let found = find(context, name).await?;
-    let why = match found.terms.status() {
+    let why = match found.plan.status() {
         status if status == wanted => format!("is already {}", wanted.word()),
         Status::Deleted => "is deleted: restore it first".to_owned(),
         _ if found.id == DEFAULT_TENANT => format!("cannot be {}", wanted.word()),
@@ -129,13 +129,18 @@ async fn find_for(context: &AdminContext, name: &str, wanted: Status) -> Result<
 }
 
 /// Changes the status, and ends the sessions that it does not allow.
-async fn switch(context: AdminContext, id: TenantId, before: Terms, after: Terms) -> Result<Notes, Problem> {
+async fn switch(
+    context: AdminContext,
+    id: TenantId,
+    before: TenantPlan,
+    after: TenantPlan,
+) -> Result<Notes, Problem> {
     let allows_login = after.status().allows_login();
     if allows_login && !before.status().allows_login() {
         // Web sessions from before must not work again.
         directory::access::end_sessions(&context, id, None).await?;
     }
-    commit(&context, set_terms(id, before, after)).await?;
+    commit(&context, set_plan(id, before, after)).await?;
     let mut notes = Vec::new();
     if !allows_login && let Ok(directory) = context.service::<Directory>().map(Directory::snapshot) {
         // Busy sessions end at their next command anyway, idle ones do not.
@@ -158,13 +163,16 @@ impl Operation for TenantDelete {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let NamedTenant { id, terms, .. } = find_for(context, &self.tenant, Status::Deleted).await?;
+        let NamedTenant { id, plan, .. } = find_for(context, &self.tenant, Status::Deleted).await?;
         let (name, now) = (quoted(&self.tenant), context.clock.timestamp());
         let was_empty = is_empty(context, id).await?;
         let change = match was_empty {
             true => call
                 .change(format!("delete the tenant {name}"))
-                .undone_by(format!("tenant add {name}{}", options(&Terms::default(), &terms))),
+                .undone_by(format!(
+                    "tenant add {name}{}",
+                    options(&TenantPlan::default(), &plan)
+                )),
             false => call
                 .change(format!(
                     "delete the tenant {name}; it can be restored until {}",
@@ -172,13 +180,13 @@ impl Operation for TenantDelete {
                 ))
                 .undone_by(format!("tenant restore {name}")),
         };
-        let after = Terms {
+        let after = TenantPlan {
             deleted: Some(now),
-            ..terms.clone()
+            ..plan.clone()
         };
         let at = context.clone();
         let work = async move {
-            let notes = switch(at.clone(), id, terms, after).await?;
+            let notes = switch(at.clone(), id, plan, after).await?;
             // Again, because only now nothing can be added.
             if was_empty && is_empty(&at, id).await? {
                 erase(&at, id).await?;
@@ -213,18 +221,18 @@ impl Operation for TenantRestore {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let NamedTenant { id, terms, .. } = find(context, &self.tenant).await?;
+        let NamedTenant { id, plan, .. } = find(context, &self.tenant).await?;
         let name = quoted(&self.tenant);
-        if terms.deleted.is_none() {
+        if plan.deleted.is_none() {
             return Err(Problem::failed(format!("the tenant {name} is not deleted")));
         }
-        let after = Terms {
+        let after = TenantPlan {
             deleted: None,
-            ..terms.clone()
+            ..plan.clone()
         };
         call.change(format!("restore the tenant {name}"))
             .undone_by(format!("tenant delete {name}"))
-            .make(context, switch(context.clone(), id, terms, after))
+            .make(context, switch(context.clone(), id, plan, after))
             .await
     }
 }

@@ -13,7 +13,7 @@ use store::{
     record::{
         directory::Tenant,
         state::{Limits, TenantState},
-        tenant::{Resource, Terms},
+        tenant::{Resource, TenantPlan},
     },
     view::View,
 };
@@ -21,7 +21,7 @@ use store::{
 use crate::{
     NamedTenant,
     erasure::RESTORABLE,
-    find, set_terms,
+    find, set_plan,
     tiers::{TierOptions, options},
 };
 
@@ -45,7 +45,9 @@ impl Operation for TenantAdd {
         if find(context, &name).await.is_ok() {
             return Err(Problem::failed(format!("there is already a tenant {name:?}")));
         }
-        let terms = self.options.applied_to(Terms::default(), &context.config())?;
+        let plan = self
+            .options
+            .applied_to(TenantPlan::default(), &context.config())?;
         let change = call
             .change(format!("add the tenant {name}"))
             .undone_by(format!("tenant delete {name}"));
@@ -55,7 +57,7 @@ impl Operation for TenantAdd {
             tenant,
             name,
             limits: Limits::default(),
-            // Until it has its terms, so that a crash leaves no tenant without limits.
+            // Until it has its plan, so that a crash leaves no tenant without limits.
             max_accounts: Some(0),
         };
         let at = context.clone();
@@ -63,7 +65,7 @@ impl Operation for TenantAdd {
             // The store of a server that never ran has no default tenant yet, whose name must stay free.
             prepare(&at).await?;
             commit(&at, Command::CreateTenant(create)).await?;
-            commit(&at, set_terms(tenant, Terms::default(), terms)).await?;
+            commit(&at, set_plan(tenant, TenantPlan::default(), plan)).await?;
             Ok(Notes::default())
         };
         change.make(context, work).await
@@ -95,9 +97,9 @@ impl Operation for TenantLimit {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let NamedTenant { id, terms, .. } = find(context, &self.tenant).await?;
-        let after = self.options.applied_to(terms.clone(), &context.config())?;
-        let (name, changed) = (quoted(&self.tenant), options(&terms, &after));
+        let NamedTenant { id, plan, .. } = find(context, &self.tenant).await?;
+        let after = self.options.applied_to(plan.clone(), &context.config())?;
+        let (name, changed) = (quoted(&self.tenant), options(&plan, &after));
         if changed.is_empty() {
             return Err(Problem::usage(
                 "nothing to change: give another tier, limit or list of features",
@@ -105,8 +107,8 @@ impl Operation for TenantLimit {
         }
         let change = call
             .change(format!("limit the tenant {name}:{changed}"))
-            .undone_by(format!("tenant limit {name}{}", options(&after, &terms)));
-        make(change, context, set_terms(id, terms, after)).await
+            .undone_by(format!("tenant limit {name}{}", options(&after, &plan)));
+        make(change, context, set_plan(id, plan, after)).await
     }
 }
 
@@ -145,9 +147,9 @@ fn row(
     state: &TenantState,
     now: Timestamp,
 ) -> Result<TenantRow, ReadError> {
-    let terms = read::tenant::terms(view, id)?;
+    let plan = read::tenant::plan(view, id)?;
     let features = Feature::ALL.map(Feature::word).into_iter();
-    let adjusted = terms.adjusted.iter().map(|resource| resource.word());
+    let adjusted = plan.adjusted.iter().map(|resource| resource.word());
     Ok(TenantRow {
         tenant: record.name,
         accounts: state.accounts,
@@ -158,18 +160,18 @@ fn row(
         limit_messages: state.limits.messages,
         limit_size: state.limits.octets.map(Octets),
         created: record.created.into(),
-        status: terms.status().word(),
-        refuses_mail: terms.status().refuses_mail(),
-        erased_after: terms.deleted.map(|deleted| Time(deleted + RESTORABLE)),
+        status: plan.status().word(),
+        refuses_mail: plan.status().refuses_mail(),
+        erased_after: plan.deleted.map(|deleted| Time(deleted + RESTORABLE)),
         sent: read::tenant::day(view, id, now)?.unwrap_or_default().all_sent(),
-        limit_sent: terms.limit(Resource::Sent),
-        limit_domains: terms.limit(Resource::Domains),
-        limit_deliveries: terms.limit(Resource::Deliveries),
-        features: features.filter(|feature| terms.has(feature)).collect(),
+        limit_sent: plan.limit(Resource::Sent),
+        limit_domains: plan.limit(Resource::Domains),
+        limit_deliveries: plan.limit(Resource::Deliveries),
+        features: features.filter(|feature| plan.has(feature)).collect(),
         adjusted: adjusted
-            .chain(terms.has_adjusted_features.then_some("features"))
+            .chain(plan.has_adjusted_features.then_some("features"))
             .collect(),
-        tier: terms.tier,
+        tier: plan.tier,
     })
 }
 

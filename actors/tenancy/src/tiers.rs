@@ -7,7 +7,7 @@ use operations::{Octets, Problem, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Limit, Operation, Word};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::record::tenant::{Resource, Terms};
+use store::record::tenant::{Resource, TenantPlan};
 
 /// The value of an option that follows the tier.
 const OF_TIER: &str = "tier";
@@ -24,23 +24,23 @@ fn limit_of(tier: &Tier, resource: Resource) -> Option<u64> {
     (limit > 0).then_some(limit)
 }
 
-/// The terms with the current values of their tier, except for those that are adjusted.
-pub(crate) fn follow_tier(mut terms: Terms, config: &Config) -> Result<Terms, Problem> {
-    let tier = terms.tier.as_ref().map(|name| {
+/// The plan with the current values of its tier, except for those that are adjusted.
+pub(crate) fn follow_tier(mut plan: TenantPlan, config: &Config) -> Result<TenantPlan, Problem> {
+    let tier = plan.tier.as_ref().map(|name| {
         let unknown =
             || Problem::usage(format!("there is no tier {name:?} in the configuration")).in_field("tier");
         config.tiers.get(name).ok_or_else(unknown)
     });
     let tier = tier.transpose()?;
     for resource in Resource::ALL {
-        if !terms.adjusted.contains(&resource) {
-            terms.set_limit(resource, tier.and_then(|tier| limit_of(tier, resource)));
+        if !plan.adjusted.contains(&resource) {
+            plan.set_limit(resource, tier.and_then(|tier| limit_of(tier, resource)));
         }
     }
-    if !terms.has_adjusted_features {
-        terms.features = tier.map(|tier| tier.features.iter().map(Feature::to_string).collect());
+    if !plan.has_adjusted_features {
+        plan.features = tier.map(|tier| tier.features.iter().map(Feature::to_string).collect());
     }
-    Ok(terms)
+    Ok(plan)
 }
 
 /// A value of one tenant; `None` for that of its tier.
@@ -54,7 +54,7 @@ impl<T: Word> Word for Own<T> {
     }
 }
 
-/// As in [`Terms::features`].
+/// As in [`TenantPlan::features`].
 struct Features(Option<BTreeSet<String>>);
 
 impl Word for Features {
@@ -99,43 +99,43 @@ pub(crate) struct TierOptions {
 }
 
 impl TierOptions {
-    /// The terms with those values changed that were given.
-    pub(crate) fn applied_to(self, mut terms: Terms, config: &Config) -> Result<Terms, Problem> {
+    /// The plan with those values changed that were given.
+    pub(crate) fn applied_to(self, mut plan: TenantPlan, config: &Config) -> Result<TenantPlan, Problem> {
         if let Some(tier) = self.tier {
-            terms.tier = (tier != "none").then_some(tier);
+            plan.tier = (tier != "none").then_some(tier);
         }
-        adjust(&mut terms, Resource::Accounts, self.accounts, u64::from);
-        adjust(&mut terms, Resource::Domains, self.domains, u64::from);
-        adjust(&mut terms, Resource::Size, self.size, ByteSize::as_bytes);
-        adjust(&mut terms, Resource::Messages, self.messages, u64::from);
-        adjust(&mut terms, Resource::Sent, self.sent, u64::from);
-        adjust(&mut terms, Resource::Deliveries, self.deliveries, |most| {
+        adjust(&mut plan, Resource::Accounts, self.accounts, u64::from);
+        adjust(&mut plan, Resource::Domains, self.domains, u64::from);
+        adjust(&mut plan, Resource::Size, self.size, ByteSize::as_bytes);
+        adjust(&mut plan, Resource::Messages, self.messages, u64::from);
+        adjust(&mut plan, Resource::Sent, self.sent, u64::from);
+        adjust(&mut plan, Resource::Deliveries, self.deliveries, |most| {
             most.get().into()
         });
         if let Some(Arg(Own(features))) = self.features {
-            terms.has_adjusted_features = features.is_some();
-            terms.features = features.and_then(|features| features.0);
+            plan.has_adjusted_features = features.is_some();
+            plan.features = features.and_then(|features| features.0);
         }
-        follow_tier(terms, config)
+        follow_tier(plan, config)
     }
 }
 
 fn adjust<T>(
-    terms: &mut Terms,
+    plan: &mut TenantPlan,
     resource: Resource,
     option: Option<Arg<Own<Limit<T>>>>,
     number: fn(T) -> u64,
 ) {
     let Some(Arg(Own(own))) = option else { return };
-    terms.adjusted.remove(&resource);
+    plan.adjusted.remove(&resource);
     if let Some(Limit(limit)) = own {
-        terms.adjusted.insert(resource);
-        terms.set_limit(resource, limit.map(number));
+        plan.adjusted.insert(resource);
+        plan.set_limit(resource, limit.map(number));
     }
 }
 
-/// The options that lead from some terms to others, each after a blank.
-pub(crate) fn options(from: &Terms, to: &Terms) -> String {
+/// The options that lead from one plan to another, each after a blank.
+pub(crate) fn options(from: &TenantPlan, to: &TenantPlan) -> String {
     let before = all_options(from);
     all_options(to)
         .into_iter()
@@ -143,18 +143,18 @@ pub(crate) fn options(from: &Terms, to: &Terms) -> String {
         .collect()
 }
 
-fn all_options(terms: &Terms) -> Vec<String> {
-    let mut options = vec![format!(" --tier {}", Limit(terms.tier.as_ref()))];
+fn all_options(plan: &TenantPlan) -> Vec<String> {
+    let mut options = vec![format!(" --tier {}", Limit(plan.tier.as_ref()))];
     for resource in Resource::ALL {
         let value = match resource {
-            _ if !terms.adjusted.contains(&resource) => OF_TIER.to_owned(),
-            Resource::Size => Limit(terms.limit(resource).map(ByteSize::bytes)).to_string(),
-            _ => Limit(terms.limit(resource)).to_string(),
+            _ if !plan.adjusted.contains(&resource) => OF_TIER.to_owned(),
+            Resource::Size => Limit(plan.limit(resource).map(ByteSize::bytes)).to_string(),
+            _ => Limit(plan.limit(resource)).to_string(),
         };
         options.push(format!(" --{} {value}", resource.word()));
     }
-    let features = match &terms.features {
-        _ if !terms.has_adjusted_features => OF_TIER.to_owned(),
+    let features = match &plan.features {
+        _ if !plan.has_adjusted_features => OF_TIER.to_owned(),
         None => "all".to_owned(),
         Some(features) if features.is_empty() => "none".to_owned(),
         Some(features) => Vec::from_iter(features.iter().cloned()).join(","),

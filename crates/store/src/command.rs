@@ -12,6 +12,7 @@ pub mod import;
 pub mod mailbox;
 pub mod messages;
 pub mod operator;
+pub mod plan;
 pub mod properties;
 mod references;
 pub mod save;
@@ -19,7 +20,6 @@ pub mod script;
 pub mod settle;
 pub mod spool;
 pub mod tenant;
-pub mod terms;
 
 use message::{
     id::{AccountId, CommandId, TenantId},
@@ -53,8 +53,8 @@ pub use script::{ChangeScripts, ScriptChange, SetMailRules};
 pub use settle::{PauseDomain, Remove, Settle};
 pub use spool::Accept;
 
+pub use plan::{Erase, RecordUsage, SetPlan};
 pub use tenant::{CreateTenant, DEFAULT_TENANT, DEFAULT_TENANT_NAME, DeleteTenant, LimitTenant};
-pub use terms::{Erase, RecordUsage, SetTerms};
 
 pub use crate::record::spool::{Addressee, Spooled};
 
@@ -133,7 +133,7 @@ commands! {
     CreateTenant(CreateTenant),
     DeleteTenant(DeleteTenant),
     LimitTenant(LimitTenant),
-    SetTerms(Box<SetTerms>),
+    SetPlan(Box<SetPlan>),
     RecordUsage(RecordUsage),
     Erase(Erase),
     CreateDomain(CreateDomain),

@@ -83,7 +83,7 @@ records! {
     dmarc::DmarcDay: "DMARC reports",
     outbound::TlsCounts: "TLS counts",
     state::TenantState: "tenant's usage",
-    tenant::Terms: "tenant's terms",
+    tenant::TenantPlan: "tenant's plan",
     tenant::DayUsage: "usage of a day",
     tenant::Notices: "notices about limits",
     tenant::StorageFull: "mark of full storage",

@@ -11,12 +11,12 @@ use store::{
         ReadError,
         directory::{self, DirectoryRecord},
         script::has_scripts,
-        tenant::terms,
+        tenant::plan,
     },
     record::{
         directory::{Account, AddressOwner, Identity},
         state::Limits,
-        tenant::{Status, Terms},
+        tenant::{Status, TenantPlan},
     },
     view::View,
 };
@@ -113,12 +113,12 @@ impl DirectorySnapshot {
         match record {
             DirectoryRecord::Tenant(id, tenant) => {
                 let state = directory::tenant_state(view, id);
-                let terms = terms(view, id).unwrap_or_else(|why| {
-                    tracing::error!(target: "angarium::directory", tenant = tenant.name, %why, "cannot read the terms of the tenant, so it is restricted");
-                    Terms { standing: Status::Restricted, ..Terms::default() }
+                let plan = plan(view, id).unwrap_or_else(|why| {
+                    tracing::error!(target: "angarium::directory", tenant = tenant.name, %why, "cannot read the plan of the tenant, so it is restricted");
+                    TenantPlan { standing: Status::Restricted, ..TenantPlan::default() }
                 });
                 let tenant = DirectoryTenant {
-                    terms: Arc::new(terms),
+                    plan: Arc::new(plan),
                     name: tenant.name,
                     is_limited: has_quota(state.map(|state| state.map(|state| state.limits))),
                 };

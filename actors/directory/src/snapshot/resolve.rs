@@ -144,10 +144,7 @@ impl DirectorySnapshot {
                 _ => Resolution::Unreadable,
             };
         }
-        if self
-            .terms(tenant)
-            .is_some_and(|terms| terms.status().refuses_mail())
-        {
+        if self.plan(tenant).is_some_and(|plan| plan.status().refuses_mail()) {
             return Resolution::Refused;
         }
         accounts.retain(|account| !self.refuses_mail(*account));

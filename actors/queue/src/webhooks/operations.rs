@@ -14,7 +14,7 @@ use store::{
     key::SYSTEM_TENANT,
     read::{
         directory::tenant as read_tenant,
-        tenant::terms,
+        tenant::plan,
         webhook::{attempts, owners, webhooks},
     },
     record::{
@@ -62,9 +62,9 @@ pub(super) async fn check_tenant(context: &AdminContext, owner: TenantId) -> Res
     if owner == SYSTEM_TENANT {
         return Ok(());
     }
-    let terms = context.read(move |store| terms(&store.snapshot(), owner)).await?;
-    match terms.status() {
-        _ if !terms.has(Feature::Webhooks.word()) => Err(Problem::not_allowed(
+    let plan = context.read(move |store| plan(&store.snapshot(), owner)).await?;
+    match plan.status() {
+        _ if !plan.has(Feature::Webhooks.word()) => Err(Problem::not_allowed(
             "the tier of this tenant has no webhooks; the operator can change it",
         )),
         Status::Active => Ok(()),

@@ -38,7 +38,7 @@ pub(super) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyRepo
     let (mut report, mut tenants) = (DailyReport::new(now), Vec::new());
     for (id, record) in directory::tenants(&view)? {
         add_hours(&mut report, &view, id)?;
-        if tenant::terms(&view, id)?.status() != Status::Deleted {
+        if tenant::plan(&view, id)?.status() != Status::Deleted {
             tenants.push(ShownTenant {
                 id,
                 name: Some(record.name),

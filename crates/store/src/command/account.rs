@@ -11,8 +11,8 @@ use super::{
     credential::check_password,
     domain::count_address,
     mailbox::{MAX_MAILBOXES, NewMailbox, add_mailbox, delete_mailbox},
+    plan::plan,
     properties::notify_grantees,
-    terms::terms,
 };
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
@@ -26,7 +26,7 @@ use crate::{
         mailbox::{DocumentId, MailboxName, ModSeq, Named, UidValidity},
         properties::Subscriptions,
         state::{AccountState, Limits, TenantState, Usage},
-        tenant::{Resource, Terms},
+        tenant::{Resource, TenantPlan},
     },
 };
 
@@ -64,8 +64,8 @@ impl CreateAccount {
         }
 
         let mut tenant: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
-        terms(self.tenant, tx)?.check_active()?;
-        Terms::of_state(&tenant).check_room(Resource::Accounts, tenant.accounts)?;
+        plan(self.tenant, tx)?.check_active()?;
+        TenantPlan::of_state(&tenant).check_room(Resource::Accounts, tenant.accounts)?;
         let address_key = address(self.tenant, &self.address.lookup_key());
         if tx.exists(&address_key)? {
             return Err(Rejected::Exists(Noun::Address));

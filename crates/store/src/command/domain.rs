@@ -5,7 +5,7 @@ use message::{
     id::TenantId,
 };
 
-use super::terms::terms;
+use super::plan::plan;
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::{
@@ -37,7 +37,7 @@ pub struct CreateDomain {
 impl CreateDomain {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let mut state: TenantState = tx.get(&tenant_state(self.tenant), Rejected::NoSuchTenant)?;
-        terms(self.tenant, tx)?.check_room(Resource::Domains, state.domains)?;
+        plan(self.tenant, tx)?.check_room(Resource::Domains, state.domains)?;
         state.domains = state.domains.saturating_add(1);
         tx.put(tenant_state(self.tenant), &state)?;
         let name_key = domain_name(&self.name);
@@ -187,7 +187,7 @@ impl CreateAlias {
         if self.targets.is_empty() {
             return Err(Rejected::NotPermitted("an alias needs a target"));
         }
-        terms(self.tenant, tx)?.check_active()?;
+        plan(self.tenant, tx)?.check_active()?;
         bounded("targets", self.targets.len(), MAX_ALIAS_TARGETS)?;
         let key = address(self.tenant, &self.address.lookup_key());
         if tx.exists(&key)? {

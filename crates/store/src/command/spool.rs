@@ -166,7 +166,7 @@ impl Accept {
             return Ok(Outcome::Done);
         }
         add_blob(tenant, blob, self.last_chunk.clone(), tx)?;
-        super::terms::count_message(&self.spooled, tx)?;
+        super::plan::count_message(&self.spooled, tx)?;
         for (key, value) in records {
             tx.write(key.clone(), Some(value.clone()));
         }

@@ -711,10 +711,10 @@ fn a_suspension_is_one_and_ends_once() {
     map.must(suspend(account(), false));
     let twice = map.apply(suspend(account(), false)).err();
     assert_eq!(twice, Some(Rejected::Exists(Noun::Suspension)));
-    // On other terms it is the same suspension, and as old as it was.
+    // Changing whether mail is refused keeps the time of the suspension.
     let id = Id::compose(LATER, NodeId::new(0), 1).into();
     map.propose(&Proposal::new(id, LATER, suspend(account(), true)))
-        .expect("other terms");
+        .expect("a changed suspension");
     let refuses_mail = true;
     assert_eq!(
         suspended(&map),

@@ -1,16 +1,18 @@
-//! Keys of terms, usage and erasures of tenants, and of pending domains and branding.
+//! Keys of plans, usage and erasures of tenants, and of pending domains and branding.
 
 use message::id::TenantId;
 
 use super::{Key, SYSTEM_TENANT, Table, tables};
-use crate::record::tenant::{Branding, Day, DayUsage, Erasure, Notices, PendingDomain, StorageFull, Terms};
+use crate::record::tenant::{
+    Branding, Day, DayUsage, Erasure, Notices, PendingDomain, StorageFull, TenantPlan,
+};
 
 /// The name of a record of which each tenant has one.
 pub const ONLY: &str = "";
 
 tables! {
-    /// Terms, under [`ONLY`].
-    TERMS: Table<String, Terms> = (Directory, b'T');
+    /// Plans, under [`ONLY`].
+    PLANS: Table<String, TenantPlan> = (Directory, b'T');
     /// Notices about limits, under [`ONLY`].
     NOTICES: Table<String, Notices> = (Directory, b'N');
     /// Since when storage is full, under [`ONLY`].

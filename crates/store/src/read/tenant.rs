@@ -1,4 +1,4 @@
-//! Reads of terms and usage of tenants, and of what is left to erase.
+//! Reads of plans and usage of tenants, and of what is left to erase.
 
 use message::{id::TenantId, time::Timestamp};
 
@@ -10,17 +10,17 @@ use crate::{
         KeyRange, Keyspace,
         directory::{ADDRESSES, DOMAINS},
         mailbox::tenant_state,
-        tenant::{DAYS, ONLY, TERMS, day_name},
+        tenant::{DAYS, ONLY, PLANS, day_name},
     },
-    record::tenant::{Day, DayUsage, Resource, Terms},
+    record::tenant::{Day, DayUsage, Resource, TenantPlan},
     view::View,
 };
 
-/// The terms of a tenant.
-pub fn terms(view: &View, tenant: TenantId) -> Result<Terms, ReadError> {
-    Ok(match record(view, &TERMS.named(tenant, ONLY))? {
-        Some(terms) => terms,
-        None => Terms::of_state(&undamaged(view, &tenant_state(tenant))?.unwrap_or_default()),
+/// The plan of a tenant.
+pub fn plan(view: &View, tenant: TenantId) -> Result<TenantPlan, ReadError> {
+    Ok(match record(view, &PLANS.named(tenant, ONLY))? {
+        Some(plan) => plan,
+        None => TenantPlan::of_state(&undamaged(view, &tenant_state(tenant))?.unwrap_or_default()),
     })
 }
 
@@ -52,7 +52,7 @@ impl Meter {
 pub fn meters(view: &View, tenant: TenantId, now: Timestamp) -> Result<Vec<Meter>, ReadError> {
     let state = directory::tenant_state(view, tenant)?.unwrap_or_default();
     let mut meters = Vec::new();
-    for (resource, limit) in terms(view, tenant)?.limits {
+    for (resource, limit) in plan(view, tenant)?.limits {
         let used = match resource {
             Resource::Accounts => state.accounts.into(),
             Resource::Domains => state.domains.into(),

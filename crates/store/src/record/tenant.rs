@@ -12,7 +12,7 @@ use super::state::{Limits, TenantState, Usage};
 ///
 /// The values of the tier are copied here, because commands cannot read the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Terms {
+pub struct TenantPlan {
     /// The name of its tier.
     pub tier: Option<String>,
     /// Its limits. Accounts and storage are enforced by those in its [`TenantState`].
@@ -29,16 +29,16 @@ pub struct Terms {
     pub deleted: Option<Timestamp>,
 }
 
-impl Terms {
-    /// The terms of a tenant without this record, which may have a quota.
+impl TenantPlan {
+    /// The plan of a tenant without this record, which may have a quota.
     #[must_use]
     pub fn of_state(state: &TenantState) -> Self {
-        let mut terms = Self::default();
-        terms.set_limit(Resource::Accounts, state.max_accounts.map(u64::from));
-        terms.set_limit(Resource::Size, state.limits.octets);
-        terms.set_limit(Resource::Messages, state.limits.messages);
-        terms.adjusted = terms.limits.keys().copied().collect();
-        terms
+        let mut plan = Self::default();
+        plan.set_limit(Resource::Accounts, state.max_accounts.map(u64::from));
+        plan.set_limit(Resource::Size, state.limits.octets);
+        plan.set_limit(Resource::Messages, state.limits.messages);
+        plan.adjusted = plan.limits.keys().copied().collect();
+        plan
     }
 
     /// The status.

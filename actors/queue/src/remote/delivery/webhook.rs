@@ -17,7 +17,7 @@ use store::{
         SYSTEM_TENANT,
         webhook::{WEBHOOK_ATTEMPTS, attempt_name},
     },
-    read::tenant::terms,
+    read::tenant::plan,
     record::{
         event::{Event, EventData},
         reason::{Reason, ReasonKind},
@@ -122,7 +122,7 @@ impl Delivery {
 
     /// From the store: the directory may not know a new tier yet.
     async fn has_feature(&self, owner: TenantId) -> Result<bool, Problem> {
-        let read = move |store: &Store| terms(&store.snapshot(), owner);
+        let read = move |store: &Store| plan(&store.snapshot(), owner);
         Ok(owner == SYSTEM_TENANT || self.node.read(read).await??.has(Feature::Webhooks.word()))
     }
 

@@ -1,4 +1,4 @@
-//! Commands on terms, usage and erasure of tenants, and the checks of terms that other commands make.
+//! Commands on plans, usage and erasure of tenants, and the checks of plans that other commands make.
 
 use message::{id::TenantId, time::Timestamp};
 
@@ -8,29 +8,29 @@ use crate::{
     key::{
         Key, directory,
         mailbox::tenant_state,
-        tenant::{DAYS, ONLY, TERMS, day_name, erasure},
+        tenant::{DAYS, ONLY, PLANS, day_name, erasure},
         tenant_of,
     },
     record::{
         directory::Tenant,
         spool::Route,
         state::{Limits, TenantState},
-        tenant::{Day, DayUsage, Erasure, Resource, Status, Terms},
+        tenant::{Day, DayUsage, Erasure, Resource, Status, TenantPlan},
     },
 };
 
-/// Replaces the terms of a tenant. What it has already stays.
+/// Replaces the plan of a tenant. What it has already stays.
 #[derive(Clone, Debug)]
-pub struct SetTerms {
+pub struct SetPlan {
     /// The tenant.
     pub tenant: TenantId,
-    /// The terms that the proposer has read.
-    pub before: Terms,
-    /// The new terms.
-    pub after: Terms,
+    /// The plan that the proposer has read.
+    pub before: TenantPlan,
+    /// The new plan.
+    pub after: TenantPlan,
 }
 
-impl SetTerms {
+impl SetPlan {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let Self {
             tenant,
@@ -40,8 +40,8 @@ impl SetTerms {
         if tx.exists(&erasure(*tenant))? {
             return Err(Rejected::NotPermitted("the tenant is being erased"));
         }
-        let key = TERMS.named(*tenant, ONLY);
-        if tx.find::<Terms>(&key)?.is_some_and(|terms| terms != *before) {
+        let key = PLANS.named(*tenant, ONLY);
+        if tx.find::<TenantPlan>(&key)?.is_some_and(|plan| plan != *before) {
             return Err(Rejected::Stale("the tenant was changed meanwhile"));
         }
         tx.put(key, after)?;
@@ -58,7 +58,7 @@ impl SetTerms {
     }
 }
 
-impl Terms {
+impl TenantPlan {
     /// Checks that the tenant may send and add something.
     ///
     /// # Errors
@@ -101,9 +101,9 @@ impl Terms {
     }
 }
 
-/// The stored terms of a tenant.
-pub(super) fn terms(tenant: TenantId, tx: &Transaction<'_>) -> Result<Terms, Rejected> {
-    Ok(tx.find(&TERMS.named(tenant, ONLY))?.unwrap_or_default())
+/// The stored plan of a tenant.
+pub(super) fn plan(tenant: TenantId, tx: &Transaction<'_>) -> Result<TenantPlan, Rejected> {
+    Ok(tx.find(&PLANS.named(tenant, ONLY))?.unwrap_or_default())
 }
 
 /// Counts a message that is accepted, or rejects it if its tenant may not submit it.
@@ -124,7 +124,7 @@ pub(super) fn count_message(spooled: &Spooled, tx: &mut Transaction<'_>) -> Resu
         None => DayUsage::default().with(&tx.find_undamaged(&tenant_state(tenant))?.unwrap_or_default()),
     };
     if is_sent {
-        terms(tenant, tx)?.check_sending(&today, tx.at)?;
+        plan(tenant, tx)?.check_sending(&today, tx.at)?;
     }
     let hour = (tx.at.as_secs() / 3600 % 24) as usize;
     for (hours, is_counted) in [(&mut today.sent, is_sent), (&mut today.received, is_received)] {
@@ -174,7 +174,7 @@ impl Erase {
             Self::Begin(tenant) => {
                 let row: Tenant = tx.get(&directory::tenant(*tenant), Rejected::NoSuchTenant)?;
                 let state: TenantState = tx.get(&tenant_state(*tenant), Rejected::NoSuchTenant)?;
-                let deleted = terms(*tenant, tx)?.deleted;
+                let deleted = plan(*tenant, tx)?.deleted;
                 let report = Erasure {
                     name: row.name,
                     deleted: deleted.ok_or(Rejected::NotPermitted("the tenant is not deleted"))?,
