@@ -177,7 +177,7 @@ async fn an_unreadable_record_defers_its_recipient_only() {
     let mut test = Delivery::new().await;
     let (account, inbox) = (test.fixture.account, test.fixture.inbox);
     for is_new in [true, false] {
-        for record in 0..6 {
+        for record in 0..5 {
             let spooled = test.accept(account).await;
             let (message, blob) = (spooled.message, spooled.blob.id);
             let first = RecipientNumber::new(0);
@@ -186,11 +186,7 @@ async fn an_unreadable_record_defers_its_recipient_only() {
                 1 => (inbox.state(), true),
                 2 => (key::blob::chunk(DEFAULT_TENANT, blob, 0), true),
                 // Nothing can be recorded about a recipient that cannot be read: it stays due.
-                3 => (
-                    TrailKey::of_recipient(message, first, 1).key(DEFAULT_TENANT),
-                    false,
-                ),
-                4 => (key::spool::message(DEFAULT_TENANT, message), false),
+                3 => (key::spool::message(DEFAULT_TENANT, message), false),
                 _ => (key::spool::recipient(DEFAULT_TENANT, message, first), false),
             };
             test.disk.fail_on(key.clone());
@@ -206,6 +202,19 @@ async fn an_unreadable_record_defers_its_recipient_only() {
             test.deliver(message, None).await;
             assert!(matches!(test.last(message), TrailEvent::Appended { .. }), "{key}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_message_is_delivered_once_while_its_history_is_unreadable() {
+    let mut test = Delivery::new().await;
+    let spooled = test.accept(test.fixture.account).await;
+    let step = TrailKey::of_recipient(spooled.message, RecipientNumber::new(0), 1);
+    test.disk.fail_on(step.key(DEFAULT_TENANT));
+    for _ in 0..2 {
+        test.deliver(spooled.message, Some(Arc::clone(&spooled))).await;
+        let inbox = store::read::mailbox::state(&test.fixture.store.snapshot(), test.fixture.inbox);
+        assert_eq!(inbox.unwrap().unwrap().usage.messages, 1);
     }
 }
 
