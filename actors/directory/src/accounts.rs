@@ -30,7 +30,7 @@ use store::{
 };
 
 use super::{
-    commit, dkim_keys, find_domain,
+    argument, commit, dkim_keys, find_domain,
     listing::Listing,
     tenants::{changed_limits, create, limit_options, prepare},
 };
@@ -244,7 +244,7 @@ impl Operation for AccountAdd {
         }
         let change = call
             .change(format!("add the account {address}"))
-            .undone_by(format!("account delete {address}"));
+            .undone_by(format!("account delete {}", argument(&address)));
         let at = context.clone();
         let work = async move {
             let is_new = find_domain(&at, &domain).await.is_err();
@@ -461,7 +461,11 @@ impl Operation for AccountLimit {
         let (address, options) = (record.address, limit_options(limits));
         let change = call
             .change(format!("limit the account {address}: {options}"))
-            .undone_by(format!("account limit {address} {}", limit_options(state.limits)));
+            .undone_by(format!(
+                "account limit {} {}",
+                argument(&address),
+                limit_options(state.limits)
+            ));
         let limit = LimitAccount {
             tenant,
             account: id,
@@ -500,7 +504,7 @@ impl Operation for AccountSuspend {
                 )));
             }
             Some(before) => suspend_line(&address, before.refuses_mail),
-            None => format!("account resume {address}"),
+            None => format!("account resume {}", argument(&address)),
         };
         let suspend = SuspendAccount {
             tenant,
@@ -526,7 +530,7 @@ impl Operation for AccountSuspend {
 
 fn suspend_line(address: &EmailAddress, refuses_mail: bool) -> String {
     let option = if refuses_mail { " --refuse-mail" } else { "" };
-    format!("account suspend {address}{option}")
+    format!("account suspend {}{option}", argument(address))
 }
 
 /// End the suspension of an account

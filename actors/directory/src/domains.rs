@@ -21,7 +21,8 @@ use store::{
 };
 
 use super::{
-    Resolution, accounts::taken, commit, current_snapshot, find_domain, listing::Listing, make, tenants,
+    Resolution, accounts::taken, argument, commit, current_snapshot, find_domain, listing::Listing, make,
+    tenants,
 };
 
 /// Addresses of a domain that are listed.
@@ -76,7 +77,7 @@ impl Operation for DomainCatchAll {
             .map_or_else(|| "--none".to_owned(), |address| address.to_string());
         let change = call
             .change(what)
-            .undone_by(format!("domain catch-all {name} {before}"));
+            .undone_by(format!("domain catch-all {name} {}", argument(&before)));
         let set = SetCatchAll {
             tenant,
             name,
@@ -277,7 +278,7 @@ pub(super) async fn commit_address(
 
 /// Addresses as they are typed.
 fn joined(addresses: &[EmailAddress]) -> String {
-    let words: Vec<String> = addresses.iter().map(EmailAddress::to_string).collect();
+    let words: Vec<String> = addresses.iter().map(argument).collect();
     words.join(" ")
 }
 
@@ -311,7 +312,7 @@ impl Operation for AliasAdd {
             .await?;
         let change = call
             .change(format!("forward mail for {address} to {}", joined(&targets)))
-            .undone_by(format!("alias delete {address}"));
+            .undone_by(format!("alias delete {}", argument(&address)));
         let at = context.clone();
         let work = async move {
             let create = CreateAlias {
@@ -343,7 +344,7 @@ impl Operation for AliasDelete {
         let targets = joined(&targets);
         let change = call
             .change(format!("no longer forward mail for {address} to {targets}"))
-            .undone_by(format!("alias add {address} {targets}"));
+            .undone_by(format!("alias add {} {targets}", argument(&address)));
         let delete = DeleteAlias { tenant, address };
         make(change, context, Command::DeleteAlias(delete)).await
     }

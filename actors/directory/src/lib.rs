@@ -147,5 +147,10 @@ pub async fn make(
     change.make(context, work).await
 }
 
+/// A value as an argument of the command that undoes a change. Addresses can contain quotes and spaces.
+fn argument(value: &impl ToString) -> String {
+    operations::words::quoted(&value.to_string())
+}
+
 #[cfg(test)]
 mod tests;

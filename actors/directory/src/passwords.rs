@@ -15,7 +15,7 @@ use store::{
 
 use super::{
     accounts::{FoundAccount, find, hash},
-    commit,
+    argument, commit,
 };
 
 /// Set the password of an account; its web sessions end, connections of mail programs continue
@@ -129,7 +129,10 @@ impl Operation for AppPasswordAdd {
             })
         };
         call.change(format!("create the app password {name} of {address}"))
-            .undone_by(format!("account app-password remove {address} {name}"))
+            .undone_by(format!(
+                "account app-password remove {} {name}",
+                argument(&address)
+            ))
             .make(context, work)
             .await
     }
@@ -229,7 +232,11 @@ impl Operation for IdentityAdd {
         let (address, identity) = (record.address, self.identity.0);
         let change = call
             .change(format!("allow {address} to send as {identity}"))
-            .undone_by(format!("account identity remove {address} {identity}"));
+            .undone_by(format!(
+                "account identity remove {} {}",
+                argument(&address),
+                argument(&identity)
+            ));
         let add = AddIdentity {
             tenant,
             account: id,
@@ -288,7 +295,11 @@ impl Operation for IdentityRemove {
         };
         let change = call
             .change(format!("no longer allow {address} to send as {identity}"))
-            .undone_by(format!("account identity add {address} {identity}"));
+            .undone_by(format!(
+                "account identity add {} {}",
+                argument(&address),
+                argument(&identity)
+            ));
         let remove = RemoveIdentity {
             tenant,
             account: id,

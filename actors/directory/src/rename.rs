@@ -20,6 +20,7 @@ use store::{
 
 use super::{
     accounts::{FoundAccount, domain_of_account, find_in, taken},
+    argument,
     domains::{commit_address, foreign},
 };
 
@@ -52,7 +53,11 @@ impl Operation for AccountRename {
             .change(format!(
                 "rename {from} to {to} with {aliases} aliases and {domains} catch-alls"
             ))
-            .undone_by(format!("account rename {to} {from}{option}"))
+            .undone_by(format!(
+                "account rename {} {}{option}",
+                argument(&to),
+                argument(&from)
+            ))
             .touching(1 + aliases + domains);
         let notes = renaming.other_senders.iter().map(|account| {
             let account = account.shown();

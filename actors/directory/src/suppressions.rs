@@ -22,7 +22,10 @@ use store::{
     },
 };
 
-use super::tenants::{find, listed, option};
+use super::{
+    argument,
+    tenants::{find, listed, option},
+};
 
 /// How long an address is suppressed that was refused once: servers make mistakes, too.
 const FIRST_TERM: Duration = Duration::from_secs(24 * 60 * 60);
@@ -202,7 +205,7 @@ impl Operation for SuppressionAdd {
         let before = suppression(context, tenant, &address).await;
         let undo = match before {
             Some(before) => line_of(&address, &before, now) + &option,
-            None => format!("suppression delete {address}{option}"),
+            None => format!("suppression delete {}{option}", argument(&address)),
         };
         let mut why = call
             .reason
@@ -277,7 +280,8 @@ fn line_of(address: &EmailAddress, entry: &Suppression, now: Timestamp) -> Strin
         format!(" --for {}", config::print_duration(rest))
     });
     format!(
-        "suppression add {address}{term} --reason {}",
+        "suppression add {}{term} --reason {}",
+        argument(address),
         quoted(&entry.why.text)
     )
 }
@@ -287,6 +291,17 @@ mod tests {
     use fixture::Fixture;
 
     use super::*;
+
+    #[test]
+    fn an_address_is_quoted_in_the_command_that_undoes_a_change() {
+        let entry = Suppression {
+            since: Timestamp::EPOCH,
+            until: None,
+            why: Reason::new(ReasonKind::Operator, "x"),
+        };
+        let line = line_of(&"o'brien@far.test".parse().unwrap(), &entry, Timestamp::EPOCH);
+        assert_eq!(line, r#"suppression add "o'brien@far.test" --reason x"#);
+    }
 
     #[tokio::test]
     async fn a_repeated_refusal_lasts_longer() {
