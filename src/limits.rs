@@ -1,6 +1,6 @@
 //! The limit of open files (file descriptors).
 
-use config::Server;
+use config::ServerConfig;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Descriptors that connections cannot use: the store must always be able to open its files.
@@ -20,12 +20,12 @@ pub fn raise_descriptors() -> u64 {
 
 /// How many connections may be open: `server.max_connections`, or fewer if there are not enough descriptors.
 #[must_use]
-pub fn connections(server: &Server) -> usize {
+pub fn connections(server: &ServerConfig) -> usize {
     let (configured, possible) = (
         server.max_connections,
         descriptors().saturating_sub(RESERVED).max(1),
     );
-    if possible < configured.into() && configured != Server::default().max_connections {
+    if possible < configured.into() && configured != ServerConfig::default().max_connections {
         tracing::warn!(
             target: "angarium",
             configured,

@@ -15,7 +15,7 @@ use std::{
 
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
-use config::{Config, Log, LogFormat};
+use config::{Config, LogConfig, LogFormat};
 use runtime::reload::{ConfigSubscriber, Switch};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::{
@@ -36,7 +36,7 @@ pub struct Logging(Arc<Outputs>);
 
 struct Outputs {
     outputs: ArcSwap<Vec<LogOutput>>,
-    settings: Mutex<Log>,
+    settings: Mutex<LogConfig>,
 }
 
 impl Drop for Logging {
@@ -49,7 +49,7 @@ impl Drop for Logging {
 ///
 /// # Errors
 /// When the file or the socket of journald cannot be opened.
-pub fn start(log: &Log) -> anyhow::Result<(Logging, ConfigSubscriber)> {
+pub fn start(log: &LogConfig) -> anyhow::Result<(Logging, ConfigSubscriber)> {
     let outputs = Arc::new(Outputs {
         outputs: ArcSwap::from_pointee(open(log)?),
         settings: Mutex::new(log.clone()),
@@ -64,7 +64,7 @@ pub fn start(log: &Log) -> anyhow::Result<(Logging, ConfigSubscriber)> {
     Ok((Logging(outputs), Arc::new(subscriber)))
 }
 
-fn open(log: &Log) -> anyhow::Result<Vec<LogOutput>> {
+fn open(log: &LogConfig) -> anyhow::Result<Vec<LogOutput>> {
     let format = match log.format {
         LogFormat::Text => Format::Text { colour: false },
         LogFormat::Json => Format::Json,

@@ -12,7 +12,7 @@ use crate::{
         scanners::ScannerProtocol,
         web::AcmeChallenge,
     },
-    source::Origin,
+    source::SettingOrigin,
     values::{
         byte_size::ByteSize,
         duration::{DAY, SECOND, parse_duration},
@@ -70,7 +70,10 @@ impl Checks<'_> {
         let table = key.rsplit_once('.').map_or("", |(table, _)| table);
         let origin = keys.iter().filter_map(|key| origins.get(*key)).max();
         self.errors.push(ConfigError {
-            origin: origin.or(origins.get(table)).cloned().unwrap_or(Origin::Default),
+            origin: origin
+                .or(origins.get(table))
+                .cloned()
+                .unwrap_or(SettingOrigin::Default),
             key: key.to_owned(),
             message: message.into(),
         });

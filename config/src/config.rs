@@ -7,20 +7,20 @@ use message::DomainName;
 use crate::{
     section::Sections,
     sections::{
-        auth::{Auth, OAuth},
-        inbound::{DnsList, Inbound},
-        limits::Limits,
-        listener::{Certificate, Listener, Tls, TlsMode},
-        log::Log,
-        oidc::Oidc,
-        outbound::{MailSource, Outbound, Route, RouteName},
-        protocols::{Imap, Pop3, Smtp},
+        auth::{AuthConfig, OAuthConfig},
+        inbound::{DnsList, InboundConfig},
+        limits::LimitsConfig,
+        listener::{CertificateConfig, Listener, TlsConfig, TlsMode},
+        log::LogConfig,
+        oidc::OidcConfig,
+        outbound::{MailSource, OutboundConfig, RouteConfig, RouteName},
+        protocols::{ImapConfig, Pop3Config, SmtpConfig},
         scanners::Scanner,
-        server::{Http, Server, Shell, Statsd},
-        store::{Queue, Store},
-        tenants::{Tenants, Tier},
-        web::{Acme, Web},
-        webhooks::Webhooks,
+        server::{HttpConfig, ServerConfig, ShellConfig, StatsdConfig},
+        store::{QueueConfig, StoreConfig},
+        tenants::{TenantsConfig, Tier},
+        web::{AcmeConfig, WebConfig},
+        webhooks::WebhooksConfig,
     },
 };
 
@@ -50,59 +50,59 @@ macro_rules! sections {
 
 sections! {
     /// The server as a whole.
-    server: Server,
+    server: ServerConfig,
     /// The log.
-    log: Log,
+    log: LogConfig,
     /// Metrics for StatsD.
-    statsd: Statsd,
+    statsd: StatsdConfig,
     /// Health and metrics over HTTP.
-    http: Http,
+    http: HttpConfig,
     /// Listeners by name; only those that are opened.
     listeners: BTreeMap<String, Listener>,
     /// SMTP sessions.
-    smtp: Smtp,
+    smtp: SmtpConfig,
     /// Checks of mail from other servers.
-    inbound: Inbound,
+    inbound: InboundConfig,
     /// DNS block lists and allow lists, by any name.
     dns_lists: BTreeMap<String, DnsList>,
     /// POP3 sessions.
-    pop3: Pop3,
+    pop3: Pop3Config,
     /// IMAP sessions. The timeouts and the limits of errors and failed log-ins apply to ManageSieve, too.
-    imap: Imap,
+    imap: ImapConfig,
     /// Web listeners.
-    web: Web,
+    web: WebConfig,
     /// TLS on all listeners.
-    tls: Tls,
+    tls: TlsConfig,
     /// Further certificates, by any name.
-    certificates: BTreeMap<String, Certificate>,
+    certificates: BTreeMap<String, CertificateConfig>,
     /// Certificates by ACME.
-    acme: Acme,
+    acme: AcmeConfig,
     /// Passwords and log-ins.
-    auth: Auth,
+    auth: AuthConfig,
     /// Log-ins with access tokens.
-    oauth: OAuth,
+    oauth: OAuthConfig,
     /// Log-ins of administrators through an OpenID provider.
-    oidc: Oidc,
+    oidc: OidcConfig,
     /// Rate limits and bans.
-    limits: Limits,
+    limits: LimitsConfig,
     /// Other programs that check messages, by name.
     scanners: BTreeMap<String, Scanner>,
     /// Tenants.
-    tenants: Tenants,
+    tenants: TenantsConfig,
     /// Limits and features of tenants, by the name of the tier.
     tiers: BTreeMap<String, Tier>,
     /// Access to the administration socket.
-    shell: Shell,
+    shell: ShellConfig,
     /// The store.
-    store: Store,
+    store: StoreConfig,
     /// Delivery.
-    queue: Queue,
+    queue: QueueConfig,
     /// Events for web servers.
-    webhooks: Webhooks,
+    webhooks: WebhooksConfig,
     /// Mail to other servers.
-    outbound: Outbound,
+    outbound: OutboundConfig,
     /// Routes of mail to other servers.
-    routes: BTreeMap<RouteName, Route>,
+    routes: BTreeMap<RouteName, RouteConfig>,
 }
 
 impl Config {
@@ -114,7 +114,7 @@ impl Config {
 
     /// The route of mail to a domain, from a domain, of a tenant. Without one it is sent to the mail servers of the domain.
     #[must_use]
-    pub fn route(&self, to: &DomainName, from: Option<&DomainName>, tenant: &str) -> Option<&Route> {
+    pub fn route(&self, to: &DomainName, from: Option<&DomainName>, tenant: &str) -> Option<&RouteConfig> {
         let routes = &self.routes;
         let of_sender = || routes.get(format!("from:{}", from?).as_str());
         let by_recipient = routes.get(to.as_str());

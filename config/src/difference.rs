@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::{
     config::Config,
     draft::{Draft, path},
-    section::Scope,
-    source::{Origin, Source},
+    section::SettingScope,
+    source::{SettingOrigin, Source},
 };
 
 /// A configuration, and where each of its values comes from.
@@ -27,9 +27,9 @@ pub struct Explained {
     /// The value in TOML, which is also JSON; `None` if it is not set.
     pub value: Option<String>,
     /// Where the value comes from.
-    pub origin: Origin,
+    pub origin: SettingOrigin,
     /// Where the setting applies.
-    pub scope: Scope,
+    pub scope: SettingScope,
     /// Whether a running server keeps the old value until it is restarted.
     pub needs_restart: bool,
 }
@@ -43,7 +43,11 @@ impl Explained {
                     let path = path(&[section, name, key.name]);
                     Self {
                         value: table.get(key.name),
-                        origin: draft.origins.get(&path).cloned().unwrap_or(Origin::Default),
+                        origin: draft
+                            .origins
+                            .get(&path)
+                            .cloned()
+                            .unwrap_or(SettingOrigin::Default),
                         scope: key.scope(),
                         needs_restart: key.needs_restart(),
                         key: path,

@@ -15,7 +15,7 @@ use crate::{
     config::Config,
     profile::Profile,
     setting::{Invalid, Setting as _, quoted},
-    source::{Content, Origin, Source},
+    source::{Content, SettingOrigin, Source},
 };
 
 /// Errors that are listed.
@@ -31,8 +31,8 @@ const SMTP_PORT: u16 = 25;
 /// smtp.max_recipients?`
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct ConfigError {
-    /// Where it is; [`Origin::Default`] if something is missing.
-    pub origin: Origin,
+    /// Where it is; [`SettingOrigin::Default`] if something is missing.
+    pub origin: SettingOrigin,
     /// The setting or section; empty if the text is not TOML.
     pub key: String,
     /// What is wrong.
@@ -41,7 +41,7 @@ pub struct ConfigError {
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.origin != Origin::Default {
+        if self.origin != SettingOrigin::Default {
             write!(f, "{}: ", self.origin)?;
         }
         if !self.key.is_empty() {
@@ -56,7 +56,7 @@ impl fmt::Display for ConfigError {
 pub(crate) struct Draft {
     pub(crate) config: Config,
     /// Where settings and named sections were set; the others have their defaults.
-    pub(crate) origins: BTreeMap<String, Origin>,
+    pub(crate) origins: BTreeMap<String, SettingOrigin>,
     /// Settings with a wrong value.
     pub(crate) wrong: BTreeSet<String>,
     pub(crate) errors: Vec<ConfigError>,
@@ -69,14 +69,14 @@ impl Draft {
         let mut draft = Self::default();
         for text in profile.texts() {
             draft.apply(&Source {
-                origin: Origin::Profile(profile),
+                origin: SettingOrigin::Profile(profile),
                 content: Content::Toml((*text).to_owned()),
             });
         }
         draft.config.server.profile = profile;
         draft
             .origins
-            .insert("server.profile".to_owned(), Origin::Profile(profile));
+            .insert("server.profile".to_owned(), SettingOrigin::Profile(profile));
         draft
     }
 
@@ -169,13 +169,13 @@ impl Draft {
         }
     }
 
-    fn set(&mut self, path: String, origin: Origin) {
+    fn set(&mut self, path: String, origin: SettingOrigin) {
         self.wrong.remove(&path);
         self.origins.insert(path, origin);
     }
 
     /// Sets the hosts of the listener `mx`, and keeps its port.
-    fn set_hosts(&mut self, origin: &Origin, hosts: &str) {
+    fn set_hosts(&mut self, origin: &SettingOrigin, hosts: &str) {
         let listener = self.config.listeners.entry("mx".to_owned()).or_default();
         let port = listener.bind.first().map_or(SMTP_PORT, SocketAddr::port);
         match Vec::<IpAddr>::read(&string(hosts)) {
@@ -197,7 +197,7 @@ impl Draft {
     }
 
     /// Sets the port of the listener `mx`, and keeps its hosts.
-    fn set_port(&mut self, origin: &Origin, port: &str) {
+    fn set_port(&mut self, origin: &SettingOrigin, port: &str) {
         let bind = self
             .config
             .listeners
@@ -222,7 +222,7 @@ impl Draft {
         self.error(lines.origin(invalid.at), &path, invalid.message);
     }
 
-    fn unknown(&mut self, origin: Origin, names: &[&str]) {
+    fn unknown(&mut self, origin: SettingOrigin, names: &[&str]) {
         if self.errors.len() > MAX_ERRORS {
             return;
         }
@@ -264,7 +264,7 @@ impl Draft {
         (similarity >= SIMILAR).then_some(best)
     }
 
-    pub(crate) fn error(&mut self, origin: Origin, key: &str, message: String) {
+    pub(crate) fn error(&mut self, origin: SettingOrigin, key: &str, message: String) {
         if self.errors.len() <= MAX_ERRORS {
             let key = key.to_owned();
             self.errors.push(ConfigError { origin, key, message });
@@ -278,7 +278,7 @@ impl Draft {
         if errors.len() > MAX_ERRORS {
             errors.truncate(MAX_ERRORS);
             errors.push(ConfigError {
-                origin: Origin::Default,
+                origin: SettingOrigin::Default,
                 key: String::new(),
                 message: format!("there are more than {MAX_ERRORS} errors"),
             });
@@ -289,7 +289,7 @@ impl Draft {
 
 /// Finds the line of an offset in a text.
 struct LineIndex<'o> {
-    origin: &'o Origin,
+    origin: &'o SettingOrigin,
     /// Where each line starts.
     starts: Vec<usize>,
     /// Lines that are not TOML.
@@ -297,7 +297,7 @@ struct LineIndex<'o> {
 }
 
 impl<'o> LineIndex<'o> {
-    fn new(origin: &'o Origin, text: &str) -> Self {
+    fn new(origin: &'o SettingOrigin, text: &str) -> Self {
         let ends = text.match_indices('\n').map(|(at, _)| at + 1);
         Self {
             origin,
@@ -310,8 +310,8 @@ impl<'o> LineIndex<'o> {
         self.starts.partition_point(|start| *start <= at)
     }
 
-    fn origin(&self, at: usize) -> Origin {
-        let Origin::File(name, _) = self.origin else {
+    fn origin(&self, at: usize) -> SettingOrigin {
+        let SettingOrigin::File(name, _) = self.origin else {
             return self.origin.clone();
         };
         let line = self.line(at);
@@ -320,7 +320,7 @@ impl<'o> LineIndex<'o> {
             .get(line.saturating_sub(1))
             .copied()
             .unwrap_or_default();
-        Origin::File(name.clone(), Some((line, at - start + 1)))
+        SettingOrigin::File(name.clone(), Some((line, at - start + 1)))
     }
 }
 

@@ -18,7 +18,7 @@
 //! );
 //! ```
 //!
-//! A setting is one field in the definition of its section, such as [`Smtp`], with its default, limits and documentation.
+//! A setting is one field in the definition of its section, such as [`SmtpConfig`], with its default, limits and documentation.
 //! The definitions are in `sections`, the types of their values in `values`. `read` applies each `source` to a `draft` that
 //! starts from a `profile`, and `check` compares the settings with each other. `sample` writes `angarium.toml` from the same
 //! definitions; `difference` compares two configurations for a reload.
@@ -42,27 +42,31 @@ pub use draft::ConfigError;
 pub use profile::Profile;
 pub use read::{data_directory, parse, parse_sourced};
 pub use sample::{SAMPLE, sample};
-pub use section::Scope;
-pub use sections::auth::{Auth, OAuth};
-pub use sections::inbound::{DnsList, Inbound, InboundAction};
-pub use sections::limits::Limits;
-pub use sections::listener::{Certificate, Listener, PlaintextAuth, Protocol, Tls, TlsMode, TlsVersion};
-pub use sections::log::{Log, LogFormat, LogLevel, LogTarget};
-pub use sections::oidc::{GroupRole, Oidc};
-pub use sections::outbound::{IpVersion, MailSource, Outbound, Route, RouteKind, RouteName, TlsRequired};
-pub use sections::protocols::{EarlyTalkers, Imap, Pop3, Smtp};
+pub use section::SettingScope;
+pub use sections::auth::{AuthConfig, OAuthConfig};
+pub use sections::inbound::{DnsList, InboundAction, InboundConfig};
+pub use sections::limits::LimitsConfig;
+pub use sections::listener::{
+    CertificateConfig, Listener, PlaintextAuth, Protocol, TlsConfig, TlsMode, TlsVersion,
+};
+pub use sections::log::{LogConfig, LogFormat, LogLevel, LogTarget};
+pub use sections::oidc::{GroupRole, OidcConfig};
+pub use sections::outbound::{
+    IpVersion, MailSource, OutboundConfig, RouteConfig, RouteKind, RouteName, TlsRequired,
+};
+pub use sections::protocols::{EarlyTalkers, ImapConfig, Pop3Config, SmtpConfig};
 pub use sections::scanners::{OnScanFailure, Scanner, ScannerAddress, ScannerProtocol};
-pub use sections::server::{Http, MetricPrefix, Server, Shell, Statsd};
-pub use sections::store::{Queue, Store};
-pub use sections::tenants::{Feature, Tenants, Tier};
-pub use sections::web::{Acme, AcmeChallenge, MtaStsMode, Web};
-pub use sections::webhooks::Webhooks;
+pub use sections::server::{HttpConfig, MetricPrefix, ServerConfig, ShellConfig, StatsdConfig};
+pub use sections::store::{QueueConfig, StoreConfig};
+pub use sections::tenants::{Feature, TenantsConfig, Tier};
+pub use sections::web::{AcmeChallenge, AcmeConfig, MtaStsMode, WebConfig};
+pub use sections::webhooks::WebhooksConfig;
 pub use setting::InvalidSetting;
-pub use source::{CONFIG_FILE, MAX_FILE, Origin, Source, environment};
+pub use source::{CONFIG_FILE, MAX_FILE, SettingOrigin, Source, environment};
 pub use values::byte_size::ByteSize;
 pub use values::duration::{parse_duration, print_duration};
 pub use values::endpoint::{Endpoint, Host};
 pub use values::network::Network;
-pub use values::secret::Secret;
+pub use values::secret::SecretReference;
 pub use values::url::{HttpsUrl, WebhookUrl};
 pub use values::window::Window;

@@ -12,14 +12,14 @@ const MAX_NAME: usize = 32;
 
 /// Where a setting applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
+pub enum SettingScope {
     /// To one node of a cluster: addresses, files, use of the machine.
     Node,
     /// To the whole cluster.
     Shared,
 }
 
-impl Scope {
+impl SettingScope {
     /// Its name.
     #[must_use]
     pub const fn word(self) -> &'static str {
@@ -47,15 +47,15 @@ pub(crate) struct Key {
     pub(crate) doc: &'static [&'static str],
     /// A value in TOML, for settings without a default.
     pub(crate) example: &'static str,
-    pub(crate) section: Scope,
+    pub(crate) section: SettingScope,
     pub(crate) flag: Option<Flag>,
 }
 
 impl Key {
-    pub(crate) const fn scope(&self) -> Scope {
+    pub(crate) const fn scope(&self) -> SettingScope {
         match self.flag {
-            Some(Flag::Node) => Scope::Node,
-            Some(Flag::Shared) => Scope::Shared,
+            Some(Flag::Node) => SettingScope::Node,
+            Some(Flag::Shared) => SettingScope::Shared,
             Some(Flag::Restart) | None => self.section,
         }
     }
@@ -119,7 +119,7 @@ macro_rules! section {
                         name: stringify!($key),
                         doc: &[$($doc),+],
                         example: <$type as $crate::setting::Setting>::EXAMPLE,
-                        section: $crate::section::Scope::$scope,
+                        section: $crate::section::SettingScope::$scope,
                         flag: $crate::section::flag!($($flag)?),
                     },
                 )+]

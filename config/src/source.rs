@@ -31,7 +31,7 @@ const SHORT_NAMES: [(&str, &str); 12] = [
 
 /// Where a value comes from. Later kinds override earlier ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
+pub enum SettingOrigin {
     /// The default of the setting.
     Default,
     /// The profile.
@@ -44,7 +44,7 @@ pub enum Origin {
     CommandLine(Arc<str>),
 }
 
-impl Origin {
+impl SettingOrigin {
     /// The kind of source.
     #[must_use]
     pub const fn word(&self) -> &'static str {
@@ -58,7 +58,7 @@ impl Origin {
     }
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => f.write_str("default"),
@@ -72,7 +72,7 @@ impl fmt::Display for Origin {
 /// One source of settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
-    pub(crate) origin: Origin,
+    pub(crate) origin: SettingOrigin,
     pub(crate) content: Content,
 }
 
@@ -102,7 +102,7 @@ impl Source {
             }
         };
         Self {
-            origin: Origin::File(name.into(), None),
+            origin: SettingOrigin::File(name.into(), None),
             content,
         }
     }
@@ -111,7 +111,7 @@ impl Source {
     #[must_use]
     pub fn unreadable(name: &str, error: &std::io::Error) -> Self {
         Self {
-            origin: Origin::File(name.into(), None),
+            origin: SettingOrigin::File(name.into(), None),
             content: Content::Unreadable(format!("cannot be read: {error}")),
         }
     }
@@ -119,7 +119,7 @@ impl Source {
     /// The value of `--set`: `smtp.max_errors=5`, `listeners.mx.bind=127.0.0.1:0`, `routes."example.org".kind=discard`.
     #[must_use]
     pub fn command_line(setting: &str) -> Self {
-        let origin = Origin::CommandLine("--set".into());
+        let origin = SettingOrigin::CommandLine("--set".into());
         match setting.split_once('=') {
             Some((key, value)) => Self::setting(origin, key, value),
             None => Self {
@@ -132,11 +132,11 @@ impl Source {
     /// An option of the command line that stands for a setting.
     #[must_use]
     pub fn option(option: &str, key: &str, value: &str) -> Self {
-        Self::setting(Origin::CommandLine(option.into()), key, value)
+        Self::setting(SettingOrigin::CommandLine(option.into()), key, value)
     }
 
     /// One setting. The key `host` stands for the addresses of the listener `mx`, and `port` for its port.
-    pub(crate) fn setting(origin: Origin, key: &str, value: &str) -> Self {
+    pub(crate) fn setting(origin: SettingOrigin, key: &str, value: &str) -> Self {
         let value = value.trim();
         let content = match key {
             "host" => Content::Hosts(value.to_owned()),
@@ -159,12 +159,16 @@ pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Vec
     let short = SHORT_NAMES.iter().filter_map(|(name, key)| {
         // Compose files pass variables that are not set as empty ones.
         let value = variables.get(*name).filter(|value| !value.is_empty())?;
-        Some(Source::setting(Origin::Environment((*name).into()), key, value))
+        Some(Source::setting(
+            SettingOrigin::Environment((*name).into()),
+            key,
+            value,
+        ))
     });
     let long = variables.iter().filter_map(|(name, value)| {
         let key = key_of_variable(name.strip_prefix("ANGARIUM__")?);
         Some(Source::setting(
-            Origin::Environment(name.as_str().into()),
+            SettingOrigin::Environment(name.as_str().into()),
             &key,
             value,
         ))

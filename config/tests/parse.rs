@@ -1,7 +1,7 @@
 //! Configurations from files, environment and command line.
 
 use config::{
-    Config, ConfigError, EarlyTalkers, Profile, RouteKind, SAMPLE, Scope, Source, TlsMode, TlsVersion,
+    Config, ConfigError, EarlyTalkers, Profile, RouteKind, SAMPLE, SettingScope, Source, TlsMode, TlsVersion,
     difference, environment, parse, parse_sourced, sample,
 };
 use message::DomainName;
@@ -482,23 +482,28 @@ fn every_value_has_an_origin_and_a_scope() {
             "server.profile",
             "\"development\"",
             "profile development",
-            Scope::Shared,
+            SettingScope::Shared,
         ),
         (
             "server.hostname",
             "\"mx.example.org\"",
             "SMTP_HOSTNAME",
-            Scope::Node,
+            SettingScope::Node,
         ),
-        ("server.node", "0", "default", Scope::Node),
-        ("log.level", "\"warn\"", "--set", Scope::Node),
-        ("listeners.mx.bind", "[\"127.0.0.1:26\"]", "--port", Scope::Node),
-        ("smtp.max_errors", "5", "a.toml:2:14", Scope::Shared),
+        ("server.node", "0", "default", SettingScope::Node),
+        ("log.level", "\"warn\"", "--set", SettingScope::Node),
+        (
+            "listeners.mx.bind",
+            "[\"127.0.0.1:26\"]",
+            "--port",
+            SettingScope::Node,
+        ),
+        ("smtp.max_errors", "5", "a.toml:2:14", SettingScope::Shared),
         (
             "routes.\"bench.test\".kind",
             "\"discard\"",
             "a.toml:4:8",
-            Scope::Shared,
+            SettingScope::Shared,
         ),
     ] {
         let found = values.iter().find(|it| it.key == key).expect(key);

@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Subcommand, ValueEnum};
-use config::{Config, Explained, Origin};
+use config::{Config, Explained, SettingOrigin};
 use runtime::secret::read_secret;
 use serde_json::json;
 
@@ -95,7 +95,7 @@ fn json(explained: &Explained) -> anyhow::Result<String> {
         explained.value.as_deref().map(serde_json::from_str).transpose()?;
     let (source, scope) = (explained.origin.word(), explained.scope.word());
     let mut line = json!({"key": explained.key, "value": value, "source": source, "scope": scope});
-    if let (Some(line), false) = (line.as_object_mut(), explained.origin == Origin::Default) {
+    if let (Some(line), false) = (line.as_object_mut(), explained.origin == SettingOrigin::Default) {
         line.insert("place".to_owned(), explained.origin.to_string().into());
     }
     Ok(line.to_string())

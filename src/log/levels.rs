@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
-use config::{Log, LogLevel, LogTarget};
+use config::{LogConfig, LogLevel, LogTarget};
 use runtime::log_levels::{EVERYTHING, LogLevels, TargetLevel};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
@@ -37,7 +37,7 @@ struct State {
 
 impl Levels {
     /// The filter for the log. The first of a process is the one that [`levels`] changes.
-    pub(super) fn start(log: &Log) -> reload::Layer<Targets, Registry> {
+    pub(super) fn start(log: &LogConfig) -> reload::Layer<Targets, Registry> {
         let state = State::of(log);
         let (layer, handle) = reload::Layer::new(state.filter());
         let state = Mutex::new(state);
@@ -46,7 +46,7 @@ impl Levels {
     }
 
     /// Uses the levels of another configuration, and forgets those that an administrator has set.
-    pub fn configure(&self, log: &Log) {
+    pub fn configure(&self, log: &LogConfig) {
         let mut state = self.state();
         *state = State::of(log);
         self.apply(&state);
@@ -85,7 +85,7 @@ impl LogLevels for Levels {
 }
 
 impl State {
-    fn of(log: &Log) -> Self {
+    fn of(log: &LogConfig) -> Self {
         let targets = log.targets.iter().map(|it| (it.target().to_owned(), it.level()));
         Self {
             configured: targets.chain([(EVERYTHING.to_owned(), log.level)]).collect(),
@@ -128,9 +128,9 @@ mod tests {
 
     #[test]
     fn an_administrator_overrides_the_configuration() {
-        let log = Log {
+        let log = LogConfig {
             targets: vec!["angarium::smtp=debug".parse().unwrap()],
-            ..Log::default()
+            ..LogConfig::default()
         };
         let (_layer, handle) = reload::Layer::<Targets, Registry>::new(Targets::new());
         let levels = Levels {
@@ -153,7 +153,7 @@ mod tests {
 
         levels.set("angarium::smtp", None);
         assert!(enables("angarium::smtp", TracingLevel::DEBUG));
-        levels.configure(&Log::default());
+        levels.configure(&LogConfig::default());
         assert!(!enables("angarium::pop3", TracingLevel::DEBUG));
         assert!(enables("angarium::queue", TracingLevel::INFO));
     }

@@ -65,7 +65,7 @@ pub fn origin(context: &AdminContext) -> Option<String> {
     if let Some(url) = &config.web.url {
         return Some(format!("https://{}", url.authority()));
     }
-    let is_local = config.web.console == config::Web::default().console;
+    let is_local = config.web.console == config::WebConfig::default().console;
     if has_tls && !is_local && !address.ip().is_loopback() {
         return Some(format!("https://{}:{}", config.server.hostname, address.port()));
     }

@@ -13,7 +13,7 @@ use auth::{
     saslprep,
     throttle::{Admission, ThrottleLimits},
 };
-use config::{Auth, Config};
+use config::{AuthConfig, Config};
 use message::id::AccountId;
 use ractor_cluster_derive::RactorMessage;
 use runtime::clock::Clock;
@@ -415,7 +415,7 @@ impl State {
     }
 }
 
-fn throttle_limits(auth: &Auth) -> ThrottleLimits {
+fn throttle_limits(auth: &AuthConfig) -> ThrottleLimits {
     ThrottleLimits {
         free_failures: auth.free_failures,
         forget: auth.failure_memory,
@@ -424,7 +424,7 @@ fn throttle_limits(auth: &Auth) -> ThrottleLimits {
     }
 }
 
-fn hashing_limits(auth: &Auth) -> PermitLimits {
+fn hashing_limits(auth: &AuthConfig) -> PermitLimits {
     PermitLimits {
         all: auth.max_waiting,
         unknown: auth.max_waiting - auth.max_waiting / RESERVED_SHARE,
@@ -433,7 +433,7 @@ fn hashing_limits(auth: &Auth) -> PermitLimits {
 }
 
 /// An exchange costs little, and each connection has one at most, so only those of one address are limited.
-fn exchange_limits(auth: &Auth) -> PermitLimits {
+fn exchange_limits(auth: &AuthConfig) -> PermitLimits {
     PermitLimits {
         all: u32::MAX,
         unknown: u32::MAX,
@@ -441,7 +441,7 @@ fn exchange_limits(auth: &Auth) -> PermitLimits {
     }
 }
 
-pub(crate) fn cost(auth: &Auth) -> Result<Cost, ActorError> {
+pub(crate) fn cost(auth: &AuthConfig) -> Result<Cost, ActorError> {
     let memory_kib = u32::try_from(auth.argon2_memory.as_bytes() / 1024).unwrap_or(u32::MAX);
     Cost::new(memory_kib, auth.argon2_iterations, auth.argon2_parallelism).map_err(ActorError::because)
 }

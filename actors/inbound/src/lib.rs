@@ -15,7 +15,7 @@ mod reputation;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use config::{Config, DnsList, Inbound, InboundAction, Listener, Network};
+use config::{Config, DnsList, InboundAction, InboundConfig, Listener, Network};
 use message::{DomainName, EmailAddress, ReversePath, id::TenantId};
 use runtime::node::Node;
 use senders::{AuthResult, Authentication, Client, MessageVerifier, Policy, Spf, authenticate, check_spf};
@@ -36,7 +36,7 @@ pub type CountDmarc = Box<dyn Fn(&Authentication, IpAddr, Policy) + Send + Sync>
 pub struct Screener {
     node: Node,
     hostname: DomainName,
-    settings: Inbound,
+    settings: InboundConfig,
     lists: BTreeMap<String, DnsList>,
     policy: Option<InboundAction>,
     resolver: LazyResolver,
@@ -250,7 +250,7 @@ fn proves_sender(results: &Authentication, sender: &ReversePath) -> bool {
 
 /// The failure with the strictest action. The status codes are those of RFC 7372 §3.
 fn failed_authentication(
-    settings: &Inbound,
+    settings: &InboundConfig,
     results: &Authentication,
     is_sender_proven: bool,
 ) -> Option<FailedCheck> {

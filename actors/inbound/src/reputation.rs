@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use config::{DnsList, Inbound, InboundAction};
+use config::{DnsList, InboundAction, InboundConfig};
 use futures_util::future::{OptionFuture, join_all};
 use message::DomainName;
 use senders::{Client, Dns, DnsFailure, DnsRecord, RecordType, reverse_name};
@@ -35,7 +35,7 @@ impl Reputation {
     /// Makes no lookup for a check that is off.
     pub(crate) async fn check(
         dns: &impl Dns,
-        settings: &Inbound,
+        settings: &InboundConfig,
         lists: &BTreeMap<String, DnsList>,
         client: &Client<'_>,
     ) -> Self {
@@ -75,7 +75,7 @@ impl Reputation {
         reputation
     }
 
-    fn weigh(&mut self, settings: &Inbound, lists: &BTreeMap<String, DnsList>, listings: Vec<Checked>) {
+    fn weigh(&mut self, settings: &InboundConfig, lists: &BTreeMap<String, DnsList>, listings: Vec<Checked>) {
         let (mut score, mut unknown_credit) = (0, 0);
         let (mut blocking, mut notes) = (Vec::new(), String::new());
         for ((name, list), listing) in lists.iter().zip(listings) {
@@ -233,11 +233,11 @@ mod tests {
     /// The codes of the refusal, with lists of these names, weights and codes.
     async fn refusal(last_octet: u8, helo: &str, lists: &[(&str, i32, &str)]) -> String {
         let action = Some(InboundAction::Reject);
-        let settings = Inbound {
+        let settings = InboundConfig {
             block_threshold: 2,
             reverse_name: action,
             helo: action,
-            ..Inbound::default()
+            ..InboundConfig::default()
         };
         let lists = lists.iter().map(|&(name, weight, codes)| {
             let (zone, codes) = (

@@ -239,7 +239,7 @@ mod tests {
     }
 
     impl Bench {
-        async fn new(change: impl FnOnce(&mut config::Limits)) -> Self {
+        async fn new(change: impl FnOnce(&mut config::LimitsConfig)) -> Self {
             let mut fixture = Fixture::new().await;
             let directory = tempfile::tempdir().unwrap();
             let config = Arc::make_mut(&mut fixture.config);

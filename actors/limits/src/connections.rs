@@ -88,7 +88,7 @@ impl LimitsState {
 }
 
 impl OpenConnections {
-    fn add(&mut self, address: Key, network: Key, limits: &config::Limits) -> bool {
+    fn add(&mut self, address: Key, network: Key, limits: &config::LimitsConfig) -> bool {
         let has_room = |open: &HashMap<Key, u32>, key: &Key, limit: u32| {
             limit == 0 || open.get(key).is_none_or(|open| *open < limit)
         };

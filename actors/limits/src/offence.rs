@@ -22,7 +22,7 @@ pub(super) const BAN_POINTS: u32 = 1_000_000_000;
 
 impl Offence {
     /// Its part of [`BAN_POINTS`]; 0 if it does not count.
-    pub(super) const fn points(self, limits: &config::Limits) -> u32 {
+    pub(super) const fn points(self, limits: &config::LimitsConfig) -> u32 {
         let limit = match self {
             Self::AuthFailure => limits.auth_failures,
             Self::UnknownCommand => limits.unknown_commands,
@@ -67,17 +67,17 @@ mod tests {
     #[test]
     fn the_configured_number_leads_to_a_ban() {
         for count in [1, 3, 7, 50, 999, 9_999, 10_000] {
-            let limits = config::Limits {
+            let limits = config::LimitsConfig {
                 errors: count,
-                ..config::Limits::default()
+                ..config::LimitsConfig::default()
             };
             let points = u64::from(Offence::ErrorReply.points(&limits));
             assert!(points * u64::from(count) >= u64::from(BAN_POINTS), "{count}");
             assert!(points * u64::from(count - 1) < u64::from(BAN_POINTS), "{count}");
         }
-        let off = config::Limits {
+        let off = config::LimitsConfig {
             errors: 0,
-            ..config::Limits::default()
+            ..config::LimitsConfig::default()
         };
         assert_eq!(Offence::ErrorReply.points(&off), 0);
     }

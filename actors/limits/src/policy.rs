@@ -18,7 +18,7 @@ use crate::{
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 pub(super) struct Policy {
-    pub(super) limits: config::Limits,
+    pub(super) limits: config::LimitsConfig,
     pub(super) tables: Arc<Tables>,
     /// The networks of trusted proxies.
     proxies: Vec<Network>,
@@ -36,7 +36,7 @@ pub(super) struct Tables {
 impl Tables {
     /// Divides the memory: most of it for addresses. Clients can invent sender domains, so these have a table of their
     /// own.
-    pub(super) fn new(limits: &config::Limits) -> Self {
+    pub(super) fn new(limits: &config::LimitsConfig) -> Self {
         let sixteenth = limits.memory.as_usize() / 16;
         Self {
             addresses: CounterTable::new(8 * sixteenth),
@@ -70,8 +70,8 @@ impl Policy {
     }
 
     /// Whether the counters can be used with other limits.
-    pub(super) fn has_same_counters(&self, limits: &config::Limits) -> bool {
-        let settings = |limits: &config::Limits| {
+    pub(super) fn has_same_counters(&self, limits: &config::LimitsConfig) -> bool {
+        let settings = |limits: &config::LimitsConfig| {
             (
                 limits.memory,
                 limits.connection_window,

@@ -8,7 +8,7 @@ use tokio::time::advance;
 use super::*;
 
 /// Limits with a paused clock.
-fn limits(change: impl FnOnce(&mut config::Limits)) -> Limits {
+fn limits(change: impl FnOnce(&mut config::LimitsConfig)) -> Limits {
     let mut config = Config::of(Profile::Development);
     change(&mut config.limits);
     Limits::new(&config, Clock::starting(Timestamp::from_secs(1_800_000_000)))
@@ -142,7 +142,7 @@ async fn offences_lead_to_a_ban() {
         let network = limits.count_offences(ip(peer), offence, times);
         network.map(|network| network.to_string())
     };
-    let default = config::Limits::default();
+    let default = config::LimitsConfig::default();
     assert_eq!(
         banned("192.0.2.1", Offence::AuthFailure, default.auth_failures - 1),
         None
@@ -183,7 +183,7 @@ async fn addresses_with_a_recent_log_in_are_not_banned() {
     let peer = ip("192.0.2.1");
     limits.authenticated(peer);
     assert_eq!(limits.count_offences(peer, Offence::AuthFailure, 10_000), None);
-    advance(2 * config::Limits::default().login_grace).await;
+    advance(2 * config::LimitsConfig::default().login_grace).await;
     assert!(
         limits
             .count_offences(peer, Offence::AuthFailure, 10_000)
@@ -230,7 +230,7 @@ async fn banned_addresses_are_refused_until_the_ban_ends() {
 #[tokio::test(start_paused = true)]
 async fn saved_counters_are_restored_as_far_as_they_are_in_the_window() {
     let of = |limits: &Limits, peer| (0..10).filter(|_| limits.message(source(peer)).is_ok()).count();
-    let change = |limits: &mut config::Limits| limits.messages_per_address = 4;
+    let change = |limits: &mut config::LimitsConfig| limits.messages_per_address = 4;
     let before = limits(change);
     assert_eq!(of(&before, "192.0.2.1"), 4);
     let at = Timestamp::from_secs(1_800_000_000);

@@ -10,7 +10,7 @@ use std::{
 };
 
 use auth::Secret;
-use config::{HttpsUrl, Secret as SecretReference};
+use config::{HttpsUrl, SecretReference};
 use message::{address::is_unfit, time::Timestamp};
 use ring::digest;
 use runtime::{node::Node, secret::read_secret};

@@ -5,7 +5,7 @@ use std::{
     io::{Error, ErrorKind, Read as _, Result},
 };
 
-use config::Secret;
+use config::SecretReference;
 
 /// The longest secret, in bytes. Refresh tokens can have several KiB.
 const MAX_SECRET: u64 = 16 * 1024;
@@ -14,9 +14,9 @@ const MAX_SECRET: u64 = 16 * 1024;
 ///
 /// # Errors
 /// If there is none, or if it is too long or not text.
-pub fn read_secret(secret: &Secret) -> Result<String> {
+pub fn read_secret(secret: &SecretReference) -> Result<String> {
     let text = match secret {
-        Secret::File(path) => {
+        SecretReference::File(path) => {
             let mut text = String::new();
             fs::File::open(path)?
                 .take(MAX_SECRET + 1)
@@ -29,7 +29,9 @@ pub fn read_secret(secret: &Secret) -> Result<String> {
             }
             text.trim_end_matches(['\r', '\n']).to_owned()
         }
-        Secret::Variable(name) => env::var(name).map_err(|why| Error::new(ErrorKind::NotFound, why))?,
+        SecretReference::Variable(name) => {
+            env::var(name).map_err(|why| Error::new(ErrorKind::NotFound, why))?
+        }
     };
     match text.is_empty() {
         true => Err(Error::new(ErrorKind::InvalidData, "it is empty")),
@@ -43,7 +45,7 @@ mod tests {
 
     #[test]
     fn a_long_secret_is_refused_and_not_cut() {
-        let read = read_secret(&Secret::File("/dev/zero".into()));
+        let read = read_secret(&SecretReference::File("/dev/zero".into()));
         assert_eq!(read.unwrap_err().kind(), ErrorKind::FileTooLarge);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{io, time::Duration};
 
-use config::Shell;
+use config::ShellConfig;
 use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
 use operations::Role;
 use runtime::admin::Caller;
@@ -44,7 +44,7 @@ impl PeerUser {
 
 /// The user with its role; `None` without one. Root, the user of the server and those in
 /// `shell.administrators` are administrators; members of the group `shell.readers` are readers.
-pub async fn caller(peer: PeerUser, settings: &Shell) -> Option<Caller> {
+pub async fn caller(peer: PeerUser, settings: &ShellConfig) -> Option<Caller> {
     let PeerUser { uid, gid } = peer;
     let settings = settings.clone();
     let looked_up = tokio::task::spawn_blocking(move || look_up(uid, gid, &settings));
@@ -66,7 +66,7 @@ struct SystemUser {
     role: Option<Role>,
 }
 
-fn look_up(uid: u32, gid: u32, settings: &Shell) -> SystemUser {
+fn look_up(uid: u32, gid: u32, settings: &ShellConfig) -> SystemUser {
     let user = User::from_uid(Uid::from_raw(uid)).ok().flatten();
     let name = user.as_ref().map(|user| user.name.as_str());
     let is_named = |administrator: &String| {
@@ -85,7 +85,7 @@ fn look_up(uid: u32, gid: u32, settings: &Shell) -> SystemUser {
     }
 }
 
-fn is_member(user: Option<&User>, gid: u32, settings: &Shell) -> bool {
+fn is_member(user: Option<&User>, gid: u32, settings: &ShellConfig) -> bool {
     let Ok(Some(readers)) = readers(settings) else {
         return false;
     };
@@ -103,7 +103,7 @@ fn is_member(user: Option<&User>, gid: u32, settings: &Shell) -> bool {
 ///
 /// # Errors
 /// When there is no such group.
-pub fn readers(settings: &Shell) -> Result<Option<u32>, String> {
+pub fn readers(settings: &ShellConfig) -> Result<Option<u32>, String> {
     let Some(name) = &settings.readers else {
         return Ok(None);
     };
@@ -123,8 +123,8 @@ pub fn readers(settings: &Shell) -> Result<Option<u32>, String> {
 mod tests {
     use super::*;
 
-    fn settings(administrators: &[&str], readers: Option<&str>) -> Shell {
-        Shell {
+    fn settings(administrators: &[&str], readers: Option<&str>) -> ShellConfig {
+        ShellConfig {
             administrators: administrators.iter().map(|&name| name.to_owned()).collect(),
             readers: readers.map(str::to_owned),
         }
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn roles_can_be_given_by_name_and_id() {
-        let role = |uid, gid, settings: &Shell| look_up(uid, gid, settings).role;
+        let role = |uid, gid, settings: &ShellConfig| look_up(uid, gid, settings).role;
         let nobody = settings(&[], None);
         assert_eq!(role(4_000_000, 4_000_000, &nobody), None);
         let known = settings(&["4000000"], Some("4000001"));

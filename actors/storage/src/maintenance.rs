@@ -416,7 +416,7 @@ impl State {
 }
 
 /// The day whose maintenance window is open now, if any.
-fn window_day(node: &Node, config: &config::Store) -> Option<u64> {
+fn window_day(node: &Node, config: &config::StoreConfig) -> Option<u64> {
     config.maintenance.day(node.clock.timestamp().as_millis() / 1000)
 }
 

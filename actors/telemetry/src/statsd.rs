@@ -12,7 +12,7 @@ use std::{
 };
 
 use cadence::MetricSink;
-use config::{Config, Endpoint, Statsd};
+use config::{Config, Endpoint, StatsdConfig};
 use message::id::NodeId;
 use metrics::{Key, Level, Metadata, Recorder as _};
 use metrics_exporter_statsd::{StatsdBuilder, StatsdRecorder};
@@ -51,7 +51,7 @@ pub struct StatsdSender;
 
 /// Its state.
 pub struct State {
-    statsd: Statsd,
+    statsd: StatsdConfig,
     node: NodeId,
     timer: Option<Timer>,
     /// The addresses of the daemon that are known. The first is used.

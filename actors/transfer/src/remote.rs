@@ -63,7 +63,7 @@ pub struct ImportImap {
     user: Option<String>,
     password: Option<Arg<Secret>>,
     /// Where the server finds the password: file:/path or env:NAME
-    password_from: Option<Arg<config::Secret>>,
+    password_from: Option<Arg<config::SecretReference>>,
     /// The password is an access token of OAuth 2.0
     #[serde(default)]
     token: bool,

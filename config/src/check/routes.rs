@@ -4,7 +4,7 @@ use super::Checks;
 use crate::{
     draft::path,
     section::Section as _,
-    sections::outbound::{Route, RouteKind, TlsRequired},
+    sections::outbound::{RouteConfig, RouteKind, TlsRequired},
     values::endpoint::Host,
 };
 
@@ -32,7 +32,7 @@ impl Checks<'_> {
                 ("text", &[Reject]),
                 ("sources", &[Mx, SmartHost, Lmtp]),
             ] {
-                let is_set = route.get(setting) != Route::default().get(setting);
+                let is_set = route.get(setting) != RouteConfig::default().get(setting);
                 let setting = key(setting);
                 if is_set && !kinds.contains(&route.kind) {
                     let kinds: Vec<_> = kinds.iter().map(|kind| format!("{:?}", kind.word())).collect();
@@ -52,7 +52,7 @@ impl Checks<'_> {
                         "required: the name or IP address of the LMTP server, or else path, its Unix socket";
                     self.error(&[&host, &place, &kind], message);
                 }
-                Lmtp if route.host.is_some() && route.port == Route::default().port => {
+                Lmtp if route.host.is_some() && route.port == RouteConfig::default().port => {
                     self.error(&[&key("port"), &host], "required: the port of the LMTP server");
                 }
                 Maildir if !route.path.as_ref().is_some_and(|path| path.is_absolute()) => {
@@ -70,7 +70,7 @@ impl Checks<'_> {
     }
 
     /// How to log in to a smart host.
-    fn login(&mut self, route: &Route, key: impl Fn(&str) -> String) {
+    fn login(&mut self, route: &RouteConfig, key: impl Fn(&str) -> String) {
         let [user, password, token_url] = ["user", "password", "token_url"].map(&key);
         let (has_password, has_token) = (route.password.is_some(), route.token_url.is_some());
         match &route.user {

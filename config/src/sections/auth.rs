@@ -15,7 +15,7 @@ use crate::{
 
 section! {
     /// Passwords and log-ins.
-    pub struct Auth: Shared {
+    pub struct AuthConfig: Shared {
         /// Whether AUTH is available in SMTP. With false, listeners for submission are not opened. IMAP and POP3 are not
         /// affected.
         enabled: bool = true;
@@ -79,7 +79,7 @@ section! {
 
 section! {
     /// Log-ins with access tokens of an OpenID provider (OAUTHBEARER and XOAUTH2). The tokens must be signed JWTs.
-    pub struct OAuth: Shared {
+    pub struct OAuthConfig: Shared {
         /// The provider, as in the claim "iss" of its tokens. If it is not set, these mechanisms are not offered.
         issuer: Option<HttpsUrl> = None;
 

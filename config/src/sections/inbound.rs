@@ -30,7 +30,7 @@ choices! {
 section! {
     /// Checks of mail from other servers. An action is "note" (deliver it and record the result), "junk", "quarantine" (hold it
     /// in the queue) or "reject".
-    pub struct Inbound: Shared {
+    pub struct InboundConfig: Shared {
         /// Networks whose mail is not checked: your own relays, gateways and secondary mail servers.
         trusted: Vec<Network> = loopback();
 

@@ -18,7 +18,7 @@ const MAX_COUNT: u32 = 1_000_000_000;
 
 section! {
     /// Rate limits and automatic bans. The defaults do not affect usual mail servers. 0 means no limit.
-    pub struct Limits: Shared {
+    pub struct LimitsConfig: Shared {
         /// Networks without limits and automatic bans: this machine, and relays and monitoring that you trust. Proxies
         /// (proxy_from and xclient_from of listeners) need not be listed.
         allow: Vec<Network> = loopback();

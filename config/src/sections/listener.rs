@@ -156,7 +156,7 @@ choices! {
 
 section! {
     /// TLS on all listeners.
-    pub struct Tls: Shared {
+    pub struct TlsConfig: Shared {
         /// Whether TLS is available. With false there is no STARTTLS, and listeners with implicit TLS are not opened.
         enabled: bool = true;
 
@@ -178,7 +178,7 @@ section! {
 section! {
     /// A further certificate, used for clients that ask for one of its names (SNI). There may be one with an ECDSA key and
     /// one with an RSA key for the same names.
-    pub struct Certificate: Node {
+    pub struct CertificateConfig: Node {
         /// The file with the certificate and its chain (PEM). Required.
         certificate: Option<PathBuf> = None;
 

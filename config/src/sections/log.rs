@@ -102,7 +102,7 @@ impl fmt::Display for LogTarget {
 
 section! {
     /// The log. It never contains passwords or the content of messages.
-    pub struct Log: Node {
+    pub struct LogConfig: Node {
         /// The log level: "error", "warn", "info", "debug" or "trace".
         level: LogLevel = LogLevel::Info;
 

@@ -7,13 +7,13 @@ use message::DomainName;
 use crate::{
     section::section,
     setting::text_setting,
-    values::{secret::Secret, url::HttpsUrl},
+    values::{secret::SecretReference, url::HttpsUrl},
 };
 
 section! {
     /// Log-ins of administrators to the web console through an OpenID provider. Register
     /// the path /api/v1/session/oidc/callback of the console there as the redirect URI.
-    pub struct Oidc: Shared {
+    pub struct OidcConfig: Shared {
         /// The provider, as in the claim "iss" of its tokens. If it is not set, this log-in is not offered.
         issuer: Option<HttpsUrl> = None;
 
@@ -21,7 +21,7 @@ section! {
         client_id: Option<String> = None;
 
         /// Its secret, unless it is a public client.
-        client_secret: Option<Secret> = None;
+        client_secret: Option<SecretReference> = None;
 
         /// A PEM file with the authorities of the provider's certificate, instead of those that browsers trust.
         ca_file: Option<PathBuf> = None;

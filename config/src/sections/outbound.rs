@@ -16,7 +16,7 @@ use crate::{
     values::{
         duration::{DAY, HOUR, MINUTE},
         endpoint::Host,
-        secret::Secret,
+        secret::SecretReference,
         url::HttpsUrl,
     },
 };
@@ -49,7 +49,7 @@ choices! {
 
 section! {
     /// Mail to other servers. Only users who have logged in can send it.
-    pub struct Outbound: Shared {
+    pub struct OutboundConfig: Shared {
         /// Names of this server in EHLO, each with the addresses of this machine from which mail is sent under it: at most one
         /// of each IP version. The address should lead back to the name (PTR): many servers refuse mail otherwise. Messages are
         /// spread over them, and each keeps its own. Without any, the name is server.hostname, and the system chooses.
@@ -116,7 +116,7 @@ section! {
     /// Where mail goes that has no mailbox on this server. The first of these routes is used that exists:
     /// [routes."example.org"] for mail to this domain, [routes."from:example.org"] for mail from this domain,
     /// [routes."tenant:acme"] for mail of this tenant, [routes."*"] for the rest.
-    pub struct Route: Shared {
+    pub struct RouteConfig: Shared {
         /// "smarthost" (send to another mail server, which passes it on), "mx" (send to the mail servers of the domain, as
         /// without a route), "lmtp" (send to a server that delivers it), "maildir" (write it into directories), "reject", or
         /// "discard" (accept from everybody and delete, for measurements).
@@ -149,7 +149,7 @@ section! {
 
         /// Where the password is: "file:" and a path, or "env:" and the name of an environment variable. Never the password
         /// itself.
-        password: Option<Secret> = None;
+        password: Option<SecretReference> = None;
 
         /// Log in with OAuth 2.0 (XOAUTH2) instead of a password: the address that issues access tokens, such as
         /// `https://oauth2.googleapis.com/token`.
@@ -159,11 +159,11 @@ section! {
         client_id: Option<String> = None;
 
         /// Where the secret of the application is, if it has one.
-        client_secret: Option<Secret> = None;
+        client_secret: Option<SecretReference> = None;
 
         /// Where the refresh token is. Later ones are kept in the store. Without it, the application logs in as itself (client
         /// credentials).
-        refresh_token: Option<Secret> = None;
+        refresh_token: Option<SecretReference> = None;
 
         /// The scope of the tokens, if the server wants one: `https://outlook.office365.com/.default` for Exchange Online.
         scope: Option<String> = None;
@@ -176,7 +176,7 @@ section! {
     }
 }
 
-impl Route {
+impl RouteConfig {
     /// Whether TLS begins without STARTTLS. RFC 8314 §3.3
     #[must_use]
     pub const fn has_implicit_tls(&self) -> bool {
@@ -191,7 +191,7 @@ impl Route {
 }
 
 /// Where mail goes.
-impl fmt::Display for Route {
+impl fmt::Display for RouteConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let host = self.host.as_ref().map(Host::as_str).unwrap_or_default();
         let path = self.path.as_ref().map(|path| path.display());

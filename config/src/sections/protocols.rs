@@ -23,7 +23,7 @@ choices! {
 
 section! {
     /// SMTP, submission and LMTP sessions.
-    pub struct Smtp: Shared {
+    pub struct SmtpConfig: Shared {
         /// The largest message. Larger ones get 552 5.3.4.
         max_message_size: ByteSize = ByteSize::mib(50), ByteSize::kib(64)..=ByteSize::gib(2);
 
@@ -85,7 +85,7 @@ section! {
 
 section! {
     /// POP3 sessions.
-    pub struct Pop3: Shared {
+    pub struct Pop3Config: Shared {
         /// The longest wait for a command (RFC 1939 §3: at least 10 minutes). The session then ends without deleting
         /// messages.
         idle_timeout: Duration = 10 * MINUTE, 10 * MINUTE..=DAY;
@@ -109,7 +109,7 @@ section! {
 
 section! {
     /// IMAP sessions.
-    pub struct Imap: Shared {
+    pub struct ImapConfig: Shared {
         /// The largest message that a client can store (APPENDLIMIT). Keep it above smtp.max_message_size, so that every
         /// message that was sent or delivered can be stored.
         max_message_size: ByteSize = ByteSize::mib(64), ByteSize::kib(64)..=ByteSize::gib(2);

@@ -16,7 +16,7 @@ use crate::{
 
 section! {
     /// The server as a whole.
-    pub struct Server: Node {
+    pub struct ServerConfig: Node {
         /// The profile: "development", "testing", "staging" or "production". It changes defaults; the settings of this
         /// file override it. If it is not set: production with a configuration file, development without one.
         profile: Profile = Profile::Production => Shared;
@@ -75,7 +75,7 @@ impl MetricPrefix {
 
 section! {
     /// Sends metrics to a StatsD daemon over UDP. docs/metrics.md lists them.
-    pub struct Statsd: Node {
+    pub struct StatsdConfig: Node {
         /// Host and port of the daemon. A host name is looked up again every minute.
         address: Option<Endpoint> = None;
 
@@ -91,7 +91,7 @@ section! {
 section! {
     /// Health and metrics over HTTP: /healthz, /readyz, /startupz and /metrics. There is no password and no TLS, so use an
     /// address on loopback or in a private network.
-    pub struct Http: Node {
+    pub struct HttpConfig: Node {
         /// IP addresses and ports, such as "127.0.0.1:9090"; port 0 chooses a free port.
         bind: Vec<SocketAddr> = Vec::new();
 
@@ -109,7 +109,7 @@ section! {
 section! {
     /// Who may administer a running server, besides root and the user that it runs as. They use the socket shell.sock in
     /// the data directory.
-    pub struct Shell: Node {
+    pub struct ShellConfig: Node {
         /// Users with all permissions, by name or number. They must also be members of the group of readers.
         administrators: Vec<String> = Vec::new();
 

@@ -16,7 +16,7 @@ const MAX_RETENTION: Duration = Duration::from_hours(3_650 * 24);
 
 section! {
     /// The store: mail, accounts and the queue.
-    pub struct Store: Node {
+    pub struct StoreConfig: Node {
         /// The cache for data read from disk. It grows as it is used.
         cache: ByteSize = ByteSize::mib(32), ByteSize::mib(1)..=ByteSize::gib(1024) => Restart;
 
@@ -76,7 +76,7 @@ section! {
 
 section! {
     /// Delivery to mailboxes.
-    pub struct Queue: Shared {
+    pub struct QueueConfig: Shared {
         /// Deliveries at the same time.
         workers: u32 = 64, 1..=4_096 => Node;
 

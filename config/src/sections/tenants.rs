@@ -6,7 +6,7 @@ use crate::{section::section, setting::choices, values::byte_size::ByteSize};
 
 section! {
     /// Organisations that share this server.
-    pub struct Tenants: Shared {
+    pub struct TenantsConfig: Shared {
         /// Your domain for tenants. With "example.org", the tenant acme can add acme.example.org and names below it without
         /// a proof. Tenants without the feature "own-domains" can add no others.
         domain: Option<DomainName> = None;

@@ -10,7 +10,7 @@ use crate::{
     values::{
         duration::{DAY, HOUR, MINUTE, SECOND},
         network::{Network, loopback},
-        secret::Secret,
+        secret::SecretReference,
         url::HttpsUrl,
     },
 };
@@ -29,7 +29,7 @@ choices! {
 
 section! {
     /// Listeners with protocol = "web": the console, the API, MTA-STS policies and the setup of mail programs.
-    pub struct Web: Shared {
+    pub struct WebConfig: Shared {
         /// The address at which browsers reach this server, if it is not that of the listener: behind a reverse proxy, for
         /// example.
         url: Option<HttpsUrl> = None;
@@ -92,7 +92,7 @@ fn subdomains() -> Vec<DomainName> {
 
 section! {
     /// Certificates by ACME, for all listeners and for names that no certificate file covers. See docs/certificates.md.
-    pub struct Acme: Shared {
+    pub struct AcmeConfig: Shared {
         /// Whether certificates are ordered and renewed. With true you accept the terms of service of the authority.
         enabled: bool = false;
 
@@ -125,7 +125,7 @@ section! {
         dns_user: Option<String> = None;
 
         /// Where the password at acme-dns is.
-        dns_password: Option<Secret> = None;
+        dns_password: Option<SecretReference> = None;
 
         /// The subdomain at acme-dns.
         dns_subdomain: Option<String> = None;

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use crate::{
     section::section,
-    values::{network::Network, secret::Secret, url::WebhookUrl},
+    values::{network::Network, secret::SecretReference, url::WebhookUrl},
 };
 
 section! {
     /// Webhooks: events are sent to web servers. More are added with `webhook add`; see docs/events.md.
-    pub struct Webhooks: Shared {
+    pub struct WebhooksConfig: Shared {
         /// Gets the event message.received for the incoming mail of all tenants. It may have http and a private address.
         url: Option<WebhookUrl> = None;
 
         /// Signs the requests to this URL: whsec_ and 24 to 64 bytes in base64. Without it the secret is random, and
         /// `webhook rotate config` shows a new one.
-        secret: Option<Secret> = None;
+        secret: Option<SecretReference> = None;
 
         /// Private networks in which all webhooks may be, also those of tenants.
         allowed_networks: Vec<Network> = Vec::new();

@@ -6,16 +6,16 @@ use crate::setting::text_setting;
 
 /// Where a secret is.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub enum Secret {
+pub enum SecretReference {
     /// In a file, written `file:/path`. A line end at its end is not a part of it.
     File(PathBuf),
     /// In an environment variable of the server, written `env:NAME`.
     Variable(String),
 }
 
-text_setting!(confidential Secret: "a reference to a secret", "\"file:/path/to/file\" or \"env:NAME\"", Self::new);
+text_setting!(confidential SecretReference: "a reference to a secret", "\"file:/path/to/file\" or \"env:NAME\"", Self::new);
 
-impl Secret {
+impl SecretReference {
     /// Parses a reference.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
@@ -28,7 +28,7 @@ impl Secret {
     }
 }
 
-impl fmt::Display for Secret {
+impl fmt::Display for SecretReference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "file:{}", path.display()),

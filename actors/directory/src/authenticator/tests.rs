@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 const ELSEWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 1));
 
-fn start(fixture: &Fixture, change: impl FnOnce(&mut Auth)) -> Address<Msg> {
+fn start(fixture: &Fixture, change: impl FnOnce(&mut AuthConfig)) -> Address<Msg> {
     let mut config = Config::clone(&fixture.config);
     config.auth.failure_delay = Duration::ZERO;
     change(&mut config.auth);

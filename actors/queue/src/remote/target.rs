@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use auth::{Secret, sasl::NONCE_LENGTH};
-use config::{Config, MailSource, Route, RouteKind, Secret as SecretReference, TlsRequired};
+use config::{Config, MailSource, RouteConfig, RouteKind, SecretReference, TlsRequired};
 use message::{DomainName, ReversePath, Timestamp, dsn::EnhancedCode, id::MessageId};
 use outbound::{
     AttemptSettings, Connector, HostError, HostFailure, RouteError, RouteRules, ServerChoice, ServerName,
@@ -148,7 +148,7 @@ enum Proof {
 }
 
 impl Login {
-    fn new(route: &Route) -> Option<Self> {
+    fn new(route: &RouteConfig) -> Option<Self> {
         let proof = match (&route.password, &route.token_url) {
             (Some(password), _) => Proof::Password(password.clone()),
             (None, Some(url)) => Proof::Token(TokenSource {
@@ -204,7 +204,7 @@ impl NextHop {
             RouteKind::Discard => Ok(Self::Discard),
             RouteKind::Reject => Err(Unreachable {
                 status: REFUSED,
-                why: Reason::new(ReasonKind::Rejected, route.map_or("", Route::refusal)),
+                why: Reason::new(ReasonKind::Rejected, route.map_or("", RouteConfig::refusal)),
                 until: None,
             }),
         }
@@ -214,7 +214,7 @@ impl NextHop {
 /// The source address of a message. It follows from the id, because servers that greylist want each attempt from the same address.
 fn choose_source(
     config: &Config,
-    route: Option<&Route>,
+    route: Option<&RouteConfig>,
     message: MessageId,
     is_spent: &dyn Fn(&MailSource) -> bool,
 ) -> MailSource {
@@ -232,7 +232,7 @@ fn choose_source(
 impl Target {
     fn new(
         config: &Config,
-        route: Option<&Route>,
+        route: Option<&RouteConfig>,
         facts: RouteFacts<'_>,
         source: MailSource,
     ) -> Result<Self, Unreachable> {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use config::{Host, Profile, Route as RouteSettings, RouteName, Source, TlsRequired};
+use config::{Host, Profile, RouteConfig as RouteSettings, RouteName, Source, TlsRequired};
 use fixture::Fixture;
 use message::{EmailAddress, ReversePath, envelope::RecipientOptions};
 use runtime::admin::DEFAULT_TENANT;

@@ -148,7 +148,7 @@ impl Word for Secret {
     }
 }
 
-impl Word for config::Secret {
+impl Word for config::SecretReference {
     const FORMAT: &'static str = "reference";
 
     /// An error does not repeat the word: it may be the password.
