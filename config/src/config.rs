@@ -107,13 +107,11 @@ sections! {
 
 impl Config {
     /// The domain of addresses without one: that of log-ins, or the host name.
-    #[must_use]
     pub fn default_domain(&self) -> &DomainName {
         self.auth.default_domain.as_ref().unwrap_or(&self.server.hostname)
     }
 
     /// The route of mail to a domain, from a domain, of a tenant. Without one it is sent to the mail servers of the domain.
-    #[must_use]
     pub fn route(&self, to: &DomainName, from: Option<&DomainName>, tenant: &str) -> Option<&RouteConfig> {
         let routes = &self.routes;
         let of_sender = || routes.get(format!("from:{}", from?).as_str());
@@ -125,7 +123,6 @@ impl Config {
     }
 
     /// The names under which mail is sent, and their addresses.
-    #[must_use]
     pub fn mail_sources(&self) -> Vec<MailSource> {
         let of_routes = self.routes.values().flat_map(|route| &route.sources);
         let mut sources: Vec<_> = self.outbound.sources.iter().chain(of_routes).cloned().collect();
@@ -136,7 +133,6 @@ impl Config {
     }
 
     /// The source of mail if none is configured.
-    #[must_use]
     pub fn usual_source(&self) -> MailSource {
         MailSource {
             name: self.server.hostname.clone(),

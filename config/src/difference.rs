@@ -72,14 +72,12 @@ pub struct Difference {
 
 impl Difference {
     /// Whether a running server keeps the old value until it is restarted.
-    #[must_use]
     pub fn needs_restart(&self) -> bool {
         self.old.iter().chain(&self.new).any(|value| value.needs_restart)
     }
 }
 
 /// All settings with another value, in alphabetical order.
-#[must_use]
 pub fn difference(old: &Sourced, new: &Sourced) -> Vec<Difference> {
     let mut sides: BTreeMap<&str, [Option<&Explained>; 2]> = BTreeMap::new();
     for (side, sourced) in [old, new].into_iter().enumerate() {

@@ -28,13 +28,11 @@ impl Profile {
     }
 
     /// Whether other mail servers connect, so that the host name must be that in DNS.
-    #[must_use]
     pub const fn is_public(self) -> bool {
         matches!(self, Self::Staging | Self::Production)
     }
 
     /// Whether a self-signed certificate is made if none is configured.
-    #[must_use]
     pub const fn makes_certificate(self) -> bool {
         !matches!(self, Self::Production)
     }

@@ -13,7 +13,6 @@ use crate::{
 
 impl Config {
     /// The settings of a profile. Production needs more than these.
-    #[must_use]
     pub fn of(profile: Profile) -> Self {
         Draft::of(profile).config
     }
@@ -29,9 +28,6 @@ pub fn parse(sources: &[Source], fallback: Profile) -> Result<Config, Vec<Config
 }
 
 /// Reads a configuration as [`parse`] does, and keeps where each value comes from.
-///
-/// # Errors
-/// As [`parse`].
 pub fn parse_sourced(sources: &[Source], fallback: Profile) -> Result<Sourced, Vec<ConfigError>> {
     let mut draft = read(sources, fallback);
     check(&mut draft);
@@ -48,7 +44,6 @@ pub fn parse_sourced(sources: &[Source], fallback: Profile) -> Result<Sourced, V
 }
 
 /// The data directory, even if the configuration has errors: a running server is found by it.
-#[must_use]
 pub fn data_directory(sources: &[Source], fallback: Profile) -> PathBuf {
     read(sources, fallback).config.server.data
 }

@@ -24,7 +24,6 @@ const HEAD: &str = "\
 ";
 
 /// Generates the sample.
-#[must_use]
 pub fn sample() -> String {
     let config = Config::of(Profile::Development);
     let mut text = HEAD.to_owned();

@@ -21,7 +21,6 @@ pub enum SettingScope {
 
 impl SettingScope {
     /// Its name.
-    #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
             Self::Node => "node",

@@ -46,7 +46,6 @@ pub enum SettingOrigin {
 
 impl SettingOrigin {
     /// The kind of source.
-    #[must_use]
     pub const fn word(&self) -> &'static str {
         match self {
             Self::Default => "default",
@@ -89,7 +88,6 @@ pub(crate) enum Content {
 
 impl Source {
     /// A file.
-    #[must_use]
     pub fn file(name: &str, content: impl Into<Vec<u8>>) -> Self {
         let content: Vec<u8> = content.into();
         let content = match String::from_utf8(content) {
@@ -108,7 +106,6 @@ impl Source {
     }
 
     /// A file that cannot be read.
-    #[must_use]
     pub fn unreadable(name: &str, error: &std::io::Error) -> Self {
         Self {
             origin: SettingOrigin::File(name.into(), None),
@@ -117,7 +114,6 @@ impl Source {
     }
 
     /// The value of `--set`: `smtp.max_errors=5`, `listeners.mx.bind=127.0.0.1:0`, `routes."example.org".kind=discard`.
-    #[must_use]
     pub fn command_line(setting: &str) -> Self {
         let origin = SettingOrigin::CommandLine("--set".into());
         match setting.split_once('=') {
@@ -130,7 +126,6 @@ impl Source {
     }
 
     /// An option of the command line that stands for a setting.
-    #[must_use]
     pub fn option(option: &str, key: &str, value: &str) -> Self {
         Self::setting(SettingOrigin::CommandLine(option.into()), key, value)
     }
@@ -153,7 +148,6 @@ impl Source {
 }
 
 /// The settings in the environment. `ANGARIUM__SMTP__MAX_ERRORS` is `smtp.max_errors`, and overrides the short names.
-#[must_use]
 pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Vec<Source> {
     let variables: BTreeMap<String, String> = variables.into_iter().collect();
     let short = SHORT_NAMES.iter().filter_map(|(name, key)| {

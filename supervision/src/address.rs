@@ -48,13 +48,11 @@ impl<M: Send + 'static> Address<M> {
     }
 
     /// The path of the actor in the tree.
-    #[must_use]
     pub fn path(&self) -> String {
         self.slot.path()
     }
 
     /// The number of messages in the mailbox, including the one being handled.
-    #[must_use]
     pub fn depth(&self) -> u64 {
         self.slot
             .mailbox()
@@ -148,18 +146,12 @@ pub struct Sending<'a, M> {
 
 impl<M: Send + 'static> Sending<'_, M> {
     /// As [`Address::cast`].
-    ///
-    /// # Errors
-    /// As [`Address::cast`].
     pub fn cast(self, msg: M) -> Result<(), Unavailable> {
         let message = SentMessage::new(msg, NanoInstant::now(), self.subject);
         let sent = self.address.slot.send(message);
         sent.map(|_| ()).map_err(|_| Unavailable)
     }
 
-    /// As [`Address::call`].
-    ///
-    /// # Errors
     /// As [`Address::call`].
     pub async fn call<R: Send>(
         self,

@@ -31,31 +31,26 @@ impl<M: Send + 'static> Context<M> {
     }
 
     /// The address of this actor. It stays valid after a restart.
-    #[must_use]
     pub fn address(&self) -> Address<M> {
         Address::new(Arc::clone(&self.run.slot))
     }
 
     /// Its path in the tree: `/store/sweeper`.
-    #[must_use]
     pub fn path(&self) -> String {
         self.run.slot.path()
     }
 
     /// The current settings.
-    #[must_use]
     pub fn settings(&self) -> Settings {
         self.run.tree.settings()
     }
 
     /// How often actors of the tree have crashed on this subject; see [`crate::CRASH_SUBJECTS`].
-    #[must_use]
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.run.tree.crashes.of(subject)
     }
 
     /// The last of these crashes, if it is among the latest [`crate::CRASH_REPORTS`].
-    #[must_use]
     pub fn last_crash(&self, subject: Subject) -> Option<Arc<CrashReport>> {
         let mut reports = self.run.tree.crashes.latest().into_iter();
         reports.rfind(|report| report.subject == Some(subject) && report.kind != CrashKind::Killed)

@@ -29,7 +29,6 @@ pub struct Subject {
 
 impl Subject {
     /// From kind and id.
-    #[must_use]
     pub const fn new(kind: &'static str, id: u128) -> Self {
         Self { kind, id }
     }

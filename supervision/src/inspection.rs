@@ -16,7 +16,6 @@ impl Inspection {
     }
 
     /// The value of this name.
-    #[must_use]
     pub fn value(&self, name: &str) -> Option<&Value> {
         self.0.get(name)
     }

@@ -41,7 +41,6 @@ pub struct Intensity {
 
 impl Intensity {
     /// Allows this many restarts in a period.
-    #[must_use]
     pub const fn new(restarts: u32, period: Duration) -> Self {
         Self { restarts, period }
     }

@@ -99,13 +99,11 @@ pub async fn start(root: Supervisor, settings: Settings) -> Result<Running, Coll
 
 impl Running {
     /// The rows of a path and all below it. Reads counters without asking the actors.
-    #[must_use]
     pub fn tree(&self, path: &str) -> Vec<Row> {
         self.tree_to(path, usize::MAX)
     }
 
     /// As [`Running::tree`], with this many levels below the path.
-    #[must_use]
     pub fn tree_to(&self, path: &str, depth: usize) -> Vec<Row> {
         let mut rows = Vec::new();
         self.survey(path, depth, |row| {
@@ -126,7 +124,6 @@ impl Running {
     }
 
     /// The rows of all actors whose oldest message has waited longer than this.
-    #[must_use]
     pub fn stuck(&self, older_than: Duration) -> Vec<Row> {
         let mut rows = Vec::new();
         self.survey("/", usize::MAX, |row| {
@@ -139,7 +136,6 @@ impl Running {
     }
 
     /// The sums of all actors of each class, by class.
-    #[must_use]
     pub fn classes(&self) -> Vec<ClassSummary> {
         // The totals first: an actor that ends meanwhile is missing now, but is never counted twice.
         let mut classes = self.tree.classes();
@@ -177,15 +173,11 @@ impl Running {
     }
 
     /// The current settings.
-    #[must_use]
     pub fn settings(&self) -> Settings {
         self.tree.settings()
     }
 
     /// The state of an actor.
-    ///
-    /// # Errors
-    /// [`ControlError`].
     pub async fn inspect(&self, path: &str) -> Result<Inspection, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.find(path)?.control(Control::Inspect(reply));
@@ -196,9 +188,6 @@ impl Running {
     }
 
     /// Kills an actor and all below it at once. This counts as a crash.
-    ///
-    /// # Errors
-    /// [`ControlError::NotFound`].
     pub fn kill(&self, path: &str) -> Result<(), ControlError> {
         self.find(path)?.kill(End::killed("killed"));
         Ok(())
@@ -218,9 +207,6 @@ impl Running {
     }
 
     /// Resumes a suspended actor.
-    ///
-    /// # Errors
-    /// [`ControlError::NotFound`].
     pub fn resume(&self, path: &str) -> Result<(), ControlError> {
         self.find(path)?.resume();
         Ok(())
@@ -299,14 +285,12 @@ impl Running {
     }
 
     /// The latest crashes, the newest last; see [`crate::CRASH_REPORTS`].
-    #[must_use]
     pub fn crash_reports(&self) -> Vec<CrashReport> {
         let reports = self.tree.crashes.latest();
         reports.iter().map(|report| CrashReport::clone(report)).collect()
     }
 
     /// How often actors have crashed on this subject; see [`crate::CRASH_SUBJECTS`].
-    #[must_use]
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.tree.crashes.of(subject)
     }

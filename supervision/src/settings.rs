@@ -10,19 +10,16 @@ pub struct Settings(Arc<dyn Any + Send + Sync>);
 
 impl Settings {
     /// Wraps a configuration.
-    #[must_use]
     pub fn new<T: Any + Send + Sync>(value: T) -> Self {
         Self(Arc::new(value))
     }
 
     /// Wraps a shared configuration.
-    #[must_use]
     pub fn shared<T: Any + Send + Sync>(value: Arc<T>) -> Self {
         Self(value)
     }
 
     /// The configuration, if it is a `T`.
-    #[must_use]
     pub fn try_of<T: Any + Send + Sync>(&self) -> Option<&T> {
         self.0.downcast_ref()
     }
@@ -31,7 +28,6 @@ impl Settings {
     ///
     /// # Panics
     /// If it is not a `T`.
-    #[must_use]
     pub fn of<T: Any + Send + Sync>(&self) -> &T {
         self.try_of().unwrap_or_else(|| not_a::<T>())
     }
@@ -40,7 +36,6 @@ impl Settings {
     ///
     /// # Panics
     /// As [`Settings::of`].
-    #[must_use]
     pub fn shared_of<T: Any + Send + Sync>(&self) -> Arc<T> {
         Arc::clone(&self.0).downcast().unwrap_or_else(|_| not_a::<T>())
     }

@@ -50,7 +50,6 @@ impl Phase {
     ];
 
     /// Whether there is an actor.
-    #[must_use]
     pub fn is_running(self) -> bool {
         matches!(
             self,

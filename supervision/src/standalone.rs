@@ -27,7 +27,6 @@ impl<M> Inbox<M> {
 
 impl<M: Send + 'static> Address<M> {
     /// An address and the inbox that gets its messages. Needs a tokio runtime.
-    #[must_use]
     pub fn detached() -> (Self, Inbox<M>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let address = alone::<Forwarder<M>>(Settings::default(), sender);
@@ -35,7 +34,6 @@ impl<M: Send + 'static> Address<M> {
     }
 
     /// An address without an actor.
-    #[must_use]
     pub fn closed() -> Self {
         Self::new(Slot::new(
             Arc::from("closed"),
@@ -47,7 +45,6 @@ impl<M: Send + 'static> Address<M> {
 }
 
 /// Starts an actor without a supervisor. Needs a tokio runtime.
-#[must_use]
 pub fn alone<A: Actor>(settings: Settings, args: A::Args) -> Address<A::Msg> {
     let slot = Slot::new(Arc::from("alone"), A::CLASS, Below::Nothing, Phase::Waiting);
     let tree = Tree::new(settings);

@@ -101,7 +101,6 @@ pub(crate) struct Group {
 
 impl Supervisor {
     /// A supervisor without children, with the default [`Intensity`].
-    #[must_use]
     pub fn new(name: &str, strategy: Strategy) -> Self {
         Self {
             name: name.to_owned(),
@@ -113,7 +112,6 @@ impl Supervisor {
     }
 
     /// The root of a tree, whose path is `/`.
-    #[must_use]
     pub fn root(strategy: Strategy) -> Self {
         Self::new("", strategy)
     }
@@ -123,7 +121,6 @@ impl Supervisor {
     ///
     /// A child whose name is missing, or has another kind, is shut down and removed. When it has ended, its name is
     /// used again.
-    #[must_use]
     pub fn varying(
         name: &str,
         strategy: Strategy,

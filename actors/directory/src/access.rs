@@ -51,7 +51,6 @@ pub struct IndexedCredential {
 
 impl IndexedCredential {
     /// When it was last used.
-    #[must_use]
     pub fn last_used(&self) -> Option<Timestamp> {
         match self.used.load(Relaxed) {
             0 => self.record.last_used,
@@ -60,7 +59,6 @@ impl IndexedCredential {
     }
 
     /// Notes a use in memory, and returns the time of the one before.
-    #[must_use]
     pub fn touch(&self, now: Timestamp) -> Timestamp {
         Timestamp::from_millis(self.used.swap(now.as_millis(), Relaxed))
     }
@@ -128,7 +126,6 @@ impl AccessIndex {
     }
 
     /// The web sessions of a tenant, or of one of its accounts.
-    #[must_use]
     pub fn sessions(&self, tenant: TenantId, account: Option<AccountId>) -> Vec<&IndexedCredential> {
         let sessions = self
             .credentials

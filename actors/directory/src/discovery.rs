@@ -4,7 +4,6 @@ use config::{Config, Protocol, TlsMode};
 use outbound::{DnsError, Resolver};
 
 /// The MTA-STS policy of every domain. RFC 8461 §3.2
-#[must_use]
 pub fn mta_sts_policy(config: &Config) -> String {
     let web = &config.web;
     let mut policy = format!("version: STSv1\r\nmode: {}\r\n", web.mta_sts);
@@ -15,7 +14,6 @@ pub fn mta_sts_policy(config: &Config) -> String {
 }
 
 /// The host name and port at which others reach a web listener with TLS, if they do.
-#[must_use]
 pub fn web_host(config: &Config) -> Option<(&str, u16)> {
     let web = config
         .listeners

@@ -96,9 +96,6 @@ pub fn resolver(config: &Config) -> Result<Resolver, Problem> {
 }
 
 /// Looks up the records that a domain needs.
-///
-/// # Errors
-/// As [`resolver`].
 pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Problem> {
     let resolver = resolver(config)?;
     // All at once, because a DNS server that does not answer takes its time for each.

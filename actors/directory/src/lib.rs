@@ -55,13 +55,11 @@ impl From<DirectorySnapshot> for Directory {
 
 impl Directory {
     /// The current snapshot.
-    #[must_use]
     pub fn snapshot(&self) -> Arc<DirectorySnapshot> {
         self.snapshot.load_full()
     }
 
     /// The tenants, now and after each change of one.
-    #[must_use]
     pub fn tenants(&self) -> watch::Receiver<Arc<Tenants>> {
         self.tenants.subscribe()
     }
@@ -87,13 +85,11 @@ impl Directory {
     }
 
     /// Where mail for an address goes.
-    #[must_use]
     pub fn resolve(&self, address: &EmailAddress) -> Resolution {
         self.snapshot.load().resolve(address)
     }
 
     /// Whether an account is suspended, so that its sessions must end.
-    #[must_use]
     pub fn is_suspended(&self, account: AccountId) -> bool {
         self.snapshot.load().is_suspended(account)
     }

@@ -110,7 +110,6 @@ impl DirectorySnapshot {
 
     /// The account of a user of this machine: that of its address, or the only one to which an alias of this name leads. Catch-alls
     /// do not count.
-    #[must_use]
     pub fn local_user(&self, address: &EmailAddress) -> Option<AccountId> {
         self.addresses.get(&address.lookup_key())?;
         match self.resolve(address) {
@@ -123,7 +122,6 @@ impl DirectorySnapshot {
     }
 
     /// The account of a normalised login name, with its passwords; none if it is suspended.
-    #[must_use]
     pub fn login(&self, name: &str) -> Option<(AccountId, Arc<Credentials>)> {
         let (id, account) = self.named(name)?;
         let is_active = !self.is_locked(account);
@@ -131,20 +129,17 @@ impl DirectorySnapshot {
     }
 
     /// The account of a normalised login name, even if it is suspended.
-    #[must_use]
     pub fn account(&self, name: &str) -> Option<AccountId> {
         self.named(name).map(|(id, _)| id)
     }
 
     /// The passwords of a suspended account.
-    #[must_use]
     pub fn suspended_login(&self, name: &str) -> Option<Arc<Credentials>> {
         let (_, account) = self.named(name)?;
         self.is_locked(account).then(|| Arc::clone(&account.credentials))
     }
 
     /// Whether an account is suspended, or its tenant is suspended or deleted.
-    #[must_use]
     pub fn is_suspended(&self, account: AccountId) -> bool {
         let account = self.accounts.get(&account);
         account.is_some_and(|account| self.is_locked(account))
@@ -156,25 +151,21 @@ impl DirectorySnapshot {
     }
 
     /// Tier, limits and status of a tenant.
-    #[must_use]
     pub fn plan(&self, tenant: TenantId) -> Option<&TenantPlan> {
         self.tenants.get(&tenant).map(|tenant| &*tenant.plan)
     }
 
     /// The status of a tenant. An unknown one counts as deleted.
-    #[must_use]
     pub fn status(&self, tenant: TenantId) -> Status {
         self.plan(tenant).map_or(Status::Deleted, TenantPlan::status)
     }
 
     /// Whether a tenant has a feature.
-    #[must_use]
     pub fn has(&self, tenant: TenantId, feature: Feature) -> bool {
         self.plan(tenant).is_some_and(|plan| plan.has(feature.word()))
     }
 
     /// A limit of a tenant, if it has one.
-    #[must_use]
     pub fn limit(&self, tenant: TenantId, resource: Resource) -> Option<u64> {
         self.plan(tenant)?.limit(resource)
     }
@@ -187,7 +178,6 @@ impl DirectorySnapshot {
     }
 
     /// SCRAM verifiers for unknown accounts, if there is a key for them.
-    #[must_use]
     pub fn decoys(&self) -> Option<Decoys> {
         let key = self.decoy_key.as_ref()?.key;
         let counts = self.iterations.iter();
@@ -196,7 +186,6 @@ impl DirectorySnapshot {
     }
 
     /// Whether an account may send as an address: its own, with any tag, or one of its identities in a local domain.
-    #[must_use]
     pub fn may_send_as(&self, account: AccountId, address: &EmailAddress) -> bool {
         let (Some(account), Domain::Name(domain)) = (self.accounts.get(&account), address.domain()) else {
             return false;
@@ -212,7 +201,6 @@ impl DirectorySnapshot {
     }
 
     /// Whether a quota applies to an account, its own or that of the tenant.
-    #[must_use]
     pub fn is_limited(&self, account: AccountId) -> bool {
         self.accounts.get(&account).is_some_and(|account| {
             let tenant = self.tenants.get(&account.tenant);
@@ -221,19 +209,16 @@ impl DirectorySnapshot {
     }
 
     /// The tenant of an account.
-    #[must_use]
     pub fn tenant(&self, account: AccountId) -> Option<TenantId> {
         self.accounts.get(&account).map(|account| account.tenant)
     }
 
     /// The current address of an account.
-    #[must_use]
     pub fn address(&self, account: AccountId) -> Option<&EmailAddress> {
         self.accounts.get(&account).map(|account| &account.address)
     }
 
     /// Whether an account has rules or an active Sieve script.
-    #[must_use]
     pub fn has_scripts(&self, account: AccountId) -> bool {
         self.accounts
             .get(&account)
@@ -241,19 +226,16 @@ impl DirectorySnapshot {
     }
 
     /// The INBOX of an account.
-    #[must_use]
     pub fn inbox(&self, account: AccountId) -> Option<MailboxId> {
         self.accounts.get(&account)?.inbox
     }
 
     /// All tenants.
-    #[must_use]
     pub const fn tenants(&self) -> &Arc<Tenants> {
         &self.tenants
     }
 
     /// How many parts of the directory could not be read.
-    #[must_use]
     pub const fn unreadable(&self) -> usize {
         self.unreadable
     }
@@ -264,13 +246,11 @@ impl DirectorySnapshot {
     }
 
     /// The number of domains.
-    #[must_use]
     pub fn domains(&self) -> usize {
         self.domains.size()
     }
 
     /// The number of accounts.
-    #[must_use]
     pub fn accounts(&self) -> usize {
         self.accounts.size()
     }

@@ -39,7 +39,6 @@ const MAX_LIMIT: u64 = 10_000;
 const PAGE: usize = 1000;
 
 /// Whether a server says with this status that an address does not exist or is closed. RFC 3463 §3.2, §3.3, RFC 7505 §4.2
-#[must_use]
 pub const fn is_for_good(status: EnhancedCode) -> bool {
     matches!(
         (status.class, status.subject, status.detail),
@@ -68,7 +67,6 @@ pub async fn suppression(node: &Node, tenant: TenantId, address: &EmailAddress) 
 }
 
 /// What users are told who write to a suppressed address.
-#[must_use]
 pub fn refusal(address: &EmailAddress, entry: &Suppression) -> String {
     let end = entry
         .until

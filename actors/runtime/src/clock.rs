@@ -19,7 +19,6 @@ pub struct Clock {
 
 impl Clock {
     /// The clock of a running server.
-    #[must_use]
     pub fn system() -> Self {
         Self {
             start: Instant::now(),
@@ -28,7 +27,6 @@ impl Clock {
     }
 
     /// A clock whose wall time starts at `at` and follows the clock of tokio.
-    #[must_use]
     pub fn starting(at: Timestamp) -> Self {
         Self {
             start: Instant::now(),
@@ -37,7 +35,6 @@ impl Clock {
     }
 
     /// A clock whose wall time differs from that of the system by so many milliseconds. Tests change the difference.
-    #[must_use]
     pub fn set_by(millis: &'static AtomicI64) -> Self {
         Self {
             start: Instant::now(),
@@ -46,13 +43,11 @@ impl Clock {
     }
 
     /// The current time, for deadlines.
-    #[must_use]
     pub fn tick(&self) -> Tick {
         Tick::ZERO + self.start.elapsed()
     }
 
     /// The current time, to be stored or shown.
-    #[must_use]
     pub fn timestamp(&self) -> Timestamp {
         let system = || Timestamp::from(SystemTime::now());
         match self.wall {
@@ -67,7 +62,6 @@ impl Clock {
     }
 
     /// A deadline in the clock of tokio; none for [`Tick::MAX`].
-    #[must_use]
     pub fn instant(&self, deadline: Tick) -> Option<Instant> {
         if deadline == Tick::MAX {
             return None;

@@ -32,7 +32,6 @@ pub async fn emit_to(node: &Node, event: Event, to: Receivers) {
 }
 
 /// An event that happens now.
-#[must_use]
 pub fn new_event(node: &Node, tenant: Option<TenantId>, kind: EventType, data: &Value) -> Event {
     Event {
         id: derived_id(node.ids.id(), 0),
@@ -43,7 +42,6 @@ pub fn new_event(node: &Node, tenant: Option<TenantId>, kind: EventType, data: &
 }
 
 /// The data of `audit.written`.
-#[must_use]
 pub fn audit_data(entry: &AuditEntry) -> Value {
     json!({"receipt": entry.id, "who": entry.who, "what": entry.what, "outcome": entry.outcome.word()})
 }

@@ -25,7 +25,6 @@ pub struct IdGenerator {
 
 impl IdGenerator {
     /// A generator for this node.
-    #[must_use]
     pub fn new(clock: Clock, node: NodeId) -> Self {
         let last = Last {
             millis: AtomicU64::new(0),
@@ -39,7 +38,6 @@ impl IdGenerator {
     }
 
     /// A new id of any kind.
-    #[must_use]
     pub fn id<T: From<Id>>(&self) -> T {
         // Ids stay in order when the clock is corrected a little. If it was far ahead, they follow it back: otherwise records with
         // these ids would not expire until that time.

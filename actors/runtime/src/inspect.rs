@@ -78,7 +78,6 @@ impl From<Row> for ActorRow {
 
 impl ActorRow {
     /// An actor that is started when it has something to do.
-    #[must_use]
     pub fn idle(path: String, class: &'static str, phase: &'static str, reason: String) -> Self {
         Self {
             path,
@@ -98,7 +97,6 @@ impl ActorRow {
 }
 
 /// The phase of an actor in one word.
-#[must_use]
 pub fn phase(row: &Row) -> &'static str {
     match row.phase {
         Phase::Up if row.suspended => "suspended",
@@ -114,7 +112,6 @@ pub fn phase(row: &Row) -> &'static str {
 }
 
 /// The error for a path without an actor.
-#[must_use]
 pub fn nothing_at(path: &str) -> Problem {
     Problem::not_found(format!("there is no actor {path}; tree lists them"))
 }

@@ -42,7 +42,6 @@ pub struct Node {
 
 impl Node {
     /// The parts of a process with this store and clock.
-    #[must_use]
     pub fn new(store: Store, clock: Clock, config: &Config) -> Self {
         Self {
             store,

@@ -73,7 +73,6 @@ impl ConfigChanges {
     }
 
     /// One line for each: `smtp.max_errors: 20 (default) -> 7 (angarium.toml:3:14)`.
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let side = |side: &Option<Explained>| match side {
             None => "nothing".to_owned(),
@@ -126,7 +125,6 @@ pub enum ReloadOutcome {
 
 impl ReloadOutcome {
     /// The word for it.
-    #[must_use]
     pub const fn word(&self) -> &'static str {
         match self {
             Self::Planned => "planned",
@@ -137,7 +135,6 @@ impl ReloadOutcome {
     }
 
     /// Why nothing has changed.
-    #[must_use]
     pub fn errors(&self) -> &[String] {
         match self {
             Self::Invalid(errors) | Self::Refused(errors) => errors,

@@ -51,7 +51,6 @@ pub enum Values {
 
 impl Unit {
     /// The end of a name in StatsD.
-    #[must_use]
     pub const fn statsd_suffix(self) -> &'static str {
         match self {
             Self::Count | Self::Bytes => "",
@@ -62,7 +61,6 @@ impl Unit {
 
 impl Metric {
     /// The name in Prometheus, without the label.
-    #[must_use]
     pub fn prometheus_name(&self) -> String {
         let parts = self.name.split('.').filter(|part| !part.starts_with('<'));
         let name = parts.collect::<Vec<_>>().join("_");
@@ -79,7 +77,6 @@ impl Metric {
     }
 
     /// The type, as Prometheus names it.
-    #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self.values {
             Values::Counter(_) | Values::CounterFamily(_) => "counter",

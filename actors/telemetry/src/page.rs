@@ -20,7 +20,6 @@ users, addresses or messages.
 ";
 
 /// The text of the page.
-#[must_use]
 pub fn page() -> String {
     let mut page = HEAD.to_owned();
     let mut section = "";

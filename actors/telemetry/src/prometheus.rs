@@ -8,7 +8,6 @@ use crate::{
 };
 
 /// All metrics.
-#[must_use]
 pub fn render() -> String {
     let mut text = String::new();
     for metric in TABLE {

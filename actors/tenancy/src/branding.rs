@@ -69,7 +69,6 @@ pub struct BrandingRow {
 
 impl BrandingRow {
     /// With the path at which a logo is served.
-    #[must_use]
     pub fn new(branding: Branding, logo: String) -> Self {
         Self {
             name: branding.name,

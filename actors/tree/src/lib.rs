@@ -144,7 +144,6 @@ pub struct ServerTree {
 }
 
 /// Describes the whole tree. Nothing runs before it is started.
-#[must_use]
 pub fn tree(parts: &ServerParts) -> ServerTree {
     let directory = Directory::default();
     let args = directory::Args {

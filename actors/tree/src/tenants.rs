@@ -64,7 +64,6 @@ pub(crate) struct TenantActors {
 
 impl TenantBranches {
     /// No tenant is in use yet.
-    #[must_use]
     pub(crate) fn new(node: &Node, directory: &Directory, pool: &ConnectionPool, limits: &Limits) -> Self {
         Self {
             branches: Branches::new("tenants", BRANCH_INTENSITY),
@@ -78,7 +77,6 @@ impl TenantBranches {
     }
 
     /// The actors of a tenant.
-    #[must_use]
     pub(crate) fn tenant(&self, id: TenantId) -> Arc<TenantActors> {
         let mut known = self.lock();
         if let Some(tenant) = known.get(&id) {
@@ -101,13 +99,11 @@ impl TenantBranches {
     }
 
     /// The actors of a tenant, if it was used since the start.
-    #[must_use]
     pub(crate) fn known(&self, id: TenantId) -> Option<Arc<TenantActors>> {
         self.lock().get(&id).cloned()
     }
 
     /// The actors of all tenants that were used since the start.
-    #[must_use]
     pub(crate) fn all_known(&self) -> Vec<Arc<TenantActors>> {
         self.lock().values().cloned().collect()
     }

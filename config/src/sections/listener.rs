@@ -45,13 +45,11 @@ impl Protocol {
     }
 
     /// Whether it is HTTP.
-    #[must_use]
     pub const fn is_http(self) -> bool {
         matches!(self, Self::Web | Self::Acme)
     }
 
     /// Whether clients must log in.
-    #[must_use]
     pub const fn wants_login(self) -> bool {
         matches!(
             self,

@@ -52,13 +52,11 @@ impl LogTarget {
     pub const OWN: [&str; 4] = ["angarium", "actors", "store", "supervision"];
 
     /// The target.
-    #[must_use]
     pub fn target(&self) -> &str {
         &self.target
     }
 
     /// Its level.
-    #[must_use]
     pub const fn level(&self) -> LogLevel {
         self.level
     }

@@ -178,13 +178,11 @@ section! {
 
 impl RouteConfig {
     /// Whether TLS begins without STARTTLS. RFC 8314 §3.3
-    #[must_use]
     pub const fn has_implicit_tls(&self) -> bool {
         self.implicit_tls || self.port == 465
     }
 
     /// What the sender of refused mail is told.
-    #[must_use]
     pub fn refusal(&self) -> &str {
         self.text.as_deref().unwrap_or("This server sends no mail there")
     }
@@ -252,13 +250,11 @@ pub struct RouteName(String);
 
 impl RouteName {
     /// The route of mail that has no other, `*`.
-    #[must_use]
     pub fn others() -> Self {
         Self("*".to_owned())
     }
 
     /// The domain of the recipients, if the route is for one.
-    #[must_use]
     pub fn domain(&self) -> Option<DomainName> {
         DomainName::parse(self.0.as_bytes()).ok()
     }

@@ -59,7 +59,6 @@ text_setting!(MetricPrefix: "at most 64 of a-z, 0-9, _ and -, in parts with dots
 
 impl MetricPrefix {
     /// Checks a prefix.
-    #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let is_valid = |b: u8| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
         let is_part = |part: &str| !part.is_empty() && part.bytes().all(is_valid);
@@ -67,7 +66,6 @@ impl MetricPrefix {
     }
 
     /// The text.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -29,37 +29,31 @@ text_setting!(ByteSize: "a size", "\"50MiB\" or \"50MB\"", |text| from_str(text)
 
 impl ByteSize {
     /// A size in bytes.
-    #[must_use]
     pub const fn bytes(count: u64) -> Self {
         Self(count)
     }
 
     /// A size in KiB.
-    #[must_use]
     pub const fn kib(count: u64) -> Self {
         Self(count.saturating_mul(1 << 10))
     }
 
     /// A size in MiB.
-    #[must_use]
     pub const fn mib(count: u64) -> Self {
         Self(count.saturating_mul(1 << 20))
     }
 
     /// A size in GiB.
-    #[must_use]
     pub const fn gib(count: u64) -> Self {
         Self(count.saturating_mul(1 << 30))
     }
 
     /// The number of bytes.
-    #[must_use]
     pub const fn as_bytes(self) -> u64 {
         self.0
     }
 
     /// The number of bytes as a length in memory.
-    #[must_use]
     pub fn as_usize(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
     }

@@ -21,7 +21,6 @@ const UNITS: [(&str, u64); 5] = [
 text_setting!(Duration: "a duration", "\"5m\" or \"30s\"", parse_duration, |duration| print_duration(*duration));
 
 /// Reads whole numbers with units, the largest unit first.
-#[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let mut rest = text;
     let mut units = UNITS.iter();
@@ -37,7 +36,6 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 /// Writes a duration in the largest unit that divides it: `"90s"`, `"5m"`.
-#[must_use]
 pub fn print_duration(duration: Duration) -> String {
     let total = duration.as_millis();
     let divides = |(_, factor): &(&str, u64)| total != 0 && total.is_multiple_of(u128::from(*factor));

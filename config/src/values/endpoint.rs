@@ -28,7 +28,6 @@ text_setting!(Endpoint: "a host and port", "\"127.0.0.1:8125\"", Self::new);
 
 impl Endpoint {
     /// Reads `127.0.0.1:8125`, `[::1]:8125` or `statsd.example.org:8125`.
-    #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         if let Ok(address) = text.parse::<SocketAddr>() {
             return (address.port() != 0).then_some(Self::Address(address));
@@ -65,13 +64,11 @@ text_setting!(Host: "a host name or IP address", "\"smtp.example.org\"", Self::n
 
 impl Host {
     /// Checks a name or an address.
-    #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         (text.parse::<IpAddr>().is_ok() || is_name(text)).then(|| Self(text.to_owned()))
     }
 
     /// The text.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -17,19 +17,16 @@ text_setting!(Network: "a network", "\"192.0.2.0/24\" or \"2001:db8::/32\"", fro
 
 impl Network {
     /// Whether an address is in the network.
-    #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())
     }
 
     /// The length of the prefix.
-    #[must_use]
     pub fn prefix(&self) -> u8 {
         self.0.prefix_len()
     }
 
     /// Whether an address is in one of these networks.
-    #[must_use]
     pub fn any_contains(networks: &[Self], address: IpAddr) -> bool {
         networks.iter().any(|network| network.contains(address))
     }

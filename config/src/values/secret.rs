@@ -17,7 +17,6 @@ text_setting!(confidential SecretReference: "a reference to a secret", "\"file:/
 
 impl SecretReference {
     /// Parses a reference.
-    #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let (kind, place) = text.split_once(':').filter(|(_, place)| !place.is_empty())?;
         match kind {

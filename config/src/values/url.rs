@@ -26,7 +26,6 @@ text_setting!(confidential WebhookUrl: "a URL", "\"https://hooks.example.org/mai
 
 impl WebhookUrl {
     /// Reads a URL with http or https, and without user and fragment.
-    #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let is_valid = |octet: u8| octet.is_ascii_graphic() && !b"#<>`\"\\".contains(&octet);
         let (has_tls, usual_port, rest) = match text.split_once("://")? {
@@ -78,7 +77,6 @@ text_setting!(HttpsUrl: "an address", "\"https://host.example.org\"", Self::new)
 
 impl HttpsUrl {
     /// Reads an address that begins with `https://`.
-    #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let url = WebhookUrl::new(text).filter(|url| url.has_tls && !url.host.contains(':'))?;
         let WebhookUrl { host, port, path, .. } = url;
@@ -86,7 +84,6 @@ impl HttpsUrl {
     }
 
     /// The host, with the port if it is not the usual one.
-    #[must_use]
     pub fn authority(&self) -> String {
         match self.port {
             443 => self.host.clone(),

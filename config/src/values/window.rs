@@ -26,7 +26,6 @@ impl Window {
 
     /// The day on which the window opened, if a moment is in it. Moments are seconds, and days are counted, since the start
     /// of 1970.
-    #[must_use]
     pub fn day(&self, seconds: u64) -> Option<u64> {
         let day = u64::from(MINUTES_OF_DAY);
         let since_opening = (seconds / 60).checked_sub(self.from.into())?;

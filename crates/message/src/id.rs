@@ -207,19 +207,16 @@ macro_rules! numbers {
 
         impl $name {
             /// From a plain number.
-            #[must_use]
             pub const fn new(number: $number) -> Self {
                 Self(number)
             }
 
             /// The plain number.
-            #[must_use]
             pub const fn get(self) -> $number {
                 self.0
             }
 
             /// The next number; `None` after the last one.
-            #[must_use]
             pub fn next(self) -> Option<Self> {
                 self.0.checked_add(1).map(Self)
             }

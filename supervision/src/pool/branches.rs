@@ -24,7 +24,6 @@ pub struct Branches {
 
 impl Branches {
     /// A supervisor without branches.
-    #[must_use]
     pub fn new(name: &str, intensity: Intensity) -> Self {
         let pool = Pool::new(usize::MAX, Restart::Transient, intensity, true);
         Self {

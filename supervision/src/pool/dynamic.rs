@@ -29,14 +29,12 @@ pub struct Dynamic<A: Actor> {
 
 impl<A: Actor> Dynamic<A> {
     /// A supervisor whose children are started by [`Dynamic::start`] and [`Reservation::start_with`].
-    #[must_use]
     pub fn new(name: &str, limit: usize, restart: Restart, intensity: Intensity) -> Self {
         Self::with(name, limit, restart, intensity, None)
     }
 
     /// A supervisor whose children are started by the first call to [`Dynamic::address`], and again after they have
     /// crashed or ended with [`Context::passivate`].
-    #[must_use]
     pub fn on_demand(
         name: &str,
         limit: usize,
@@ -98,7 +96,6 @@ impl<A: Actor> Dynamic<A> {
 
     /// The address of the child of a key. An on-demand child need not be running. For other children that do not exist,
     /// calls return [`crate::CallError::Unavailable`].
-    #[must_use]
     pub fn address(&self, key: &str) -> Address<A::Msg> {
         let mut table = self.pool.table();
         if let Some(child) = table.children.get(key) {
@@ -115,7 +112,6 @@ impl<A: Actor> Dynamic<A> {
     }
 
     /// The address of the child of a key if it is running or being restarted.
-    #[must_use]
     pub fn running(&self, key: &str) -> Option<Address<A::Msg>> {
         let table = self.pool.table();
         let child = table.children.get(key).filter(|child| child.counted.is_some())?;
@@ -123,7 +119,6 @@ impl<A: Actor> Dynamic<A> {
     }
 
     /// The addresses of all children that are running or being restarted.
-    #[must_use]
     pub fn all_running(&self) -> Vec<Address<A::Msg>> {
         let table = self.pool.table();
         let children = table.children.values().filter(|child| child.counted.is_some());
@@ -133,7 +128,6 @@ impl<A: Actor> Dynamic<A> {
     }
 
     /// Children that are running or being restarted, and reservations.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.pool.taken.load(Relaxed)
     }

@@ -27,7 +27,6 @@ use super::{
 
 impl DirectorySnapshot {
     /// Reads the whole directory, as far as it can be read. Blocks.
-    #[must_use]
     pub fn read(view: &View, config: &Config) -> Self {
         let mut snapshot = Self::default();
         snapshot.configure(config);

@@ -40,7 +40,6 @@ pub enum Resolution {
 
 impl DirectorySnapshot {
     /// Where mail for an address goes.
-    #[must_use]
     pub fn resolve(&self, address: &EmailAddress) -> Resolution {
         let Domain::Name(name) = address.domain() else {
             return Resolution::Foreign;
@@ -65,7 +64,6 @@ impl DirectorySnapshot {
 
     /// Who gets mail for a postmaster without an address: the postmaster of another domain of the tenant, else its oldest account,
     /// else those of the default tenant. RFC 5321 §4.5.1
-    #[must_use]
     pub fn postmaster(&self, tenant: TenantId) -> Resolution {
         for tenant in [tenant, DEFAULT_TENANT] {
             let domains = self.domains.iter().filter(|(_, domain)| domain.tenant == tenant);
@@ -87,7 +85,6 @@ impl DirectorySnapshot {
     }
 
     /// Whether somebody gets mail for the postmaster of this server.
-    #[must_use]
     pub fn has_postmaster(&self) -> bool {
         matches!(self.postmaster(DEFAULT_TENANT), Resolution::Local(..))
     }

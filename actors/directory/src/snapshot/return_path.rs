@@ -27,7 +27,6 @@ impl DirectorySnapshot {
     }
 
     /// The route on which a message from outside is forwarded: if it leaves this server, with a return path in `domain`.
-    #[must_use]
     pub fn forward(
         &self,
         route: Route,
@@ -56,9 +55,6 @@ impl DirectorySnapshot {
     }
 
     /// The sender of a forwarded message, to whom a bounce for its return path goes, and the tenant that forwarded it.
-    ///
-    /// # Errors
-    /// [`RewriteError`]
     pub async fn forwarded_sender(
         &self,
         node: &Node,

@@ -26,7 +26,6 @@ pub struct Download {
 
 impl Download {
     /// One that is in memory.
-    #[must_use]
     pub fn whole(content_type: &str, file_name: Option<String>, content: Bytes) -> Self {
         Self {
             content_type: content_type.to_owned(),
@@ -46,7 +45,6 @@ pub struct Bodies {
 
 impl Bodies {
     /// Those of a request with this body.
-    #[must_use]
     pub fn new(upload: Bytes) -> Self {
         let download = Arc::default();
         Self { upload, download }
@@ -57,7 +55,6 @@ impl Bodies {
     }
 
     /// What the operation has answered.
-    #[must_use]
     pub fn take_download(&self) -> Option<Download> {
         self.download
             .lock()

@@ -32,7 +32,6 @@ pub struct Call {
 
 impl Call {
     /// A call from the command line or the shell.
-    #[must_use]
     pub fn of_request(command: &CommandSchema, request: &Request, caller: Caller, output: Output) -> Self {
         Self {
             caller,
@@ -78,7 +77,6 @@ pub struct Disconnected;
 
 impl Output {
     /// An output and its reading end.
-    #[must_use]
     pub fn channel() -> (Self, mpsc::Receiver<String>) {
         let (sender, receiver) = mpsc::channel(WAITING_PARTS);
         (Self(sender), receiver)
@@ -94,9 +92,6 @@ impl Output {
     }
 
     /// Sends a part from a thread that may block.
-    ///
-    /// # Errors
-    /// As [`Self::part`].
     pub fn part_blocking(&self, part: impl Serialize) -> Result<(), Disconnected> {
         let line = to_line(&Frame::Part(part));
         self.0.blocking_send(line).map_err(|_| Disconnected)

@@ -44,7 +44,6 @@ pub enum Reach {
 
 impl Caller {
     /// A user of this machine.
-    #[must_use]
     pub fn local(uid: u32, name: String, role: Role) -> Self {
         let title = match role {
             Role::Administrator => "administrator",
@@ -71,7 +70,6 @@ impl fmt::Display for Caller {
 
 impl Reach {
     /// Its level, to compare with that of a route.
-    #[must_use]
     pub const fn level(&self) -> Level {
         match self {
             Self::Server => Level::Server,
@@ -82,7 +80,6 @@ impl Reach {
     }
 
     /// The tenant to which it is limited.
-    #[must_use]
     pub const fn tenant(&self) -> Option<TenantId> {
         match self {
             Self::Server => None,
@@ -91,7 +88,6 @@ impl Reach {
     }
 
     /// Whether it includes a domain, provided that this belongs to its tenant.
-    #[must_use]
     pub fn has_domain(&self, domain: &DomainName) -> bool {
         match self {
             Self::Server | Self::Tenant(_) => true,
@@ -101,7 +97,6 @@ impl Reach {
     }
 
     /// Whether it includes an address, provided that this belongs to its tenant.
-    #[must_use]
     pub fn has_address(&self, address: &EmailAddress) -> bool {
         match self {
             Self::Server | Self::Tenant(_) => true,

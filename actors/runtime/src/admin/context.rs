@@ -50,14 +50,12 @@ impl RunningServices {
 
 impl AdminContext {
     /// The context of a store that no server has open.
-    #[must_use]
     pub fn stopped(store: Store, config: Arc<Config>) -> Self {
         let node = Node::new(store, Clock::system(), &config);
         Self::new(node, config)
     }
 
     /// The context of a process. It has no services and no supervision tree yet.
-    #[must_use]
     pub fn new(node: Node, config: Arc<Config>) -> Self {
         Self {
             started: node.clock.timestamp(),
@@ -104,7 +102,6 @@ impl AdminContext {
     }
 
     /// The value of a setting and where it comes from: the default, a line of a file, an argument.
-    #[must_use]
     pub fn origin(&self, key: &str) -> Option<String> {
         let explained = self.explained.load();
         let value = explained.iter().find(|value| value.key == key)?;
@@ -134,7 +131,6 @@ impl AdminContext {
     }
 
     /// The settings in force.
-    #[must_use]
     pub fn config(&self) -> Arc<Config> {
         match self.running() {
             Ok(running) => running.settings().shared_of::<Config>(),

@@ -51,7 +51,6 @@ pub type OperationFuture<'a> = BoxFuture<'a, Result<(Exit, JsonAnswer), Problem>
 
 impl Registered {
     /// The entry of an operation.
-    #[must_use]
     pub const fn of<O: Operation>() -> Self {
         Self {
             command: CommandSchema::of::<O, O::Answer>(const { &O::SPEC }),

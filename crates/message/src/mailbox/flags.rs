@@ -18,7 +18,6 @@ pub const MAX_KEYWORDS: usize = 64;
 
 impl Flags {
     /// From keywords in any order.
-    #[must_use]
     pub fn new(system: SystemFlags, keywords: impl IntoIterator<Item = Keyword>) -> Self {
         let mut keywords: Vec<Keyword> = keywords.into_iter().collect();
         keywords.sort_unstable();
@@ -27,7 +26,6 @@ impl Flags {
     }
 
     /// The keywords, sorted.
-    #[must_use]
     pub fn keywords(&self) -> &[Keyword] {
         &self.keywords
     }
@@ -111,19 +109,16 @@ impl SystemFlags {
     }
 
     /// Whether all of these are set.
-    #[must_use]
     pub const fn has(self, these: Self) -> bool {
         self.0 & these.0 == these.0
     }
 
     /// Whether `\Seen` is not set.
-    #[must_use]
     pub const fn unseen(self) -> bool {
         !self.has(Self::SEEN)
     }
 
     /// Whether `\Deleted` is set.
-    #[must_use]
     pub const fn deleted(self) -> bool {
         self.has(Self::DELETED)
     }
@@ -151,7 +146,6 @@ impl Keyword {
     }
 
     /// Its text.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -205,7 +199,6 @@ impl StoredFlags {
     }
 
     /// The numbers of the keywords, sorted.
-    #[must_use]
     pub fn keywords(&self) -> &[u8] {
         &self.keywords
     }
@@ -235,13 +228,11 @@ pub struct Keywords(Vec<Keyword>);
 
 impl Keywords {
     /// The keywords, by number.
-    #[must_use]
     pub fn all(&self) -> &[Keyword] {
         &self.0
     }
 
     /// The flags of a message with the texts of its keywords.
-    #[must_use]
     pub fn flags(&self, stored: &StoredFlags) -> Flags {
         let keywords = stored.keywords.iter();
         let keywords = keywords.filter_map(|&number| self.0.get(usize::from(number)).cloned());
@@ -249,7 +240,6 @@ impl Keywords {
     }
 
     /// Flags with the numbers of their keywords; unknown ones are left out.
-    #[must_use]
     pub fn numbers(&self, flags: &Flags) -> StoredFlags {
         let keywords = (0..=u8::MAX).zip(&self.0);
         let keywords = keywords.filter(|(_, known)| flags.keywords.binary_search(known).is_ok());

@@ -19,9 +19,6 @@ const INBOX: &str = "INBOX";
 
 impl MailboxName {
     /// Parses a name. `inbox` in any case means the INBOX, also as the first level of a longer name.
-    ///
-    /// # Errors
-    /// [`NameError`]
     pub fn new(text: &str) -> Result<Self, NameError> {
         if text.is_empty() || text.len() > MAX_MAILBOX_NAME_OCTETS {
             return Err(NameError::Length);
@@ -43,25 +40,21 @@ impl MailboxName {
     }
 
     /// The name of the INBOX. RFC 9051 §5.1
-    #[must_use]
     pub fn inbox() -> Self {
         Self(INBOX.into())
     }
 
     /// Whether this is the INBOX.
-    #[must_use]
     pub fn is_inbox(&self) -> bool {
         &*self.0 == INBOX
     }
 
     /// Its text.
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
     /// Whether this is a child of the other name.
-    #[must_use]
     pub fn is_below(&self, other: &Self) -> bool {
         self.0
             .strip_prefix(&*other.0)

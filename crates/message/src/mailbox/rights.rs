@@ -40,7 +40,6 @@ impl Rights {
     pub const ALL: Self = Self((1 << LETTERS.len()) - 1);
 
     /// Parses letters; `c` and `d` of RFC 2086 stand for `k` and `xte`. `None` if a letter is unknown.
-    #[must_use]
     pub fn parse(letters: &str) -> Option<Self> {
         let letters = letters.replace('c', "k").replace('d', "xte");
         let mut bits = letters.chars().map(|letter| LETTERS.find(letter));
@@ -60,13 +59,11 @@ impl Rights {
     }
 
     /// Whether all of these are included.
-    #[must_use]
     pub const fn has(self, these: Self) -> bool {
         self.0 & these.0 == these.0
     }
 
     /// Whether at least one of these is included.
-    #[must_use]
     pub const fn has_any(self, these: Self) -> bool {
         self.0 & these.0 != 0
     }
