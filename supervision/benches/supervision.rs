@@ -8,7 +8,6 @@ use std::time::Duration;
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use ractor::{ActorProcessingErr, ActorRef, RpcReplyPort};
-use ractor_cluster_derive::RactorMessage;
 use supervision::{
     Actor, ActorError, Context, Dynamic, Intensity, Reply, Restart, Running, Settings, Strategy, Supervisor,
 };
@@ -29,7 +28,6 @@ fn run<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> T {
 }
 
 /// Answers, if asked, with the number of messages it has had.
-#[derive(RactorMessage)]
 struct Count(Option<Reply<u64>>);
 
 struct Counter;
@@ -53,7 +51,6 @@ impl Actor for Counter {
     }
 }
 
-#[derive(RactorMessage)]
 struct BareCount(Option<RpcReplyPort<u64>>);
 
 struct Bare;

@@ -9,7 +9,6 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use ractor::{ActorCell, MessagingErr};
-use ractor_cluster_derive::RactorMessage;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -17,7 +16,6 @@ use crate::crash::Subject;
 use crate::inspection::Inspection;
 
 /// The content of a mailbox.
-#[derive(RactorMessage)]
 pub(crate) enum Envelope {
     Message(SentMessage),
     Control(Control),

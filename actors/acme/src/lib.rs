@@ -17,7 +17,6 @@ mod renewal;
 use std::{panic::AssertUnwindSafe, time::Duration};
 
 use futures_util::FutureExt as _;
-use ractor_cluster_derive::RactorMessage;
 use runtime::admin::AdminContext;
 use supervision::{Actor, ActorError, Context, Settings};
 use tokio::task::JoinSet;
@@ -28,7 +27,6 @@ pub use self::{
 };
 
 /// What its task sends it.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// The task has panicked.
     Panicked,

@@ -4,7 +4,6 @@ use std::any::Any;
 
 use bytes::Bytes;
 use message::Tick;
-use ractor_cluster_derive::RactorMessage;
 use supervision::Reply;
 
 /// What the I/O task tells the session.
@@ -29,7 +28,6 @@ pub enum Input {
 }
 
 /// Asks a session for one turn.
-#[derive(RactorMessage)]
 pub struct TurnRequest {
     /// What has happened.
     pub(crate) input: Input,

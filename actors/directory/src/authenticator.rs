@@ -15,7 +15,6 @@ use auth::{
 };
 use config::{AuthConfig, Config};
 use message::id::AccountId;
-use ractor_cluster_derive::RactorMessage;
 use runtime::clock::Clock;
 use store::record::directory::Protocol;
 use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings};
@@ -43,7 +42,6 @@ pub struct LoginAttempt {
 }
 
 /// Messages to the authenticator.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Verify a password.
     Verify {

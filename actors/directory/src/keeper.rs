@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use config::Config;
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     apply::Change,
@@ -27,7 +26,6 @@ const START_LIMIT: Duration = Duration::from_secs(3600);
 const PUBLISH_LIMIT: Duration = Duration::from_secs(5);
 
 /// Messages to the directory actor.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// These records of the directory were changed.
     Changed(Vec<Change>),

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use config::Config;
 use message::id::CommandId;
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     command::{Command, Sweep, SweepRows},
@@ -22,7 +21,6 @@ const VALID_FOR: Duration = Duration::from_secs(1);
 /// Nothing if the store commits, or the reason why not.
 type TestResult = Result<(), String>;
 
-#[derive(RactorMessage)]
 pub(crate) enum Msg {
     Test(Reply<TestResult>),
 }

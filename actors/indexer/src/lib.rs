@@ -15,7 +15,6 @@ use std::{
 };
 
 use message::{AccountId, TenantId, mailbox::ModSeq};
-use ractor_cluster_derive::RactorMessage;
 use runtime::blocking_pool::BlockingPool;
 use search::{BlockMatches, TextKey};
 use store::{key::mailbox::MailboxKey, read::directory::account_state, store::Store};
@@ -64,7 +63,6 @@ impl SearchIndex {
     }
 }
 
-#[derive(RactorMessage)]
 enum Msg {
     /// A search has met messages that are not in the index.
     Update(Owner),

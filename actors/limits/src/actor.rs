@@ -5,7 +5,6 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use config::Config;
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     apply::{Rejected, rejected::Noun},
@@ -30,7 +29,6 @@ const MAX_BANS: usize = 100_000;
 pub const FILE: &str = "limits";
 
 /// Its messages.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// A ban was committed or removed.
     BanChanged(Network, Option<Ban>),

@@ -18,7 +18,6 @@ use std::{
 
 use message::id::TenantId;
 use pop3::{ListedMessage, Maildrop};
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     key::mailbox::MailboxKey,
@@ -35,7 +34,6 @@ const IDLE_LIMIT: Duration = Duration::from_secs(60);
 const PAGE: usize = 4096;
 
 /// Messages to a mailbox actor.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Lock the mailbox for a session and list its messages. RFC 1939 §4
     Open {

@@ -17,7 +17,6 @@ use directory::Directory;
 use filter::SpamFilter;
 use limits::Limits;
 use message::{id::TenantId, time::Timestamp};
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     command::Spooled,
@@ -44,7 +43,6 @@ use crate::{
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Messages to the local queue.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Messages were accepted. May be lost: the due index has them, too.
     Accepted(Vec<Arc<Spooled>>),

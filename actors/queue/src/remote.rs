@@ -34,7 +34,6 @@ use message::{
     id::{MessageId, TenantId},
     time::Timestamp,
 };
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     engine::StoreError,
@@ -79,7 +78,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 const IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// Messages to the queue of a domain.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Recipients from this position on may be due; `None` stands for all. May be lost.
     Wake(Option<DueCursor>),

@@ -20,7 +20,6 @@ use message::{
 };
 use operations::Problem;
 use outbound::{Connector, DailyReport};
-use ractor_cluster_derive::RactorMessage;
 use runtime::{admin::DEFAULT_TENANT, node::Node};
 use store::{
     command::{Accept, Command},
@@ -76,7 +75,6 @@ pub trait ReportKind: Clone + Send + Sync + 'static {
 }
 
 /// Messages to the reporter.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Sent by its timer.
     Work,

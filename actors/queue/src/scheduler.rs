@@ -13,7 +13,6 @@ use std::{
 };
 
 use message::{DomainName, id::TenantId, time::Timestamp};
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     engine::StoreError,
@@ -46,7 +45,6 @@ const CROWDED_INTERVAL: Duration = Duration::from_secs(1);
 const READ_SHARE: u32 = 20;
 
 /// Messages to the scheduler.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// A domain has mail at this time. May be lost.
     Due(DomainName, Timestamp),

@@ -13,7 +13,6 @@ use std::{
 };
 
 use config::Config;
-use ractor_cluster_derive::RactorMessage;
 use store::statistics::Statistics;
 use supervision::{Actor, ActorError, Context, Settings, Timer};
 use telemetry::{
@@ -32,7 +31,6 @@ use self::{
 use crate::admin::AdminContext;
 
 /// Messages to the sampler, from its own timer.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Take a sample.
     Sample,

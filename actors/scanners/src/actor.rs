@@ -11,7 +11,6 @@ use std::{
 
 use config::{Config, Scanner, ScannerAddress, ScannerProtocol, print_duration};
 use outbound::Socket;
-use ractor_cluster_derive::RactorMessage;
 use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings, Subject, catching};
 use telemetry::SCANNERS_SCANS_TIME;
 use tokio::{
@@ -26,7 +25,6 @@ use crate::{
     verdict::ScanVerdict,
 };
 
-#[derive(RactorMessage)]
 pub(crate) enum Msg {
     Scan(
         Arc<ScanEnvelope>,

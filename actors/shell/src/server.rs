@@ -17,7 +17,6 @@ use operations::{
     Problem,
     protocol::{End, Frame, JsonAnswer, MAX_REQUEST, Request, to_line},
 };
-use ractor_cluster_derive::RactorMessage;
 use runtime::admin::{AdminContext, Output};
 use supervision::{Actor, ActorError, Address, Context, Drained, Inspection};
 use tokio::{
@@ -83,7 +82,6 @@ impl Drop for ShellRuntime {
 }
 
 /// What its own task sends it.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// The listening socket has failed.
     Failed(String),

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use config::Config;
 use message::{id::ReceiptId, time::Timestamp};
-use ractor_cluster_derive::RactorMessage;
 use runtime::{
     events::{EventType, audit_data, emit},
     node::Node,
@@ -53,7 +52,6 @@ const OLD_JOURNALS: u64 = 100 << 20;
 const AUTOMATIC: &str = "maintenance";
 
 /// Messages to the maintenance actor.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Sent by its timer: save progress, or see whether there is something to do.
     Tick,

@@ -20,7 +20,6 @@ use message::{
     id::{MessageId, TenantId},
     time::{Tick, Timestamp},
 };
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     apply::Outcome,
@@ -61,7 +60,6 @@ const ACCOUNTS: usize = 64;
 const SEARCHES: usize = 256;
 
 /// Messages to the sweeper.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// A deletion left something to remove.
     Deleted(TenantId),

@@ -16,7 +16,6 @@ use config::{Config, Endpoint, StatsdConfig};
 use message::id::NodeId;
 use metrics::{Key, Level, Metadata, Recorder as _};
 use metrics_exporter_statsd::{StatsdBuilder, StatsdRecorder};
-use ractor_cluster_derive::RactorMessage;
 use supervision::{Actor, ActorError, Context, Inspection, Settings, Timer};
 use tokio::{net::lookup_host, task::JoinSet, time::Instant};
 
@@ -40,7 +39,6 @@ const MAX_ADDRESSES: usize = 8;
 const MAX_DATAGRAM: usize = 1_432;
 
 /// Messages to the sender, from its own timer.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// It is time to send.
     Tick,

@@ -9,7 +9,6 @@ use config::Config;
 use directory::{Directory, commit};
 use message::{id::TenantId, time::Timestamp};
 use operations::Problem;
-use ractor_cluster_derive::RactorMessage;
 use runtime::admin::AdminContext;
 use storage::sweeper::RetentionClock;
 use store::{
@@ -39,7 +38,6 @@ const INTERVAL: Duration = Duration::from_secs(60);
 const RECHECK_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Messages to the keeper, from its timer.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Look at all tenants, with settings that may be new.
     Configured,

@@ -17,7 +17,6 @@ use operations::{
     protocol::{Frame, Request, join, to_line},
     text::{self, Style},
 };
-use ractor_cluster_derive::RactorMessage;
 use runtime::{admin::AdminContext, clock::Clock, node::Node};
 use serde_json::{Map, Value};
 use shell::{
@@ -35,7 +34,6 @@ const ACTORS: usize = 100_000;
 const TIMES: usize = 31;
 const LIMIT: Duration = Duration::from_secs(60);
 
-#[derive(RactorMessage)]
 struct Ping(Reply<()>);
 
 /// An actor that does nothing.

@@ -12,7 +12,6 @@ use directory::Directory;
 use imap_server::Watchers;
 use message::{DomainName, id::TenantId, time::Timestamp};
 use queue::{local, scheduler, webhooks};
-use ractor_cluster_derive::RactorMessage;
 use runtime::{
     events::{EventType, emit_to, new_event},
     node::Node,
@@ -45,7 +44,6 @@ const START_INTERVAL: Duration = Duration::from_secs(30);
 const CONFIGURE_LIMIT: Duration = Duration::from_secs(8);
 
 /// Messages to the change feed, from its own tasks and timer.
-#[derive(RactorMessage)]
 pub(crate) enum Msg {
     /// A group of changes was committed.
     Committed(Arc<Vec<Committed>>, Reply<()>),

@@ -19,7 +19,6 @@ use connection::{
     listener::socket::{is_exhausted, is_transient},
 };
 use message::EmailAddress;
-use ractor_cluster_derive::RactorMessage;
 use shell::{role::PeerUser, socket::LocalSocket};
 use smtp_server::SmtpSession;
 use supervision::{
@@ -43,7 +42,6 @@ const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 const NAME: &str = "sendmail";
 
 /// What its own task sends it.
-#[derive(RactorMessage)]
 pub(super) enum Msg {
     /// The listening socket has failed.
     Failed(String),

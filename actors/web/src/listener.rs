@@ -18,7 +18,6 @@ use connection::{
 use futures_util::future::BoxFuture;
 use message::id::ConnectionId;
 use operations::Problem;
-use ractor_cluster_derive::RactorMessage;
 use supervision::{Actor, ActorError, Context, Drained, Dynamic, Inspection, Reply, Settings};
 use tokio::time::Instant;
 
@@ -84,7 +83,6 @@ impl WebListener {
 }
 
 /// What its task sends it.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// A handler has panicked with this message. The reply is dropped.
     Panicked(String, Reply<()>),

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use ractor_cluster_derive::RactorMessage;
 use supervision::{
     Actor, ActorError, Address, CallError, Child, Context, Drained, Dynamic, Inspection, Intensity, Phase,
     Reply, Restart, Row, Running, Settings, Strategy, Supervisor,
@@ -21,7 +20,7 @@ pub(crate) fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-#[derive(Debug, RactorMessage)]
+#[derive(Debug)]
 pub(crate) enum Msg {
     /// Answers with the number of the incarnation.
     Ping(Reply<u32>),

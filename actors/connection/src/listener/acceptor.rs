@@ -6,7 +6,6 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use limits::{AddressPermit, ListenerLimits};
-use ractor_cluster_derive::RactorMessage;
 use supervision::{Actor, ActorError, Address, Context, Drained, Inspection, Settings};
 use telemetry::SECURITY_PROXIES_CLOSED;
 use tokio::{
@@ -23,7 +22,6 @@ use super::{
 };
 
 /// What its own tasks send it.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// A listening socket has failed.
     Failed(String),

@@ -30,7 +30,6 @@ use message::{
     id::{AccountId, TenantId},
     received::{Received, return_path_line},
 };
-use ractor_cluster_derive::RactorMessage;
 use runtime::node::Node;
 use store::{
     blob::BlobError,
@@ -68,7 +67,6 @@ const IN_MEMORY: Duration = Duration::from_secs(10);
 const MAX_RECENT_ACCOUNTS: usize = 10_000;
 
 /// Messages to a local delivery actor.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Sent by its timer when it can be reached: report to the queue.
     Start,

@@ -9,7 +9,6 @@ use std::{
 };
 
 use operations::Problem;
-use ractor_cluster_derive::RactorMessage;
 use store::{
     command::{Command, WriteAuditEntry},
     record::audit::{AuditEntry, AuditOutcome},
@@ -36,7 +35,6 @@ const CONFIGURE_LIMIT: Duration = Duration::from_secs(10);
 const RECORD_LIMIT: Duration = Duration::from_secs(10);
 
 /// Messages to the reloader.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Read the configuration again and use it.
     Reload {

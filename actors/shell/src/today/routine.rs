@@ -12,7 +12,6 @@ use config::Config;
 use directory::dns::{self, DnsRow};
 use message::{DomainName, TenantId, Timestamp};
 use operations::Problem;
-use ractor_cluster_derive::RactorMessage;
 use runtime::{admin::AdminContext, blocking_pool::BlockingPool};
 use store::{key::SYSTEM_TENANT, read::directory as records, store::Store};
 use supervision::{Actor, ActorError, Context};
@@ -174,7 +173,6 @@ fn dns_problem(domain: &DomainName, mut rows: Vec<DnsRow>) -> Option<Box<Attenti
 }
 
 /// What its own task sends the actor.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// A check has panicked.
     Panicked(String),

@@ -11,7 +11,6 @@ use std::{
 
 use message::id::{AccountId, Id, TenantId};
 use operations::Problem;
-use ractor_cluster_derive::RactorMessage;
 use runtime::{events::new_event, node::Node};
 use serde_json::json;
 use store::{
@@ -203,7 +202,6 @@ fn accounts(event: &Event) -> BTreeSet<Option<AccountId>> {
     accounts
 }
 
-#[derive(RactorMessage)]
 pub(super) enum Msg {
     Subscribe(Interest, Reply<Result<Subscription, Problem>>),
     /// From its task.

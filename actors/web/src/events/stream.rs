@@ -9,7 +9,6 @@ use futures_util::future::BoxFuture;
 use message::id::Id;
 use operations::{Scope, Scopes};
 use queue::events::to_json;
-use ractor_cluster_derive::RactorMessage;
 use runtime::clock::Clock;
 use serde_json::{Value, json};
 use store::record::event::EventType;
@@ -22,7 +21,6 @@ use super::{
 };
 use crate::login::Credential;
 
-#[derive(RactorMessage)]
 pub(super) enum Msg {
     /// The task has ended, or panicked with this text.
     Ended(Result<(), String>, Reply<()>),

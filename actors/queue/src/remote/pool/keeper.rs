@@ -2,7 +2,6 @@
 
 use std::{mem, time::Duration};
 
-use ractor_cluster_derive::RactorMessage;
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
 use tokio::{task::JoinSet, time::Instant};
 
@@ -18,7 +17,6 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 pub struct PoolKeeper;
 
 /// Messages to the keeper of the pool.
-#[derive(RactorMessage)]
 pub enum Msg {
     /// Sent by its timer.
     Sweep,
