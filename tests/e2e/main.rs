@@ -15,6 +15,7 @@ mod api;
 mod api_isolation;
 mod bench;
 mod bounces;
+mod command_line;
 mod config;
 mod events;
 mod fairness;
