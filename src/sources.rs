@@ -15,10 +15,13 @@ use runtime::reload::{Loaded, Loader};
 
 use crate::certificate;
 
+/// The configuration of the server that is installed on this machine.
+pub const INSTALLED: &str = "/etc/angarium/angarium.toml";
+
 /// Options of all commands.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Overrides {
-    /// The configuration file; without one the development profile is used
+    /// The configuration file (default: /etc/angarium/angarium.toml if it exists, except for serve and with --data)
     #[arg(short, long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// The data directory
@@ -73,6 +76,20 @@ pub struct Sources {
 }
 
 impl Sources {
+    /// Uses this file if it exists and nothing names another file or a data directory. An empty `SMTP_CONFIG_FILE` prevents that.
+    #[must_use]
+    pub fn or_file(mut self, file: &Path) -> Self {
+        let is_named = self.overrides.config.is_some()
+            || self.overrides.data.is_some()
+            || env::var_os(CONFIG_FILE).is_some()
+            || self.data_directory() != config::ServerConfig::default().data;
+        // A file that this user may not look at must lead to an error, not to another store.
+        if !is_named && file.try_exists().unwrap_or(true) {
+            self.overrides.config = Some(file.to_owned());
+        }
+        self
+    }
+
     /// Reads the configuration.
     ///
     /// # Errors
@@ -196,3 +213,23 @@ impl fmt::Display for ConfigErrors {
 }
 
 impl std::error::Error for ConfigErrors {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_installed_server_is_meant_unless_another_is_named() {
+        let installed = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/production.toml");
+        let is_used = |file: &Path, change: fn(&mut Overrides)| {
+            let mut sources = Sources::default();
+            change(&mut sources.overrides);
+            sources.or_file(file).overrides.config.as_deref() == Some(file)
+        };
+        assert!(is_used(&installed, |_| ()));
+        assert!(!is_used(&installed.with_extension("missing"), |_| ()));
+        assert!(!is_used(&installed, |it| it.config = Some("other.toml".into())));
+        assert!(!is_used(&installed, |it| it.data = Some("./angarium-data".into())));
+        assert!(!is_used(&installed, |it| it.set.push("server.data=other".into())));
+    }
+}

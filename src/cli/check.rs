@@ -10,7 +10,10 @@ use config::{Config, Explained, SettingOrigin};
 use runtime::secret::read_secret;
 use serde_json::json;
 
-use crate::{certificate, sources::Sources};
+use crate::{
+    certificate,
+    sources::{INSTALLED, Sources},
+};
 
 #[derive(Subcommand)]
 pub(super) enum Check {
@@ -36,7 +39,7 @@ enum Explain {
 impl Check {
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
         let Self::Config(check) = self;
-        let sourced = check.sources.read()?;
+        let sourced = check.sources.clone().or_file(INSTALLED.as_ref()).read()?;
         let Some(format) = check.explain else {
             return check_files(&sourced.config);
         };

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     boot::{has_store, open_store},
-    sources::{Overrides, Sources},
+    sources::{INSTALLED, Overrides, Sources},
 };
 
 /// The pause before a command is repeated that found no server.
@@ -39,7 +39,7 @@ pub(super) struct Installation {
 
 impl Installation {
     pub(super) fn of(overrides: Overrides) -> Self {
-        let sources = Sources::from(overrides);
+        let sources = Sources::from(overrides).or_file(INSTALLED.as_ref());
         Self {
             data: sources.data_directory(),
             sources,

@@ -42,6 +42,8 @@ impl Program {
         }
         command
             .args(arguments)
+            // Tests must not find a server that is installed on this machine.
+            .env("SMTP_CONFIG_FILE", "")
             .current_dir(self.home.path())
             .stdin(Stdio::null());
         command
