@@ -1,7 +1,7 @@
 //! Changes the user of a server that was started as root. It keeps one capability: to bind ports below 1024, also for a
 //! reload. The user belongs to a thread (credentials(7)), so this must be done before others are started.
 
-use std::{fs, path::Path};
+use std::{fs, os::unix::fs::MetadataExt as _, panic::resume_unwind, path::Path, thread};
 
 use anyhow::{Context, bail, ensure};
 use nix::unistd::{User, getgrouplist};
@@ -45,6 +45,27 @@ pub fn become_user(name: &str, data: &Path) -> anyhow::Result<()> {
         "the process can still become root"
     );
     Ok(())
+}
+
+/// If this process is root, does the work as the owner of the store, or of the data directory if it has no store yet.
+/// The server could not open files that root has created there.
+///
+/// # Errors
+/// When the user cannot be changed, or the work fails.
+pub fn as_owner<T: Send>(data: &Path, work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
+    let owner = match fs::metadata(data.join("format")).or_else(|_| fs::metadata(data)) {
+        Ok(owner) if geteuid().is_root() && owner.uid() != 0 => owner,
+        _ => return work(),
+    };
+    // In a thread, so that the next command of a shell begins as root again.
+    let unprivileged = || {
+        match User::from_uid(owner.uid().into())? {
+            Some(user) => become_user(&user.name, data)?,
+            None => change(Uid::from_raw(owner.uid()), Gid::from_raw(owner.gid()), &[])?,
+        }
+        work()
+    };
+    thread::scope(|scope| scope.spawn(unprivileged).join()).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 fn change(uid: Uid, gid: Gid, groups: &[Gid]) -> anyhow::Result<()> {

@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::Context as _;
 use clap::ArgMatches;
+use config::Sourced;
 use operations::{
     Exit, Problem, Role, Server,
     protocol::{End, JsonAnswer, Request},
@@ -25,6 +26,7 @@ use super::{
 };
 use crate::{
     boot::{has_store, open_store},
+    privileges,
     sources::{INSTALLED, Overrides, Sources},
 };
 
@@ -137,28 +139,44 @@ fn without_server(
     }
     let uid = geteuid().as_raw();
     let caller = Caller::local(uid, format!("uid {uid}"), Role::Administrator);
+    let work = || on_store(sourced, caller, request, invocation, printer);
+    match spec.name {
+        // It writes to a new directory, which the owner of the old one may be unable to create.
+        "salvage" => work(),
+        _ => privileges::as_owner(&target.data, work),
+    }
+}
+
+fn on_store(
+    sourced: Sourced,
+    caller: Caller,
+    request: Request,
+    invocation: &Invocation,
+    printer: &mut Printer<'_>,
+) -> anyhow::Result<End> {
     let (output, mut frames) = Output::channel();
     let runtime = runtime()?;
-    let work: tokio::task::JoinHandle<anyhow::Result<End<JsonAnswer>>> = match spec.server {
-        Server::Stopped => {
-            let call = Call::of_request(&invocation.operation, &request, caller, output);
-            runtime.spawn(offline::run(sourced.config, call, request))
-        }
-        _ => {
-            let accept_truncation = request.request.contains_key("accept_truncation");
-            let (store, _) = open_store(&sourced.config, accept_truncation)?;
-            let context = AdminContext::stopped(store.clone(), sourced.config.into());
-            context.explain(sourced.values);
-            runtime.spawn(async move {
-                let end = table::execute(&context, caller, request, &output).await;
-                drop(context);
-                tokio::task::spawn_blocking(move || store.close())
-                    .await?
-                    .context("cannot close the store")?;
-                Ok(end)
-            })
-        }
-    };
+    let work: tokio::task::JoinHandle<anyhow::Result<End<JsonAnswer>>> =
+        match invocation.operation.spec.server {
+            Server::Stopped => {
+                let call = Call::of_request(&invocation.operation, &request, caller, output);
+                runtime.spawn(offline::run(sourced.config, call, request))
+            }
+            _ => {
+                let accept_truncation = request.request.contains_key("accept_truncation");
+                let (store, _) = open_store(&sourced.config, accept_truncation)?;
+                let context = AdminContext::stopped(store.clone(), sourced.config.into());
+                context.explain(sourced.values);
+                runtime.spawn(async move {
+                    let end = table::execute(&context, caller, request, &output).await;
+                    drop(context);
+                    tokio::task::spawn_blocking(move || store.close())
+                        .await?
+                        .context("cannot close the store")?;
+                    Ok(end)
+                })
+            }
+        };
     while let Some(line) = frames.blocking_recv() {
         printer.frame(serde_json::from_str(&line)?)?;
     }

@@ -22,3 +22,21 @@ async fn the_configuration_for_a_new_installation_is_valid() -> Result<()> {
     assert!(output.status.success(), "{output:?}");
     Ok(())
 }
+
+#[tokio::test]
+async fn root_leaves_no_files_of_its_own_in_the_store_of_another_user() -> Result<()> {
+    const NOBODY: u32 = 65534;
+    if !geteuid().is_root() {
+        return Ok(());
+    }
+    let program = crate::program(&[])?;
+    let data = program.home.data();
+    fs::set_permissions(program.home.path(), fs::Permissions::from_mode(0o711))?;
+    fs::create_dir_all(data)?;
+    chown(data, Some(NOBODY), Some(NOBODY))?;
+    program.run("ban add 192.0.2.1").await?;
+    program.run("space reclaim").await?;
+    let found = Command::new("find").arg(data).args(["-user", "root"]).output()?;
+    assert!(found.status.success() && found.stdout.is_empty(), "{found:?}");
+    Ok(())
+}
