@@ -15,7 +15,7 @@ mod sendmail;
 mod serve;
 mod shell;
 
-use std::{ffi::OsString, path::Path, process::ExitCode};
+use std::{ffi::OsString, io, path::Path, process::ExitCode};
 
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
@@ -75,11 +75,18 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             eprintln!("angarium: the configuration has errors\n{errors}");
             ExitCode::from(operations::Exit::USAGE.0)
         }
+        None if is_output_closed(&why) => ExitCode::FAILURE,
         None => {
             eprintln!("angarium: {why:#}");
             ExitCode::FAILURE
         }
     })
+}
+
+/// Whether the reader of standard output has left, as `head` does. Errors of connections have a context.
+fn is_output_closed(why: &anyhow::Error) -> bool {
+    let outermost = why.chain().next().and_then(|why| why.downcast_ref::<io::Error>());
+    outermost.is_some_and(|why| why.kind() == io::ErrorKind::BrokenPipe)
 }
 
 /// Parses a line of the shell.
@@ -107,7 +114,7 @@ fn run_matches(matches: &ArgMatches) -> anyhow::Result<ExitCode> {
                 Command::Bench(bench) => bench.run(),
                 Command::Sendmail(sendmail) => Ok(sendmail.run()),
                 Command::Version => {
-                    println!("angarium {}", env!("CARGO_PKG_VERSION"));
+                    printer::print(concat!("angarium ", env!("CARGO_PKG_VERSION"), "\n"))?;
                     Ok(ExitCode::SUCCESS)
                 }
             };

@@ -7,7 +7,7 @@ use auth::Secret;
 use clap::{Args, Subcommand};
 use config::{ByteSize, parse_duration};
 
-use super::password;
+use super::{password, printer::print};
 use crate::{
     bench::{self, Load, MAX_SESSIONS, MAX_SIZE, Message, TlsStart, Work},
     client::Trust,
@@ -107,11 +107,13 @@ impl Bench {
                 login,
                 work,
             };
-            bench::run(load).await
+            bench::run(load)
+                .await
+                .with_context(|| format!("cannot measure {server}"))
         })?;
         match common.json {
-            true => println!("{}", serde_json::to_string(&report)?),
-            false => println!("{report}"),
+            true => print(&format!("{}\n", serde_json::to_string(&report)?))?,
+            false => print(&format!("{report}\n"))?,
         }
         ensure!(report.messages > 0, "no message was transferred");
         Ok(ExitCode::SUCCESS)

@@ -137,7 +137,8 @@ impl<'i> Printer<'i> {
     }
 }
 
-fn print(text: &str) -> io::Result<()> {
+/// Unlike `print!`, this does not panic if standard output is closed.
+pub(super) fn print(text: &str) -> io::Result<()> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()

@@ -40,3 +40,14 @@ async fn root_leaves_no_files_of_its_own_in_the_store_of_another_user() -> Resul
     assert!(found.status.success() && found.stdout.is_empty(), "{found:?}");
     Ok(())
 }
+
+#[test]
+fn a_closed_pipe_ends_a_command_quietly() -> Result<()> {
+    let program = crate::program(&[])?;
+    for arguments in [&["version"][..], &["check", "config", "--explain"]] {
+        let (_, writer) = io::pipe()?;
+        let output = program.bare(arguments).stdout(writer).output()?;
+        assert_eq!(String::from_utf8(output.stderr)?, "");
+    }
+    Ok(())
+}
