@@ -7,6 +7,7 @@ mod check;
 mod client;
 mod commands;
 mod filter;
+mod help;
 mod input;
 mod offline;
 mod password;
@@ -24,7 +25,7 @@ use crate::sources::{ConfigErrors, Overrides};
 
 /// A self-hosted mail server
 #[derive(Parser)]
-#[command(name = "angarium", version, disable_version_flag = true)]
+#[command(name = "angarium", version, after_help = help::FIRST_STEPS)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -43,7 +44,6 @@ enum Command {
     #[command(subcommand)]
     Bench(bench::Bench),
     /// Send a message from standard input, as programs do with the sendmail of Unix
-    #[command(disable_help_flag = true)]
     Sendmail(sendmail::Sendmail),
     /// Print the version
     Version,

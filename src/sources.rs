@@ -22,13 +22,17 @@ pub const INSTALLED: &str = "/etc/angarium/angarium.toml";
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Overrides {
     /// The configuration file (default: /etc/angarium/angarium.toml if it exists, except for serve and with --data)
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE", help_heading = "Configuration")]
     pub config: Option<PathBuf>,
     /// The data directory
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = "Configuration")]
     pub data: Option<PathBuf>,
     /// Override a setting, such as smtp.max_errors=5; may be repeated
-    #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]
+    #[arg(
+        long = "set",
+        value_name = "SECTION.KEY=VALUE",
+        help_heading = "Configuration"
+    )]
     pub set: Vec<String>,
 }
 

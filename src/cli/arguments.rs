@@ -5,7 +5,7 @@ use operations::{Effect, Server, command::FILE, grammar, protocol::Request};
 use serde_json::Value;
 use shell::table::OPERATIONS;
 
-use super::offline;
+use super::{help, offline};
 use crate::sources::Overrides;
 
 /// An option of every operation.
@@ -102,7 +102,9 @@ fn add(
         .collect();
     next.sort_unstable();
     next.dedup();
-    let summary = next.join(", ");
+    if next.is_empty() {
+        return command;
+    }
     let command = next.into_iter().fold(command, |command, word| {
         let name = format!("{words}{word}");
         let below = |below: Command| {
@@ -110,7 +112,10 @@ fn add(
             let below = add(below, &format!("{name} "), operations, begin);
             match operation {
                 Some(operation) => fill(begin(below), *operation),
-                None => below,
+                None => match help::of_group(&name) {
+                    Some(about) => below.about(about),
+                    None => below,
+                },
             }
         };
         match command.find_subcommand(word) {
@@ -118,14 +123,7 @@ fn add(
             None => command.subcommand(below(Command::new(word.to_owned()))),
         }
     });
-    if summary.is_empty() {
-        return command;
-    }
-    let about = command.get_about().map_or(summary, ToString::to_string);
-    let command = command
-        .about(about)
-        .subcommand_required(true)
-        .arg_required_else_help(true);
+    let command = command.subcommand_required(true).arg_required_else_help(true);
     match words {
         "" => command,
         _ => command.infer_subcommands(true),
@@ -146,6 +144,8 @@ fn fill(command: Command, operation: operations::CommandSchema) -> Command {
     let command = command
         .about(operation.summary())
         .hide(spec.is_hidden)
+        // Most commands say delete, and nobody should have to remember which do not.
+        .aliases(spec.name.ends_with(" remove").then_some("delete"))
         .subcommand_required(false)
         .arg_required_else_help(false)
         .args_conflicts_with_subcommands(true)
@@ -212,6 +212,16 @@ mod tests {
         let matches = of_shell().try_get_matches_from(words);
         let matches = matches.map_err(|why| why.to_string())?;
         Ok(invocation(&matches).unwrap().0)
+    }
+
+    #[test]
+    fn every_command_has_a_description() {
+        let program = of_program(<crate::cli::Arguments as clap::CommandFactory>::command(), None);
+        let mut commands = vec![&program];
+        while let Some(command) = commands.pop() {
+            assert!(command.get_about().is_some(), "{}", command.get_name());
+            commands.extend(command.get_subcommands());
+        }
     }
 
     #[test]

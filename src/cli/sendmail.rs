@@ -45,7 +45,8 @@ mod exit {
 }
 
 #[derive(Args)]
-#[command(disable_help_flag = true)]
+// Only --help, because -h is an option of sendmail.
+#[command(disable_help_flag = true, arg = clap::arg!(--help "Print help").action(clap::ArgAction::Help))]
 pub(super) struct Sendmail {
     /// -t (recipients from To, Cc and Bcc), -i (a dot does not end the message), -f ADDRESS (sender), -F NAME (its name),
     /// -N and -R (delivery reports), -bs (speak SMTP), -v, and recipients

@@ -62,6 +62,7 @@ async fn help_and_version_make_no_files() -> Result<()> {
         &["--help"],
         &["help", "serve"],
         &["account", "--help"],
+        &["sendmail", "--help"],
     ] {
         let output = run(program.bare(arguments), "").await?;
         assert!(

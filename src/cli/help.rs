@@ -1,0 +1,50 @@
+//! Help texts that belong to no single operation.
+
+/// The end of `angarium help`.
+pub(super) const FIRST_STEPS: &str = "\
+Where to start:
+  angarium account add alice@example.org   Add an account and its domain
+  angarium domain dns example.org          Show the DNS records to publish
+  angarium today                           See what needs attention
+  angarium find alice@example.org          Find a message; trail ID tells what happened to it
+  angarium queue why                       See why mail waits";
+
+/// What the commands that begin with these words are for.
+pub(super) fn of_group(words: &str) -> Option<&'static str> {
+    Some(match words {
+        "account" => "Manage accounts, their passwords and their quotas",
+        "account app-password" => "Manage separate passwords for mail programs",
+        "account identity" => "Manage the addresses that an account may send as",
+        "account totp" => "Manage the second factor of an account",
+        "alias" => "Manage addresses that forward mail",
+        "audit" => "Show the changes that administrators have made",
+        "ban" => "Manage bans of IP addresses and networks",
+        "certificate" => "List and renew TLS certificates",
+        "check" => "Check the configuration, the store, or DNS and the queue",
+        "crash" => "Show the crashes of actors",
+        "dmarc" => "Show the DMARC reports of other servers",
+        "domain" => "Manage domains, their DNS records and their DKIM keys",
+        "domain branding" => "Manage the name and colour on the login page",
+        "domain key" => "Manage DKIM keys",
+        "domain logo" => "Manage the logo on the login page",
+        "filter" => "Train the spam filter, and explain its verdicts",
+        "filter server" => "Manage the spam filter that all accounts use",
+        "log" => "Show and change log levels",
+        "mail" => "Read, move and send the messages of an account",
+        "mailbox" => "List, import, export and check the mailboxes of an account",
+        "mailbox import" => "Copy mail from an IMAP server, a Maildir or mbox files",
+        "queue" => "Show why mail waits, and retry, hold or delete it",
+        "role" => "Manage who may administer in the web console",
+        "rule" => "Manage the rules that sort the mail of an account",
+        "session" => "List and end sessions of the web console",
+        "sieve" => "Manage Sieve scripts",
+        "suppression" => "Manage the addresses to which users cannot write",
+        "tenant" => "Manage the organisations that share this server",
+        "tenant policy" => "Manage what happens to mail that fails sender checks",
+        "tier" => "Show the sets of limits and features for tenants",
+        "token" => "Manage tokens for the REST API",
+        "vacation" => "Manage vacation replies",
+        "webhook" => "Manage webhooks, which send events to web servers",
+        _ => return None,
+    })
+}
