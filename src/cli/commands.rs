@@ -56,38 +56,57 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
         // Each run takes as long as it measures.
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
         "filter score" => perform_once(target, &filter::score(invocation)?, None),
-        "filter learn" => {
-            let batches = filter::learn(invocation, Client::connect(&target.data).is_ok())?;
-            let mut exits = batches.iter().map(|batch| perform_once(target, batch, None));
-            exits
-                .find(|exit| !matches!(exit, Ok(Exit::DONE)))
-                .unwrap_or(Ok(Exit::DONE))
-        }
+        "filter learn" => learn(target, invocation),
         _ => perform_once(target, invocation, None),
     }
+}
+
+/// Runs the requests of `filter learn`, and prints the last answer with the number of all messages.
+fn learn(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {
+    let mut printer = Printer::new(invocation, None);
+    let (mut end, mut total) = (End::of(Exit::DONE, serde_json::Value::Null), 0);
+    for batch in filter::learn(invocation, Client::connect(&target.data).is_ok())? {
+        end = execute(target, &batch, &mut printer)?;
+        if end.exit != Exit::DONE {
+            break;
+        }
+        if let Some(count) = end
+            .answer
+            .as_mut()
+            .and_then(|it| it.pointer_mut("/receipt/touches"))
+        {
+            total += count.as_u64().unwrap_or(0);
+            *count = total.into();
+        }
+    }
+    printer.end(end)
 }
 
 /// Runs an operation once. With a title its answer replaces the screen.
 fn perform_once(target: &Installation, invocation: &Invocation, title: Option<&str>) -> anyhow::Result<Exit> {
     let mut printer = Printer::new(invocation, title);
+    let end = execute(target, invocation, &mut printer)?;
+    printer.end(end)
+}
+
+fn execute(target: &Installation, invocation: &Invocation, printer: &mut Printer<'_>) -> anyhow::Result<End> {
     let server = invocation.operation.spec.server;
     let request = input::request(invocation)?;
-    let end = match Client::connect(&target.data) {
+    Ok(match Client::connect(&target.data) {
         Ok(_) if server == Server::Stopped => {
             let data = target.data.display();
             Problem::failed(format!("a server is running on {data}: stop it first")).into()
         }
-        Ok(client) => on_server(target, client, request, invocation, &mut printer)?,
+        Ok(client) => on_server(target, client, request, invocation, printer)?,
         Err(Unreachable::NotRunning) if server != Server::Running => {
-            without_server(target, request, invocation, &mut printer)?
+            without_server(target, request, invocation, printer)?
         }
         Err(why) => {
             // The data directory may be wrong because of an error in the configuration.
             target.sources.read()?;
             why.problem(&target.data).into()
         }
-    };
-    printer.end(end)
+    })
 }
 
 fn on_server(

@@ -116,7 +116,8 @@ impl<'i> Printer<'i> {
             return Ok(end.exit);
         }
         let text = match self.answer.as_f64() {
-            // Without an exponent, which not all tools read.
+            Some(number) if style() != Style::Plain => format!("{number:.4}\n"),
+            // Scripts that rank messages need all digits, and not all of them read an exponent.
             Some(number) => format!("{number}\n"),
             None => text::answer(&self.answer, &self.invocation.operation.answer(), style()),
         };

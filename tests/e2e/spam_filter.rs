@@ -110,10 +110,16 @@ async fn the_model_of_the_server_serves_accounts_without_one() -> Result<()> {
     let node = Node::new(&[]).await?;
     let program = program_of(&node.home)?;
     let words: String = (0..900).map(|number| format!("w{number}\n")).collect();
+    let printed = learn(&program, "ham", 60, &words, "--server").await?;
+    assert!(
+        printed.matches("done:").count() == 1 && printed.contains("(60 items)"),
+        "{printed}"
+    );
     assert_eq!(
-        learn(&program, "ham", 60, &words, "--server")
+        program
+            .run("audit list")
             .await?
-            .matches("done:")
+            .matches("train the spam filter")
             .count(),
         2
     );
