@@ -115,7 +115,9 @@ impl<'i> Printer<'i> {
             print(&format!("{}\n", self.answer))?;
             return Ok(end.exit);
         }
+        let rows = self.answer.get("items").unwrap_or(&self.answer).as_array();
         let text = match self.answer.as_f64() {
+            None if style() != Style::Plain && rows.is_some_and(Vec::is_empty) => "none\n".to_owned(),
             Some(number) if style() != Style::Plain => format!("{number:.4}\n"),
             // Scripts that rank messages need all digits, and not all of them read an exponent.
             Some(number) => format!("{number}\n"),

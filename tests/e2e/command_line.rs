@@ -51,3 +51,18 @@ fn a_closed_pipe_ends_a_command_quietly() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn today_is_short_and_a_failed_reload_is_not_called_done() -> Result<()> {
+    let program = crate::program(&[])?;
+    program.home.write_config("")?;
+    let server = program.serve().await?;
+    let today = program.run("today").await?;
+    assert!(!today.contains("\n0\t0\t0\n"), "{today}");
+    assert_eq!(program.json("today").await?["hours"][0]["hour"], 0);
+    program.home.write_config("smtp.unknown = 1")?;
+    program
+        .fails("reload", 2, "failed: reload the configuration")
+        .await?;
+    server.stop().await.map(drop)
+}

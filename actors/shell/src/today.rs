@@ -36,6 +36,7 @@ pub struct DailyReport {
     #[serde(flatten)]
     found: AttentionList,
     checks: Vec<CheckRow>,
+    #[schemars(extend("x-json-only" = true))]
     hours: Vec<HourRow>,
 }
 
@@ -56,8 +57,10 @@ struct Attention {
     /// A command of the shell that helps.
     command: String,
     level: Severity,
+    #[schemars(extend("x-json-only" = true))]
     kind: AttentionKind,
     /// The message, domain, account, webhook, crash or other object that it is about.
+    #[schemars(extend("x-json-only" = true))]
     object: Option<String>,
     tenant: Option<String>,
 }

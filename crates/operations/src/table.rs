@@ -13,8 +13,8 @@ const DIM: &str = "\u{1b}[2m";
 const RED: &str = "\u{1b}[31m";
 const RESET: &str = "\u{1b}[0m";
 
-/// Columns of text are not narrower than this.
-const MIN_WIDTH: usize = 12;
+/// Columns of text are not narrower than this, so that most addresses stay whole.
+const MIN_WIDTH: usize = 24;
 /// Spaces between columns.
 const GAP: usize = 2;
 
@@ -96,7 +96,7 @@ pub(crate) fn fitted(rows: &[Value], schema: &Value, limit: usize, colour: bool)
         text += "none\n";
     }
     if !left_out.is_empty() {
-        let note = format!("not shown: {}", left_out.join(", "));
+        let note = format!("not shown: {} (see --json)", left_out.join(", "));
         text += &paint(truncate(&note, limit), DIM);
         text.push('\n');
     }

@@ -27,6 +27,9 @@ pub const RECORDS: &str = "x-records";
 /// Names the only field of a type that is printed, with its line breaks and tabs, so that it can be saved as a file.
 pub const DOCUMENT: &str = "x-document";
 
+/// Marks a field that is for programs, and is left out of the text.
+const JSON_ONLY: &str = "x-json-only";
+
 /// The text of an answer with this schema.
 #[must_use]
 pub fn answer(value: &Value, schema: &Value, style: Style) -> String {
@@ -69,8 +72,12 @@ fn object(fields: &Map<String, Value>, schema: &Value, style: Style) -> String {
         value.is_object() || !not_null(&schema["items"])["properties"].is_null()
     };
     let mut text = String::new();
-    let simple: Vec<(&String, &Value)> = fields
-        .iter()
+    let shown = || {
+        fields
+            .iter()
+            .filter(|(name, _)| properties[name].get(JSON_ONLY).is_none())
+    };
+    let simple: Vec<(&String, &Value)> = shown()
         .filter(|(name, value)| !is_complex(name, value) && !is_left_out(name, value))
         .collect();
     let width = simple.iter().map(|(name, _)| name.width()).max().unwrap_or(0);
@@ -95,7 +102,7 @@ fn object(fields: &Map<String, Value>, schema: &Value, style: Style) -> String {
             };
         }
     }
-    for (name, value) in fields.iter().filter(|(name, value)| is_complex(name, value)) {
+    for (name, value) in shown().filter(|(name, value)| is_complex(name, value)) {
         let inner = answer(value, &properties[name], style);
         let is_empty = value.as_array().is_some_and(Vec::is_empty);
         // The items of a page are the whole answer.
@@ -110,7 +117,8 @@ fn object(fields: &Map<String, Value>, schema: &Value, style: Style) -> String {
         text += &inner;
     }
     if let Some(Value::Object(receipt)) = fields.get("receipt") {
-        text += &self::receipt(receipt);
+        let errors = fields.get("errors").and_then(Value::as_array);
+        text += &self::receipt(receipt, errors.is_some_and(|errors| !errors.is_empty()));
     }
     text
 }
@@ -121,9 +129,12 @@ fn is_left_out(name: &str, value: &Value) -> bool {
     is_empty || name == "next" || (name == "receipt" && value.is_null())
 }
 
-fn receipt(receipt: &Map<String, Value>) -> String {
+fn receipt(receipt: &Map<String, Value>, has_failed: bool) -> String {
     let text = |name: &str| receipt.get(name).and_then(Value::as_str).map(printable);
     let what = text("what").unwrap_or_default();
+    if has_failed {
+        return format!("failed: {what}\n");
+    }
     let touches = match receipt.get("touches").and_then(Value::as_u64).unwrap_or(0) {
         0 | 1 => String::new(),
         touches => format!(" ({touches} items)"),

@@ -67,7 +67,7 @@ fn texts_are_cut_before_columns_are_left_out() {
             &[
                 "message                     recipient  address          due",
                 "01m8jact7c000000006nnf51a3          1  bob@example.org  1970-01-01 00:00:00Z",
-                "not shown: size, last error",
+                "not shown: size, last error (see --json)",
             ],
         ),
         (10, &["message", "01m8jact7\u{2026}", "not shown\u{2026}"]),

@@ -38,14 +38,17 @@ pub struct MessageTrail {
 
 /// A step of a message.
 #[derive(Serialize, JsonSchema)]
+#[schemars(extend("x-records" = true))]
 struct DescribedStep {
     at: Time,
     /// connected, checked, accepted, filtered, delivered, deferred, held, bounced, removed or waiting.
+    #[schemars(extend("x-json-only" = true))]
     kind: &'static str,
     what: String,
     why: Option<String>,
     recipient: Option<String>,
     /// Only for operators.
+    #[schemars(extend("x-json-only" = true))]
     actor: Option<String>,
 }
 
