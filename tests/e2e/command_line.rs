@@ -66,3 +66,15 @@ async fn today_is_short_and_a_failed_reload_is_not_called_done() -> Result<()> {
         .await?;
     server.stop().await.map(drop)
 }
+
+#[tokio::test]
+async fn dkim_keys_can_be_replaced_at_once() -> Result<()> {
+    let program = crate::program(&[])?;
+    program.run("domain add example.org").await?;
+    program.run("domain key add example.org").await?;
+    assert_eq!(
+        program.run("domain key list example.org").await?.lines().count(),
+        4
+    );
+    Ok(())
+}

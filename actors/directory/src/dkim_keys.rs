@@ -3,7 +3,7 @@
 //! The oldest key of each algorithm signs. A new one waits until the older is retired, so that its public part can be published
 //! in DNS before.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use dkim::{Algorithm, KeyError, MessageSigner, SignatureIdentity, SigningKey};
 use message::{address::DomainName, id::TenantId, time::Timestamp};
@@ -121,14 +121,14 @@ pub async fn add(
     Ok(())
 }
 
-/// With the date and time to the minute, such as `rsa-202612171704`: a selector must not be used again while DNS servers
+/// With the date and time to the second, such as `rsa-20261217170455`: a selector must not be used again while DNS servers
 /// remember its old key.
 fn selector(algorithm: Algorithm, at: Timestamp) -> Result<DomainName, Problem> {
     let time: String = at
         .rfc3339()
         .chars()
         .filter(char::is_ascii_digit)
-        .take(12)
+        .take(14)
         .collect();
     let name = match algorithm {
         Algorithm::Rsa => "rsa",
@@ -151,16 +151,12 @@ impl Operation for DomainKeyAdd {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let name = self.domain.0;
         let (tenant, domain) = find_domain(context, &name).await?;
-        let created = context.clock.timestamp();
-        if domain
+        // Selectors have the time, so the new keys must be a second younger than all others.
+        let earliest = domain
             .dkim_keys
             .iter()
-            .any(|key| key.created.as_secs() / 60 == created.as_secs() / 60)
-        {
-            return Err(Problem::failed(format!(
-                "{name} got keys a moment ago, and keys are named by their minute: try again in a minute"
-            )));
-        }
+            .map(|key| key.created + Duration::from_secs(1));
+        let created = earliest.fold(context.clock.timestamp(), Timestamp::max);
         let mut undo = format!("domain key retire {name}");
         for algorithm in ALGORITHMS {
             undo += &format!(" {}", selector(algorithm, created)?);

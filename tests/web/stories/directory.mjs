@@ -87,7 +87,6 @@ story('a tenant proves a domain, and replaces its keys', async (tab, server) => 
   await tab.click('Verify now');
   await tab.see('DNS records');
 
-  // The old keys go first, because keys that are made in the same minute have the same selectors.
   for (const [action, keys] of [['Retire', 1], ['Retire', 0], ['Add keys', 2]]) {
     await tab.act(action);
     await until(async () => (await tab.panel.getByRole('button', { name: 'Retire' }).count()) === keys);
