@@ -28,7 +28,9 @@ impl Unreachable {
         let data = data.display();
         match self {
             Self::NotRunning => no_server(format!("no server is running on {data}")),
-            Self::NotAllowed => Problem::not_allowed(format!("you may not use the server on {data}")),
+            Self::NotAllowed => {
+                Problem::not_allowed(format!("you may not use the server on {data}; try it as root"))
+            }
             Self::Failed(why) => no_server(format!("cannot connect to the server on {data}: {why}")),
         }
     }

@@ -78,3 +78,21 @@ async fn dkim_keys_can_be_replaced_at_once() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn typing_errors_in_addresses_show_in_the_answer() -> Result<()> {
+    let program = crate::program(&[])?;
+    let added = program
+        .run_with("account add alice@exmaple.org", "secret\n")
+        .await?;
+    assert!(added.contains("the new domain exmaple.org"), "{added}");
+    let added = program
+        .json("alias add info@exmaple.org alice@exmaple.org alcie@exmaple.org bob@far.example")
+        .await?;
+    let notes = added["notes"].to_string();
+    assert!(
+        notes.contains("alcie@") && notes.matches('@').count() == 1,
+        "{notes}"
+    );
+    Ok(())
+}

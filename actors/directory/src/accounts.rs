@@ -239,11 +239,13 @@ impl Operation for AccountAdd {
         if find(context, &address).await.is_ok() {
             return Err(taken(&address));
         }
-        if let Ok((tenant, _)) = find_domain(context, &domain).await {
-            context.read(move |store| check_room(store, tenant)).await?;
+        let mut what = format!("add the account {address}");
+        match find_domain(context, &domain).await {
+            Ok((tenant, _)) => context.read(move |store| check_room(store, tenant)).await?,
+            Err(_) => what += &format!(" and the new domain {domain}"),
         }
         let change = call
-            .change(format!("add the account {address}"))
+            .change(what)
             .undone_by(format!("account delete {}", argument(&address)));
         let at = context.clone();
         let work = async move {

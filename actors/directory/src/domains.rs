@@ -315,16 +315,39 @@ impl Operation for AliasAdd {
             .undone_by(format!("alias delete {}", argument(&address)));
         let at = context.clone();
         let work = async move {
+            let notes = unknown_targets(&at, &address, targets.clone()).await?;
             let create = CreateAlias {
                 tenant,
                 address: address.clone(),
                 targets,
             };
             commit_address(&at, Command::CreateAlias(create), &address).await?;
-            Ok(Notes::default())
+            Ok(notes)
         };
         change.make(context, work).await
     }
+}
+
+/// Points out probable typing errors. It looks only in the domain of the alias, because the caller may have no right to see others.
+async fn unknown_targets(
+    context: &AdminContext,
+    alias: &EmailAddress,
+    mut targets: Vec<EmailAddress>,
+) -> Result<Notes, Problem> {
+    targets.retain(|target| target.domain() == alias.domain());
+    context
+        .read(move |store| {
+            let (view, mut notes) = (store.snapshot(), Vec::new());
+            for target in targets {
+                if directory::find_address(&view, &target)?.is_none() {
+                    notes.push(format!(
+                        "{target} is not an account or alias; alias show tells who gets the mail"
+                    ));
+                }
+            }
+            Ok::<_, Problem>(notes.into())
+        })
+        .await
 }
 
 /// Delete an alias

@@ -110,7 +110,7 @@ impl Word for MessageId {
 
     fn parse(word: &str) -> Result<Self, String> {
         word.parse()
-            .map_err(|_| format!("{word:?} is not the id of a message"))
+            .map_err(|_| format!("{word:?} is not the id of a message; find lists the ids"))
     }
 }
 
@@ -171,7 +171,7 @@ impl<T: FromStr> Word for Limit<T> {
             _ if word == NONE => Ok(Self(None)),
             Ok(limit) => Ok(Self(Some(limit))),
             Err(_) => Err(format!(
-                "{word:?}: expected a number, with a unit if it is a size, or none"
+                "{word:?}: expected a number, a size such as 5GiB, or none"
             )),
         }
     }
