@@ -105,6 +105,8 @@ impl State {
         let level = all.remove(EVERYTHING).map_or(LevelFilter::INFO, filter);
         Targets::new()
             .with_default(LevelFilter::WARN.min(level))
+            // Its warnings are dumps of whole DNS packets. The queue reports what a failed validation means for mail.
+            .with_target("hickory_net::dnssec", LevelFilter::ERROR)
             .with_targets(LogTarget::OWN.map(|target| (target, level)))
             .with_targets(all.into_iter().map(|(target, level)| (target, filter(level))))
     }
