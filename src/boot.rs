@@ -359,7 +359,8 @@ pub(crate) fn has_store(config: &Config) -> bool {
     config.server.data.join("format").exists()
 }
 
-fn options(config: &Config, accept_truncation: bool) -> Options {
+/// The options of the store that follow from a configuration.
+pub(crate) fn options(config: &Config, accept_truncation: bool) -> Options {
     let store = &config.store;
     Options {
         chunk_octets: store.chunk_size.as_usize(),
@@ -375,5 +376,6 @@ fn options(config: &Config, accept_truncation: bool) -> Options {
         reserve_octets: store.reserve.as_bytes(),
         reserve_file_octets: store.reserve_file.as_bytes(),
         accept_truncation,
+        is_restored: false,
     }
 }

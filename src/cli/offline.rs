@@ -15,10 +15,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{
     backup,
+    options::Options,
     salvage::{SalvageEvent, salvage},
+    store::Store,
 };
 
-use crate::boot::open_store;
+use crate::boot;
 
 /// Create the store from a backup; the data directory must be empty
 #[derive(Deserialize, JsonSchema)]
@@ -57,9 +59,10 @@ pub(super) static COMMANDS: &[CommandSchema] = &[
 
 /// Runs one of these operations, and records it in the audit log of the new store.
 pub(super) async fn run(mut config: Config, call: Call, request: Request) -> anyhow::Result<End<JsonAnswer>> {
+    let is_restored = request.operation == RESTORE.name;
     let written = tokio::task::spawn_blocking(move || {
         let arguments = Value::Object(request.request);
-        let (result, lost) = match request.operation == RESTORE.name {
+        let (result, lost) = match is_restored {
             true => restore(&config.server.data, &serde_json::from_value(arguments)?, &call)?,
             false => {
                 let Salvage { to } = serde_json::from_value(arguments)?;
@@ -81,7 +84,11 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
             protocol::answer(&Changed { receipt, answer }).map_err(failed)?,
         ));
     }
-    let (store, _) = open_store(&config, false)?;
+    let options = Options {
+        is_restored,
+        ..boot::options(&config, false)
+    };
+    let (store, _) = Store::open(&config.server.data, options).context("cannot open the new store")?;
     let context = AdminContext::stopped(store.clone(), config.into());
     let change = call.change(answer.result.clone());
     let changed = change

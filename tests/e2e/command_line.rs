@@ -96,3 +96,27 @@ async fn typing_errors_in_addresses_show_in_the_answer() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn a_restored_mailbox_does_not_use_a_uid_twice() -> Result<()> {
+    let mut program = crate::program(&[])?;
+    program
+        .run_with("account add alice@example.org", "secret\n")
+        .await?;
+    program.run("backup copies").await?;
+    fs::write(
+        program.home.path().join("mbox"),
+        "From a Thu Aug 22 12:36:23 2002\nSubject: x\n\nx\n",
+    )?;
+    program
+        .run("mailbox import mbox alice@example.org mbox --into Archive")
+        .await?;
+    let before = program.json("mailbox list alice@example.org").await?;
+    program.home.use_data("new");
+    program.run("restore copies").await?;
+    let after = program.json("mailbox list alice@example.org").await?;
+    assert_eq!(before[0]["uid_next"], 2, "{before}");
+    assert!(after[0]["uid_next"].as_u64() >= Some(2), "{after}");
+    assert_eq!(after[0]["uid_validity"], before[0]["uid_validity"]);
+    Ok(())
+}

@@ -285,7 +285,7 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
     if format == Some(PREVIOUS_FORMAT) || layout.upgrade.exists() {
         layout.upgrade(&engine, &gauge)?;
     }
-    if loss.is_some() {
+    if loss.is_some() || options.is_restored {
         advance_counters(&engine).map_err(unreadable)?;
         let written = engine.write(Group::new(vec![sequence::write(sequence)], true));
         written.map_err(unreadable)?;

@@ -23,6 +23,8 @@ pub struct Options {
     pub reserve_file_octets: u64,
     /// Opens the store even if durable commands are lost.
     pub accept_truncation: bool,
+    /// The store was just restored from a backup. Skips the UIDs and MODSEQs that clients may have seen since that was taken.
+    pub is_restored: bool,
 }
 
 /// How messages are compressed.
@@ -52,6 +54,7 @@ impl Default for Options {
             reserve_octets: 256 << 20,
             reserve_file_octets: 64 << 20,
             accept_truncation: false,
+            is_restored: false,
         }
     }
 }
