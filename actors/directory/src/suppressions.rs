@@ -122,7 +122,7 @@ pub struct SuppressionList {
     tenant: Option<String>,
     /// Only this address
     address: Option<Arg<EmailAddress>>,
-    /// Number of addresses (100)
+    /// Number of addresses (default: 100)
     limit: Option<u64>,
 }
 
@@ -184,7 +184,7 @@ pub struct SuppressionAdd {
     address: Arg<EmailAddress>,
     /// How long, such as 12h or 7d; without end unless given
     r#for: Option<Arg<Duration>>,
-    /// The tenant whose users cannot write to it (default)
+    /// The tenant whose users cannot write to it (default: the tenant named default)
     #[schemars(extend("format" = "tenant"))]
     tenant: Option<String>,
 }

@@ -39,7 +39,7 @@ pub struct MailSend {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
-    /// The author: one of the identities of the account (its address)
+    /// The author: one of the identities of the account (default: its address)
     from: Option<Arg<EmailAddress>>,
     /// The name of the author
     from_name: Option<String>,

@@ -79,7 +79,7 @@ pub struct MailList {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
-    /// Name of the mailbox (INBOX)
+    /// Name of the mailbox (default: INBOX)
     mailbox: Option<String>,
     /// Only those with this text in the header or the body
     search: Option<String>,
@@ -101,7 +101,7 @@ pub struct MailList {
     newer_than: Option<Arg<MailId>>,
     /// If there is none, wait so long for one to arrive, such as 30s (at most 2m)
     wait: Option<Arg<Duration>>,
-    /// Number of messages (100)
+    /// Number of messages (default: 100)
     limit: Option<u64>,
     /// Continue after this message; a page of a search may be empty although others follow
     after: Option<Arg<MailId>>,

@@ -37,7 +37,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 pub struct MailSendRaw {
     /// Address of the account
     pub(crate) address: Arg<EmailAddress>,
-    /// The envelope sender (the address in From)
+    /// The envelope sender (default: the address in From)
     pub(crate) from: Option<Arg<EmailAddress>>,
     /// The recipients (those in To, Cc and Bcc)
     #[serde(default)]

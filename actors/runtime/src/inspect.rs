@@ -228,7 +228,7 @@ controls! {
 /// List the actors whose oldest message has waited long
 #[derive(Deserialize, JsonSchema)]
 pub struct Stuck {
-    /// How long (5s)
+    /// How long (default: 5s)
     older_than: Option<Arg<Duration>>,
 }
 
@@ -250,7 +250,7 @@ impl Operation for Stuck {
 pub struct CrashList {
     /// Only of this actor and those below it
     path: Option<Arg<ActorPath>>,
-    /// How many (50)
+    /// How many (default: 50)
     limit: Option<u64>,
 }
 

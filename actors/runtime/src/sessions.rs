@@ -40,7 +40,7 @@ pub struct Who {
     /// Only from this IP address
     #[schemars(extend("format" = "ip"))]
     peer: Option<String>,
-    /// How many (1000)
+    /// How many (default: 1000)
     limit: Option<u64>,
 }
 

@@ -95,7 +95,7 @@ impl Operation for Status {
 /// Show the queue, the classes of actors and the busiest actors, measured for a second; on a terminal again and again
 #[derive(Deserialize, JsonSchema)]
 pub struct Top {
-    /// How long to measure (1s, at most 1m)
+    /// How long to measure (default: 1s, at most 1m)
     every: Option<Arg<Duration>>,
 }
 

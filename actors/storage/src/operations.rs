@@ -222,7 +222,7 @@ pub struct BackupVerify {
     directory: String,
     /// Name of the backup; the newest unless given
     name: Option<String>,
-    /// Temporary directory (aside, in the directory of the backups)
+    /// Temporary directory (default: aside, in the directory of the backups)
     #[schemars(extend("format" = FILE))]
     aside: Option<String>,
 }

@@ -123,7 +123,7 @@ pub struct DomainAdd {
     /// Name of the domain, such as example.org
     #[schemars(extend("format" = "name"))]
     domain: Arg<DomainName>,
-    /// The tenant that it belongs to (default)
+    /// The tenant that it belongs to (default: the tenant named default)
     #[schemars(extend("format" = "tenant"))]
     tenant: Option<String>,
 }
@@ -264,7 +264,7 @@ impl Operation for DomainPending {
 pub struct DomainVerify {
     /// Name of the domain
     domain: Arg<DomainName>,
-    /// The tenant that has added it (default)
+    /// The tenant that has added it (default: the tenant named default)
     #[schemars(extend("format" = "tenant"))]
     tenant: Option<String>,
 }

@@ -35,7 +35,7 @@ pub struct MailboxExport {
     /// A new or empty directory, or that of an earlier export
     #[schemars(extend("format" = FILE))]
     directory: String,
-    /// The format (maildir)
+    /// The format (default: maildir)
     #[serde(default)]
     format: ExportFormat,
 }

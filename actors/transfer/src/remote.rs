@@ -51,15 +51,15 @@ pub struct ImportImap {
     address: Arg<EmailAddress>,
     /// Name or IP address of the other server
     host: String,
-    /// Its port (993, or 143 if TLS is not implicit)
+    /// Its port (default: 993, or 143 if TLS is not implicit)
     port: Option<u16>,
-    /// How TLS begins (implicit)
+    /// How TLS begins (default: implicit)
     #[serde(default)]
     tls: ImportTls,
     /// Accept exactly this certificate (PEM), instead of one of a public authority
     #[schemars(extend("format" = FILE))]
     certificate: Option<String>,
-    /// The name for the log-in (the address)
+    /// The name for the log-in (default: the address)
     user: Option<String>,
     password: Option<Arg<Secret>>,
     /// Where the server finds the password: file:/path or env:NAME

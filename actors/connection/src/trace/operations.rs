@@ -65,9 +65,9 @@ pub type TraceManageSieve = TraceSessions<3>;
 pub struct TraceSessions<const PROTOCOL: u8> {
     /// Only of clients in this network
     peer: Option<Arg<Network>>,
-    /// Stop after so many lines (1000, at most 100000)
+    /// Stop after so many lines (default: 1000, at most 100000)
     lines: Option<u64>,
-    /// Stop after this time (1h, at most 24h)
+    /// Stop after this time (default: 1h, at most 24h)
     r#for: Option<Arg<Duration>>,
 }
 

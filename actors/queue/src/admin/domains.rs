@@ -40,7 +40,7 @@ pub struct QueueDomains {
     /// Only those whose servers cannot be reached
     #[serde(default)]
     paused: bool,
-    /// Number of domains (100)
+    /// Number of domains (default: 100)
     limit: Option<u64>,
 }
 

@@ -34,7 +34,7 @@ pub struct QueueList {
     filter: Filter,
     /// Continue after this message
     after: Option<Arg<MessageId>>,
-    /// Number of messages (100)
+    /// Number of messages (default: 100)
     limit: Option<u64>,
 }
 

@@ -31,7 +31,7 @@ const MAX_EXAMINED: usize = 50_000;
 pub struct Find {
     /// A part of an address, a subject or a Message-ID, or the id from the reply to the sender
     search: Option<String>,
-    /// Number of messages (100)
+    /// Number of messages (default: 100)
     limit: Option<u64>,
     /// Continue after this message; a page may be empty although others follow
     after: Option<Arg<MessageId>>,

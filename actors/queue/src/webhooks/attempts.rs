@@ -46,7 +46,7 @@ const SENT: &str = "a request cannot be undone";
 pub struct WebhookAttempts {
     /// The id of the webhook
     id: String,
-    /// Attempts of a page (100, at most 1000)
+    /// Attempts of a page (default: 100, at most 1000)
     limit: Option<u64>,
     /// Continue after this attempt
     after: Option<String>,

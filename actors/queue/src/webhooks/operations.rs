@@ -156,7 +156,7 @@ pub struct WebhookAdd {
     /// Its URL, with https and a public address
     #[schemars(extend("format" = TEXT))]
     url: String,
-    /// Types of events, such as message.bounced or message.* (message.received)
+    /// Types of events, such as message.bounced or message.* (default: message.received)
     #[serde(default)]
     events: Vec<Arg<EventTypes>>,
     /// Send the beginning of the text of messages, too

@@ -18,7 +18,7 @@ const MAX_LIMIT: u64 = 1000;
 /// List the changes that administrators made, the newest first
 #[derive(Deserialize, JsonSchema)]
 pub struct AuditList {
-    /// Entries of a page (50, at most 1000)
+    /// Entries of a page (default: 50, at most 1000)
     limit: Option<u64>,
     /// Continue after this receipt
     after: Option<Arg<ReceiptId>>,
