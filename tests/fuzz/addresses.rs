@@ -4,7 +4,8 @@ use std::fmt::{Debug, Display};
 
 use auth::LoginName;
 use message::address::{MAX_DOMAIN, MAX_PATH};
-use message::{AddressError, Domain, EmailAddress, ForwardPath, ReversePath};
+use message::srs::{RewriteError, SenderRewriter};
+use message::{AddressError, Domain, EmailAddress, ForwardPath, ReversePath, Timestamp};
 
 use crate::corpus::fuzz;
 
@@ -30,12 +31,27 @@ fn addresses() {
         same(octets, utf8, MAX_PATH);
         if let Ok(address) = EmailAddress::parse_utf8(text) {
             assert_eq!(address.base().base(), address.base());
+            check_rewriting(&address);
+            assert!(!address.shown().to_string().contains(char::is_control));
             let key = address.lookup_key();
             assert!(!key.contains(char::is_control), "{key:?}");
         }
         let login = LoginName::new(text, None);
         assert!(!login.to_string().contains(char::is_control), "{login}");
     });
+}
+
+/// SRS: a bounce for a rewritten return path goes to the sender, unless that was a rewritten one already.
+fn check_rewriting(sender: &EmailAddress) {
+    let (srs, now) = (SenderRewriter::new(&[7; 16]), Timestamp::EPOCH);
+    let is_ordinary = srs.restore(sender.local(), now) == Err(RewriteError::Ordinary);
+    if let Ok(rewritten) = srs.rewrite(sender, &"example.org".parse().unwrap(), now) {
+        let restored = srs.restore(rewritten.local(), now);
+        assert!(
+            !is_ordinary || restored.as_ref() == Ok(sender),
+            "{rewritten}: {restored:?}"
+        );
+    }
 }
 
 /// A path, if nothing follows it.

@@ -4,7 +4,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
+use inbound::HeaderCleaner;
 use message::{Timestamp, field::split_header};
 use senders::report::{ReceivedReport, ReportEntry, ReportMetadata};
 use senders::{
@@ -12,7 +14,8 @@ use senders::{
     authenticate, check_spf, claims_name,
 };
 
-use crate::corpus::{Cuts, fuzz, same_in_any_pieces};
+use crate::bdat::has_bare_line_end;
+use crate::corpus::{Cuts, Octets, fuzz, same_in_any_pieces};
 
 const CLIENT: Client<'_> = Client {
     address: std::net::IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
@@ -121,5 +124,30 @@ fn dmarc_reports() {
         if let Ok(report) = read_report(octets) {
             assert!(report.id.len() <= 512 && report.domain.len() <= 253 && report.domain.is_ascii());
         }
+    });
+}
+
+/// After the fields that only this server may write are removed, the parser of SEARCH finds none.
+#[test]
+fn forged_fields() {
+    let clean = |octets: &[u8], cuts: &Cuts| {
+        let (mut cleaner, mut stored) = (HeaderCleaner::default(), Vec::new());
+        for piece in cuts.of(octets).chain([&[][..]]) {
+            stored.extend_from_slice(&cleaner.feed(
+                Bytes::copy_from_slice(piece),
+                piece.is_empty(),
+                CLIENT.receiver,
+            ));
+        }
+        Octets(stored)
+    };
+    fuzz("headers", |octets, cuts| {
+        if has_bare_line_end(octets) {
+            return;
+        }
+        let stored = same_in_any_pieces(octets, cuts, clean);
+        let key = search::TextKey::new(search::Scope::Field(b"x-spam".into()), "");
+        assert!(!search::Text::of(&stored.0).contains(&key), "{stored:?}");
+        assert_eq!(clean(&stored.0, cuts), stored);
     });
 }

@@ -63,7 +63,7 @@ fn chunked(octets: &[u8], chunks: &Cuts) -> Vec<u8> {
     stream
 }
 
-fn has_bare_line_end(octets: &[u8]) -> bool {
+pub(crate) fn has_bare_line_end(octets: &[u8]) -> bool {
     let before = std::iter::once(&b'x').chain(octets);
     let behind = octets.iter().chain(std::iter::once(&b'x'));
     before

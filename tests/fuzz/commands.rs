@@ -21,6 +21,7 @@ fn converse(octets: &[u8], cuts: &Cuts) -> (String, Vec<Accepted>) {
         utf8: true,
         binary_mime: true,
         dsn: true,
+        xclient: true,
         require_tls: true,
         max_message_size: 2_000,
         max_errors: 50,

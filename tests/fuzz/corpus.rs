@@ -1,7 +1,7 @@
 //! The files of `tests/corpora`, and random changes of them.
 
 use std::cell::Cell;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::{env, fmt, fs, panic};
 
@@ -70,6 +70,11 @@ impl Cuts {
         Self(vec![1])
     }
 
+    /// Sizes that follow from the input, so that its file is enough to repeat a failure.
+    fn by_length(octets: &[u8]) -> Self {
+        Self([7, 2, 97, 5].map(|most| 1 + octets.len() % most).into())
+    }
+
     pub(crate) fn of<'a>(&'a self, octets: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
         let mut rest = octets;
         let mut sizes = self.0.iter().cycle();
@@ -92,13 +97,31 @@ impl fmt::Debug for Octets {
     }
 }
 
-/// Runs `check`, which panics on failure, on every file of the target's corpus and on random changes of them.
-pub(crate) fn fuzz(target: &str, check: impl Fn(&[u8], &Cuts)) {
-    let corpus = read(target);
-    for (name, octets) in &corpus {
-        for cuts in [Cuts::whole(), Cuts::octets(), Cuts(vec![7, 1, 64, 3])] {
+/// Runs `check`, which panics on failure, on every file of the corpora and on random changes of them. `corpora` are names of
+/// directories, separated by blanks. A test calls this once, because it does not return under libFuzzer.
+pub(crate) fn fuzz(corpora: &str, check: impl Fn(&[u8], &Cuts)) {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("corpora");
+    let folders = Vec::from_iter(corpora.split(' ').map(|name| root.join(name)));
+    #[cfg(feature = "libfuzzer")]
+    if let Ok(options) = env::var("FUZZ_OPTIONS") {
+        crate::libfuzzer::run(&options, &folders, &|octets| {
+            check(octets, &Cuts::by_length(octets))
+        });
+    }
+    if let Some(folder) = env::var_os("FUZZ_REPEAT") {
+        return crate::repetition::run(&[folders, vec![folder.into()]].concat(), &|octets| {
+            check(octets, &Cuts(vec![1400]))
+        });
+    }
+    mutate_blindly(&folders, &check);
+}
+
+fn mutate_blindly(folders: &[PathBuf], check: &dyn Fn(&[u8], &Cuts)) {
+    let corpus = Vec::from_iter(folders.iter().flat_map(|folder| read(folder)));
+    for (path, octets) in &corpus {
+        for cuts in [Cuts::whole(), Cuts::octets(), Cuts::by_length(octets)] {
             if let Err(why) = attempt(|| check(octets, &cuts)) {
-                panic!("tests/corpora/{target}/{name} in {cuts:?}: {why}");
+                panic!("{} in {cuts:?}: {why}", path.display());
             }
         }
     }
@@ -115,12 +138,12 @@ pub(crate) fn fuzz(target: &str, check: impl Fn(&[u8], &Cuts)) {
         attempt(|| check(&octets.0, &cuts)).map_err(TestCaseError::fail)
     });
     if let Err(why) = done {
-        panic!("{why}\nREPRODUCE: FUZZ_SEED={seed} FUZZ_ROUNDS={rounds} cargo test --test fuzz -- {target}");
+        panic!("{why}\nREPRODUCE: FUZZ_SEED={seed} FUZZ_ROUNDS={rounds} cargo test -p fuzz");
     }
 }
 
 /// Gives the message of a panic, and does not print it: the runner needs hundreds of them to find the smallest input.
-fn attempt(check: impl Fn()) -> Result<(), String> {
+pub(crate) fn attempt(check: impl Fn()) -> Result<(), String> {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let hook = panic::take_hook();
@@ -155,19 +178,13 @@ pub(crate) fn same_in_any_pieces<T: fmt::Debug + PartialEq>(
     whole
 }
 
-fn read(target: &str) -> Vec<(String, Vec<u8>)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/corpora")
-        .join(target);
+fn read(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut corpus: Vec<_> = fs::read_dir(folder)
         .expect("the target has a corpus")
         .map(|entry| entry.expect("readable").path())
-        .map(|path| {
-            let name = path.file_name().expect("a name").to_string_lossy().into_owned();
-            (name, fs::read(path).expect("readable"))
-        })
+        .map(|path| (path.clone(), fs::read(path).expect("readable")))
         .collect();
-    assert!(!corpus.is_empty(), "tests/corpora/{target} is empty");
+    assert!(!corpus.is_empty(), "{} is empty", folder.display());
     corpus.sort();
     corpus
 }

@@ -41,7 +41,7 @@ const UNKNOWN: [&str; 12] = [
 ];
 
 /// Nested parts that it reads.
-const MAX_DEPTH: u8 = 6;
+pub(crate) const MAX_DEPTH: u8 = 6;
 
 const MESSAGE: &str = include_str!("../corpora/headers/multipart");
 
@@ -63,10 +63,26 @@ fn start() -> (Runtime, Node) {
     (runtime, node)
 }
 
-fn parse(reply: &[u8]) -> Response<'_> {
+pub(crate) fn parse(reply: &[u8]) -> Response<'_> {
     match ResponseCodec::default().decode(reply) {
         Ok(([], response)) => response,
         other => panic!("{other:?}: {}", reply.escape_ascii()),
+    }
+}
+
+pub(crate) fn check_reply(reply: &[u8]) {
+    let text = String::from_utf8_lossy(reply);
+    // Tags and names can be any text of the input.
+    if let [_, "OK" | "NO" | "BAD" | "BYE", why] = Vec::from_iter(text.splitn(3, ' '))[..] {
+        assert!(
+            !why.starts_with("[SERVERBUG]") && !why.contains("] storage error"),
+            "{text}"
+        );
+    }
+    // The offset in `BINARY[1]<2>` is in the text of RFC 3516 §4.3, but not in its grammar.
+    let has_offset = text.contains("BINARY[") && text.contains("]<");
+    if !has_offset && !UNKNOWN.iter().any(|word| text.contains(word)) {
+        parse(reply);
     }
 }
 
@@ -97,16 +113,7 @@ async fn converse(node: &Node, octets: &[u8], cuts: &Cuts) -> anyhow::Result<()>
             Ok(reply) if reply.is_empty() => break,
             reply => reply?,
         };
-        let text = String::from_utf8_lossy(&reply);
-        ensure!(
-            !text.contains("[SERVERBUG]") && !text.contains("storage error"),
-            "{text}"
-        );
-        // The offset in `BINARY[1]<2>` is in the text of RFC 3516 §4.3, but not in its grammar.
-        let has_offset = text.contains("BINARY[") && text.contains("]<");
-        if !has_offset && !UNKNOWN.iter().any(|word| text.contains(word)) {
-            parse(&reply);
-        }
+        check_reply(&reply);
     }
     ensure!(crashes() == before, "the session has crashed");
     Ok(())
@@ -134,14 +141,12 @@ async fn reset(node: &Node) -> anyhow::Result<Imap> {
 }
 
 #[test]
-fn imap_fetch_of_headers_and_texts() {
+fn imap_fetch() {
     let (runtime, node) = start();
     let imap = RefCell::new(runtime.block_on(reset(&node)).unwrap());
-    for corpus in ["headers", "texts"] {
-        fuzz(corpus, |message, _| {
-            runtime.block_on(fetch(&mut imap.borrow_mut(), message)).unwrap()
-        });
-    }
+    fuzz("headers texts content", |message, _| {
+        runtime.block_on(fetch(&mut imap.borrow_mut(), message)).unwrap()
+    });
 }
 
 async fn fetch(imap: &mut Imap, message: &[u8]) -> anyhow::Result<()> {

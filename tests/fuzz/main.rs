@@ -1,13 +1,7 @@
 //! Random changes of typical and hostile input, against every parser that reads what clients and servers send.
 //!
-//! Each module is a target with a directory of files in `tests/corpora`. `cargo test` takes every file as it is and 256 random
-//! changes, always the same; a long run takes others:
-//!
-//! ```text
-//! FUZZ_SEED=7 FUZZ_ROUNDS=1000000 cargo test --release --test fuzz -- data
-//! ```
-//!
-//! A failure prints the smallest input that fails. Add it to the corpus before the bug is fixed.
+//! Each test is a target, with files in `tests/corpora`. `cargo test` takes every file as it is and 256 random changes, always
+//! the same. `run.py` runs the same tests with libFuzzer: see docs/fuzzing.md.
 
 #[cfg(test)]
 mod addresses;
@@ -18,18 +12,29 @@ mod bdat;
 #[cfg(test)]
 mod commands;
 #[cfg(test)]
+mod content;
+#[cfg(test)]
 mod corpus;
 #[cfg(test)]
 mod data;
 #[cfg(test)]
 mod headers;
 #[cfg(test)]
+mod http;
+#[cfg(test)]
 mod imap;
+#[cfg(test)]
+mod imap_session;
+#[cfg(test)]
+#[cfg(feature = "libfuzzer")]
+mod libfuzzer;
 #[cfg(test)]
 mod managesieve;
 #[cfg(test)]
 #[path = "../../crates/managesieve/tests/transcripts/peer.rs"]
 mod managesieve_peer;
+#[cfg(test)]
+mod policies;
 #[cfg(test)]
 mod pop3;
 #[cfg(test)]
@@ -38,7 +43,11 @@ mod pop3_peer;
 #[cfg(test)]
 mod proxy;
 #[cfg(test)]
+mod repetition;
+#[cfg(test)]
 mod replies;
+#[cfg(test)]
+mod reports;
 #[cfg(test)]
 mod sasl;
 #[cfg(test)]

@@ -1,9 +1,11 @@
 //! Responses of SASL, one a line: whatever they hold, an exchange is over after a few, nobody gets in without a proof, and
 //! the password that is looked at is the one that was sent.
 
+use auth::jwt::{ExpectedClaims, KeySet};
 use auth::sasl::{Bindings, Exchange, ExchangeContext, ExchangeStep, Mechanism, NONCE_LENGTH};
 use auth::{ScramVerifier, Secret};
-use message::Domain;
+use base64ct::{Base64UrlUnpadded, Encoding as _};
+use message::{Domain, Timestamp};
 
 use crate::corpus::{Octets, fuzz};
 
@@ -78,4 +80,29 @@ fn check_password(mechanism: Mechanism, responses: &[&[u8]], has_initial: bool, 
         expected,
         "with an initial response: {has_initial}"
     );
+}
+
+/// An input is tried as it is, and with its lines as header, claims and signature.
+#[test]
+fn bearer_tokens() {
+    let octets = |count| Base64UrlUnpadded::encode_string(&vec![0xc9; count]);
+    let keys = serde_json::json!({"keys": [
+        {"kid": "r", "kty": "RSA", "n": octets(256), "e": "AQAB"},
+        {"kid": "e", "kty": "EC", "crv": "P-256", "x": octets(32), "y": octets(32)},
+        {"kid": "o", "kty": "OKP", "crv": "Ed25519", "x": octets(32)},
+    ]});
+    let keys: KeySet = serde_json::from_value(keys).unwrap();
+    let expected = ExpectedClaims {
+        issuer: "i",
+        audience: "a",
+        account_claim: "email",
+    };
+    fuzz("tokens", |octets, _| {
+        let parts = octets
+            .splitn(3, |octet| *octet == b'\n')
+            .map(Base64UrlUnpadded::encode_string);
+        for token in [octets, Vec::from_iter(parts).join(".").as_bytes()] {
+            keys.verify(token, expected, Timestamp::EPOCH).unwrap_err();
+        }
+    });
 }

@@ -48,7 +48,7 @@ fn sieve_scripts() {
 
 #[test]
 fn sieve_messages() {
-    fuzz("headers", |octets, _| {
+    fuzz("headers content", |octets, _| {
         let mut alice = Alice::new();
         alice.message = format!(
             "To: alice@example.org\r\n{}\r\n\r\n",

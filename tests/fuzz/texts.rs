@@ -9,7 +9,7 @@ use message::structure::{Encoding, Structure};
 use message::submission::{Claims, SubmissionCompleter, Supplement};
 use message::time::Timestamp;
 
-use crate::corpus::{Cuts, fuzz};
+use crate::corpus::{Cuts, Octets, fuzz, same_in_any_pieces};
 
 #[test]
 fn texts() {
@@ -73,8 +73,24 @@ fn complete(octets: &[u8], cuts: &Cuts) -> Option<(Vec<u8>, Claims)> {
     Some((text, claims?))
 }
 
+#[test]
+fn seven_bit_conversion() {
+    let convert =
+        |octets: &[u8], cuts: &Cuts| convert_to(ConversionTarget::SevenBit, octets, cuts).map(Octets);
+    fuzz("texts content", |octets, cuts| {
+        if let Some(text) = same_in_any_pieces(octets, cuts, convert) {
+            assert!(text.0.is_ascii(), "{text:?}");
+            assert_eq!(convert(&text.0, cuts), Some(text));
+        }
+    });
+}
+
 fn convert(octets: &[u8], cuts: &Cuts) -> Option<Vec<u8>> {
-    let mut converter = EncodingConverter::new(ConversionTarget::Lines);
+    convert_to(ConversionTarget::Lines, octets, cuts)
+}
+
+fn convert_to(target: ConversionTarget, octets: &[u8], cuts: &Cuts) -> Option<Vec<u8>> {
+    let mut converter = EncodingConverter::new(target);
     let mut text = Vec::new();
     for piece in cuts.of(octets) {
         converter.feed(piece, &mut text).ok()?;

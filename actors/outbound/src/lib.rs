@@ -32,7 +32,7 @@ pub use self::{
     dns::{DnsAnswer, DnsError, DnsSettings, Mx, Resolver, policy_tag},
     https::{HttpsClient, HttpsError},
     maildir::{Maildir, write_file},
-    mta_sts::{MtaSts, StsLookup, StsMode, StsPolicy},
+    mta_sts::{MtaSts, StsLookup, StsMode, StsPolicy, announced_id},
     openid::OpenIdProvider,
     route::{RouteError, RouteRules},
     tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, public_roots},

@@ -65,7 +65,7 @@ pub struct StsPolicy {
 
 impl StsPolicy {
     /// Parses a policy. RFC 8461 §3.2
-    fn parse(StsPolicyText { id, fetched, text }: &StsPolicyText) -> Result<Self, TlsFailure> {
+    pub fn parse(StsPolicyText { id, fetched, text }: &StsPolicyText) -> Result<Self, TlsFailure> {
         let malformed = TlsFailure::PolicyMalformed;
         let (mut is_known, mut mode, mut max_age, mut hosts) = (false, None, None, Vec::new());
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
@@ -294,7 +294,7 @@ Vec::new() });
 }
 
 /// The id of the only valid TXT record. RFC 8461 §3.1
-fn announced_id(records: &[String]) -> Option<Box<str>> {
+pub fn announced_id(records: &[String]) -> Option<Box<str>> {
     let id = policy_tag(records, "v=STSv1", "id")?;
     let is_valid = (1..=32).contains(&id.len()) && id.bytes().all(|octet| octet.is_ascii_alphanumeric());
     is_valid.then(|| id.into())

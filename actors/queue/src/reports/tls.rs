@@ -65,7 +65,7 @@ async fn addresses(connector: &Connector, domain: &str) -> Vec<ReportAddress> {
 }
 
 /// Reads the only valid record. RFC 8460 §3
-fn parse_addresses(records: &[String]) -> Vec<ReportAddress> {
+pub fn parse_addresses(records: &[String]) -> Vec<ReportAddress> {
     let uris = policy_tag(records, "v=TLSRPTv1", "rua").unwrap_or_default();
     let addresses = uris.split(',').filter_map(|uri| match report_address(uri) {
         Some(address) => Some(ReportAddress::Mail(address)),
