@@ -20,8 +20,8 @@ impl QuotedPrintable {
             match octet {
                 b' ' | b'\t' => self.blank = Some(*octet),
                 b'=' => self.encode(*octet, out),
-                // After a soft line break it could begin a delimiter that the original does not have.
-                b'-' if self.column >= LINE => self.encode(*octet, out),
+                // An encoded line that begins with it could be a delimiter that the original does not have.
+                b'-' if self.column == 0 || self.column >= LINE => self.encode(*octet, out),
                 b'!'..=b'~' => self.put(&[*octet], out),
                 _ => self.encode(*octet, out),
             }
