@@ -54,7 +54,8 @@ pub(crate) fn printable(text: &str) -> String {
 /// Whether content needs no encoding. RFC 2045 §2.7
 pub(crate) fn is_seven_bit(content: &[u8]) -> bool {
     let mut lines = content.split(|octet| *octet == b'\n');
-    content.is_ascii() && !content.contains(&0) && lines.all(|line| line.len() <= MAX_LINE + 1)
+    let is_short = |line: &[u8]| line.strip_suffix(b"\r").unwrap_or(line).len() <= MAX_LINE;
+    content.is_ascii() && !content.contains(&0) && lines.all(is_short)
 }
 
 /// Appends a delimiter and a part, in base64 if it needs an encoding.
