@@ -1,33 +1,60 @@
 //! A bounded thread pool for reads that may wait for the disk, and other work that blocks. Actors must not block a thread of the
 //! async runtime.
+//!
+//! Waking a thread costs more than most reads. Therefore a thread that has finished a job takes the next one itself, and threads
+//! are woken one after the other, only for as long as jobs wait.
 
 use std::{
     any::Any,
-    sync::Arc,
+    collections::VecDeque,
+    fmt,
+    panic::{self, AssertUnwindSafe},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Wake, Waker},
 };
 
-use arc_swap::ArcSwap;
 use supervision::ActorError;
-use tokio::sync::{Notify, Semaphore};
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, Semaphore, oneshot},
+};
 
-/// A bounded thread pool. Copies share its limit.
-#[derive(Clone, Debug)]
-pub struct BlockingPool(Arc<ArcSwap<Semaphore>>);
+/// A bounded thread pool. Copies share its limit. It borrows its threads from the runtime that uses it first.
+#[derive(Clone)]
+pub struct BlockingPool(Arc<Mutex<JobQueue>>);
+
+#[derive(Default)]
+struct JobQueue {
+    jobs: VecDeque<Job>,
+    limit: usize,
+    /// Threads that run jobs, including one that is being woken.
+    threads: usize,
+    is_waking: bool,
+    runtime: Option<Handle>,
+}
+
+struct Job {
+    work: Box<dyn FnOnce() -> AnyValue + Send>,
+    result: oneshot::Sender<AnyValue>,
+}
 
 impl BlockingPool {
     /// A pool that runs at most `limit` closures at the same time; others wait.
     #[must_use]
     pub fn new(limit: usize) -> Self {
-        Self(Arc::new(ArcSwap::from_pointee(Semaphore::new(limit))))
+        let pool = Self(Arc::default());
+        pool.resize(limit);
+        pool
     }
 
-    /// Changes the limit. Closures that run or wait already are not counted.
+    /// Changes the limit. Closures that run already are not affected.
     pub fn resize(&self, limit: usize) {
-        self.0.store(Arc::new(Semaphore::new(limit)));
+        let mut queue = self.lock();
+        queue.limit = limit;
+        self.add_thread(queue);
     }
 
-    /// Runs a closure on a thread that may block.
+    /// Runs a closure on a thread that may block. If the caller is cancelled, the closure runs to its end or not at all.
     ///
     /// # Errors
     /// [`ActorError`] when the closure panicked.
@@ -35,21 +62,8 @@ impl BlockingPool {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ActorError> {
-        let result = self.run_boxed(Box::new(|| Box::new(work()))).await?;
-        unbox(result)
-    }
-
-    /// Not generic: each type of task adds several KiB to the program, and there are hundreds of callers.
-    async fn run_boxed(&self, work: Box<dyn FnOnce() -> AnyValue + Send>) -> Result<AnyValue, ActorError> {
-        let permit = self.0.load_full().acquire_owned().await;
-        let permit = permit.map_err(ActorError::because)?;
-        // The closure has the permit, because it continues when the caller is cancelled.
-        let done = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            work()
-        });
-        done.await
-            .map_err(|why| ActorError::because(format!("blocking work failed: {why}")))
+        let result = self.submit(Box::new(|| Box::new(work()))).await;
+        unbox(result.map_err(|_| ActorError::because("a blocking task has panicked"))?)
     }
 
     /// Runs a future that may block between its `.await`s. It has a thread and a permit of `share` only while it is polled. If the
@@ -77,6 +91,60 @@ impl BlockingPool {
             woken.0.notified().await;
         }
     }
+
+    fn submit(&self, work: Box<dyn FnOnce() -> AnyValue + Send>) -> oneshot::Receiver<AnyValue> {
+        let (result, receiver) = oneshot::channel();
+        let mut queue = self.lock();
+        queue.jobs.push_back(Job { work, result });
+        self.add_thread(queue);
+        receiver
+    }
+
+    /// Wakes another thread, if one is needed and allowed.
+    fn add_thread(&self, mut queue: MutexGuard<'_, JobQueue>) {
+        if queue.jobs.is_empty() || queue.is_waking || queue.threads >= queue.limit {
+            return;
+        }
+        queue.is_waking = true;
+        queue.threads += 1;
+        let runtime = queue.runtime.get_or_insert_with(Handle::current).clone();
+        drop(queue);
+        let pool = self.clone();
+        runtime.spawn_blocking(move || pool.run_jobs());
+    }
+
+    fn run_jobs(&self) {
+        let mut queue = self.lock();
+        queue.is_waking = false;
+        while queue.threads <= queue.limit
+            && let Some(job) = queue.jobs.pop_front()
+        {
+            // This job may take long, and the others must not wait for it.
+            self.add_thread(queue);
+            // The panic hook logs a panic, and the caller finds the channel closed.
+            let _ = panic::catch_unwind(AssertUnwindSafe(|| job.run()));
+            queue = self.lock();
+        }
+        queue.threads -= 1;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, JobQueue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for BlockingPool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BlockingPool").finish_non_exhaustive()
+    }
+}
+
+impl Job {
+    fn run(self) {
+        if !self.result.is_closed() {
+            let _ = self.result.send((self.work)());
+        }
+    }
 }
 
 /// The result of a task whose type is the same for all results.
@@ -95,5 +163,43 @@ struct Woken(Notify);
 impl Wake for Woken {
     fn wake(self: Arc<Self>) {
         self.0.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Barrier, mpsc};
+
+    use futures_util::{FutureExt, future::try_join_all};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn jobs_run_at_the_same_time_up_to_the_limit() {
+        let (pool, barrier) = (BlockingPool::new(4), Arc::new(Barrier::new(4)));
+        let jobs = (0..40).map(|_| {
+            let (copy, barrier) = (pool.clone(), Arc::clone(&barrier));
+            pool.run(move || {
+                barrier.wait();
+                copy.lock().threads
+            })
+        });
+        assert_eq!(try_join_all(jobs).await.unwrap().into_iter().max(), Some(4));
+    }
+
+    #[tokio::test]
+    async fn a_panic_fails_only_its_job() {
+        let pool = BlockingPool::new(1);
+        let (failed, next) = tokio::join!(pool.run::<()>(|| panic!("on purpose")), pool.run(|| 7));
+        assert!(failed.is_err());
+        assert_eq!(next.unwrap(), 7);
+    }
+
+    #[tokio::test]
+    async fn a_job_that_is_cancelled_while_it_waits_does_not_run() {
+        let (pool, (ran, has_run)) = (BlockingPool::new(0), mpsc::channel());
+        assert!(pool.run(move || ran.send(())).now_or_never().is_none());
+        pool.resize(1);
+        assert!(has_run.recv().is_err());
     }
 }
