@@ -1,62 +1,74 @@
-#!/usr/bin/env python3
-"""CPU time of the server for a message of 4 KiB with an RSA signature: without checks, with all checks of senders (DNS answers are
-cached), and with the learned filter besides. Needs openssl. usage: inbound.py PROGRAM [MESSAGES [ROUNDS]]"""
+"""The CPU time of checking a message of 4 KiB with an RSA signature, when the answers of DNS are cached. Needs openssl."""
 
 import base64
 import concurrent.futures
+import functools
 import hashlib
 import json
-import os
-import pathlib
 import random
-import smtplib
 import socket
-import statistics
-import struct
 import subprocess
-import sys
 import tempfile
-import threading
-import time
+import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "interop"))
-from server import Server
+from servers import PEER_PORT, USERS, MeasuredServer, wait_for_port
+from smtp import Session
 
-ACCOUNT, SENDER, CLIENT = "alice@example.org", "a@sender.test", "192.0.2.1"
+# `servers` has put its directory on the path.
+from nameserver import A, PTR, TXT, domain, serve_dns, strings
+
+ACCOUNT, SENDER, CLIENT, TRUSTED = USERS[0], "a@sender.test", "192.0.2.1", "192.0.2.2"
 SESSIONS = 20
-A, PTR, TXT = 1, 12, 16
-CHECKS = ["inbound.greylisting=true", "inbound.reverse_name=reject", "inbound.helo=reject"]
-CHECKS += [f"dns_lists.{name}.zone={name}.test" for name in ("block", "allow")] + ["dns_lists.allow.weight=-1"]
+ZONE = {
+    ("sender.test", TXT): [strings("v=spf1 include:provider.test -all")],
+    ("provider.test", TXT): [strings("v=spf1 ip4:203.0.113.0/24 ip4:192.0.2.0/24 -all")],
+    ("_dmarc.sender.test", TXT): [strings("v=DMARC1; p=reject")],
+    ("1.2.0.192.in-addr.arpa", PTR): [domain("mail.sender.test")],
+    ("mail.sender.test", A): [socket.inet_aton(CLIENT)],
+}
+RESOLVER = serve_dns(lambda *question: ZONE.get(question, []))
+SETTINGS = [f"outbound.dns={RESOLVER}", "listeners.mx.xclient_from=127.0.0.1", f"limits.allow=127.0.0.1,{CLIENT},{TRUSTED}"]
+SETTINGS += [f"inbound.trusted={TRUSTED}", "inbound.greylisting=true", "inbound.reverse_name=reject", "inbound.helo=reject"]
+SETTINGS += [f"dns_lists.{name}.zone={name}.test" for name in ("block", "allow")] + ["dns_lists.allow.weight=-1"]
+SENDERS = "SPF, DKIM and DMARC, ms"
+
+
+class Rspamd(MeasuredServer):
+    """Debian's configuration with one worker, our DNS server, and nothing that needs the Internet or Redis. Only its checks of senders run."""
+
+    name = "rspamd"
+    FILES = {
+        "options.inc": f'dns {{ nameserver = ["{RESOLVER}"]; }} disable_monitoring = true; disable_hyperscan = true;',
+        "logging.inc": 'level = "error";',
+        "worker-normal.inc": f'bind_socket = "127.0.0.1:{PEER_PORT}"; count = 1;',
+        **dict.fromkeys(["worker-controller.inc", "worker-proxy.inc", "rbl.conf", "fuzzy_check.conf", "asn.conf"], "enabled = false;"),
+    }
+
+    def start(self):
+        (self.directory / "override.d").mkdir()
+        for file, text in self.FILES.items():
+            (self.directory / "override.d" / file).write_text(text)
+        paths = [f"--var={variable}={self.directory}" for variable in ("LOCAL_CONFDIR", "DBDIR", "RUNDIR", "LOGDIR")]
+        self.process = subprocess.Popen(["rspamd", "--no-fork", "--insecure", *paths], stderr=subprocess.DEVNULL)
+        self.pid = self.process.pid
+        wait_for_port(PEER_PORT)
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait()
+
+    def scan(self, count):
+        fields = {"IP": CLIENT, "Helo": "mail.sender.test", "Hostname": "mail.sender.test", "From": SENDER, "Rcpt": ACCOUNT}
+        fields["Settings"] = json.dumps({"symbols_enabled": ["SPF_CHECK", "DKIM_CHECK", "DMARC_CHECK"], "groups_enabled": ["policies"]})
+        request = urllib.request.Request(f"http://127.0.0.1:{PEER_PORT}/checkv2", message().encode(), fields)
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for _ in range(count):
+            symbols = json.load(opener.open(request))["symbols"]
+            assert {"R_SPF_ALLOW", "R_DKIM_ALLOW", "DMARC_POLICY_ALLOW"} <= set(symbols), symbols
 
 
 def run(*command, **options):
     return subprocess.run(command, check=True, capture_output=True, **options).stdout
-
-
-def strings(parts):
-    return b"".join(bytes([len(part)]) + part.encode() for part in parts)
-
-
-def name(text):
-    return strings([*text.split("."), ""])
-
-
-def serve_dns(udp, key):
-    zone = {
-        (name("sender.test"), TXT): strings(["v=spf1 include:provider.test -all"]),
-        (name("provider.test"), TXT): strings(["v=spf1 ip4:203.0.113.0/24 ip4:192.0.2.0/24 -all"]),
-        (name("_dmarc.sender.test"), TXT): strings(["v=DMARC1; p=reject"]),
-        (name("s._domainkey.sender.test"), TXT): strings(["v=DKIM1; p=", key[:200], key[200:]]),
-        (name("1.2.0.192.in-addr.arpa"), PTR): name("mail.sender.test"),
-        (name("mail.sender.test"), A): socket.inet_aton(CLIENT),
-    }
-    while True:
-        query, peer = udp.recvfrom(512)
-        end = query.index(0, 12) + 1
-        data = zone.get((query[12:end].lower(), query[end + 1]))
-        answer = struct.pack("!HHHIH", 0xC00C, query[end + 1], 1, 3600, len(data)) + data if data else b""
-        header = struct.pack("!5H", 0x8180 if data else 0x8183, 1, bool(data), 0, 0)
-        udp.sendto(query[:2] + header + query[12 : end + 4] + answer, peer)
 
 
 def body(kind):
@@ -70,73 +82,49 @@ def signed_message(key):
     header = f"from:{SENDER}\r\nto:{ACCOUNT}\r\nsubject:Lunch\r\n"
     header += f"dkim-signature:v=1; a=rsa-sha256; c=relaxed/relaxed; d=sender.test; s=s; h=from:to:subject; bh={digest}; b="
     signature = run("openssl", "dgst", "-sha256", "-sign", key, input=header.encode())
-    return f"{header}{base64.b64encode(signature).decode()}\r\n\r\n{text}".encode()
+    return f"{header}{base64.b64encode(signature).decode()}\r\n\r\n{text}"
 
 
-def send(server, message, count):
-    """Returns the id of the last message."""
-    with smtplib.SMTP("127.0.0.1", server.ports["mx"], "mail.sender.test") as client:
-        client.ehlo()
-        assert client.docmd(f"XCLIENT ADDR={CLIENT}")[0] == 220
-        client.ehlo()
-        for _ in range(count):
-            replies = client.mail(SENDER), client.rcpt(ACCOUNT), client.data(message)
-            assert all(code == 250 for code, _ in replies), replies
-    return replies[-1][1].split()[-1].decode()
-
-
-def cpu_seconds(server):
-    fields = pathlib.Path(f"/proc/{server.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def measure(program, message, count, settings, is_trained):
-    """Milliseconds for each message, and the trace of one."""
-    with tempfile.TemporaryDirectory() as directory:
-        usual = ["log.level=warn", "listeners.mx.xclient_from=127.0.0.1", f"limits.allow=127.0.0.1,{CLIENT}"]
-        server = Server(program, directory, [ACCOUNT], *usual, *settings)
-
-        def shell(*words):
-            return run(program, *words, "--json", "--data", server.data, text=True)
-
-        try:
-            for kind in ("ham", "spam") if is_trained else ():
-                files = [pathlib.Path(directory, f"{kind}{number}") for number in range(40)]
-                for file in files:
-                    file.write_text(f"Subject: {file.name}\r\n\r\n{body(kind)}")
-                shell("filter", "learn", kind, *files, "--account", ACCOUNT)
-            first = send(server, message, 10)
-            before, each = cpu_seconds(server), count // SESSIONS
-            with concurrent.futures.ThreadPoolExecutor(SESSIONS) as pool:
-                list(pool.map(lambda _: send(server, message, each), range(SESSIONS)))
-            while json.loads(shell("queue", "list"))["items"]:
-                time.sleep(0.2)
-            return (cpu_seconds(server) - before) * 1000 / (each * SESSIONS), shell("trace", first)
-        finally:
-            server.end()
-
-
-def main(program, messages="10000", rounds="3"):
+@functools.cache
+def message():
+    """Also publishes its key."""
     with tempfile.NamedTemporaryFile() as key:
         run("openssl", "genrsa", "-out", key.name, "2048")
         public = base64.b64encode(run("openssl", "rsa", "-in", key.name, "-pubout", "-outform", "DER")).decode()
-        message = signed_message(key.name)
-    udp = socket.socket(type=socket.SOCK_DGRAM)
-    udp.bind(("127.0.0.1", 0))
-    threading.Thread(target=serve_dns, args=(udp, public), daemon=True).start()
-    checks = [*CHECKS, f"outbound.dns=127.0.0.1:{udp.getsockname()[1]}"]
-    cases = {"no checks": ([f"inbound.trusted={CLIENT}"], False), "senders": (checks, False), "senders and filter": (checks, True)}
-    times = {case: [] for case in cases}
-    for _ in range(int(rounds)):
-        for case, (settings, is_trained) in cases.items():
-            milliseconds, trace = measure(program, message, int(messages), settings, is_trained)
-            for check in "spf", "dkim", "dmarc", "iprev", "helo":
-                assert (f"{check}=pass" in trace) == (settings is checks), trace
-            times[case].append(milliseconds)
-    for case, values in times.items():
-        median = statistics.median(values)
-        print(f"{case}: {median:.3f} ms for {len(message)} bytes ({median - statistics.median(times['no checks']):+.3f})")
+        ZONE["s._domainkey.sender.test", TXT] = [strings("v=DKIM1; p=", public[:200], public[200:])]
+        return signed_message(key.name)
 
 
-if __name__ == "__main__":
-    main(*sys.argv[1:])
+def send(server, client, count):
+    """Returns the id of the last message."""
+    session, text = Session(server.ports["mx"]), message() + "."
+    session.ask(f"XCLIENT ADDR={client}")
+    session.ask("EHLO mail.sender.test")
+    for line in [f"MAIL FROM:<{SENDER}>", f"RCPT TO:<{ACCOUNT}>", "DATA", text] * count:
+        reply = session.ask(line)
+    return reply.split()[-1]
+
+
+def cpu_ms(server, action, each):
+    action(10)
+    before = server.settle()
+    with concurrent.futures.ThreadPoolExecutor(SESSIONS) as pool:
+        list(pool.map(action, [each] * SESSIONS))
+    return (server.settle() - before) / (each * SESSIONS)
+
+
+def checks(server):
+    """For Angarium, the figures are what the checks add to the delivery of a message from a trusted client."""
+    if isinstance(server, Rspamd):
+        yield SENDERS, cpu_ms(server, server.scan, 50)
+        return
+    trace = json.dumps(server.command("trace", send(server, CLIENT, 10)))
+    assert all(f"{check}=pass" in trace for check in ("spf", "dkim", "dmarc", "iprev", "helo")), trace
+    unchecked = cpu_ms(server, functools.partial(send, server, TRUSTED), 400)
+    yield SENDERS, cpu_ms(server, functools.partial(send, server, CLIENT), 400) - unchecked
+    for kind in "ham", "spam":
+        files = [server.directory / f"{kind}{number}" for number in range(40)]
+        for file in files:
+            file.write_text(f"Subject: {file.name}\r\n\r\n{body(kind)}")
+        run(server.program, "filter", "learn", kind, *files, "--account", ACCOUNT, "--data", server.server.data)
+    yield "the same and the learned filter, ms", cpu_ms(server, functools.partial(send, server, CLIENT), 400) - unchecked

@@ -1,0 +1,76 @@
+"""The memory of a fresh process, and what each of 10,000 idle connections adds to it, without the buffers of the kernel."""
+
+import time
+
+import imap
+import smtp
+from servers import USERS, Connection, milliseconds
+
+COUNT = 10_000
+UPGRADE = "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
+
+
+def greeted(port, greeting):
+    connection = Connection(port)
+    connection.until(greeting)
+    return connection
+
+
+def read_event(stream, name):
+    received = b""
+    while f'"{name}"'.encode() not in received:
+        more = stream.socket.recv(4096)
+        assert more and b"problem" not in more, more
+        received += more
+
+
+def memory(server):
+    server.restart()
+    time.sleep(2)
+    yield "a fresh process without the program's code, MiB", server.memory_mib("Pss_Anon")
+    yield "a fresh process (PSS), MiB", server.memory_mib()
+    token = server.command("token", "add", "bench")["token"]
+    server.send("-s 20 -n 1000")
+
+    def request(path, expected, fields=""):
+        connection = Connection(server.ports["web"])
+        connection.send(f"GET /api/v1/{path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n{fields}")
+        read_event(connection, expected)
+        return connection
+
+    events = f"events?type=message.received&account={USERS[0]}"
+    # Columns: the name, how to open a connection, and how to wait for new mail on it.
+    for name, connect, wait in [
+        ("SMTP after EHLO", lambda _: smtp.Session(server.ports["mx"]), None),
+        ("SMTP with TLS", lambda _: smtp.Session(server.ports["mx"], tls=True), None),
+        ("POP3 before the log-in", lambda _: greeted(server.ports["pop3"], rb"\+OK"), None),
+        ("ManageSieve before the log-in", lambda _: greeted(server.ports["sieve"], b"OK"), None),
+        ("IMAP in IDLE", lambda user: imap.Session(server, user).idle(), imap.Session.wait_for_mail),
+        ("IMAP in IDLE with TLS", lambda user: imap.Session(server, user, tls=True).idle(), imap.Session.wait_for_mail),
+        ("HTTP after a request", lambda _: request(f"accounts/{USERS[0]}", USERS[0]), None),
+        ("an event stream", lambda _: request(events, "ready"), lambda stream: read_event(stream, "message.received")),
+        ("a WebSocket", lambda _: request(events, "ready", UPGRADE), lambda stream: read_event(stream, "message.received")),
+    ]:
+        server.restart()
+        yield from hold(server, name, connect, wait)
+
+
+def hold(server, name, connect, wait):
+    # The first ones pay for what all share.
+    held = [connect(number) for number in range(100)]
+    if name.startswith("IMAP"):
+        # The memory of the password hashes is returned when their threads end.
+        time.sleep(13)
+    before = server.memory_mib("Pss_Anon")
+    held += [connect(number) for number in range(COUNT)]
+    yield f"{name}, KiB", (server.memory_mib("Pss_Anon") - before) * 1024 / COUNT
+    if wait:
+        yield f"{name}: until all know of a new message, ms", milliseconds(notify, server, held, wait)
+
+
+def notify(server, held, wait):
+    session = smtp.Session(server.ports["mx"])
+    for line in "MAIL FROM:<a@peer.test>", *(f"RCPT TO:<{user}>" for user in USERS), "DATA", "Subject: New\r\n\r\nHello\r\n.":
+        session.ask(line)
+    for connection in held:
+        wait(connection)

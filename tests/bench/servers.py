@@ -1,0 +1,197 @@
+"""The servers that are measured, and the load generator. All have the accounts u0@bench.test to u19@bench.test.
+
+The generator and the configurations of Postfix and Dovecot are those of the mail bench, whose directory is named by BENCH.
+"""
+
+import contextlib
+import functools
+import os
+import pathlib
+import re
+import shlex
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "interop"))
+from server import PASSWORD, Server  # noqa: E402
+
+USERS = [f"u{number}@bench.test" for number in range(20)]
+# The duration of one load, in seconds.
+SECONDS = 1.5
+PEER_PORT = 21000
+SINK_PORT = PEER_PORT + 9
+TLS = ssl.create_default_context()
+TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE
+
+
+def bench_shell(script):
+    """Runs a script with the functions of the mail bench. Its servers get the same priority as ours."""
+    assert "BENCH" in os.environ, "set BENCH to the directory of the mail bench"
+    return subprocess.check_output(["bash", "-c", f'MB_PRIO=; . "$BENCH/lib.sh"; {script}'], text=True).strip()
+
+
+@functools.cache
+def generator():
+    return bench_shell('mb_build && mb_install >&2 && echo "$MB_BIN/mailgen"')
+
+
+class Load:
+    """A run of the load generator in the background."""
+
+    def __init__(self, mode, port, options):
+        words = [generator(), mode, "-a", f"127.0.0.1:{port}", "-u", str(len(USERS)), *options.split()]
+        self.process = subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
+
+    def result(self):
+        output = self.process.communicate()[0]
+        result = {name: float(value) for name, value in re.findall(r"(\w+)=([\d.]+)", output)}
+        assert result.get("ok") and not result["err"], (self.process.args, output)
+        return result
+
+
+class Connection:
+    """A client for any protocol of lines. It looks only at the end of the replies, so that it takes little time."""
+
+    def __init__(self, port):
+        self.socket = socket.create_connection(("127.0.0.1", port), 120)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+
+    def until(self, pattern):
+        """Reads until a line begins with the pattern."""
+        end = b"\n"
+        while not re.search(rb"\n" + pattern + rb".*\n", end):
+            received = self.socket.recv(1 << 16)
+            assert received, end
+            end = end[-1000:] + received[-1000:]
+        return end
+
+    def send(self, line):
+        self.socket.sendall(f"{line}\r\n".encode())
+
+    def exchange(self, line, pattern):
+        self.send(line)
+        return self.until(pattern)
+
+    def start_tls(self):
+        self.socket = TLS.wrap_socket(self.socket)
+
+
+def milliseconds(action, *arguments):
+    started = time.perf_counter()
+    action(*arguments)
+    return (time.perf_counter() - started) * 1000
+
+
+def percentile(values, percent):
+    values = sorted(values)
+    return values[len(values) * percent // 100]
+
+
+def wait_for_port(port):
+    for _ in range(6000):
+        with contextlib.suppress(ConnectionRefusedError):
+            return socket.create_connection(("127.0.0.1", port)).close()
+        time.sleep(0.01)
+    raise TimeoutError(f"nothing listens on port {port}")
+
+
+class MeasuredServer:
+    """Subclasses have `start`, which sets `pid` and `ports`, and `stop`."""
+
+    @contextlib.contextmanager
+    def running(self):
+        with tempfile.TemporaryDirectory() as directory:
+            self.directory = pathlib.Path(directory)
+            self.directory.chmod(0o755)
+            self.start()
+            try:
+                yield self
+            finally:
+                self.stop()
+        # The next server must not pay for the writes of this one.
+        os.sync()
+
+    def cpu_ms(self):
+        """The CPU time of the process and its children so far."""
+        ticks = 0
+        for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
+            with contextlib.suppress(OSError):
+                fields = path.read_text().rsplit(")", 1)[1].split()
+                if str(self.pid) in (path.parent.name, fields[1]):
+                    ticks += sum(map(int, fields[11:15]))
+        return ticks * 1000 / os.sysconf("SC_CLK_TCK")
+
+    def settle(self):
+        """Waits until the server is idle, and returns its CPU time."""
+        while True:
+            before = self.cpu_ms()
+            time.sleep(0.25)
+            if (now := self.cpu_ms()) - before <= 10:
+                return now
+
+    def send(self, options, listener="mx"):
+        """Sends mail. The result includes the CPU time that a message has caused, also after it was accepted."""
+        before = self.cpu_ms()
+        result = Load("smtp", self.ports[listener], f"-k 0 {options}").result()
+        return {**result, "cpu_ms": (self.settle() - before) / result["ok"]}
+
+
+class Angarium(MeasuredServer):
+    password = PASSWORD
+    SETTINGS = ["log.level=warn", "server.max_connections=16384"]
+    SETTINGS += [f"listeners.{name}.max_connections=16384" for name in ("mx", "imap", "pop3", "sieve", "web")]
+
+    def __init__(self, name, program, settings):
+        self.name, self.program, self.settings = name, program, settings
+
+    def start(self, accounts=USERS):
+        # Mail for a domain with accounts is not relayed.
+        if 'routes."bench.test".relay=true' in self.settings:
+            accounts = []
+        self.server = Server(self.program, self.directory, accounts, *self.SETTINGS, *self.settings)
+        self.pid, self.ports = self.server.process.pid, self.server.ports
+
+    def stop(self):
+        self.server.end()
+
+    def restart(self, kill=False):
+        """Returns the seconds that the start has taken."""
+        if kill:
+            self.server.process.kill()
+        self.stop()
+        return milliseconds(self.start, []) / 1000
+
+    def command(self, *words):
+        return self.server.shell(*words)
+
+    def delivered(self):
+        return self.command("tenant", "show", "default")["messages"]
+
+    def memory_mib(self, kind="Pss"):
+        return int(re.search(rf"{kind}: +(\d+)", pathlib.Path(f"/proc/{self.pid}/smaps_rollup").read_text())[1]) / 1024
+
+
+class Peer(MeasuredServer):
+    password = "pw"
+
+    def __init__(self, program, variant):
+        self.name = f"Dovecot, {variant}" if program == "dovecot" else "Postfix"
+        self.script, self.variant = f'"$BENCH/peers/{program}.sh"', variant
+
+    def start(self):
+        generator()
+        bench_shell(f"{self.script} start {self.directory} {self.variant} {PEER_PORT} >&2")
+        self.env = dict(word.split("=", 1) for word in shlex.split((self.directory / "env").read_text()))
+        names = {"SMTP": "mx", "IMAP": "imap", "POP3": "pop3"}
+        self.ports = {names[name]: int(self.env[name].split(":")[1]) for name in names if name in self.env}
+        self.pid = int(self.env["PID"])
+
+    def stop(self):
+        bench_shell(f"{self.script} stop {self.directory}")
+
+    def delivered(self):
+        return int(subprocess.check_output(self.env["COUNT"], shell=True))
