@@ -346,18 +346,18 @@ async fn mail_is_signed_with_the_oldest_keys() {
     let both = signatures().await;
     assert_eq!(both.matches("DKIM-Signature:").count(), 2);
     assert!(
-        both.contains("s=rsa-197001020000;") && both.contains("s=ed25519-197001020000;"),
+        both.contains("s=rsa-19700102000000;") && both.contains("s=ed25519-19700102000000;"),
         "{both}"
     );
     let retire = RetireDkimKey {
         tenant: DEFAULT_TENANT,
         name: domain.clone(),
-        selector: name("rsa-197001020000"),
+        selector: name("rsa-19700102000000"),
     };
     commit(&context, Command::RetireDkimKey(retire)).await.unwrap();
     let both = signatures().await;
     assert!(
-        both.contains("s=rsa-197001030000;") && both.contains("s=ed25519-197001020000;"),
+        both.contains("s=rsa-19700103000000;") && both.contains("s=ed25519-19700102000000;"),
         "{both}"
     );
     let foreign = directory
