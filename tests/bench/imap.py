@@ -71,8 +71,8 @@ def listing(server):
     session.fill("INBOX", 10_000)
     session.ask("SELECT INBOX")
     yield "the first SEARCH BODY, ms", milliseconds(session.ask, "SEARCH BODY absentword")
-    time.sleep(3)
-    server.settle()
+    # The indexer pauses between its steps.
+    server.settle(2)
     for name, command in {
         "FETCH FLAGS": "FETCH 1:* (FLAGS)",
         "FETCH ENVELOPE": "FETCH 1:* (ENVELOPE)",

@@ -125,11 +125,11 @@ class MeasuredServer:
                     ticks += sum(map(int, fields[11:15]))
         return ticks * 1000 / os.sysconf("SC_CLK_TCK")
 
-    def settle(self):
-        """Waits until the server is idle, and returns its CPU time."""
+    def settle(self, seconds=0.25):
+        """Waits until the server has been idle for this long, and returns its CPU time."""
         while True:
             before = self.cpu_ms()
-            time.sleep(0.25)
+            time.sleep(seconds)
             if (now := self.cpu_ms()) - before <= 10:
                 return now
 
