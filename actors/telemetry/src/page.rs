@@ -88,8 +88,10 @@ mod tests {
                 } else if path.extension().is_some_and(|extension| extension == "rs") {
                     let text = fs::read_to_string(&path).unwrap();
                     let classes = text.lines().filter_map(|line| {
-                        let class = line.strip_prefix("    const CLASS: &'static str = \"")?;
-                        class.strip_suffix("\";").map(str::to_owned)
+                        // The class of a session is a field of its protocol.
+                        let starts = ["    const CLASS: &'static str = \"", "        class: \""];
+                        let class = starts.iter().find_map(|start| line.strip_prefix(start))?;
+                        class.split('"').next().map(str::to_owned)
                     });
                     found.extend(classes);
                 }
