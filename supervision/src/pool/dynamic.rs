@@ -34,7 +34,7 @@ impl<A: Actor> Dynamic<A> {
     }
 
     /// A supervisor whose children are started by the first call to [`Dynamic::address`], and again after they have
-    /// crashed or ended with [`Context::passivate`].
+    /// crashed or ended with [`Context::passivate`](crate::Context::passivate).
     pub fn on_demand(
         name: &str,
         limit: usize,
