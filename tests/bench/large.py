@@ -49,8 +49,9 @@ def queued(server):
     """The messages are unsigned, for 10,000 domains behind a smart host that refuses connections."""
     yield "memory (PSS) when empty, MiB", server.memory_mib()
     stop_signing(server)
-    options = f"-s 100 -P -n {MESSAGES} {smtp.submission(server, 'example')} -u {DOMAINS} -r friend@d%d.example"
-    yield "rate while the queue is filled, messages/s", Load("smtp", server.ports["submission"], f"-k 0 {options}").result()["rate"]
+    # The server limits the messages of one connection.
+    options = f"-s 100 -k 1000 -P -n {MESSAGES} {smtp.submission(server, 'example')} -u {DOMAINS} -r friend@d%d.example"
+    yield "rate while the queue is filled, messages/s", Load("smtp", server.ports["submission"], options).result()["rate"]
     yield "memory at the end of that, MiB", server.memory_mib()
     time.sleep(15)
     yield "memory 15 s later, MiB", server.memory_mib()
