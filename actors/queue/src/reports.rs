@@ -219,7 +219,7 @@ impl<K: ReportKind> Args<K> {
         result
     }
 
-    /// The author of reports and its DKIM keys: the postmaster of the host name, or of the next domain above it.
+    /// The author of reports and its DKIM keys: the postmaster of the host name, or of its nearest parent domain.
     async fn sender(&self, host: &DomainName) -> Result<(EmailAddress, Arc<DomainKeys>), Problem> {
         let mut name = host.as_str();
         loop {

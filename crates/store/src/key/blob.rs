@@ -6,7 +6,7 @@ use super::{Key, Keyspace, Partition, Table, tables};
 use crate::record::blob::BlobRow;
 
 tables! {
-    /// Blobs with the number of references to them.
+    /// Blobs with their reference counts.
     BLOBS: Table<BlobId, BlobRow> = (Blob, b'b');
 }
 

@@ -1,4 +1,4 @@
-//! Blobs with the number of references to them.
+//! Blobs with their reference counts.
 
 use message::id::{BlobId, MessageId};
 use serde::{Deserialize, Serialize};

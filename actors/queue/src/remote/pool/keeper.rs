@@ -16,7 +16,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Closes idle connections.
 pub struct PoolKeeper;
 
-/// Messages to the keeper of the pool.
+/// Messages to the connection pool actor.
 pub enum Msg {
     /// Sent by its timer.
     Sweep,
