@@ -13,7 +13,7 @@ use angarium::client::{
     smtp::{Sent, Smtp, commands},
 };
 use anyhow::{Context, ensure};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use testkit::{Addresses, PASSWORD, Shell, pause};
 use tokio::{sync::watch, task::JoinSet};
 

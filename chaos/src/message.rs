@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use rand::{Rng, RngCore as _, rngs::StdRng};
+use rand::{Rng as _, RngExt, rngs::StdRng};
 
 /// The header field with the number of a message.
 const FIELD: &str = "X-Number: ";

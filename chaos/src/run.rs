@@ -9,7 +9,7 @@ use std::{
 
 use angarium::client::Trust;
 use anyhow::Context;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use testkit::{Addresses, Client, DOMAIN, Home, Node, Process, arguments, message_id};
 use tokio::sync::watch;
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Result;
-use rand::{Rng as _, SeedableRng as _, rngs::SmallRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use runtime::reload::ConfigSubscriber;
 use rustix::process::Signal;
 use store::{read::audit, record::audit::AuditOutcome};

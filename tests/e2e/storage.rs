@@ -210,7 +210,7 @@ async fn a_large_message_is_streamed() -> Result<()> {
     // Lines that cannot be compressed; 1 MiB of them is repeated.
     let mut rng = <rand::rngs::SmallRng as rand::SeedableRng>::seed_from_u64(1);
     let mut piece = vec![0; 1 << 20];
-    rand::RngCore::fill_bytes(&mut rng, &mut piece);
+    rand::Rng::fill_bytes(&mut rng, &mut piece);
     for (at, octet) in piece.iter_mut().enumerate() {
         *octet = match at % 64 {
             62 => b'\r',

@@ -17,7 +17,7 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
-use rand::{Rng, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt, SeedableRng as _, rngs::StdRng};
 
 use super::trace::Call;
 

@@ -15,7 +15,7 @@ use std::{
 
 use angarium::client::pop3::Pop3;
 use anyhow::{Context, bail, ensure};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::{Addresses, Home, PASSWORD, Process, Shell, arguments, message_id, pause, until};
 use tokio::task::JoinSet;

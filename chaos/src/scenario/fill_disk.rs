@@ -5,7 +5,7 @@ use std::{process::ExitStatus, sync::Arc, time::Duration};
 
 use angarium::client::pop3::Pop3;
 use anyhow::Context;
-use rand::Rng;
+use rand::RngExt;
 use rustix::process::{Resource, Rlimit, prlimit};
 use testkit::{Addresses, PASSWORD, eventually, pause};
 use tokio::task::JoinSet;

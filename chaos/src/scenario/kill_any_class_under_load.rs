@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use rand::{Rng as _, rngs::StdRng, seq::IndexedRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use supervision::{Phase, Row};
 use testkit::pause;
 

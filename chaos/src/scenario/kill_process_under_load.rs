@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use rand::Rng;
+use rand::RngExt;
 use testkit::pause;
 
 use crate::{load::Tolerance, run::Run};

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use store::command::MAX_COPIED;
 use testkit::{Imap, ImapReply, Node, imap_numbers};
 

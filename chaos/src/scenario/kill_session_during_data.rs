@@ -12,7 +12,7 @@ use angarium::client::{
     smtp::{Sent, Smtp, commands},
 };
 use anyhow::{Context, ensure};
-use rand::{Rng, seq::SliceRandom as _};
+use rand::{RngExt, seq::SliceRandom as _};
 use smtp::client::ServerReply;
 use testkit::{Node, pause, until};
 use tokio::task::{JoinSet, LocalSet};

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::Context;
 use message::id::{AccountId, MessageId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::Value;
 use store::{
     command::DEFAULT_TENANT,

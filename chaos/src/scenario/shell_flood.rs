@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use testkit::{DEADLINE, Shell, pause, until};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rand::{Rng as _, seq::IndexedRandom as _};
+use rand::{RngExt as _, seq::IndexedRandom as _};
 use supervision::{ControlError, Phase, Row};
 use testkit::{Node, RECOVERY, pause, until};
 

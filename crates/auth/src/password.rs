@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use argon2::password_hash::{PasswordHasher, PasswordVerifier, SaltString};
+use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64ct::{Base64Unpadded, Encoding};
 use serde::{Deserialize, Serialize};
@@ -88,9 +88,8 @@ impl PasswordHash {
         }
         let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, None);
         let params = params.map_err(|_| PasswordError::Cost)?;
-        let salt = SaltString::encode_b64(&salt).map_err(|_| PasswordError::Format)?;
         let hash = Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-            .hash_password(password.expose(), &salt)
+            .hash_password_with_salt(password.expose(), &salt)
             .map_err(|_| PasswordError::Cost)?;
         Ok(Self(hash.to_string()))
     }
@@ -103,12 +102,10 @@ impl PasswordHash {
         let parsed = argon2::PasswordHash::new(text).map_err(|_| PasswordError::Format)?;
         let decimal = |name: &str| parsed.params.get_decimal(name).ok_or(PasswordError::Format);
         Cost::new(decimal("m")?, decimal("t")?, decimal("p")?)?;
-        let mut salt = [0; 64];
-        let salt = parsed.salt.and_then(|text| text.decode_b64(&mut salt).ok());
         let is_valid = parsed.algorithm == Algorithm::Argon2id.ident()
             && parsed.version == Some(Version::V0x13.into())
             && parsed.params.iter().count() == 3
-            && salt.is_some_and(|salt| salt.len() >= MIN_SALT)
+            && parsed.salt.is_some_and(|salt| salt.len() >= MIN_SALT)
             && parsed.hash.is_some_and(|output| output.len() >= MIN_OUTPUT);
         if !is_valid {
             return Err(PasswordError::Format);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use supervision::Restart::Transient;
 use supervision::{CallError, Drained, Dynamic, Phase, Running, Strategy, Supervisor};
 

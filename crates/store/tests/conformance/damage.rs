@@ -5,7 +5,7 @@ use std::{
     sync::LazyLock,
 };
 
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use store::{
     engine::{Engine as _, Group, memory::MemoryEngine},
     key::{Key, Keyspace, PREFIX_OCTETS},

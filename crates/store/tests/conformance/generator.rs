@@ -17,7 +17,7 @@ use message::{
     id::{AccountId, CommandId, Id, MailboxId, NodeId, TenantId, ThreadId},
     time::Timestamp,
 };
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use store::{
     blob::{BlobRef, SealedBlob},
     command::*,

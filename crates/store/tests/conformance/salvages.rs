@@ -5,7 +5,7 @@ use std::{cell::RefCell, collections::BTreeSet};
 
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use store::{
     engine::{Engine as _, Group, memory::MemoryEngine},
     key::{self, Key, Keyspace, PREFIX_OCTETS},
