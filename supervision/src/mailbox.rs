@@ -21,6 +21,8 @@ pub(crate) enum Envelope {
     Control(Control),
 }
 
+impl ractor::Message for Envelope {}
+
 /// A message of any class of actors. [`crate::Address`] ensures that it has the type that the receiver expects.
 pub(crate) type AnyMessage = Box<dyn Any + Send>;
 

@@ -8,6 +8,7 @@
 pub mod admin;
 pub mod blocking_pool;
 pub mod clock;
+pub mod cluster;
 pub mod events;
 pub mod file;
 pub mod id_generator;

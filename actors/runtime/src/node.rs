@@ -16,7 +16,8 @@ use store::{
 use supervision::ActorError;
 
 use crate::{
-    blocking_pool::BlockingPool, clock::Clock, id_generator::IdGenerator, keyed_semaphore::KeyedSemaphore,
+    blocking_pool::BlockingPool, clock::Clock, cluster::Cluster, id_generator::IdGenerator,
+    keyed_semaphore::KeyedSemaphore,
 };
 
 /// Threads of the pool that work for one account at the same time. The others stay free, however many connections it has.
@@ -38,6 +39,8 @@ pub struct Node {
     pub reads: BlockingPool,
     /// The share that each account has of this pool.
     pub account_threads: Arc<KeyedSemaphore<AccountId, THREADS_PER_ACCOUNT>>,
+    /// The cluster, unless this node is alone.
+    pub cluster: Option<Arc<dyn Cluster>>,
 }
 
 impl Node {
@@ -49,6 +52,7 @@ impl Node {
             ids: IdGenerator::new(clock, config.server.node),
             reads: BlockingPool::new(config.store.readers as usize),
             account_threads: Arc::default(),
+            cluster: None,
         }
     }
 

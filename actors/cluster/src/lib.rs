@@ -1,0 +1,1 @@
+//! The actors and operations of a cluster.
