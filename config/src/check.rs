@@ -342,6 +342,11 @@ impl Checks<'_> {
                 self.error(&[small, large], format!("{value} is more than {large} = {limit}"));
             }
         }
+        let cluster = &self.draft.config.cluster;
+        if cluster.election_timeout < 2 * cluster.heartbeat {
+            let message = "at least twice cluster.heartbeat";
+            self.error(&["cluster.election_timeout", "cluster.heartbeat"], message);
+        }
         let retry = &self.draft.config.queue.retry;
         let is_valid = |wait: &Duration| (SECOND..=DAY).contains(wait);
         if retry.is_empty() || !retry.iter().all(is_valid) {

@@ -8,6 +8,7 @@ use crate::{
     section::Sections,
     sections::{
         auth::{AuthConfig, OAuthConfig},
+        cluster::ClusterConfig,
         inbound::{DnsList, InboundConfig},
         limits::LimitsConfig,
         listener::{CertificateConfig, Listener, TlsConfig, TlsMode},
@@ -95,6 +96,8 @@ sections! {
     shell: ShellConfig,
     /// The store.
     store: StoreConfig,
+    /// Replication between the nodes of a cluster.
+    cluster: ClusterConfig,
     /// Delivery.
     queue: QueueConfig,
     /// Events for web servers.

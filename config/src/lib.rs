@@ -44,6 +44,7 @@ pub use read::{data_directory, parse, parse_sourced};
 pub use sample::{SAMPLE, sample};
 pub use section::SettingScope;
 pub use sections::auth::{AuthConfig, OAuthConfig};
+pub use sections::cluster::ClusterConfig;
 pub use sections::inbound::{DnsList, InboundAction, InboundConfig};
 pub use sections::limits::LimitsConfig;
 pub use sections::listener::{

@@ -1,6 +1,7 @@
 //! The sections of the configuration file. The comments of their settings are the text of the sample.
 
 pub(crate) mod auth;
+pub(crate) mod cluster;
 pub(crate) mod inbound;
 pub(crate) mod limits;
 pub(crate) mod listener;

@@ -67,6 +67,7 @@ fn the_sample_has_the_defaults() {
     (config.tls.certificate, config.tls.key) = (None, None);
     config.auth.default_domain = None;
     config.server.sendmail = None;
+    config.cluster.bind = None;
     (config.webhooks.url, config.webhooks.secret) = (None, None);
     let oidc = &mut config.oidc;
     (oidc.issuer, oidc.client_id, oidc.client_secret, oidc.ca_file) = (None, None, None, None);

@@ -49,6 +49,8 @@ pub const CLASSES: &[&str] = &[
     "acceptor",
     "acme",
     "authenticator",
+    "cluster_keeper",
+    "cluster_monitor",
     "connection_pool",
     "directory",
     "dmarc_reporter",

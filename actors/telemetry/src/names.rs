@@ -333,6 +333,27 @@ table! {
     /// Time since the start.
     PROCESS_CLOCK_UPTIME: Gauge = "process.clock.uptime", Seconds;
 
+    /// Members of the cluster. All metrics of the cluster are 0 on a node alone.
+    CLUSTER_NODES_MEMBERS: Gauge = "cluster.nodes.members", Count;
+    /// Members from which this node has not heard for five seconds.
+    CLUSTER_NODES_UNREACHABLE: Gauge = "cluster.nodes.unreachable", Count;
+    /// How many more voters can fail before the cluster stops.
+    CLUSTER_NODES_SPARE: Gauge = "cluster.nodes.spare", Count;
+    /// 1 if this node is the leader.
+    CLUSTER_NODE_LEADING: Gauge = "cluster.node.leading", Count;
+    /// 1 if this node takes new sessions.
+    CLUSTER_NODE_READY: Gauge = "cluster.node.ready", Count;
+    /// How far the clock of this node is from those of a majority.
+    CLUSTER_CLOCK_ERROR: Gauge = "cluster.clock.error", Seconds;
+    /// The Raft term, which rises with each election.
+    CLUSTER_LOG_TERM: Gauge = "cluster.log.term", Count;
+    /// The index of the last log entry that this node has applied.
+    CLUSTER_LOG_APPLIED: Gauge = "cluster.log.applied", Count;
+    /// Committed log entries that this node has not applied yet.
+    CLUSTER_LOG_BEHIND: Gauge = "cluster.log.behind", Count;
+    /// 99th percentile of the time to sync the log.
+    CLUSTER_SYNCS_P99: Gauge = "cluster.syncs.p99", Seconds;
+
     /// Successful administration requests.
     SHELL_REQUESTS_DONE: Counter = "shell.requests.done", Count;
     /// Administration requests that were refused or failed.

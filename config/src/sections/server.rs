@@ -24,7 +24,7 @@ section! {
         /// The name of this host in DNS, for greetings and Received fields. Required in staging and production.
         hostname: DomainName = localhost();
 
-        /// The number of this node. It is part of every id, so each node of a cluster needs another one.
+        /// The number of this node in ids and in the names for StatsD. In a cluster, ids have the number that it has assigned.
         node: NodeId = NodeId::new(0) => Restart;
 
         /// The data directory. It is created at the first start.

@@ -75,7 +75,7 @@ pub(crate) fn read_number(path: &Path, title: &str) -> io::Result<u32> {
 }
 
 /// Makes the names in a directory durable.
-pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+pub fn sync_dir(dir: &Path) -> io::Result<()> {
     let dir = if dir.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -85,7 +85,7 @@ pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
 }
 
 /// Creates a directory and its missing parents, durably.
-pub(crate) fn create_dir_all(dir: &Path, mode: u32) -> io::Result<()> {
+pub fn create_dir_all(dir: &Path, mode: u32) -> io::Result<()> {
     let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let missing: Vec<_> = dir.ancestors().take_while(is_missing).collect();
     fs::DirBuilder::new().recursive(true).mode(mode).create(dir)?;

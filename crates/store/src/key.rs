@@ -9,6 +9,7 @@ pub mod access;
 pub mod acme;
 pub mod api;
 pub mod blob;
+pub mod cluster;
 pub mod directory;
 pub mod dmarc;
 pub mod filter;
@@ -52,6 +53,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         acme::TABLES,
         api::TABLES,
         blob::TABLES,
+        cluster::TABLES,
         directory::TABLES,
         dmarc::TABLES,
         filter::TABLES,

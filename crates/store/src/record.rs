@@ -8,6 +8,7 @@ pub mod api;
 pub mod audit;
 pub mod ban;
 pub mod blob;
+pub mod cluster;
 pub mod directory;
 pub mod dmarc;
 pub mod event;
@@ -62,6 +63,7 @@ records! {
     access::StoredCredential: "token or session",
     access::SecondFactor: "second factor",
     ban::Ban: "ban",
+    cluster::Roster: "members of the cluster",
     filter::Training: "state of a spam filter",
     filter::TrainingEvent: "training event",
     inbound::InboundPolicy: "inbound policy",

@@ -1,0 +1,28 @@
+//! The section `cluster`.
+
+use std::{net::SocketAddr, time::Duration};
+
+use crate::{
+    section::section,
+    values::{
+        byte_size::ByteSize,
+        duration::{MINUTE, SECOND},
+    },
+};
+
+section! {
+    /// Applies after "angarium cluster init" or "angarium cluster join"; see docs/cluster.md. Use the same times on all nodes.
+    pub struct ClusterConfig: Node {
+        /// The IP address and port on which this node listens for the others, if that is not the address at which they reach it.
+        bind: Option<SocketAddr> = None => Restart;
+
+        /// How often the leader contacts the other nodes. Must be well above the round-trip time between them.
+        heartbeat: Duration = Duration::from_millis(250), Duration::from_millis(20)..=SECOND => Restart;
+
+        /// How long a node waits for the leader before it starts an election. At least two heartbeats.
+        election_timeout: Duration = Duration::from_millis(750), Duration::from_millis(100)..=MINUTE => Restart;
+
+        /// How much of the replicated log is kept. A node that has missed more copies the store of another one.
+        log_retention: ByteSize = ByteSize::gib(4), ByteSize::mib(1)..=ByteSize::gib(1024) => Restart;
+    }
+}

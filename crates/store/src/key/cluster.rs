@@ -1,0 +1,9 @@
+//! Keys of a cluster. All are those of the whole server: use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+
+use super::{Table, tables};
+use crate::record::cluster::Roster;
+
+tables! {
+    /// Has one record, so that each change of the members is one compare and swap.
+    ROSTER: Table<String, Roster> = (Spool, b'K');
+}
