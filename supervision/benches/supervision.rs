@@ -53,6 +53,8 @@ impl Actor for Counter {
 
 struct BareCount(Option<RpcReplyPort<u64>>);
 
+impl ractor::Message for BareCount {}
+
 struct Bare;
 
 impl ractor::Actor for Bare {

@@ -10,6 +10,7 @@ mod writer;
 
 use bytes::Bytes;
 use message::id::BlobId;
+use serde::{Deserialize, Serialize};
 
 pub use self::{
     reader::BlobReader,
@@ -19,7 +20,7 @@ pub use crate::record::blob::BlobRef;
 use crate::{engine::StoreError, record::trail::Headline};
 
 /// A complete blob, for the command that refers to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedBlob {
     /// The reference.
     pub blob: BlobRef,

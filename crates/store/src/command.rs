@@ -25,6 +25,7 @@ use message::{
     id::{AccountId, CommandId, TenantId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Applied, Outcome, Read, Rejected, Transaction},
@@ -59,7 +60,7 @@ pub use tenant::{CreateTenant, DEFAULT_TENANT, DEFAULT_TENANT_NAME, DeleteTenant
 pub use crate::record::spool::{Addressee, Spooled};
 
 /// A command with its id and time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposal {
     /// Proposing a command again under the same id gives the first outcome, as long as that is kept.
     pub id: CommandId,
@@ -112,7 +113,7 @@ impl Proposal {
 macro_rules! commands {
     ($($name:ident($command:ty),)+) => {
         /// A durable change.
-        #[derive(Clone, Debug)]
+        #[derive(Clone, Debug, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Command {$(
             #[doc = concat!("See [`", stringify!($name), "`].")]
@@ -129,6 +130,7 @@ macro_rules! commands {
     };
 }
 
+// Commands travel between the nodes of a cluster by their place in this list: add new ones at the end.
 commands! {
     CreateTenant(CreateTenant),
     DeleteTenant(DeleteTenant),

@@ -15,12 +15,11 @@ use std::{
 
 use bytes::Bytes;
 use message::id::CommandId;
-use tokio::sync::oneshot;
 
 use crate::{
     apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, octets_of},
     command::Proposal,
-    engine::{Group, StoreError},
+    engine::{Group, StoreError, Write},
     feed::Committed,
     key::{self, Key},
     propose::ProposeError,
@@ -37,7 +36,6 @@ const MAX_WAIT: Duration = Duration::from_secs(4 * 60);
 /// The state of the committer thread.
 pub(crate) struct Committer {
     pub(crate) core: Arc<Core>,
-    pub(crate) mark: Option<Mark>,
     pub(crate) sequence: u64,
     /// Whether the engine could take the last batch in time.
     pub(crate) has_room: bool,
@@ -45,13 +43,16 @@ pub(crate) struct Committer {
     pub(crate) deferred: Writes,
 }
 
-/// What is written next, and the answers after that.
-#[derive(Default)]
-struct Batch {
+/// What is written next.
+pub(crate) struct Batch<'c> {
+    core: &'c Core,
     writes: Writes,
-    replies: Vec<(oneshot::Sender<Reply>, Reply)>,
-    changes: Vec<Committed>,
-    commands: usize,
+    pub(crate) changes: Vec<Committed>,
+    pub(crate) commands: u64,
+    /// The number of its last command.
+    pub(crate) sequence: u64,
+    /// Octets of the writes, including those that later ones have replaced.
+    pub(crate) octets: usize,
 }
 
 impl Committer {
@@ -64,7 +65,7 @@ impl Committer {
                 break;
             }
         }
-        if let Some(Err(error)) = self.mark.as_mut().map(Mark::sync) {
+        if let Err(error) = self.core.with_mark(Mark::sync) {
             tracing::error!(%error, "cannot sync the sequence mark");
         }
         drop(guard);
@@ -72,63 +73,30 @@ impl Committer {
 
     fn commit_next(&mut self) -> Result<(), StoreError> {
         self.wait_for_room()?;
-        let mut batch = Batch {
-            writes: std::mem::take(&mut self.deferred),
-            ..Batch::default()
-        };
         let tasks = self.core.queue.take();
+        let mut batch = Batch::new(&self.core, self.sequence);
+        batch.writes = std::mem::take(&mut self.deferred);
         batch.writes.reserve(tasks.len() * USUAL_WRITES);
-        for Queued { task, reply, .. } in tasks.into_iter().filter(|task| !task.is_withdrawn()) {
-            let answer = self.perform(&mut batch, task);
-            batch.replies.push((reply, answer));
+        let mut replies = Vec::with_capacity(tasks.len());
+        for Queued { task, reply, .. } in tasks {
+            let answer = match task {
+                _ if task.is_withdrawn(&reply) => continue,
+                Task::Propose(_) | Task::Write(_) if !self.has_room => Err(ProposeError::Overloaded),
+                _ => batch.perform(&task),
+            };
+            replies.push((reply, answer));
         }
-        let (writes, changes) = (batch.writes, Arc::new(batch.changes));
-        if !self.has_room {
-            self.deferred = writes;
-        } else if !writes.is_empty()
-            && let Err(why) = self.write(writes, Arc::clone(&changes), batch.commands)
-        {
-            for (reply, _) in batch.replies {
-                drop(reply.send(Err(ProposeError::Poisoned)));
-            }
-            return Err(why);
+        self.sequence = batch.sequence;
+        let written = if self.has_room {
+            batch.write()
+        } else {
+            self.deferred = batch.writes;
+            Ok(())
+        };
+        for (reply, answer) in replies {
+            drop(reply.send(written.as_ref().map_err(|_| ProposeError::Poisoned).and(answer)));
         }
-        // Before the answers, so that callers find their changes in the feed.
-        if !changes.is_empty() {
-            // Fails if nobody has subscribed.
-            drop(self.core.feed.send(changes));
-        }
-        for (reply, answer) in batch.replies {
-            drop(reply.send(answer));
-        }
-        Ok(())
-    }
-
-    /// Adds the writes of a task to the batch, and returns the answer to give once they are written.
-    fn perform(&mut self, batch: &mut Batch, task: Task) -> Reply {
-        match task {
-            Task::Propose(_) | Task::Write(_) if !self.has_room => Err(ProposeError::Overloaded),
-            Task::Propose(proposal) => self.propose(batch, &proposal).map(Some),
-            Task::Recall(step) => match self.read(batch, &step) {
-                Ok(found) => Ok(found.map(|_| Outcome::Done)),
-                Err(_) => Err(ProposeError::Unknown),
-            },
-            Task::Outcome(id) => self.outcome(batch, id).map_err(|_| ProposeError::Unknown),
-            Task::Write(chunks) => {
-                let chunks = chunks.into_iter().map(|(key, value)| (key, Some(value)));
-                batch.writes.extend(chunks);
-                Ok(None)
-            }
-            Task::Discard { upload, chunks } => {
-                // Without its mark the blob was accepted, or discarded already. An unreadable one is left
-                // to the next start.
-                if let Ok(Some(_)) = self.read(batch, &upload) {
-                    let keys = chunks.into_iter().chain([upload]);
-                    batch.writes.extend(keys.map(|key| (key, None)));
-                }
-                Ok(None)
-            }
-        }
+        written
     }
 
     fn wait_for_room(&mut self) -> Result<(), StoreError> {
@@ -143,17 +111,59 @@ impl Committer {
         }
         Ok(())
     }
+}
 
-    fn propose(&mut self, batch: &mut Batch, proposal: &Proposal) -> Result<Outcome, ProposeError> {
+impl<'c> Batch<'c> {
+    pub(crate) fn new(core: &'c Core, sequence: u64) -> Self {
+        Self {
+            core,
+            writes: Writes::default(),
+            changes: Vec::new(),
+            commands: 0,
+            sequence,
+            octets: 0,
+        }
+    }
+
+    /// Adds the writes of a task to the batch, and returns the answer to give once they are written.
+    pub(crate) fn perform(&mut self, task: &Task) -> Reply {
+        match task {
+            Task::Barrier => Ok(None),
+            Task::Propose(proposal) => self.propose(proposal).map(Some),
+            Task::Recall(step) => match self.read(step) {
+                Ok(found) => Ok(found.map(|_| Outcome::Done)),
+                Err(_) => Err(ProposeError::Unknown),
+            },
+            Task::Outcome(id) => self.outcome(*id).map_err(|_| ProposeError::Unknown),
+            Task::Write(chunks) => {
+                let chunks = chunks
+                    .iter()
+                    .map(|(key, value)| (key.clone(), Some(value.clone())));
+                self.extend(chunks);
+                Ok(None)
+            }
+            Task::Discard { upload, chunks } => {
+                // Without its mark the blob was accepted, or discarded already. An unreadable one is left
+                // to the next start.
+                if let Ok(Some(_)) = self.read(upload) {
+                    let keys = chunks.iter().chain([upload]);
+                    self.extend(keys.map(|key| (key.clone(), None)));
+                }
+                Ok(None)
+            }
+        }
+    }
+
+    fn propose(&mut self, proposal: &Proposal) -> Result<Outcome, ProposeError> {
         let keeps_result = proposal.command.keeps_result();
         if keeps_result {
-            let known = self.outcome(batch, proposal.id).map_err(Rejected::from)?;
+            let known = self.outcome(proposal.id).map_err(Rejected::from)?;
             if let Some(outcome) = known {
                 self.core.statistics().repeated += 1;
                 return Ok(outcome);
             }
         }
-        let applied = proposal.apply(&|key| Ok(self.read(batch, key)?));
+        let applied = proposal.apply(&|key| Ok(self.read(key)?));
         let Applied {
             writes,
             outcome,
@@ -161,13 +171,13 @@ impl Committer {
         } = applied.inspect_err(|_| self.core.statistics().rejected += 1)?;
         if keeps_result {
             let result = record::encode(&outcome).map_err(Rejected::from)?;
-            batch.writes.insert(key::once::result(proposal.id), Some(result));
+            self.writes.insert(key::once::result(proposal.id), Some(result));
         }
-        batch.writes.extend(writes);
-        batch.commands += 1;
+        self.extend(writes);
+        self.commands += 1;
         self.sequence += 1;
         if !changes.is_empty() {
-            batch.changes.push(Committed {
+            self.changes.push(Committed {
                 sequence: self.sequence,
                 changes,
             });
@@ -176,47 +186,47 @@ impl Committer {
     }
 
     /// The value of a key after the commands of the group so far.
-    fn read(&self, batch: &Batch, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        match batch.writes.get(key) {
+    fn read(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
             None => self.core.engine.get(key),
         }
     }
 
     /// The outcome that is kept for a command.
-    fn outcome(&self, batch: &Batch, id: CommandId) -> Result<Option<Outcome>, StoreError> {
-        let value = self.read(batch, &key::once::result(id))?;
+    fn outcome(&self, id: CommandId) -> Result<Option<Outcome>, StoreError> {
+        let value = self.read(&key::once::result(id))?;
         let outcome = value.map(|value| record::decode(&value)).transpose();
         outcome.map_err(|error| StoreError::Unreadable(format!("command {id}: {error}")))
     }
 
-    fn write(
-        &mut self,
-        mut writes: Writes,
-        changes: Arc<Vec<Committed>>,
-        commands: usize,
-    ) -> Result<(), StoreError> {
-        let sync = commands > 0;
-        if sync {
-            writes.extend([sequence::write(self.sequence)]);
+    fn extend(&mut self, writes: impl IntoIterator<Item = Write>) {
+        for (key, value) in writes {
+            self.octets += octets_of((&key, &value));
+            self.writes.insert(key, value);
         }
-        let octets: usize = writes.iter().map(octets_of).sum();
-        let start = Instant::now();
-        let writes = writes.into_iter().collect();
-        self.core.engine.write(Group {
-            writes,
-            changes,
-            sync,
-        })?;
-        let mut statistics = self.core.statistics();
-        statistics.count_write(commands as u64, octets, start.elapsed(), self.sequence);
-        drop(statistics);
-        if let Some(mark) = self.mark.as_mut().filter(|_| sync) {
-            let written = mark.write(self.sequence);
-            written.map_err(|error| StoreError::Poisoned(format!("sequence mark: {error}")))?;
+    }
+
+    /// The writes, with the number of the last command.
+    pub(crate) fn take_writes(&mut self) -> Vec<Write> {
+        let sequence = (self.commands > 0).then(|| sequence::write(self.sequence));
+        self.writes.drain().chain(sequence).collect()
+    }
+
+    /// Writes the batch and publishes its changes, so that callers find them in the feed when they are answered.
+    fn write(mut self) -> Result<(), StoreError> {
+        if !self.writes.is_empty() {
+            let (writes, sync, start) = (self.take_writes(), self.commands > 0, Instant::now());
+            let octets = writes.iter().map(|(key, value)| octets_of((key, value))).sum();
+            self.core.engine.write(Group { writes, sync })?;
+            self.core.count_write(self.commands, octets, start, self.sequence);
+            if sync {
+                self.core.with_mark(|mark| mark.write(self.sequence))?;
+            }
         }
-        if let Some(gauge) = &self.core.gauge {
-            gauge.after_write(octets as u64);
+        if !self.changes.is_empty() {
+            // Fails if nobody has subscribed.
+            drop(self.core.feed.send(Arc::new(self.changes)));
         }
         Ok(())
     }

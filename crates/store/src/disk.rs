@@ -92,6 +92,16 @@ pub fn create_dir_all(dir: &Path, mode: u32) -> io::Result<()> {
     missing.iter().try_for_each(|dir| sync_dir(&dir.join("..")))
 }
 
+/// Durably deletes a directory with its contents, if it exists.
+pub fn remove_dir_all(dir: &Path) -> io::Result<()> {
+    let removed = match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    };
+    // Also if it is gone: the process that deleted it may have been killed before its sync.
+    removed.and_then(|()| dir.parent().map_or(Ok(()), sync_dir))
+}
+
 /// A lock on a file (flock(2)). It ends when this is dropped, even if a child process has inherited the file.
 #[derive(Debug)]
 pub(crate) struct Lock(File);
@@ -130,7 +140,7 @@ const ALIGN: usize = 64 << 10;
 /// are cached. After a reboot they are gone, and everything appended after them is lost. Writing them again
 /// through the cache is not enough on ext4. So the file is compared with what is on the disk, and written
 /// with direct I/O where they differ. `docs/decisions/0059-after-a-failed-sync.md`
-pub(crate) fn make_durable(path: &Path) -> io::Result<()> {
+pub fn make_durable(path: &Path) -> io::Result<()> {
     let cached = File::open(path)?;
     let mut direct = OpenOptions::new();
     direct.read(true).write(true);

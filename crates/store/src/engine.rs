@@ -3,13 +3,12 @@
 pub mod fjall;
 pub mod memory;
 
-use std::{ops::ControlFlow, sync::Arc, time::Duration};
+use std::{ops::ControlFlow, time::Duration};
 
 use bytes::Bytes;
 
 use crate::{
     apply::Rejected,
-    feed::Committed,
     key::{Key, KeyRange, Keyspace},
 };
 
@@ -21,22 +20,15 @@ pub type Write = (Key, Option<Bytes>);
 pub struct Group {
     /// The writes, at most one for each key.
     pub writes: Vec<Write>,
-    /// What the committer publishes after the write. An engine that replicates the group sends them along.
-    pub changes: Arc<Vec<Committed>>,
     /// Whether the group, and all before it, must be durable when [`Engine::write`] returns.
     pub sync: bool,
 }
 
 impl Group {
-    /// Writes without changes to publish.
+    /// A group of these writes.
     #[must_use]
-    pub fn new(writes: Vec<Write>, sync: bool) -> Self {
-        let changes = Arc::default();
-        Self {
-            writes,
-            changes,
-            sync,
-        }
+    pub const fn new(writes: Vec<Write>, sync: bool) -> Self {
+        Self { writes, sync }
     }
 }
 

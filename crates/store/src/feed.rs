@@ -7,6 +7,8 @@ use tokio::sync::broadcast::{
     error::{RecvError, TryRecvError},
 };
 
+use serde::{Deserialize, Serialize};
+
 use crate::apply::Change;
 
 /// How many groups a subscriber may be behind before it has missed changes.
@@ -26,7 +28,7 @@ pub enum Feed {
 }
 
 /// The changes of one command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committed {
     /// The number of the command, from 1.
     pub sequence: u64,

@@ -33,6 +33,7 @@ use message::{
     id::{AccountId, BlobId, CommandId, ID_LENGTH, MailboxId, MessageId, TenantId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use self::table::tables;
 pub use self::{
@@ -71,7 +72,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
 }
 
 /// The keyspaces of the store. The engine fixes their options when it creates them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Keyspace {
     /// The number of the newest command.
     Meta,
@@ -126,7 +127,7 @@ impl Keyspace {
 }
 
 /// The key of a record.
-#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Key {
     /// The keyspace.
     pub space: Keyspace,
@@ -157,7 +158,7 @@ impl fmt::Debug for Key {
 }
 
 /// A damaged record, and where it is.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("damaged record at {key}: {why}")]
 pub struct Damaged {
     /// The key.

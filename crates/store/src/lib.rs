@@ -10,6 +10,7 @@
 //! | reads | [`read`] has the queries on a [`View`](view::View) |
 //! | message data | [`blob`] writes and reads it in compressed chunks |
 //! | the disk | [`engine`] is the key-value interface, with fjall behind it; [`open`] and [`upgrade`] run at the start |
+//! | a cluster | [`replica`] has the steps of the committer for a replicated log |
 //! | maintenance | [`verify`], [`backup`], [`salvage`] |
 
 pub mod apply;
@@ -25,6 +26,7 @@ pub mod options;
 pub mod propose;
 pub mod read;
 pub mod record;
+pub mod replica;
 pub mod salvage;
 pub mod space;
 pub mod statistics;
@@ -34,6 +36,7 @@ pub mod verify;
 pub mod view;
 
 mod committer;
+mod literal;
 mod queue;
 mod rebuild;
 mod sequence;

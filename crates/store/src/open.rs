@@ -14,15 +14,11 @@ use crate::{
         Engine as _, Group, StoreError,
         fjall::{FjallEngine, journal::Journals},
     },
-    key::blob::{CHUNKS, UPLOADS},
     options::Options,
-    queue::Task,
     rebuild::advance_counters,
     sequence::{self, Mark},
-    shared::Core,
     space::SpaceGauge,
     upgrade,
-    view::View,
 };
 
 /// The format of the store. Every change of a record raises it, and [`upgrade`] converts stores of the format
@@ -347,21 +343,6 @@ fn engine_error(dir: &Path, error: fjall::Error) -> OpenError {
         }
         error => OpenError::damaged(dir, error),
     }
-}
-
-/// Removes the chunks of uploads that no command accepted before the process ended, and says how many uploads
-/// there were. Like every change, this is left to the committer.
-pub(crate) fn discard_uploads(core: &Core) -> Result<u64, StoreError> {
-    let view = View::from(core.engine.snapshot());
-    let mut discarded = 0;
-    for upload in UPLOADS.keys(&view)? {
-        let upload = upload?;
-        let chunks = view.keys(CHUNKS.sibling(&upload).into_range());
-        let chunks = chunks.collect::<Result<_, _>>()?;
-        drop(core.queue.push(Task::Discard { upload, chunks }, 0));
-        discarded += 1;
-    }
-    Ok(discarded)
 }
 
 #[cfg(test)]

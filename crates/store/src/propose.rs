@@ -1,14 +1,16 @@
 //! The answer to a command.
 
+use serde::{Deserialize, Serialize};
+
 use crate::apply::{Outcome, Rejected};
 
 /// The answer to a proposal.
 pub type Answer = Result<Outcome, ProposeError>;
 
 /// Why a command has no outcome.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ProposeError {
-    /// Too many commands are waiting, or the disk is too slow. Nothing was changed.
+    /// Too many commands are waiting, the disk is too slow, or the cluster has no leader. Nothing was changed.
     #[error("the store is overloaded")]
     Overloaded,
     /// The command was rejected. Nothing was changed.
@@ -17,7 +19,7 @@ pub enum ProposeError {
     /// A write failed. Whether the command was applied is known after a restart.
     #[error("the store has failed")]
     Poisoned,
-    /// There was no answer: the store was closed, or the caller stopped waiting. The command may have been
+    /// There was no answer: the store was closed, the leader was lost, or the caller stopped waiting. The command may have been
     /// applied.
     #[error("the store did not answer")]
     Unknown,

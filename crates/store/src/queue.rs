@@ -7,7 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use message::id::CommandId;
-use tokio::sync::oneshot;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, oneshot};
 
 use crate::{apply::Outcome, command::Proposal, key::Key, options::Options, propose::ProposeError};
 
@@ -15,7 +16,7 @@ use crate::{apply::Outcome, command::Proposal, key::Key, options::Options, propo
 pub(crate) type Reply = Result<Option<Outcome>, ProposeError>;
 
 /// Something for the committer to do.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// Applies a command.
     Propose(Box<Proposal>),
@@ -27,6 +28,8 @@ pub(crate) enum Task {
     Write(Vec<(Key, Bytes)>),
     /// Deletes chunks if the mark of their upload still exists.
     Discard { upload: Key, chunks: Vec<Key> },
+    /// Changes nothing, and is answered after all tasks before it.
+    Barrier,
 }
 
 /// A task in the queue.
@@ -37,10 +40,10 @@ pub(crate) struct Queued {
     octets: usize,
 }
 
-impl Queued {
-    /// Whether the caller has stopped waiting for the reply. For `Discard` nobody waits.
-    pub(crate) fn is_withdrawn(&self) -> bool {
-        self.reply.is_closed() && !matches!(self.task, Task::Discard { .. })
+impl Task {
+    /// Whether the caller has stopped waiting for the reply. Some tasks are done although nobody waits.
+    pub(crate) fn is_withdrawn(&self, reply: &oneshot::Sender<Reply>) -> bool {
+        reply.is_closed() && !matches!(self, Self::Discard { .. } | Self::Barrier)
     }
 }
 
@@ -48,6 +51,8 @@ impl Queued {
 pub(crate) struct Queue {
     waiting: Mutex<Waiting>,
     filled: Condvar,
+    /// The same for a replica, which has no thread.
+    notify: Notify,
 }
 
 #[derive(Debug)]
@@ -71,6 +76,7 @@ impl Queue {
                 committer_sleeps: false,
             }),
             filled: Condvar::new(),
+            notify: Notify::new(),
         }
     }
 
@@ -100,6 +106,7 @@ impl Queue {
         let must_wake = std::mem::take(&mut waiting.committer_sleeps);
         drop(waiting);
         if must_wake {
+            self.notify.notify_one();
             self.filled.notify_one();
         }
         receiver
@@ -113,6 +120,18 @@ impl Queue {
             waiting = self.filled.wait(waiting).unwrap_or_else(PoisonError::into_inner);
         }
         !waiting.tasks.is_empty()
+    }
+
+    /// Waits for a task without blocking.
+    pub(crate) async fn filled(&self) {
+        let is_empty = || {
+            let mut waiting = self.lock();
+            waiting.committer_sleeps = waiting.tasks.is_empty();
+            waiting.committer_sleeps
+        };
+        while is_empty() {
+            self.notify.notified().await;
+        }
     }
 
     /// Takes the tasks that share the next sync.
@@ -137,15 +156,20 @@ impl Queue {
         self.filled.notify_one();
     }
 
-    /// Refuses all tasks after a failure.
-    pub(crate) fn poison(&self) {
+    /// Takes tasks again, unless the store has failed.
+    pub(crate) fn reopen(&self) {
+        self.lock().closed.take_if(|why| *why != ProposeError::Poisoned);
+    }
+
+    /// Refuses all tasks, also those that wait.
+    pub(crate) fn refuse(&self, why: &ProposeError) {
         let mut waiting = self.lock();
-        waiting.closed = Some(ProposeError::Poisoned);
+        waiting.closed = Some(why.clone());
         waiting.octets = 0;
         let tasks = std::mem::take(&mut waiting.tasks);
         drop(waiting);
         for task in tasks {
-            drop(task.reply.send(Err(ProposeError::Poisoned)));
+            drop(task.reply.send(Err(why.clone())));
         }
     }
 

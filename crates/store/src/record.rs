@@ -28,7 +28,9 @@ pub mod trail;
 pub mod webhook;
 
 use bytes::Bytes;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use crate::literal::{Literal, intern};
 
 /// A type that is stored under a key.
 ///
@@ -173,9 +175,12 @@ fn empty_at_end<'de, D: serde::Deserializer<'de>, T: DeserializeOwned + Default>
 }
 
 /// The name of a record, and what is wrong with it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("{0}: {1}")]
-pub struct RecordError(pub &'static str, pub &'static str);
+pub struct RecordError(
+    #[serde(deserialize_with = "intern")] pub Literal,
+    #[serde(deserialize_with = "intern")] pub Literal,
+);
 
 #[cfg(test)]
 mod tests {

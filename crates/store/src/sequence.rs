@@ -24,6 +24,8 @@ use crate::{
 
 /// The octets of the record's key.
 pub(crate) const KEY: &[u8] = b"sequence";
+/// The octets of a key that a replica writes with each group. It syncs these groups later, many at once.
+pub(crate) const APPLIED_KEY: &[u8] = b"applied";
 
 #[derive(Serialize, Deserialize)]
 struct Sequence(u64);

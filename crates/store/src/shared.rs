@@ -1,16 +1,25 @@
 //! What the handles of a store share with its committer.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    io,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
+    time::Instant,
+};
 
 use message::id::{BlobId, TenantId};
 use tokio::sync::{broadcast, watch};
 
 use crate::{
     disk::Lock,
-    engine::Engine,
+    engine::{Engine, StoreError},
     feed::Committed,
     key::blob,
+    propose::ProposeError,
     queue::{Queue, Task},
+    sequence::Mark,
     space::SpaceGauge,
     statistics::Statistics,
 };
@@ -22,6 +31,14 @@ pub(crate) struct Core {
     pub(crate) statistics: Mutex<Statistics>,
     /// Absent for a store in memory.
     pub(crate) gauge: Option<Arc<SpaceGauge>>,
+    /// Absent for a store in memory.
+    pub(crate) mark: Option<Mutex<Mark>>,
+    /// Whether there has been a webhook since the start.
+    pub(crate) has_webhooks: AtomicBool,
+    /// Each further reference is a subscriber of events.
+    pub(crate) event_subscribers: Arc<()>,
+    /// Whether other nodes of a cluster have such subscribers.
+    pub(crate) has_remote_subscribers: AtomicBool,
     /// Why the store has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,
     /// Last, because the directory stays locked until the engine has closed its files.
@@ -33,11 +50,37 @@ impl Core {
         self.statistics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn has_subscribers(&self) -> bool {
+        Arc::strong_count(&self.event_subscribers) > 1
+    }
+
+    pub(crate) fn has_events(&self) -> bool {
+        self.has_webhooks.load(SeqCst) || self.has_subscribers() || self.has_remote_subscribers.load(SeqCst)
+    }
+
+    pub(crate) fn count_write(&self, commands: u64, octets: usize, start: Instant, sequence: u64) {
+        self.statistics()
+            .count_write(commands, octets, start.elapsed(), sequence);
+        if let Some(gauge) = &self.gauge {
+            gauge.after_write(octets as u64);
+        }
+    }
+
+    /// Writes or syncs the sequence mark, if there is one.
+    pub(crate) fn with_mark(
+        &self,
+        change: impl FnOnce(&mut Mark) -> io::Result<()>,
+    ) -> Result<(), StoreError> {
+        let Some(mark) = &self.mark else { return Ok(()) };
+        let changed = change(&mut mark.lock().unwrap_or_else(PoisonError::into_inner));
+        changed.map_err(|error| StoreError::Poisoned(format!("sequence mark: {error}")))
+    }
+
     /// Refuses all further work after a write has failed.
     pub(crate) fn poison(&self, why: String) {
         tracing::error!(%why, "the store has failed");
         self.failure.send_modify(|first| _ = first.get_or_insert(why));
-        self.queue.poison();
+        self.queue.refuse(&ProposeError::Poisoned);
     }
 
     /// Deletes the first chunks of a blob, unless a command refers to it.

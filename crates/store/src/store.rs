@@ -21,12 +21,17 @@ use crate::{
     disk::Lock,
     engine::{DiskUse, Engine, StoreError, memory::MemoryEngine},
     feed::{Changes, MAX_FEED},
-    key::{Keyspace, trail::TrailKey},
+    key::{
+        Keyspace,
+        blob::{CHUNKS, UPLOADS},
+        trail::TrailKey,
+    },
     open::{self, OpenError, OpenReport, Opened},
     options::Options,
     propose::{Answer, ProposeError},
     queue::{Queue, Reply, Task},
     read::webhook,
+    replica::Replica,
     sequence::{self, Mark},
     shared::Core,
     space::{Space, SpaceGauge},
@@ -36,6 +41,9 @@ use crate::{
 
 /// Octets that a command counts for in the queue, besides its records and message data.
 const COMMAND_OCTETS: usize = 1024;
+
+/// A data directory with this folder belongs to a member of a cluster.
+pub const CLUSTER_DIR: &str = "cluster";
 
 /// The store. It owns the committer thread for the whole life of the process.
 #[derive(Clone)]
@@ -47,10 +55,7 @@ pub struct Store {
 struct StoreParts {
     core: Arc<Core>,
     committer: Mutex<Option<JoinHandle<()>>>,
-    /// Whether there has been a webhook since the start.
-    has_webhooks: AtomicBool,
-    /// Each further reference is a subscriber of events.
-    event_subscribers: Arc<()>,
+    is_replica: bool,
     damaged: Arc<DamagedRecords>,
     options: RwLock<Options>,
 }
@@ -66,10 +71,20 @@ impl Store {
             mut report,
         } = open::open(dir, &options)?;
         let files = (Arc::new(gauge), lock, mark);
-        let store = Self::start(Box::new(engine), report.sequence, options, Some(files));
+        let is_replica = dir.join(CLUSTER_DIR).try_exists().map_err(OpenError::io(dir))?;
+        let store = Self::start(
+            Box::new(engine),
+            report.sequence,
+            options,
+            Some(files),
+            is_replica,
+        );
         let store = store.map_err(OpenError::io(dir))?;
-        let discarded = open::discard_uploads(&store.inner.core);
-        report.swept_uploads = discarded.map_err(|error| OpenError::damaged(dir, error))?;
+        // In a cluster they may belong to other nodes, or to entries that are not applied yet.
+        if !is_replica {
+            let discarded = store.discard_uploads(|_| true);
+            report.swept_uploads = discarded.map_err(|error| OpenError::damaged(dir, error))?;
+        }
         Ok((store, report))
     }
 
@@ -80,8 +95,17 @@ impl Store {
 
     /// A store over another engine, without files of its own.
     pub fn over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
+        Self::without_files(engine, options, false)
+    }
+
+    /// The same for a member of a cluster.
+    pub fn replica_over(engine: impl Engine, options: Options) -> Result<Self, StoreError> {
+        Self::without_files(engine, options, true)
+    }
+
+    fn without_files(engine: impl Engine, options: Options, is_replica: bool) -> Result<Self, StoreError> {
         let sequence = sequence::decode(engine.get(&sequence::key())?)?;
-        let store = Self::start(Box::new(engine), sequence, options, None);
+        let store = Self::start(Box::new(engine), sequence, options, None, is_replica);
         store.map_err(|error| StoreError::Unreadable(error.to_string()))
     }
 
@@ -90,9 +114,10 @@ impl Store {
         sequence: u64,
         options: Options,
         files: Option<(Arc<SpaceGauge>, Lock, Mark)>,
+        is_replica: bool,
     ) -> std::io::Result<Self> {
         let (gauge, lock, mark) = match files {
-            Some((gauge, lock, mark)) => (Some(gauge), Some(lock), Some(mark)),
+            Some((gauge, lock, mark)) => (Some(gauge), Some(lock), Some(Mutex::new(mark))),
             None => (None, None, None),
         };
         let owners = webhook::owners(&engine.snapshot().into());
@@ -105,23 +130,30 @@ impl Store {
                 ..Statistics::default()
             }),
             gauge,
+            mark,
+            has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
+            event_subscribers: Arc::default(),
+            has_remote_subscribers: AtomicBool::new(false),
             failure: watch::Sender::new(None),
             _lock: lock,
         });
         let committer = Committer {
             core: Arc::clone(&core),
-            mark,
             sequence,
             has_room: true,
             deferred: Writes::default(),
         };
         let thread = std::thread::Builder::new().name("committer".to_owned());
-        let committer = Mutex::new(Some(thread.spawn(move || committer.run())?));
+        let committer = Mutex::new(if is_replica {
+            core.queue.refuse(&ProposeError::Overloaded);
+            None
+        } else {
+            Some(thread.spawn(move || committer.run())?)
+        });
         let inner = Arc::new(StoreParts {
             core,
             committer,
-            has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
-            event_subscribers: Arc::default(),
+            is_replica,
             damaged: Arc::default(),
             options: RwLock::new(options),
         });
@@ -135,7 +167,7 @@ impl Store {
     /// it, unless it has been applied already: [`recall`](Self::recall) tells for messages.
     pub fn propose(&self, mut proposal: Proposal) -> impl Future<Output = Answer> + Send + use<> {
         if matches!(proposal.command, Command::SetWebhook(_)) {
-            self.inner.has_webhooks.store(true, SeqCst);
+            self.inner.core.has_webhooks.store(true, SeqCst);
         }
         proposal.has_events = self.has_events();
         let octets = COMMAND_OCTETS + proposal.command.payload_octets();
@@ -172,6 +204,24 @@ impl Store {
         id: CommandId,
     ) -> impl Future<Output = Result<Option<Outcome>, ProposeError>> + Send + use<> {
         self.ask(Task::Outcome(id), 0)
+    }
+
+    /// Waits for everything that was proposed before. In a cluster it commits an empty entry.
+    pub fn barrier(&self) -> impl Future<Output = Result<(), ProposeError>> + Send + use<> {
+        let reply = self.ask(Task::Barrier, 0);
+        async move { reply.await.map(drop) }
+    }
+
+    /// Whether it belongs to a member of a cluster.
+    #[must_use]
+    pub fn is_replica(&self) -> bool {
+        self.inner.is_replica
+    }
+
+    /// The interface for the replicated log.
+    #[must_use]
+    pub fn replica(&self) -> Replica {
+        Replica(Arc::clone(&self.inner.core))
     }
 
     fn ask(&self, task: Task, octets: usize) -> impl Future<Output = Reply> + Send + use<> {
@@ -227,6 +277,25 @@ impl Store {
             .discard(tenant, blob.id, blob.chunks.saturating_sub(1));
     }
 
+    /// Has the chunks of uploads deleted whose process ended before a command accepted them. Returns their number. Blocks.
+    pub fn discard_uploads(&self, is_abandoned: impl Fn(BlobId) -> bool) -> Result<u64, StoreError> {
+        let view = self.snapshot();
+        let mut discarded = 0;
+        for upload in UPLOADS.keys(&view)? {
+            let upload = upload?;
+            if UPLOADS
+                .parse(&upload.bytes)
+                .is_none_or(|(_, id)| is_abandoned(id))
+            {
+                let chunks = view.keys(CHUNKS.sibling(&upload).into_range());
+                let chunks = chunks.collect::<Result<_, _>>()?;
+                drop(self.ask(Task::Discard { upload, chunks }, 0));
+                discarded += 1;
+            }
+        }
+        Ok(discarded)
+    }
+
     /// The changes that are committed from now on.
     #[must_use]
     pub fn changes(&self) -> Changes {
@@ -236,13 +305,18 @@ impl Store {
     /// Makes the commands that are proposed from now on publish their events on the change feed, until the result is dropped.
     #[must_use]
     pub fn want_events(&self) -> Arc<()> {
-        Arc::clone(&self.inner.event_subscribers)
+        let subscriber = Arc::clone(&self.inner.core.event_subscribers);
+        if self.is_replica() && Arc::strong_count(&subscriber) == 2 {
+            // Any entry tells the other nodes.
+            drop(self.barrier());
+        }
+        subscriber
     }
 
     /// Whether anybody may want events.
     #[must_use]
     pub fn has_events(&self) -> bool {
-        self.inner.has_webhooks.load(SeqCst) || Arc::strong_count(&self.inner.event_subscribers) > 1
+        self.inner.core.has_events()
     }
 
     /// Waits until the store fails, and returns the reason. The process must then end.

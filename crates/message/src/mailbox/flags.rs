@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize, de};
 
 /// The flags of one message.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flags {
     /// System flags.
     pub system: SystemFlags,
@@ -51,7 +51,7 @@ impl Flags {
 }
 
 /// A change of the flags of each message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FlagChange {
     /// Sets these flags.
     Add(Flags),

@@ -7,6 +7,7 @@ use message::{
     id::{AccountId, MailboxId, MessageId, TenantId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{
     key::{Key, filter::ModelKey},
@@ -20,7 +21,7 @@ use crate::{
 };
 
 /// A committed change.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields are named after their types")]
 pub enum Change {
@@ -82,7 +83,7 @@ pub enum Change {
 }
 
 /// A change of the messages of a mailbox.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailboxChange {
     /// The tenant.
     pub tenant: TenantId,
@@ -95,7 +96,7 @@ pub struct MailboxChange {
 }
 
 /// What happened in a mailbox.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the fields are named after their types")]
 pub enum MailboxEvent {
     /// A message was appended.

@@ -1,11 +1,16 @@
 //! Why a command is rejected.
 
 use message::time::Timestamp;
+use serde::{Deserialize, Serialize};
 
-use crate::{key::Damaged, record::RecordError};
+use crate::{
+    key::Damaged,
+    literal::{Literal, intern},
+    record::RecordError,
+};
 
 /// Why a command is rejected. It changes nothing.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Rejected {
     /// There is no such tenant.
@@ -58,7 +63,7 @@ pub enum Rejected {
     NotEmpty(Noun),
     /// The command is invalid.
     #[error("not permitted: {0}")]
-    NotPermitted(&'static str),
+    NotPermitted(#[serde(deserialize_with = "intern")] Literal),
     /// A quota would be exceeded.
     #[error("over the quota of the {whose}")]
     OverQuota {
@@ -71,13 +76,14 @@ pub enum Rejected {
     )]
     TenantLimit {
         /// What is limited.
-        what: &'static str,
+        #[serde(deserialize_with = "intern")]
+        what: Literal,
         /// The limit.
         limit: u64,
     },
     /// The tenant has this status, in which nothing is sent or added.
     #[error("the tenant is {0}: nothing can be sent or added; ask the operator of this server")]
-    TenantInactive(&'static str),
+    TenantInactive(#[serde(deserialize_with = "intern")] Literal),
     /// The tenant has submitted as many messages as it may in a day.
     #[error("the daily limit of {limit} messages is used up; sending resumes at {resumes}")]
     DailyLimit {
@@ -88,12 +94,13 @@ pub enum Rejected {
     },
     /// The records have changed since the proposer read them.
     #[error("out of date: {0}")]
-    Stale(&'static str),
+    Stale(#[serde(deserialize_with = "intern")] Literal),
     /// A limit is exceeded.
     #[error("{what} is more than {limit}")]
     TooLarge {
         /// What is too large.
-        what: &'static str,
+        #[serde(deserialize_with = "intern")]
+        what: Literal,
         /// The limit, in octets or items.
         limit: usize,
     },
@@ -125,7 +132,7 @@ impl From<RecordError> for Rejected {
 macro_rules! nouns {
     ($($name:ident: $text:literal,)+) => {
         /// What a rejection is about.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum Noun {$(
             #[doc = $text]

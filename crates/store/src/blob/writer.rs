@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use super::{BlobError, BlobRef, SealedBlob, chunk};
 use crate::{
@@ -146,10 +147,11 @@ impl Drop for BlobWriter {
 }
 
 /// A complete blob. When this is dropped, its chunks are deleted unless a command that refers to it was applied.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct PendingBlob {
     /// The blob.
     pub sealed: SealedBlob,
+    #[serde(skip)]
     store: Option<(Arc<Core>, TenantId)>,
 }
 

@@ -6,6 +6,7 @@ use message::{
     address::{DomainName, EmailAddress},
     id::{AccountId, MailboxId, TenantId},
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     credential::check_password,
@@ -34,7 +35,7 @@ use crate::{
 const MAX_FIRST_MAILBOXES: usize = 100;
 
 /// Creates an account with its mailboxes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateAccount {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -118,7 +119,7 @@ impl CreateAccount {
 }
 
 /// Deletes an account and its mailboxes. Their messages are removed later, by [`Reap`](super::Reap).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAccount {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -189,7 +190,7 @@ impl DeleteAccount {
 }
 
 /// Changes the quota of an account. What it has already stays.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LimitAccount {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -212,7 +213,7 @@ impl LimitAccount {
 
 /// Gives an account another address. Its id, mail, passwords and identities stay; aliases and catch-all
 /// addresses that pointed to the old address are changed in the same transaction.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RenameAccount {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -231,7 +232,7 @@ pub struct RenameAccount {
 }
 
 /// An alias that is changed together with the address of an account.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowingAlias {
     /// The alias.
     pub address: EmailAddress,

@@ -6,6 +6,7 @@ use message::{
     id::{AccountId, BlobId, CommandId, MailboxId, MessageId, ReceiptId, TenantId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use super::messages::{MAX_EXPUNGED, remove_message};
 use crate::{
@@ -29,7 +30,7 @@ use crate::{
 pub const MAX_SWEEP: usize = 1000;
 
 /// Removes a part of what a deletion left. The outcome says whether it was the last.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reap {
     /// The tenant.
     pub tenant: TenantId,
@@ -38,7 +39,7 @@ pub struct Reap {
 }
 
 /// What one step removes. Records that are gone already are skipped.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReapStep {
     /// At most [`MAX_EXPUNGED`] messages of a deleted mailbox.
     Messages {
@@ -159,7 +160,7 @@ fn reap_message(key: &MailboxKey, uid: Uid, tx: &mut Transaction<'_>) -> Result<
 }
 
 /// Deletes records that are older than their retention time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Sweep {
     /// The tenant; results of commands, bans and the audit log belong to no tenant.
     pub tenant: TenantId,
@@ -170,7 +171,7 @@ pub struct Sweep {
 }
 
 /// At most [`MAX_SWEEP`] records to delete.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SweepRows {
     /// Results of commands.
     Results(Vec<CommandId>),

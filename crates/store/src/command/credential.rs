@@ -1,6 +1,7 @@
 //! Commands on passwords, identities and suspensions of accounts.
 
 use message::id::{AccountId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
@@ -28,7 +29,7 @@ fn change(
 }
 
 /// Changes the password of an account. Application passwords stay.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetPassword {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -58,7 +59,7 @@ pub(super) fn check_password(password: Option<&Password>) -> Result<(), Rejected
 }
 
 /// Adds an application password.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AddAppPassword {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -93,7 +94,7 @@ impl AddAppPassword {
 }
 
 /// Removes an application password.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RemoveAppPassword {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -115,7 +116,7 @@ impl RemoveAppPassword {
 }
 
 /// Allows an account to send as another address, or as all addresses of a domain.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AddIdentity {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -145,7 +146,7 @@ impl AddIdentity {
 }
 
 /// Removes an identity of an account.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RemoveIdentity {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -170,7 +171,7 @@ impl RemoveIdentity {
 
 /// Suspends an account: nobody can log in; its mail is kept. Suspending it again changes whether new mail is
 /// refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SuspendAccount {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -199,7 +200,7 @@ impl SuspendAccount {
 }
 
 /// Ends the suspension of an account.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ResumeAccount {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -217,7 +218,7 @@ impl ResumeAccount {
 
 /// Stores the secret from which the SCRAM salts of unknown accounts are derived. It is proposed at every
 /// start; only the first one is kept, so that these salts never change.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeepDecoyKey {
     /// Random octets.
     pub key: [u8; DECOY_KEY_OCTETS],

@@ -7,6 +7,7 @@ use message::{
     id::{AccountId, MailboxId, MessageId, TenantId, ThreadId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     Accept, CreateMailbox, NewMailbox,
@@ -32,7 +33,7 @@ use crate::{
 pub const SCRIPT_PROTOCOL: &str = "sieve";
 
 /// Ends a local recipient with any number of effects: all of them happen once, or none.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Deliver {
     /// The message's tenant.
     pub tenant: TenantId,
@@ -59,7 +60,7 @@ pub struct Deliver {
 }
 
 /// A version of a message, and the mailboxes that get it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Filing {
     /// The message with another header; without it the data in the spool is shared.
     pub edited: Option<Arc<PendingBlob>>,
@@ -74,7 +75,7 @@ pub struct Filing {
 }
 
 /// A record of [`TRACKED`] to write.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TrackedName {
     /// Its name.
     pub name: String,

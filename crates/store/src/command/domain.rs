@@ -4,6 +4,7 @@ use message::{
     address::{DomainName, EmailAddress},
     id::TenantId,
 };
+use serde::{Deserialize, Serialize};
 
 use super::plan::plan;
 use crate::{
@@ -24,7 +25,7 @@ use crate::{
 };
 
 /// Creates a domain, whose mail this server accepts from then on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateDomain {
     /// The domain's tenant.
     pub tenant: TenantId,
@@ -60,7 +61,7 @@ impl CreateDomain {
 }
 
 /// Changes who gets mail for unknown addresses of a domain.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetCatchAll {
     /// The domain's tenant.
     pub tenant: TenantId,
@@ -95,7 +96,7 @@ fn change(
 }
 
 /// Adds a DKIM key. It signs mail when the older ones of its algorithm are retired.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AddDkimKey {
     /// The domain's tenant.
     pub tenant: TenantId,
@@ -123,7 +124,7 @@ impl AddDkimKey {
 }
 
 /// Deletes a DKIM key. Its public part must stay in DNS until the mail that it signed has arrived.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RetireDkimKey {
     /// The domain's tenant.
     pub tenant: TenantId,
@@ -145,7 +146,7 @@ impl RetireDkimKey {
 }
 
 /// Deletes a domain that has no addresses.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteDomain {
     /// The domain's tenant.
     pub tenant: TenantId,
@@ -172,7 +173,7 @@ impl DeleteDomain {
 }
 
 /// Creates an address whose mail goes to other addresses.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateAlias {
     /// The alias's tenant.
     pub tenant: TenantId,
@@ -205,7 +206,7 @@ impl CreateAlias {
 }
 
 /// Deletes an alias.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAlias {
     /// The alias's tenant.
     pub tenant: TenantId,

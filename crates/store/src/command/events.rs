@@ -9,6 +9,7 @@ use message::{
     envelope::{BodyKind, MailOptions, RecipientOptions},
     id::{AccountId, MessageId, TenantId},
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     Addressee, DEFAULT_TENANT, Spooled,
@@ -36,7 +37,7 @@ use crate::{
 pub const MAX_EVENT_OCTETS: usize = 8 << 10;
 
 /// Adds, changes or deletes a webhook.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetWebhook {
     /// Its tenant; [`SYSTEM_TENANT`] for one that gets the events of the server and of all tenants.
     pub owner: TenantId,
@@ -74,7 +75,7 @@ impl SetWebhook {
 }
 
 /// Publishes an event that no other command causes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Emit {
     /// The event.
     pub event: Event,
@@ -83,7 +84,7 @@ pub struct Emit {
 }
 
 /// Who gets an event.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Receivers {
     /// Event streams, and the webhooks that want it.
     All,

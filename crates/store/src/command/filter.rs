@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use message::id::MessageId;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
@@ -15,7 +16,7 @@ pub const MAX_TRAINED: usize = 1000;
 pub const MAX_TOKEN_OCTETS: usize = 4096;
 
 /// Changes what a model is computed from.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Train {
     /// The model.
     pub model: ModelKey,
@@ -24,7 +25,7 @@ pub struct Train {
 }
 
 /// A change of the training of a model.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TrainingChange {
     /// Labels messages, given with their tokens. An explicit label replaces an earlier one, and a move that reverses a move
     /// restores what was before. An implicit label is skipped if the message has one, or above the limits of the day.

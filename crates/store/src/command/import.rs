@@ -7,6 +7,7 @@ use message::{
     id::{MessageId, ThreadId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     mailbox_state,
@@ -33,7 +34,7 @@ pub(super) const USUAL_COPY_OCTETS: usize = 2048;
 
 /// Adds messages to a mailbox, all or none. They get consecutive UIDs; the outcome is [`Outcome::Appended`] of
 /// the first.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ImportMessages {
     /// The mailbox.
     pub mailbox: MailboxKey,
@@ -44,7 +45,7 @@ pub struct ImportMessages {
 }
 
 /// A message to import.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NewMessage {
     /// Its data, whose id becomes that of the message.
     pub blob: Arc<PendingBlob>,
@@ -124,7 +125,7 @@ impl ImportMessages {
 
 /// Copies or moves messages within a tenant. Missing messages are skipped. A quota is checked only if its
 /// usage grows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CopyMessages {
     /// The mailbox that has them.
     pub from: MailboxKey,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use message::id::{AccountId, MailboxId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use super::{
     properties::{Subscribe, inherit_acl, notify_grantees},
@@ -28,7 +29,7 @@ use crate::{
 pub const MAX_MAILBOXES: usize = 1000;
 
 /// Creates a mailbox. Its parents need not exist.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateMailbox {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -41,7 +42,7 @@ pub struct CreateMailbox {
 }
 
 /// A mailbox to create.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewMailbox {
     /// A new id.
     pub id: MailboxId,
@@ -99,7 +100,7 @@ impl CreateMailbox {
 
 /// Renames a mailbox and its children. The INBOX cannot be renamed: RFC 9051 §6.3.6 asks for a new mailbox
 /// and a move instead.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RenameMailbox {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -116,7 +117,7 @@ pub struct RenameMailbox {
 }
 
 /// A mailbox that gets another name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenamedMailbox {
     /// The mailbox.
     pub id: MailboxId,
@@ -183,7 +184,7 @@ impl RenameMailbox {
 
 /// Deletes a mailbox; its children stay. Its messages are removed later, by [`Reap`](super::Reap). The INBOX
 /// cannot be deleted.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteMailbox {
     /// The mailbox.
     pub mailbox: MailboxKey,

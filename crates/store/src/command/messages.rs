@@ -7,6 +7,7 @@ use message::{
     id::{AccountId, BlobId, MailboxId, MessageId, TenantId, ThreadId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     mailbox::next_modseq,
@@ -44,7 +45,7 @@ pub use message::mailbox::FlagChange;
 ///
 /// This happens once for each recipient: a repetition returns the first UID, whatever mailbox it names, as long
 /// as the message's history is kept.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Append {
     /// The message's tenant.
     pub tenant: TenantId,
@@ -254,7 +255,7 @@ fn numbered(
 /// Changes flags of messages; all changed messages get the same MODSEQ.
 ///
 /// Missing messages are skipped (RFC 9051 §6.4.9). Those that already have these flags keep their MODSEQ.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeFlags {
     /// The mailbox.
     pub mailbox: MailboxKey,
@@ -334,7 +335,7 @@ impl ChangeFlags {
 
 /// Deletes messages from a mailbox, and their data when nothing else refers to it. Missing messages are
 /// skipped.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Expunge {
     /// The mailbox.
     pub mailbox: MailboxKey,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use message::time::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
@@ -20,7 +21,7 @@ use crate::{
 };
 
 /// Bans a network: its connections are refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Ban {
     /// The network.
     pub network: Network,
@@ -31,7 +32,7 @@ pub struct Ban {
 }
 
 /// How long a ban lasts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BanDuration {
     /// Until a time, or until it is lifted. Replaces any other ban of the network.
     Operator(Option<Timestamp>),
@@ -75,7 +76,7 @@ impl Ban {
 }
 
 /// Lifts a ban.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Unban {
     /// The network.
     pub network: Network,
@@ -97,7 +98,7 @@ impl Unban {
 ///
 /// Rejected with `Exists` if the entry has ended in another way already, and with `NotPermitted` if its id
 /// belongs to another request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WriteAuditEntry {
     /// The entry, within its bounds; see [`AuditEntry::fitting`].
     pub entry: AuditEntry,
@@ -141,7 +142,7 @@ impl WriteAuditEntry {
 }
 
 /// Stores the progress of a maintenance job, so that a restart can continue it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetMaintenanceJob {
     /// The job; `None` when it has ended.
     pub job: Option<MaintenanceJob>,

@@ -1,6 +1,7 @@
 //! Commands on plans, usage and erasure of tenants, and the checks of plans that other commands make.
 
 use message::{id::TenantId, time::Timestamp};
+use serde::{Deserialize, Serialize};
 
 use super::{LimitTenant, MAX_SWEEP, SCRIPT_PROTOCOL, Spooled};
 use crate::{
@@ -20,7 +21,7 @@ use crate::{
 };
 
 /// Replaces the plan of a tenant. What it has already stays.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetPlan {
     /// The tenant.
     pub tenant: TenantId,
@@ -136,7 +137,7 @@ pub(super) fn count_message(spooled: &Spooled, tx: &mut Transaction<'_>) -> Resu
 }
 
 /// Writes the current accounts, domains and octets of tenants into their usage of today.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RecordUsage {
     /// At most [`MAX_SWEEP`] tenants, each with API calls to add. Unknown ones are skipped.
     pub tenants: Vec<(TenantId, u64)>,
@@ -159,7 +160,7 @@ impl RecordUsage {
 }
 
 /// The first and the last steps of erasing a deleted tenant; see [`next_erasure`](crate::read::tenant::next_erasure).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Erase {
     /// Writes the report, unless there is one. The tenant cannot be restored any more.
     Begin(TenantId),

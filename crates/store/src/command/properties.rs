@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use message::id::{AccountId, MailboxId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use super::{mailbox_state, require_account};
 use crate::{
@@ -19,7 +20,7 @@ use crate::{
 };
 
 /// Subscribes to a name, or unsubscribes. Deleting or renaming a mailbox changes no subscription.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Subscribe {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -51,7 +52,7 @@ impl Subscribe {
 }
 
 /// Changes the rights of another account of the tenant to a mailbox. Without rights it leaves the list.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetAcl {
     /// The mailbox.
     pub mailbox: MailboxKey,
@@ -159,7 +160,7 @@ pub(super) fn notify_grantees(
 }
 
 /// Sets and removes metadata, all or none. Private entries of users without rights to the mailbox are removed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetMetadata {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -220,7 +221,7 @@ impl SetMetadata {
 }
 
 /// Raises the [`RecentMark`] of a mailbox. The outcome is [`Outcome::MarkedRecent`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MarkRecent {
     /// The mailbox.
     pub mailbox: MailboxKey,

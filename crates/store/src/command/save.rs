@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use message::id::TenantId;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
@@ -13,7 +14,7 @@ use crate::{
 pub const MAX_SAVED_OCTETS: usize = 256 << 10;
 
 /// Saves a record as a whole, or deletes it. Repeating it does no harm.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Save {
     key: Key,
     value: Option<Bytes>,

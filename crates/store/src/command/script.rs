@@ -1,6 +1,7 @@
 //! Commands on Sieve scripts and rules. The store knows no Sieve: the caller has compiled them.
 
 use message::id::{AccountId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use super::require_account;
 use crate::{
@@ -12,7 +13,7 @@ use crate::{
 };
 
 /// Changes the scripts of an account.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeScripts {
     /// The account's tenant.
     pub tenant: TenantId,
@@ -23,7 +24,7 @@ pub struct ChangeScripts {
 }
 
 /// A change of the scripts of an account.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ScriptChange {
     /// Adds or replaces a script.
     Put {
@@ -106,7 +107,7 @@ impl ChangeScripts {
 }
 
 /// Replaces the rules of an account, unless they have changed since the caller has read them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetMailRules {
     /// The account's tenant.
     pub tenant: TenantId,

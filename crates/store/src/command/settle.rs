@@ -6,6 +6,7 @@ use message::{
     address::DomainName,
     id::{MessageId, TenantId},
 };
+use serde::{Deserialize, Serialize};
 
 use super::{
     Accept,
@@ -32,7 +33,7 @@ use crate::{
 ///
 /// A repetition under the same id returns the same outcome, and accepts nothing again. A held recipient is
 /// released by deferring it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Settle {
     /// The message's tenant.
     pub tenant: TenantId,
@@ -115,7 +116,7 @@ impl Accept {
 }
 
 /// Deletes recipients of a message from the spool for an administrator, and the message with its last one.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Remove {
     /// The message's tenant.
     pub tenant: TenantId,
@@ -165,7 +166,7 @@ impl Remove {
 }
 
 /// Pauses deliveries to a domain, or resumes them. Repeating it does no harm.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PauseDomain {
     /// The tenant.
     pub tenant: TenantId,

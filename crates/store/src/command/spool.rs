@@ -9,6 +9,7 @@ use message::{
     id::{ConnectionId, MessageId, TenantId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use super::{Addressee, Spooled, events, references::add_blob};
 use crate::{
@@ -37,7 +38,7 @@ use crate::{
 ///
 /// This happens once for each message: a repetition has no effect, whatever the id of the command. When the
 /// message's history was deleted, it is rejected with `Exists`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Accept {
     /// The message. It is shared with the change feed, so that the queue need not read it.
     pub spooled: Arc<Spooled>,
@@ -49,7 +50,12 @@ pub struct Accept {
     pub reply: String,
     headline: Headline,
     /// The records, encoded in the thread of the caller.
+    #[serde(skip, default = "not_encoded")]
     records: Result<Vec<(Key, Bytes)>, Rejected>,
+}
+
+fn not_encoded() -> Result<Vec<(Key, Bytes)>, Rejected> {
+    Err(Rejected::broken("the records are not encoded"))
 }
 
 impl Spooled {
@@ -143,7 +149,7 @@ impl Accept {
             actor: actor.into(),
             reply: reply.into(),
             headline: sealed.headline,
-            records: Err(Rejected::broken("the records are not encoded")),
+            records: not_encoded(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Commands on tenants.
 
 use message::id::TenantId;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
@@ -22,7 +23,7 @@ pub const DEFAULT_TENANT: TenantId = TenantId::new(1);
 pub const DEFAULT_TENANT_NAME: &str = "default";
 
 /// Creates a tenant.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateTenant {
     /// An unused number other than 0.
     pub tenant: TenantId,
@@ -68,7 +69,7 @@ impl CreateTenant {
 }
 
 /// Changes the limits of a tenant. What it has already stays.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LimitTenant {
     /// The tenant.
     pub tenant: TenantId,
@@ -91,7 +92,7 @@ impl LimitTenant {
 }
 
 /// Deletes a tenant that has neither domains nor accounts.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteTenant {
     /// The tenant.
     pub tenant: TenantId,

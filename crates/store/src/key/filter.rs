@@ -1,6 +1,7 @@
 //! Keys of what the spam filter has learned.
 
 use message::id::{AccountId, MessageId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::filter::{Training, TrainingEvent};
@@ -13,7 +14,7 @@ tables! {
 }
 
 /// Names the model of an account, or that of the server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ModelKey {
     /// The tenant.
     pub tenant: TenantId,

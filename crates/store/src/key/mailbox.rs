@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 
 use message::id::{AccountId, BlobId, MailboxId, TenantId};
+use serde::{Deserialize, Serialize};
 
 use super::{Key, KeyRange, Partition, Table, TableId, successor, tables};
 use crate::record::{
@@ -114,7 +115,7 @@ pub fn blob_tombstone(tenant: TenantId, blob: BlobId) -> Key {
 }
 
 /// A mailbox, with all that is needed to find its records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MailboxKey {
     /// The account's tenant.
     pub tenant: TenantId,

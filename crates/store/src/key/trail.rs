@@ -4,6 +4,7 @@ use message::{
     id::{Id, MessageId, NodeId, ReceiptId, TenantId},
     time::Timestamp,
 };
+use serde::{Deserialize, Serialize};
 
 use super::{Key, KeyPart, KeyRange, Partition, SYSTEM_TENANT, Table, tables, take};
 use crate::record::{
@@ -24,7 +25,7 @@ tables! {
 }
 
 /// A step in the history of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TrailKey {
     /// The message.
     pub message: MessageId,
@@ -90,7 +91,7 @@ pub(crate) fn steps(tenant: TenantId, message: MessageId) -> KeyRange {
 
 /// The id of an audit entry. In keys all its bits are inverted, because ids begin with their time and ranges
 /// are read forwards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditKey(pub ReceiptId);
 
 impl AuditKey {

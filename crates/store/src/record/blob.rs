@@ -4,7 +4,7 @@ use message::id::{BlobId, MessageId};
 use serde::{Deserialize, Serialize};
 
 /// A reference to a blob.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobRef {
     /// The blob.
     pub id: BlobId,

@@ -225,7 +225,7 @@ impl Route {
 }
 
 /// A queue.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Destination {
     /// Mailboxes and other tenants of this server.
     Local,
@@ -322,7 +322,7 @@ impl Pause {
 }
 
 /// A message as it enters the spool.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Spooled {
     /// The message's tenant.
     pub tenant: TenantId,
@@ -351,7 +351,7 @@ pub struct Spooled {
 }
 
 /// A recipient of a message that is accepted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addressee {
     /// The address.
     pub address: EmailAddress,

@@ -21,7 +21,7 @@ mod salvages;
 
 use generator::Seed;
 use proptest::prelude::*;
-use rand::{RngExt as _, SeedableRng as _};
+use rand::SeedableRng as _;
 use run::Runner;
 use store::{engine::memory::MemoryEngine, options::Options, store::Store};
 

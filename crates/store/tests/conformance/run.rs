@@ -6,6 +6,7 @@ use bytes::Bytes;
 use message::id::CommandId;
 use store::{
     command::{Command, Proposal, Settle},
+    feed::Feed,
     key::{KeyRange, Keyspace},
     propose::{Answer, ProposeError},
     read::job::next_reap,
@@ -107,7 +108,13 @@ impl Runner {
             .runtime
             .block_on(write(&self.store, &action, &mut self.proposed));
         let expected = self.model.apply(&proposal);
-        let answer = self.runtime.block_on(self.store.propose(proposal.clone()));
+        // As in a cluster, where commands, answers and changes travel between nodes.
+        let forwarded = Proposal::new(proposal.id, proposal.at, transmitted(&proposal.command));
+        let mut changes = self.store.changes();
+        let answer = transmitted(&self.runtime.block_on(self.store.propose(forwarded)));
+        if let Some(Feed::Committed(group)) = changes.ready() {
+            assert_eq!(transmitted(&group), group);
+        }
         if answer.is_err() {
             self.runtime.block_on(discard(&self.store, &proposal));
             assert!(
@@ -140,6 +147,14 @@ impl Runner {
             );
         }
     }
+}
+
+fn transmitted<T: serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
+    // With something after it, which a field that may be absent at the end of a record would consume.
+    let octets = postcard::to_stdvec(&(value, "end")).unwrap();
+    let (value, end): (T, &str) = postcard::from_bytes(&octets).unwrap();
+    assert_eq!(end, "end");
+    value
 }
 
 /// Proposes several commands at once, so that they share groups.

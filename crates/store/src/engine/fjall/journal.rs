@@ -143,7 +143,8 @@ impl Journals {
                 let at = octets.len() - rest.len();
                 // After commands the committer writes nothing until they are synced.
                 synced = commands;
-                if batch.command().is_some() {
+                let is_replicated = batch.items.iter().any(|item| item.key == sequence::APPLIED_KEY);
+                if batch.command().is_some() && !is_replicated {
                     commands = at;
                 }
                 is_torn |= !batch.is_intact || last >= Some(batch.number);

@@ -1,0 +1,249 @@
+//! The store of a member of a cluster. It has no committer thread: the replicated log calls the same steps one by one.
+//!
+//! Each node [takes](Replica::take) the tasks that wait. The leader [evaluates](Evaluation) those of all nodes, which gives
+//! writes and answers. When a majority has these, each node [writes](Replica::write) them and
+//! [answers](PendingTasks::answer) its own callers. Only the leader runs commands, so versions of them may differ.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::Ordering::SeqCst},
+    time::Instant,
+};
+
+use bytes::Bytes;
+use message::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+
+use crate::{
+    apply::{Writes, octets_of},
+    command::Proposal,
+    committer::Batch,
+    engine::{Group, StoreError, Write},
+    feed::Committed,
+    key::{Key, Keyspace, webhook::WEBHOOKS},
+    propose::ProposeError,
+    queue::{Reply, Task},
+    sequence,
+    shared::Core,
+};
+
+/// No further task is sent to the leader, or evaluated for the same entry, after this many octets.
+const ENOUGH_OCTETS: usize = 4 << 20;
+/// Tasks that the leader takes from one request. The others are sent again.
+const MAX_FORWARDED: usize = 4096;
+/// Deletions of chunks that are kept while there is no leader. Further ones are left to the next start.
+const MAX_DEFERRED: usize = 4096;
+
+/// The key under which the log notes its position with each write that is not synced.
+#[must_use]
+pub fn applied_key() -> Key {
+    Key {
+        space: Keyspace::Meta,
+        bytes: sequence::APPLIED_KEY.to_vec(),
+    }
+}
+
+/// What the replicated log may do with a store.
+#[derive(Clone, Debug)]
+pub struct Replica(pub(crate) Arc<Core>);
+
+/// Tasks of one node, in their order.
+#[derive(Debug)]
+pub struct TaskList(Vec<Arc<Task>>);
+
+/// The answers to the first tasks of a list.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct TaskAnswers(Vec<Reply>);
+
+/// Tasks whose callers wait on this node.
+#[derive(Debug, Default)]
+pub struct PendingTasks(VecDeque<(Arc<Task>, oneshot::Sender<Reply>)>);
+
+/// What tasks change: the same octets on every node.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct EvaluatedGroup {
+    writes: Vec<Write>,
+    changes: Vec<Committed>,
+    commands: u64,
+    sequence: u64,
+}
+
+/// A group while the leader evaluates it. The group before it must have been written, or never be.
+pub struct Evaluation<'r>(Batch<'r>);
+
+impl Replica {
+    /// Lets tasks into the queue. Until then they are refused.
+    pub fn open_queue(&self) {
+        self.0.queue.reopen();
+    }
+
+    /// Refuses the tasks that wait, and all further ones.
+    pub fn close_queue(&self) {
+        self.0.queue.refuse(&ProposeError::Unknown);
+    }
+
+    /// Waits for tasks, and adds them to `pending`. Cancel safe.
+    pub async fn take(&self, pending: &mut PendingTasks) {
+        self.0.queue.filled().await;
+        let tasks = self.0.queue.take().into_iter();
+        pending.0.extend(tasks.map(|it| (Arc::new(it.task), it.reply)));
+    }
+
+    /// Decodes the tasks of another node. Its commands get the time of this one.
+    pub fn decode(&self, mut octets: &[u8], now: Timestamp) -> postcard::Result<TaskList> {
+        let mut tasks = Vec::new();
+        while !octets.is_empty() && tasks.len() < MAX_FORWARDED {
+            let (mut task, rest) = postcard::take_from_bytes(octets)?;
+            if let Task::Propose(proposal) = task {
+                task = Task::Propose(Box::new(Proposal {
+                    has_events: proposal.has_events || self.0.has_events(),
+                    ..Proposal::new(proposal.id, now, proposal.command)
+                }));
+            }
+            tasks.push(Arc::new(task));
+            octets = rest;
+        }
+        Ok(TaskList(tasks))
+    }
+
+    /// Begins the next group. Blocks.
+    pub fn evaluate(&self) -> Result<Evaluation<'_>, StoreError> {
+        let sequence = sequence::decode(self.0.engine.get(&sequence::key())?)?;
+        Ok(Evaluation(Batch::new(&self.0, sequence)))
+    }
+
+    /// Writes a committed group and the record at [`applied_key`] without a sync, and publishes its changes. Blocks.
+    pub fn write(&self, mut group: EvaluatedGroup, applied: Write) -> Result<(), StoreError> {
+        // Groups that were appended to each other may have the same keys.
+        if !group.writes.is_sorted_by(|(one, _), (other, _)| one < other) {
+            group.writes = Writes::from_iter(group.writes).into_iter().collect();
+        }
+        group.writes.push(applied);
+        let (core, start) = (&self.0, Instant::now());
+        let octets: usize = group
+            .writes
+            .iter()
+            .map(|(key, value)| octets_of((key, value)))
+            .sum();
+        if group.writes.iter().any(|(key, _)| WEBHOOKS.has(key)) {
+            core.has_webhooks.store(true, SeqCst);
+        }
+        let written = core.engine.write(Group::new(group.writes, false));
+        written.inspect_err(|why| core.poison(why.to_string()))?;
+        core.count_write(group.commands, octets, start, group.sequence);
+        if !group.changes.is_empty() {
+            drop(core.feed.send(Arc::new(group.changes)));
+        }
+        Ok(())
+    }
+
+    /// Writes records of this node, and makes them and all before them durable. Blocks.
+    pub fn sync(&self, writes: Vec<Write>) -> Result<(), StoreError> {
+        let sequence = self.0.statistics().sequence;
+        let synced = self.0.engine.write(Group::new(writes, true));
+        let marked = synced.and_then(|()| self.0.with_mark(|mark| mark.write(sequence)));
+        marked.inspect_err(|why| self.0.poison(why.to_string()))
+    }
+
+    /// Whether this node has streams of events.
+    #[must_use]
+    pub fn has_subscribers(&self) -> bool {
+        self.0.has_subscribers()
+    }
+
+    /// Says whether other nodes have streams of events.
+    pub fn set_remote_subscribers(&self, has_any: bool) {
+        self.0.has_remote_subscribers.store(has_any, SeqCst);
+    }
+}
+
+impl TaskList {
+    /// Encodes as many of the first tasks as fit into one request.
+    pub fn encode(&self) -> postcard::Result<Bytes> {
+        let mut octets = Vec::new();
+        for task in &self.0 {
+            postcard::to_io(task, &mut octets)?;
+            if octets.len() >= ENOUGH_OCTETS {
+                break;
+            }
+        }
+        Ok(octets.into())
+    }
+}
+
+impl TaskAnswers {
+    /// Replaces the answers, because their writes are not made.
+    pub fn refuse(&mut self) {
+        self.0.fill(Err(ProposeError::Overloaded));
+    }
+}
+
+impl PendingTasks {
+    /// Whether all are answered.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Forgets the tasks whose callers have stopped waiting, and lists the others.
+    pub fn list(&mut self) -> TaskList {
+        self.0.retain(|(task, reply)| !task.is_withdrawn(reply));
+        TaskList(self.0.iter().map(|(task, _)| Arc::clone(task)).collect())
+    }
+
+    /// Answers the first tasks of the last list.
+    pub fn answer(&mut self, answers: TaskAnswers) {
+        let answered = self.0.drain(..answers.0.len().min(self.0.len()));
+        for ((_, reply), answer) in answered.zip(answers.0) {
+            drop(reply.send(answer));
+        }
+    }
+
+    /// Answers with an error. Deletions of chunks stay, because nobody would repeat them.
+    pub fn fail(&mut self, why: &ProposeError) {
+        for (task, reply) in std::mem::take(&mut self.0) {
+            match *task {
+                Task::Discard { .. } if self.0.len() < MAX_DEFERRED => self.0.push_back((task, reply)),
+                _ => drop(reply.send(Err(why.clone()))),
+            }
+        }
+    }
+}
+
+impl EvaluatedGroup {
+    /// Adds the group after it.
+    pub fn append(&mut self, next: Self) {
+        self.writes.extend(next.writes);
+        self.changes.extend(next.changes);
+        self.commands += next.commands;
+        self.sequence = self.sequence.max(next.sequence);
+    }
+}
+
+impl Evaluation<'_> {
+    /// Whether the group takes no more tasks.
+    #[must_use]
+    pub const fn is_full(&self) -> bool {
+        self.0.octets >= ENOUGH_OCTETS
+    }
+
+    /// Evaluates tasks until the group is full. Blocks.
+    pub fn add(&mut self, tasks: &TaskList) -> TaskAnswers {
+        let perform = |task: &Arc<Task>| (!self.is_full()).then(|| self.0.perform(task));
+        TaskAnswers(tasks.0.iter().map_while(perform).collect())
+    }
+
+    /// The group. Its writes are sorted, so that the same tasks always give the same octets.
+    #[must_use]
+    pub fn finish(mut self) -> EvaluatedGroup {
+        let mut writes = self.0.take_writes();
+        writes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        EvaluatedGroup {
+            writes,
+            changes: self.0.changes,
+            commands: self.0.commands,
+            sequence: self.0.sequence,
+        }
+    }
+}
