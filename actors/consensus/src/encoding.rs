@@ -1,0 +1,212 @@
+//! Entries and messages as they are stored and sent. None contains a type of openraft, so updating it changes no format.
+
+use std::{collections::BTreeSet, fmt, io};
+
+use bytes::Bytes;
+use message::id::NodeId;
+use openraft::{
+    EmptyNode, EntryPayload, LogId,
+    type_config::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, VoteOf},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use store::replica::{EvaluatedGroup, TaskAnswers};
+
+use crate::log::{LogPosition, LogRecord};
+
+openraft::declare_raft_types!(
+    /// One leader for each term, as in the paper. Addresses are left to the transport.
+    pub(crate) Types:
+        D = Encoded,
+        R = (),
+        NodeId = NodeId,
+        Node = EmptyNode,
+        LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>,
+);
+
+/// The first octet of everything that is encoded.
+const VERSION: u8 = 1;
+
+const BLANK: u8 = 0;
+const CONTENT: u8 = 1;
+const MEMBERS: u8 = 2;
+
+/// An encoded [`Content`]. It is never printed, because it contains mail.
+#[derive(Clone)]
+pub(crate) struct Encoded(pub(crate) Bytes);
+
+/// An entry that is not Raft's own.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Content {
+    /// What batches change, and their answers.
+    Group(EvaluatedGroup, Vec<(BatchOrigin, TaskAnswers)>),
+    /// Nodes that wait for this mark take a view of their store.
+    Mark(u64),
+}
+
+/// Where a batch of tasks comes from.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct BatchOrigin {
+    pub(crate) node: NodeId,
+    /// Distinguishes the starts of the node.
+    pub(crate) run: u64,
+    /// Grows from batch to batch.
+    pub(crate) number: u64,
+    /// Whether the node has streams of events.
+    pub(crate) has_subscribers: bool,
+}
+
+/// Voters and learners.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Members {
+    /// Two sets during a change.
+    pub(crate) voters: Vec<BTreeSet<NodeId>>,
+    pub(crate) all: BTreeSet<NodeId>,
+}
+
+/// A vote for a node.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Ballot {
+    pub(crate) term: u64,
+    pub(crate) node: NodeId,
+    pub(crate) is_elected: bool,
+}
+
+/// What one node asks of another.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// Answered with [`AppendAnswer`].
+    Append {
+        vote: Ballot,
+        previous: Option<LogPosition>,
+        committed: Option<LogPosition>,
+        records: Vec<LogRecord>,
+    },
+    /// Answered with [`VoteAnswer`].
+    Vote {
+        vote: Ballot,
+        last: Option<LogPosition>,
+        is_pre_vote: bool,
+        is_handover: bool,
+    },
+    /// The leader asks a node to start an election at once.
+    Handover {
+        vote: Ballot,
+        to: NodeId,
+        last: Option<LogPosition>,
+    },
+    /// The leader's log begins after this index. Succeeds once the store of the receiver has it.
+    Purged { vote: Ballot, index: u64 },
+    /// Answered with the index that a read must wait for.
+    ReadIndex,
+    /// Tasks that may be committed in this term only. Their answers come through the log.
+    Propose {
+        term: u64,
+        origin: BatchOrigin,
+        tasks: Bytes,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum AppendAnswer {
+    Appended,
+    Conflict,
+    Outvoted(Ballot),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct VoteAnswer {
+    pub(crate) vote: Ballot,
+    pub(crate) last: Option<LogPosition>,
+    pub(crate) is_granted: bool,
+}
+
+pub(crate) fn encode(value: &impl Serialize) -> io::Result<Bytes> {
+    let octets = postcard::to_io(value, vec![VERSION]);
+    Ok(octets.map_err(io::Error::other)?.into())
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(octets: &[u8]) -> io::Result<T> {
+    match octets {
+        [VERSION, rest @ ..] => postcard::from_bytes(rest).map_err(io::Error::other),
+        _ => Err(io::Error::other("written by a newer version of angarium")),
+    }
+}
+
+pub(crate) fn log_id(position: LogPosition) -> LogIdOf<Types> {
+    LogId::new(CommittedLeaderIdOf::<Types>::new(position.term), position.index)
+}
+
+pub(crate) fn position(id: LogIdOf<Types>) -> LogPosition {
+    LogPosition {
+        term: id.leader_id.term,
+        index: id.index,
+    }
+}
+
+pub(crate) fn to_record(entry: EntryOf<Types>) -> io::Result<LogRecord> {
+    let (kind, data) = match entry.payload {
+        EntryPayload::Blank => (BLANK, Bytes::new()),
+        EntryPayload::Normal(Encoded(data)) => (CONTENT, data),
+        EntryPayload::Membership(membership) => (MEMBERS, encode(&Members::from(&membership))?),
+    };
+    let position = position(entry.log_id);
+    Ok(LogRecord { position, kind, data })
+}
+
+pub(crate) fn to_entry(record: LogRecord) -> io::Result<EntryOf<Types>> {
+    let payload = match record.kind {
+        BLANK => EntryPayload::Blank,
+        CONTENT => EntryPayload::Normal(Encoded(record.data)),
+        MEMBERS => EntryPayload::Membership(decode::<Members>(&record.data)?.into()),
+        kind => return Err(io::Error::other(format!("unknown kind of entry: {kind}"))),
+    };
+    let log_id = log_id(record.position);
+    Ok(openraft::Entry { log_id, payload })
+}
+
+type Membership = openraft::Membership<NodeId, EmptyNode>;
+
+impl From<&Membership> for Members {
+    fn from(membership: &Membership) -> Self {
+        Self {
+            voters: membership.get_joint_config().clone(),
+            all: membership.nodes().map(|(node, _)| *node).collect(),
+        }
+    }
+}
+
+impl From<Members> for Membership {
+    fn from(members: Members) -> Self {
+        Self::new_with_defaults(members.voters, members.all)
+    }
+}
+
+impl From<VoteOf<Types>> for Ballot {
+    fn from(vote: VoteOf<Types>) -> Self {
+        Self {
+            term: vote.leader_id.term,
+            node: vote.leader_id.voted_for,
+            is_elected: vote.committed,
+        }
+    }
+}
+
+impl Ballot {
+    pub(crate) fn vote(self) -> VoteOf<Types> {
+        let mut vote = VoteOf::<Types>::new(self.term, self.node);
+        vote.committed = self.is_elected;
+        vote
+    }
+}
+
+impl fmt::Display for Encoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} octets", self.0.len())
+    }
+}
+
+impl fmt::Debug for Encoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,361 @@
+//! Starts Raft on a node, and is the handle to it. It belongs to the process: no crash of an actor costs a vote.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    io,
+    panic::AssertUnwindSafe,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use message::id::NodeId;
+use openraft::{ChangeMembers, EmptyNode, Raft, SnapshotPolicy};
+use store::{store::Store, view::View};
+use tokio::{
+    sync::{Notify, oneshot, watch},
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{
+    committer,
+    encoding::{Content, Encoded, Request, encode},
+    log::Log,
+    network::{Lane, Network, Transport},
+    proposer, requests,
+    shared::{GRACE, RaftFailure, RaftSettings, RaftStatus, Shared, TICK},
+    state_machine::{ReplicatedStore, lock},
+};
+
+/// The store is synced after this time, or this many octets of entries. Only entries before that are purged.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+const CHECKPOINT_OCTETS: u64 = 64 << 20;
+
+/// How long a change of the members, or a mark, may take. It can still be committed later.
+const CHANGE_LIMIT: Duration = Duration::from_secs(30);
+
+/// Raft on one node. While it runs, all changes of the store go through the log. Copies share everything.
+#[derive(Clone)]
+pub struct Consensus {
+    shared: Arc<Shared>,
+    tasks: Arc<Mutex<JoinSet<()>>>,
+    reads: Arc<ReadIndexes>,
+}
+
+/// Lets all readers that wait share one request to the leader.
+#[derive(Default)]
+struct ReadIndexes {
+    requests: AtomicU64,
+    /// The number of the last request that was answered, and its answer. Locked during a request.
+    last: tokio::sync::Mutex<(u64, u64)>,
+}
+
+impl Consensus {
+    /// Starts Raft over a store that comes from a snapshot or from [`make_sole_voter`](crate::make_sole_voter).
+    pub async fn start(
+        node: NodeId,
+        store: &Store,
+        log: Log,
+        transport: Arc<dyn Transport>,
+        settings: RaftSettings,
+    ) -> Result<Self, RaftFailure> {
+        let local = ReplicatedStore::open(node, rand::random(), store, log);
+        let local = Arc::new(local.map_err(|error| RaftFailure::NeedsSnapshot(error.to_string()))?);
+        let (mut storage, stored) = (local.storage.clone(), local.last());
+        if storage
+            .log
+            .purged()
+            .is_some_and(|purged| purged.index > stored.index)
+        {
+            return Err(RaftFailure::NeedsSnapshot(
+                "the store is older than the beginning of the log".to_owned(),
+            ));
+        }
+        storage
+            .continue_after(stored, node)
+            .await
+            .map_err(|error| local.failure(error))?;
+        let config = Arc::new(
+            raft_config(&settings)
+                .validate()
+                .map_err(|error| local.failure(error))?,
+        );
+        let network = Network(transport);
+        let raft = Raft::new(node, config, network.clone(), storage, Arc::clone(&local)).await;
+        let shared = Arc::new(Shared {
+            raft: raft.map_err(|error| local.failure(error))?,
+            local,
+            network,
+            settings,
+            inbox: Mutex::default(),
+            inbox_filled: Notify::new(),
+            contact: Mutex::default(),
+            led_at: Mutex::new(Instant::now()),
+            current_at: Mutex::default(),
+            handed_over: AtomicU64::default(),
+            failure: watch::Sender::default(),
+        });
+        store.replica().open_queue();
+        let consensus = Self {
+            shared,
+            tasks: Arc::default(),
+            reads: Arc::default(),
+        };
+        consensus.spawn(proposer::run);
+        consensus.spawn(committer::run);
+        consensus.spawn(watch_progress);
+        consensus.spawn(limit_log);
+        Ok(consensus)
+    }
+
+    /// Starts a task without which the node cannot continue.
+    fn spawn<F: Future<Output = io::Result<()>> + Send + 'static>(&self, task: fn(Arc<Shared>) -> F) {
+        let shared = Arc::clone(&self.shared);
+        lock(&self.tasks).spawn(async move {
+            let ended = AssertUnwindSafe(task(Arc::clone(&shared))).catch_unwind().await;
+            shared.fail(match ended {
+                Ok(Err(error)) => shared.local.failure(error),
+                _ => shared.local.failure("a task has crashed"),
+            });
+        });
+    }
+
+    /// Answers a request of any [`Lane`]. The transport must have authenticated its sender.
+    pub async fn handle(&self, from: NodeId, request: Bytes) -> io::Result<Bytes> {
+        requests::answer(&self.shared, from, &request).await
+    }
+
+    /// The state of this node.
+    #[must_use]
+    pub fn status(&self) -> RaftStatus {
+        self.shared.status()
+    }
+
+    /// Waits until the status may have changed.
+    pub async fn changed(&self) {
+        self.shared.changed().await;
+    }
+
+    /// Whether a majority has confirmed this leader so recently that it has not voted for another, unless a node restarted.
+    #[must_use]
+    pub fn has_lease(&self) -> bool {
+        self.shared.has_lease()
+    }
+
+    /// Waits until the store has everything that was committed before the call. Relies on no clock.
+    pub async fn catch_up(&self) -> io::Result<()> {
+        let caught_up = timeout(GRACE, async {
+            let index = self.read_index().await?;
+            let mut applied = self.shared.local.applied.subscribe();
+            let reached = applied.wait_for(|it| it.position.last.index >= index).await;
+            reached.map(drop).map_err(io::Error::other)
+        });
+        caught_up
+            .await
+            .map_err(|_| io::Error::other("this node cannot catch up with the leader"))?
+    }
+
+    async fn read_index(&self) -> io::Result<u64> {
+        let (shared, earlier) = (&self.shared, self.reads.requests.load(SeqCst));
+        let mut last = self.reads.last.lock().await;
+        while last.0 <= earlier {
+            let leader = shared
+                .elected()
+                .await
+                .ok_or_else(|| io::Error::other("the cluster has no leader"))?;
+            let request = self.reads.requests.fetch_add(1, SeqCst) + 1;
+            let index = match leader.node == shared.local.node {
+                true => shared.read_index().await,
+                false => {
+                    shared
+                        .network
+                        .call(leader.node, Lane::Control, &Request::ReadIndex)
+                        .await
+                }
+            };
+            match index {
+                Ok(index) => *last = (request, index),
+                Err(_) => shared.changed().await,
+            }
+        }
+        Ok(last.1)
+    }
+
+    /// On the leader: begins to send the log to a node.
+    pub async fn add_learner(&self, node: NodeId) -> io::Result<()> {
+        self.change(ChangeMembers::AddNodes([(node, EmptyNode {})].into()))
+            .await
+    }
+
+    /// On the leader: makes these members the voters, and the others learners.
+    pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> io::Result<()> {
+        self.change(ChangeMembers::ReplaceAllVoters(voters)).await
+    }
+
+    /// On the leader: stops sending the log to a learner.
+    pub async fn remove_learner(&self, node: NodeId) -> io::Result<()> {
+        self.change(ChangeMembers::RemoveNodes([node].into())).await
+    }
+
+    async fn change(&self, change: ChangeMembers<NodeId, EmptyNode>) -> io::Result<()> {
+        let changed = timeout(CHANGE_LIMIT, self.shared.raft.change_membership(change, true)).await?;
+        changed.map(drop).map_err(io::Error::other)
+    }
+
+    /// On the leader: asks another voter to take over, and waits until another node has committed an entry.
+    pub async fn transfer(&self, to: NodeId) -> io::Result<()> {
+        let (shared, status) = (&self.shared, self.status());
+        if !status.is_leading || to == shared.local.node || !status.voters.contains(&to) {
+            return Err(io::Error::other(
+                "only the leader can hand over, and only to another voter",
+            ));
+        }
+        shared.handed_over.store(status.term, SeqCst);
+        shared
+            .raft
+            .trigger()
+            .transfer_leader(to)
+            .await
+            .map_err(io::Error::other)?;
+        let mut applied = shared.local.applied.subscribe();
+        let next_term = applied.wait_for(|it| it.position.last.term > status.term);
+        let has_ended = timeout(GRACE, next_term).await.is_ok();
+        match has_ended && !self.status().is_leading {
+            true => Ok(()),
+            false => Err(io::Error::other("no other node has taken over")),
+        }
+    }
+
+    /// A view of the store at the [mark](Self::mark) with this id, which must be committed after the call.
+    pub fn view_at_mark(&self, id: u64) -> impl Future<Output = io::Result<View>> + Send + use<> {
+        let (sender, view) = oneshot::channel();
+        let mut marks = lock(&self.shared.local.marks);
+        marks.retain(|_, waiting| !waiting.is_closed());
+        marks.insert(id, sender);
+        view.map(|view| view.map_err(io::Error::other))
+    }
+
+    /// On the leader: commits an entry at which the stores of all nodes can be compared.
+    pub async fn mark(&self, id: u64) -> io::Result<()> {
+        let written = self
+            .shared
+            .raft
+            .client_write(Encoded(encode(&Content::Mark(id))?));
+        timeout(CHANGE_LIMIT, written)
+            .await?
+            .map(drop)
+            .map_err(io::Error::other)
+    }
+
+    /// Waits until this node cannot continue.
+    pub async fn failed(&self) -> RaftFailure {
+        let mut failures = self.shared.failure.subscribe();
+        loop {
+            if let Some(failure) = failures.borrow_and_update().clone() {
+                return failure;
+            }
+            // The sender lives as long as this handle.
+            let _ = failures.changed().await;
+        }
+    }
+
+    /// Stops Raft and syncs the store. Changes that are not answered yet fail.
+    pub async fn shutdown(&self) {
+        self.stop().await;
+        if let Err(error) = self.shared.local.checkpoint().await {
+            tracing::warn!(target: "angarium::cluster", %error, "cannot sync the store; the next start applies the log again");
+        }
+    }
+
+    pub(crate) async fn stop(&self) {
+        self.shared.local.store.replica().close_queue();
+        let mut tasks = std::mem::take(&mut *lock(&self.tasks));
+        tasks.shutdown().await;
+        // If it has failed, that was reported.
+        drop(self.shared.raft.shutdown().await);
+    }
+}
+
+fn raft_config(settings: &RaftSettings) -> openraft::Config {
+    let millis = |duration: Duration| duration.as_millis() as u64;
+    openraft::Config {
+        heartbeat_interval: millis(settings.heartbeat),
+        election_timeout_min: millis(settings.election),
+        election_timeout_max: millis(settings.lease()),
+        // A node that comes back must not depose a working leader.
+        enable_pre_vote: Some(true),
+        // A leader that can send but not receive stops its heartbeats, so that the others elect.
+        quorum_loss_probe_interval: Some(millis(settings.lease() * 3)),
+        // The committer remembers the batches of its term in memory only.
+        enable_leader_restore: Some(false),
+        // A follower that has lost the end of its log must not end the leader.
+        allow_log_reversion: Some(true),
+        backoff: "50ms 100ms ...250ms".to_owned(),
+        // Both are left to `limit_log`.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: u64::MAX,
+        ..openraft::Config::default()
+    }
+}
+
+/// Notes when there was a leader, and how old the commits are that the store has.
+async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
+    let (mut commits, mut term) = (VecDeque::new(), 0);
+    loop {
+        shared
+            .metrics(|it| it.running_state.clone())
+            .map_err(io::Error::other)?;
+        let (status, now, store) = (shared.status(), Instant::now(), &shared.local.store);
+        if status.leader.is_some() {
+            *lock(&shared.led_at) = now;
+            // A new leader knows what is committed only after its own first entry.
+            if shared.local.last().term == status.term {
+                commits.push_back((now, status.committed));
+            }
+            // The leader may have started after this node last told it.
+            if std::mem::replace(&mut term, status.term) != term && store.replica().has_subscribers() {
+                drop(store.barrier());
+            }
+        }
+        commits.retain(|(at, _)| at.elapsed() < GRACE);
+        while let Some((at, _)) = commits.pop_front_if(|(_, index)| *index <= status.applied) {
+            // At the start, a node must have caught up closely, or it would take sessions and refuse them in turns.
+            if status.is_current || at.elapsed() < GRACE / 2 {
+                *lock(&shared.current_at) = Some(at);
+            }
+        }
+        sleep(TICK).await;
+    }
+}
+
+/// Has the store synced, and purges the entries that exceed the retention.
+async fn limit_log(shared: Arc<Shared>) -> io::Result<()> {
+    let (local, trigger) = (&shared.local, shared.raft.trigger());
+    let (mut synced_at, mut synced_octets) = (Instant::now(), 0);
+    loop {
+        sleep(TICK * 5).await;
+        let checkpoint = shared.metrics(|it| it.snapshot.map_or(0, |id| id.index));
+        let octets = local.applied.borrow().octets;
+        let is_due =
+            synced_at.elapsed() >= CHECKPOINT_INTERVAL || octets - synced_octets >= CHECKPOINT_OCTETS;
+        if is_due && local.last().index > checkpoint {
+            (synced_at, synced_octets) = (Instant::now(), octets);
+            trigger.snapshot().await.map_err(io::Error::other)?;
+        }
+        let purging = lock(&local.purging).map_or(0, |position| position.index);
+        let excess = local.storage.log.beyond(shared.settings.log_retention);
+        if let Some(index) = excess
+            .map(|index| index.min(checkpoint))
+            .filter(|index| *index > purging)
+            && let Some(position) = local.storage.position_at(index).await?
+        {
+            *lock(&local.purging) = Some(position);
+            trigger.purge_log(index).await.map_err(io::Error::other)?;
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! The write-ahead log of a node, and its vote. It knows nothing of Raft but terms and indexes.
+//!
+//! A change is visible to readers when its call returns. One thread then writes the changes in the order of the calls,
+//! with one sync for all appends that are waiting. After a failed write or sync every further change fails, because the
+//! kernel may have dropped the pages. Only [`Log::open`], [`Log::read`] and [`Log::discard`] wait for the disk.
+
+mod files;
+mod format;
+mod manifest;
+mod recovery;
+mod simulated;
+mod state;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::{
+    io,
+    ops::Range,
+    path::Path,
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use bytes::Bytes;
+
+pub use self::format::{LogPosition, LogRecord, MAX_RECORD_OCTETS};
+pub use self::simulated::SimulatedDisk;
+use self::{
+    files::{LogDirectory, LogFiles},
+    manifest::{Extent, Sizes},
+    state::LogState,
+    writer::LogWriter,
+};
+
+/// Called once, on the writer's thread, when a change and all before it are durable or have failed.
+pub type Synced = Box<dyn FnOnce(io::Result<()>) + Send>;
+
+/// A handle of the log. Dropping the last one waits until the pending changes are written.
+#[derive(Clone)]
+pub struct Log {
+    shared: Arc<Shared>,
+    /// `None` over a simulated disk, where the caller writes.
+    thread: Option<Arc<WriterThread>>,
+}
+
+struct Shared {
+    files: Arc<dyn LogFiles>,
+    /// Never held during I/O.
+    state: Mutex<LogState>,
+    changed: Condvar,
+    writer: Mutex<LogWriter>,
+}
+
+struct WriterThread {
+    shared: Arc<Shared>,
+    handle: Option<JoinHandle<()>>,
+}
+
+impl Log {
+    /// Opens or creates the log in `directory`. It reads only the newest file; damage in others is found by
+    /// [`read`](Self::read). `InvalidData` means that records are damaged, and [`discard`](Self::discard) helps.
+    pub fn open(directory: &Path) -> io::Result<Self> {
+        let shared = Shared::open(Arc::new(LogDirectory::open(directory)?), Sizes::DEFAULT)?;
+        let for_thread = Arc::clone(&shared);
+        let handle = Some(
+            thread::Builder::new()
+                .name("log-writer".into())
+                .spawn(move || for_thread.run())?,
+        );
+        let thread = Some(Arc::new(WriterThread {
+            shared: Arc::clone(&shared),
+            handle,
+        }));
+        Ok(Self { shared, thread })
+    }
+
+    /// Opens or creates a log on a simulated disk. It has no thread: each change is written during its call.
+    pub fn simulated(disk: &SimulatedDisk) -> io::Result<Self> {
+        let shared = Shared::open(Arc::new(disk.clone()), Sizes::DEFAULT)?;
+        Ok(Self { shared, thread: None })
+    }
+
+    /// An empty log on a simulated disk of its own.
+    #[expect(clippy::expect_used, reason = "a simulated disk fails only on request")]
+    pub fn memory() -> Self {
+        Self::simulated(&SimulatedDisk::new(0)).expect("an empty disk without faults")
+    }
+
+    /// Deletes all records of a log that is not open, and keeps the vote. Must be repeated if it is interrupted.
+    pub fn discard(directory: &Path) -> io::Result<()> {
+        recovery::discard(&LogDirectory::open(directory)?)
+    }
+
+    /// The last position that was purged.
+    pub fn purged(&self) -> Option<LogPosition> {
+        lock(&self.shared.state).manifest.purged
+    }
+
+    /// The position of the last record, or else the last that was purged.
+    pub fn last(&self) -> Option<LogPosition> {
+        lock(&self.shared.state).manifest.last()
+    }
+
+    /// The vote that was saved last.
+    pub fn vote(&self) -> Option<Bytes> {
+        lock(&self.shared.state).vote.clone()
+    }
+
+    /// Appends records, whose indexes must continue the log. Without records it only waits for earlier changes.
+    pub fn append(&self, records: Vec<LogRecord>, done: Synced) {
+        self.change(|state| state.append(records, done));
+    }
+
+    /// Replaces the vote.
+    pub fn save_vote(&self, vote: Bytes, done: Synced) {
+        self.change(|state| state.save_vote(vote, done));
+    }
+
+    /// Removes the record with the index `from` and all after it.
+    pub fn truncate(&self, from: u64) {
+        self.change(|state| state.truncate(from));
+    }
+
+    /// Removes the records up to and including `up_to`. If that is beyond the end, the log continues after it.
+    pub fn purge(&self, up_to: LogPosition) {
+        self.change(|state| state.purge(up_to));
+    }
+
+    /// What [`read`](Self::read) would return, if it is in memory.
+    pub fn cached(&self, range: Range<u64>, max_octets: usize) -> Option<Vec<LogRecord>> {
+        let state = lock(&self.shared.state);
+        let (on_disk, cached) = state.locate(range);
+        on_disk
+            .is_empty()
+            .then(|| cached.take_while(within(max_octets)).cloned().collect())
+    }
+
+    /// The existing records of `range`, as long as their data fits `max_octets`; the first always fits.
+    /// `InvalidData` means that one is damaged.
+    pub fn read(&self, range: Range<u64>, max_octets: usize) -> io::Result<Vec<LogRecord>> {
+        loop {
+            let state = lock(&self.shared.state);
+            let (on_disk, cached) = state.locate(range.clone());
+            let cached = cached.take_while(within(max_octets)).cloned().collect();
+            let (extents, first_file) = (state.manifest.extents_of(&on_disk), state.manifest.first_file());
+            drop(state);
+            let records = self.shared.read(&extents, &on_disk, cached, max_octets);
+            // A file that was freed during the read may have been reused, which is not damage.
+            if records.is_ok() || lock(&self.shared.state).manifest.first_file() == first_file {
+                return records;
+            }
+        }
+    }
+
+    /// The index up to which records must be purged so that the rest takes at most `retention` octets.
+    pub fn beyond(&self, retention: u64) -> Option<u64> {
+        lock(&self.shared.state).manifest.beyond(retention)
+    }
+
+    /// The size of the records that wait for the disk. They stay in memory, so the caller must limit it.
+    pub fn unsynced_octets(&self) -> u64 {
+        lock(&self.shared.state).unsynced_octets
+    }
+
+    /// The 99th percentile of the duration of recent syncs.
+    pub fn sync_p99(&self) -> Duration {
+        let mut times = Vec::from(lock(&self.shared.state).sync_times.clone());
+        times.sort_unstable();
+        times.get(times.len() * 99 / 100).copied().unwrap_or_default()
+    }
+
+    fn change(&self, change: impl FnOnce(&mut LogState)) {
+        change(&mut lock(&self.shared.state));
+        match self.thread {
+            Some(_) => self.shared.changed.notify_one(),
+            None => self.shared.write_pending(),
+        }
+    }
+}
+
+impl Shared {
+    fn open(files: Arc<dyn LogFiles>, sizes: Sizes) -> io::Result<Arc<Self>> {
+        let (manifest, vote) = recovery::recover(&*files, sizes)?;
+        let writer = Mutex::new(LogWriter::start(Arc::clone(&files), &manifest, sizes)?);
+        let state = Mutex::new(LogState::new(manifest, vote, sizes));
+        Ok(Arc::new(Self {
+            files,
+            state,
+            changed: Condvar::new(),
+            writer,
+        }))
+    }
+
+    fn run(&self) {
+        loop {
+            let is_idle = |state: &mut LogState| state.jobs.is_empty() && !state.is_closed;
+            let state = self.changed.wait_while(lock(&self.state), is_idle);
+            if state.unwrap_or_else(PoisonError::into_inner).jobs.is_empty() {
+                return;
+            }
+            self.write_pending();
+        }
+    }
+
+    fn write_pending(&self) {
+        let mut writer = lock(&self.writer);
+        let mut state = lock(&self.state);
+        let (jobs, octets) = (std::mem::take(&mut state.jobs), state.unsynced_octets);
+        drop(state);
+        let result = writer.execute(&jobs);
+        if let Ok(sync_time) = result {
+            lock(&self.state).synced(octets, sync_time);
+        }
+        drop(writer);
+        for job in jobs {
+            job.complete(result.as_ref().err());
+        }
+    }
+
+    /// The records `wanted` from `extents`, followed by `cached`.
+    fn read(
+        &self,
+        extents: &[Extent],
+        wanted: &Range<u64>,
+        cached: Vec<LogRecord>,
+        max_octets: usize,
+    ) -> io::Result<Vec<LogRecord>> {
+        let (mut records, mut fits) = (Vec::new(), within(max_octets));
+        for extent in extents {
+            for record in extent.read(&*self.files, wanted)? {
+                if !fits(&&record) {
+                    return Ok(records);
+                }
+                records.push(record);
+            }
+        }
+        records.extend(cached.into_iter().take_while(|record| fits(&record)));
+        Ok(records)
+    }
+}
+
+impl Drop for WriterThread {
+    fn drop(&mut self) {
+        lock(&self.shared.state).is_closed = true;
+        self.shared.changed.notify_one();
+        // A callback may own the last handle, and a thread cannot join itself.
+        let handle = self
+            .handle
+            .take_if(|handle| handle.thread().id() != thread::current().id());
+        if handle.is_some_and(|handle| handle.join().is_err()) {
+            tracing::error!("the writer of the replication log panicked");
+        }
+    }
+}
+
+/// A predicate that holds for the first record, and for further ones while all their data fits `max_octets`.
+fn within(max_octets: usize) -> impl FnMut(&&LogRecord) -> bool {
+    let (mut octets, mut is_first) = (0, true);
+    move |record| {
+        octets += record.data.len();
+        std::mem::take(&mut is_first) || octets <= max_octets
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

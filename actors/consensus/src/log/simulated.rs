@@ -1,0 +1,189 @@
+//! A disk in memory, with the faults of a real one. A seed decides what a power cut keeps.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+
+use super::{files::LogFiles, lock};
+
+/// The unit that is written atomically. It is smaller than on real disks, so that headers are torn too.
+const SECTOR_OCTETS: usize = 32;
+
+/// The directory of a log in tests. Clones share their files.
+#[derive(Clone)]
+pub struct SimulatedDisk(Arc<Mutex<Volume>>);
+
+struct Volume {
+    names: BTreeMap<String, Arc<Mutex<Inode>>>,
+    durable_names: BTreeMap<String, Arc<Mutex<Inode>>>,
+    /// How many more changes succeed before one fails.
+    until_failure: Option<u32>,
+    random: StdRng,
+}
+
+#[derive(Default)]
+struct Inode {
+    cached: Vec<u8>,
+    durable: Vec<u8>,
+    /// The numbers of the sectors that were written since the last sync.
+    dirty: Vec<std::ops::Range<usize>>,
+}
+
+impl SimulatedDisk {
+    /// An empty disk.
+    pub fn new(seed: u64) -> Self {
+        Self(Arc::new(Mutex::new(Volume {
+            names: BTreeMap::new(),
+            durable_names: BTreeMap::new(),
+            until_failure: None,
+            random: StdRng::seed_from_u64(seed),
+        })))
+    }
+
+    /// Lets so many writes, syncs and changes of names succeed, and fails the next one. `None` cancels that.
+    pub fn fail_after(&self, changes: Option<u32>) {
+        lock(&self.0).until_failure = changes;
+    }
+
+    /// Loses a random part of the sectors and names that were not synced. The log must be opened again.
+    pub fn cut_power(&self) {
+        let Volume {
+            names,
+            durable_names,
+            random,
+            ..
+        } = &mut *lock(&self.0);
+        let all: BTreeSet<String> = names.keys().chain(durable_names.keys()).cloned().collect();
+        let mut kept = BTreeMap::new();
+        for name in all {
+            let version = if random.random() { &*names } else { &*durable_names };
+            let Some(inode) = version.get(&name) else { continue };
+            let mut inode = lock(inode);
+            let share = random.random::<f64>().sqrt();
+            inode.write_back(|| random.random_bool(share));
+            let copy = Inode {
+                cached: inode.durable.clone(),
+                durable: inode.durable.clone(),
+                dirty: Vec::new(),
+            };
+            kept.insert(name, Arc::new(Mutex::new(copy)));
+        }
+        (*names, *durable_names) = (kept.clone(), kept);
+    }
+
+    /// Inverts one bit of the octet at `offset` of a file.
+    pub fn flip_bit(&self, name: &str, offset: usize) -> io::Result<()> {
+        let mut volume = lock(&self.0);
+        let bit = 1u8 << volume.random.random_range(0..8u8);
+        let Inode { cached, durable, .. } = &mut *volume.inode(name)?;
+        for octet in cached.get_mut(offset).into_iter().chain(durable.get_mut(offset)) {
+            *octet ^= bit;
+        }
+        Ok(())
+    }
+
+    /// Counts a change, and fails if that was requested.
+    fn begin_change(&self) -> io::Result<MutexGuard<'_, Volume>> {
+        let mut volume = lock(&self.0);
+        match volume.until_failure.take() {
+            Some(0) => return Err(io::Error::other("simulated disk failure")),
+            left => volume.until_failure = left.map(|left| left - 1),
+        }
+        Ok(volume)
+    }
+}
+
+impl Volume {
+    fn inode(&self, name: &str) -> io::Result<MutexGuard<'_, Inode>> {
+        Ok(lock(self.names.get(name).ok_or(io::ErrorKind::NotFound)?))
+    }
+}
+
+impl Inode {
+    /// Marks all sectors clean, and makes those durable for which `succeeds` holds.
+    fn write_back(&mut self, mut succeeds: impl FnMut() -> bool) {
+        for sector in self.dirty.drain(..).flatten().filter(|_| succeeds()) {
+            let octets = self.cached.chunks(SECTOR_OCTETS).nth(sector).unwrap_or_default();
+            overwrite(&mut self.durable, sector * SECTOR_OCTETS, octets);
+        }
+    }
+}
+
+impl LogFiles for SimulatedDisk {
+    fn names(&self) -> io::Result<Vec<String>> {
+        Ok(lock(&self.0).names.keys().cloned().collect())
+    }
+
+    fn length(&self, name: &str) -> io::Result<u64> {
+        Ok(lock(&self.0).inode(name)?.cached.len() as u64)
+    }
+
+    fn read(&self, name: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+        let volume = lock(&self.0);
+        let inode = volume.inode(name)?;
+        let rest = inode.cached.get(offset as usize..).unwrap_or_default();
+        Ok(rest.get(..length as usize).unwrap_or(rest).to_vec())
+    }
+
+    fn create(&self, name: &str) -> io::Result<()> {
+        self.begin_change()?.names.insert(name.to_owned(), Arc::default());
+        Ok(())
+    }
+
+    fn write(&self, name: &str, offset: u64, octets: &[u8]) -> io::Result<()> {
+        let volume = self.begin_change()?;
+        let (mut inode, offset) = (volume.inode(name)?, offset as usize);
+        overwrite(&mut inode.cached, offset, octets);
+        inode
+            .dirty
+            .push(offset / SECTOR_OCTETS..(offset + octets.len()).div_ceil(SECTOR_OCTETS));
+        Ok(())
+    }
+
+    /// As on Linux, a failed sync leaves the data readable, and a later sync does not write it.
+    fn sync(&self, name: &str) -> io::Result<()> {
+        let result = self.begin_change().map(drop);
+        lock(&self.0).inode(name)?.write_back(|| result.is_ok());
+        result
+    }
+
+    fn make_durable(&self, name: &str) -> io::Result<()> {
+        self.write(name, 0, &self.read(name, 0, u64::MAX)?)?;
+        self.sync(name)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let mut volume = self.begin_change()?;
+        let inode = volume.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
+        volume.names.insert(to.to_owned(), inode);
+        Ok(())
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.begin_change()?
+            .names
+            .remove(name)
+            .ok_or(io::ErrorKind::NotFound)?;
+        Ok(())
+    }
+
+    fn sync_directory(&self) -> io::Result<()> {
+        let mut volume = self.begin_change()?;
+        volume.durable_names = volume.names.clone();
+        Ok(())
+    }
+}
+
+fn overwrite(file: &mut Vec<u8>, offset: usize, octets: &[u8]) {
+    match file.get_mut(offset..offset + octets.len()) {
+        Some(existing) => existing.copy_from_slice(octets),
+        None => {
+            file.resize(offset, 0);
+            file.extend_from_slice(octets);
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Sends Raft's requests to other nodes.
+
+use std::{io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use message::id::NodeId;
+use openraft::{
+    EmptyNode, RaftNetworkFactory,
+    errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
+    network::{RPCOption, v2::RaftNetworkV2},
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        TransferLeaderResponse, VoteRequest, VoteResponse,
+    },
+    type_config::alias::{SnapshotOf, VoteOf},
+};
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use crate::encoding::{
+    AppendAnswer, Request, Types, VoteAnswer, decode, encode, log_id, position, to_record,
+};
+
+/// The largest request or answer.
+pub const MAX_MESSAGE_OCTETS: usize = 32 << 20;
+
+/// How long a request waits for its answer, and a second longer for each MiB.
+const CALL_LIMIT: Duration = Duration::from_secs(2);
+
+/// Kinds of requests that must not wait for each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Lane {
+    /// Entries of the log.
+    Entries,
+    /// Votes, heartbeats and read indexes.
+    Control,
+    /// Tasks that a follower forwards to the leader.
+    Proposals,
+}
+
+/// The network between the nodes. It may delay, lose, repeat and reorder requests.
+pub trait Transport: Send + Sync + 'static {
+    /// Has [`Consensus::handle`](crate::Consensus::handle) of another node answer a request. The caller sets the deadline.
+    fn call(&self, to: NodeId, lane: Lane, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
+}
+
+#[derive(Clone)]
+pub(crate) struct Network(pub(crate) Arc<dyn Transport>);
+
+/// One lane to one node.
+pub(crate) struct Link {
+    network: Network,
+    to: NodeId,
+    lane: Lane,
+}
+
+impl Network {
+    pub(crate) async fn call<T: DeserializeOwned>(
+        &self,
+        to: NodeId,
+        lane: Lane,
+        request: &Request,
+    ) -> io::Result<T> {
+        let request = encode(request)?;
+        let limit = CALL_LIMIT + Duration::from_secs(request.len() as u64 >> 20);
+        decode(&timeout(limit, self.0.call(to, lane, request)).await??)
+    }
+
+    fn link(&self, to: NodeId, lane: Lane) -> Link {
+        Link {
+            network: self.clone(),
+            to,
+            lane,
+        }
+    }
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Link;
+
+    async fn new_client(&mut self, to: NodeId, _: &EmptyNode) -> Link {
+        self.link(to, Lane::Entries)
+    }
+
+    async fn new_heartbeat_client(&mut self, to: NodeId, _: &EmptyNode) -> Link {
+        self.link(to, Lane::Control)
+    }
+}
+
+impl Link {
+    async fn call<T: DeserializeOwned>(&self, lane: Lane, request: Request) -> Result<T, Unreachable<Types>> {
+        let answer = self.network.call(self.to, lane, &request).await;
+        answer.map_err(|error| Unreachable::new(&error))
+    }
+
+    async fn ask_for_vote(
+        &self,
+        request: VoteRequest<Types>,
+        is_pre_vote: bool,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let request = Request::Vote {
+            vote: request.vote.into(),
+            last: request.last_log_id.map(position),
+            is_pre_vote,
+            is_handover: request.leadership_transfer,
+        };
+        let VoteAnswer {
+            vote,
+            last,
+            is_granted,
+        } = self.call(Lane::Control, request).await?;
+        Ok(VoteResponse::new(vote.vote(), last.map(log_id), is_granted))
+    }
+}
+
+impl RaftNetworkV2<Types> for Link {
+    type SnapshotData = ();
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let records: io::Result<_> = request.entries.into_iter().map(to_record).collect();
+        let request = Request::Append {
+            vote: request.vote.into(),
+            previous: request.prev_log_id.map(position),
+            committed: request.leader_commit.map(position),
+            records: records.map_err(|error| Unreachable::new(&error))?,
+        };
+        Ok(match self.call(self.lane, request).await? {
+            AppendAnswer::Appended => AppendEntriesResponse::Success,
+            AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
+            AppendAnswer::Outvoted(vote) => AppendEntriesResponse::HigherVote(vote.vote()),
+        })
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(request, false).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        _: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(request, true).await
+    }
+
+    /// Sends no data. openraft repeats this until the node has rebuilt its store.
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<Types>,
+        snapshot: SnapshotOf<Types, ()>,
+        _: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let request = Request::Purged {
+            vote: vote.into(),
+            index: snapshot.meta.last_log_id.map_or(0, |id| id.index),
+        };
+        self.call::<()>(Lane::Control, request).await?;
+        Ok(SnapshotResponse::new(vote))
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        _: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let request = Request::Handover {
+            vote: (*request.from_leader()).into(),
+            to: *request.to_node_id(),
+            last: request.last_log_id().copied().map(position),
+        };
+        self.call::<()>(Lane::Control, request).await?;
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,258 @@
+//! Three nodes in one thread with a paused clock: real stores and Raft over simulated disks and a simulated network.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use message::id::NodeId;
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+use store::{
+    engine::{Engine, Group, Snapshot, StoreError, Write, memory::MemoryEngine},
+    key::{Key, KeyRange, Keyspace},
+    options::Options,
+    store::Store,
+};
+use tokio::time::{sleep, timeout};
+
+use super::fixture;
+use crate::{
+    Consensus, Lane, RaftSettings, Transport,
+    log::{Log, SimulatedDisk},
+    make_sole_voter, snapshot_position,
+    state_machine::lock,
+};
+
+pub(super) const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
+
+/// An engine that remembers how to undo the groups since its last sync.
+#[derive(Clone, Default)]
+struct VolatileEngine(Arc<(MemoryEngine, Mutex<Vec<Vec<Write>>>)>);
+
+impl VolatileEngine {
+    /// Each keyspace loses another number of groups, as if fjall had flushed them at different times.
+    fn cut_power(&self, rng: &mut StdRng) {
+        let undo = std::mem::take(&mut *lock(&self.0.1));
+        for space in Keyspace::ALL {
+            let lost = undo.iter().rev().take(rng.random_range(0..=undo.len()));
+            let writes = lost.flatten().filter(|(key, _)| key.space == space);
+            self.0
+                .0
+                .write(Group::new(writes.cloned().collect(), true))
+                .unwrap();
+        }
+    }
+}
+
+impl Engine for VolatileEngine {
+    fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        self.0.0.get(key)
+    }
+
+    fn write(&self, group: Group) -> Result<(), StoreError> {
+        let old = group
+            .writes
+            .iter()
+            .map(|(key, _)| (key.clone(), self.get(key).unwrap()));
+        match group.sync {
+            true => lock(&self.0.1).clear(),
+            false => lock(&self.0.1).push(old.collect()),
+        }
+        self.0.0.write(group)
+    }
+
+    fn snapshot(&self) -> Box<dyn Snapshot> {
+        self.0.0.snapshot()
+    }
+}
+
+pub(super) struct World {
+    pub(super) rng: StdRng,
+    /// From which node to which nothing arrives.
+    pub(super) cut: BTreeSet<(NodeId, NodeId)>,
+    /// The probability with which a message is lost, and with which it arrives again seconds later.
+    pub(super) unreliability: f64,
+    pub(super) running: BTreeMap<NodeId, (Store, Consensus)>,
+    disks: BTreeMap<NodeId, (VolatileEngine, SimulatedDisk)>,
+    log_retention: u64,
+}
+
+#[derive(Clone)]
+pub(super) struct Simulation(pub(super) Arc<Mutex<World>>);
+
+impl Simulation {
+    /// Turns a store with one account into a cluster of three voters.
+    pub(super) async fn new(seed: u64, log_retention: u64) -> Self {
+        let disks = NODES.map(|node| (node, (VolatileEngine::default(), SimulatedDisk::new(seed))));
+        let alone = Store::over(disks[0].1.0.clone(), Options::default()).unwrap();
+        std::thread::scope(|scope| drop(scope.spawn(|| fixture::add_account(&alone))));
+        let this = Self(Arc::new(Mutex::new(World {
+            rng: StdRng::seed_from_u64(seed),
+            cut: BTreeSet::new(),
+            unreliability: 0.0,
+            running: BTreeMap::new(),
+            disks: disks.into(),
+            log_retention,
+        })));
+        this.recover(NODES[0]).await;
+        let first = this.consensus(this.leader().await);
+        for node in [NODES[1], NODES[2]] {
+            first.add_learner(node).await.unwrap();
+            this.rebuild(node).await;
+        }
+        first.set_voters(NODES.into()).await.unwrap();
+        this
+    }
+
+    fn open(&self, node: NodeId) -> (Store, Log) {
+        let (engine, disk) = lock(&self.0).disks[&node].clone();
+        (
+            Store::replica_over(engine, Options::default()).unwrap(),
+            Log::simulated(&disk).unwrap(),
+        )
+    }
+
+    pub(super) async fn start(&self, node: NodeId) {
+        let (store, log) = self.open(node);
+        let settings = RaftSettings {
+            heartbeat: Duration::from_millis(250),
+            election: Duration::from_millis(750),
+            log_retention: lock(&self.0).log_retention,
+            now: Arc::new(|| fixture::NOW),
+        };
+        let consensus = Consensus::start(node, &store, log, Arc::new((self.clone(), node)), settings).await;
+        lock(&self.0).running.insert(node, (store, consensus.unwrap()));
+    }
+
+    /// Starts a stopped node as the only voter.
+    pub(super) async fn recover(&self, node: NodeId) {
+        let (store, log) = self.open(node);
+        make_sole_voter(node, &store, &log).unwrap();
+        self.start(node).await;
+    }
+
+    /// Starts a stopped node with a copy of the leader's store.
+    pub(super) async fn rebuild(&self, node: NodeId) {
+        let source = self.store(self.leader().await);
+        source.barrier().await.unwrap();
+        let (view, engine) = (source.snapshot(), VolatileEngine::default());
+        let keys = Keyspace::ALL
+            .into_iter()
+            .flat_map(|space| view.keys(KeyRange::all(space)));
+        let rows = keys
+            .map(Result::unwrap)
+            .map(|key| (key.clone(), view.get(&key).unwrap()));
+        let writes = rows.chain(snapshot_position(&view).unwrap().1).collect();
+        engine.write(Group::new(writes, true)).unwrap();
+        lock(&self.0).disks.get_mut(&node).unwrap().0 = engine;
+        self.start(node).await;
+    }
+
+    pub(super) async fn cut_power(&self, node: NodeId) {
+        let (_, consensus) = lock(&self.0).running.remove(&node).unwrap();
+        consensus.stop().await;
+        // The paused clock advances only when the node's last task has ended.
+        sleep(Duration::from_millis(1)).await;
+        let world = &mut *lock(&self.0);
+        world.disks[&node].0.cut_power(&mut world.rng);
+        world.disks[&node].1.cut_power();
+    }
+
+    pub(super) fn isolate(&self, node: NodeId) {
+        lock(&self.0)
+            .cut
+            .extend(NODES.into_iter().flat_map(|other| [(node, other), (other, node)]));
+    }
+
+    pub(super) fn store(&self, node: NodeId) -> Store {
+        lock(&self.0).running[&node].0.clone()
+    }
+
+    pub(super) fn consensus(&self, node: NodeId) -> Consensus {
+        lock(&self.0).running[&node].1.clone()
+    }
+
+    pub(super) async fn leader(&self) -> NodeId {
+        until(|| {
+            lock(&self.0)
+                .running
+                .iter()
+                .find(|(_, (_, it))| it.has_lease())
+                .map(|(node, _)| *node)
+        })
+        .await
+    }
+
+    /// Waits until all nodes have everything, and compares their records.
+    pub(super) async fn compare(&self) {
+        for node in NODES {
+            until(|| self.consensus(node).status().leader).await;
+            self.store(node).barrier().await.unwrap();
+        }
+        for node in NODES {
+            self.consensus(node).catch_up().await.unwrap();
+            assert!(
+                fixture::rows(&self.store(node)) == fixture::rows(&self.store(NODES[0])),
+                "node {node} differs"
+            );
+        }
+    }
+
+    /// Never ends if the message is lost.
+    async fn travel(&self, from: NodeId, to: NodeId) {
+        let millis = lock(&self.0).rng.random_range(1..10);
+        sleep(Duration::from_millis(millis)).await;
+        if self.is_unlucky() || lock(&self.0).cut.contains(&(from, to)) {
+            std::future::pending().await
+        }
+    }
+
+    fn is_unlucky(&self) -> bool {
+        let world = &mut *lock(&self.0);
+        world.rng.random_bool(world.unreliability)
+    }
+
+    async fn deliver(self, from: NodeId, to: NodeId, request: Bytes) -> io::Result<Bytes> {
+        self.travel(from, to).await;
+        let receiver = lock(&self.0).running.get(&to).cloned();
+        let answer = receiver
+            .ok_or(io::ErrorKind::ConnectionRefused)?
+            .1
+            .handle(from, request)
+            .await;
+        self.travel(to, from).await;
+        answer
+    }
+}
+
+impl Transport for (Simulation, NodeId) {
+    fn call(&self, to: NodeId, _: Lane, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
+        let (simulation, from) = self.clone();
+        if simulation.is_unlucky() {
+            let again = simulation.clone().deliver(from, to, request.clone());
+            let delay = Duration::from_millis(lock(&simulation.0).rng.random_range(0..3000));
+            tokio::spawn(async move {
+                sleep(delay).await;
+                again.await
+            });
+        }
+        Box::pin(simulation.deliver(from, to, request))
+    }
+}
+
+/// Advances the paused clock until there is a result.
+pub(super) async fn until<T>(result: impl Fn() -> Option<T>) -> T {
+    let wait = async {
+        loop {
+            match result() {
+                Some(result) => return result,
+                None => sleep(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    timeout(Duration::from_secs(300), wait).await.unwrap()
+}
