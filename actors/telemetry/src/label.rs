@@ -67,6 +67,7 @@ pub const CLASSES: &[&str] = &[
     "readiness",
     "reloader",
     "remote_queue",
+    "replica_check",
     "routine_checks",
     "sampler",
     "scanner",

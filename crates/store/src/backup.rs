@@ -10,6 +10,7 @@
 
 mod restore;
 mod segment;
+pub mod snapshot;
 mod take;
 
 use std::{

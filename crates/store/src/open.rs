@@ -144,6 +144,8 @@ pub(crate) struct Layout {
     pub(crate) mark: PathBuf,
     /// Exists while the store is converted to the current format.
     upgrade: PathBuf,
+    /// Exists while a member of a cluster replaces its store by the one in this folder.
+    pub(crate) snapshot: PathBuf,
     /// The engine's files.
     pub(crate) store: PathBuf,
 }
@@ -156,6 +158,7 @@ impl Layout {
             lock: dir.join("lock"),
             mark: dir.join("mark"),
             upgrade: dir.join("upgrade"),
+            snapshot: dir.join("cluster/snapshot"),
             store: dir.join("store"),
         }
     }
@@ -250,6 +253,10 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
     let start = Instant::now();
     let layout = Layout::of(dir);
     let lock = layout.lock()?;
+    if layout.snapshot.exists() {
+        let why = "the installation of this snapshot was interrupted; start the server to complete it";
+        return Err(OpenError::io(&layout.snapshot)(io::Error::other(why)));
+    }
     let format = layout.read_format()?;
     let created = format.is_none();
     let gauge = SpaceGauge::new(dir, options.reserve_octets, options.reserve_file_octets);

@@ -159,12 +159,18 @@ pub fn decode<R: Record>(octets: &[u8]) -> Result<R, RecordError> {
 
 /// The encoded fields, if checksum and version are right.
 fn checked_fields(octets: &[u8], version: u8) -> Result<&[u8], &'static str> {
-    let (summed, checksum) = octets.split_last_chunk::<4>().ok_or("too short")?;
+    let (summed, _) = octets.split_last_chunk::<4>().ok_or("too short")?;
     let (&found, fields) = summed.split_first().ok_or("too short")?;
-    if crc32fast::hash(summed) != u32::from_be_bytes(*checksum) {
+    if !has_checksum(octets) {
         return Err("wrong checksum");
     }
     (found == version).then_some(fields).ok_or("unknown version")
+}
+
+/// Whether a record of any type and version has the right checksum.
+pub(crate) fn has_checksum(octets: &[u8]) -> bool {
+    let parts = octets.split_last_chunk();
+    parts.is_some_and(|(summed, checksum)| crc32fast::hash(summed) == u32::from_be_bytes(*checksum))
 }
 
 /// Reads a last field that may be absent.

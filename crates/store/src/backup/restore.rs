@@ -44,7 +44,7 @@ pub struct Verified {
 /// How many findings are returned.
 pub(super) const MAX_FINDINGS: usize = 1000;
 
-const CACHE_OCTETS: u64 = 32 << 20;
+pub(super) const CACHE_OCTETS: u64 = 32 << 20;
 
 /// Restores a backup, the newest one unless named, into a new data directory. Blocks.
 ///
@@ -144,7 +144,7 @@ pub(crate) struct NewStore {
 }
 
 /// Where the store for a data directory is written.
-fn unfinished(data: &Path) -> Layout {
+pub(super) fn unfinished(data: &Path) -> Layout {
     // Without a slash at the end, or it would be inside the data directory.
     let mut name = data.components().as_path().as_os_str().to_owned();
     name.push(".unfinished");

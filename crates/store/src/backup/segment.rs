@@ -69,14 +69,7 @@ impl SegmentWriter {
     }
 
     pub(super) fn push(&mut self, key: &Key, value: &[u8]) -> io::Result<()> {
-        let space = Keyspace::ALL.iter().position(|space| *space == key.space);
-        let [key_length, value_length] =
-            [key.bytes.len(), value.len()].map(|length| (length as u32).to_be_bytes());
-        self.encoder.write_all(&[space.unwrap_or_default() as u8])?;
-        self.encoder.write_all(&key_length)?;
-        self.encoder.write_all(&value_length)?;
-        self.encoder.write_all(&key.bytes)?;
-        self.encoder.write_all(value)
+        write_record(&mut self.encoder, key, value)
     }
 
     pub(super) fn finish(self, name: String) -> io::Result<Part> {
@@ -145,7 +138,18 @@ pub(super) fn read(
     Ok(())
 }
 
-fn read_record(from: &mut impl Read) -> io::Result<Option<Write>> {
+pub(super) fn write_record(to: &mut impl io::Write, key: &Key, value: &[u8]) -> io::Result<()> {
+    let space = Keyspace::ALL.iter().position(|space| *space == key.space);
+    let [key_length, value_length] =
+        [key.bytes.len(), value.len()].map(|length| (length as u32).to_be_bytes());
+    to.write_all(&[space.unwrap_or_default() as u8])?;
+    to.write_all(&key_length)?;
+    to.write_all(&value_length)?;
+    to.write_all(&key.bytes)?;
+    to.write_all(value)
+}
+
+pub(super) fn read_record(from: &mut impl Read) -> io::Result<Option<Write>> {
     let mut space = [0];
     if from.read(&mut space)? == 0 {
         return Ok(None);

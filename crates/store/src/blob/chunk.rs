@@ -51,8 +51,8 @@ pub(crate) fn encode(raw: &[u8], compression: Compression) -> Bytes {
 /// The octets of a stored chunk, or what is wrong with it.
 pub(crate) fn decode(stored: &Bytes) -> Result<Bytes, &'static str> {
     let head = stored.first_chunk::<HEAD_OCTETS>().ok_or("too short")?;
-    let &[version, method, l0, l1, l2, l3, c0, c1, c2, c3] = head;
-    if checksum(stored) != u32::from_be_bytes([c0, c1, c2, c3]) {
+    let &[version, method, l0, l1, l2, l3, ..] = head;
+    if !has_checksum(stored) {
         return Err("the checksum differs");
     }
     if version != VERSION {
@@ -73,6 +73,11 @@ pub(crate) fn decode(stored: &Bytes) -> Result<Bytes, &'static str> {
     } else {
         Err("the length differs")
     }
+}
+
+/// Whether a stored chunk has the right checksum.
+pub(crate) fn has_checksum(stored: &[u8]) -> bool {
+    stored.get(CHECKSUM_OFFSET..HEAD_OCTETS) == Some(&checksum(stored).to_be_bytes())
 }
 
 /// Compressed octets, if that saves enough.

@@ -10,4 +10,5 @@ mod groups;
 mod kills;
 mod opening;
 mod salvages;
+mod snapshots;
 mod space;
