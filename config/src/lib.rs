@@ -21,7 +21,7 @@
 //! A setting is one field in the definition of its section, such as [`SmtpConfig`], with its default, limits and documentation.
 //! The definitions are in `sections`, the types of their values in `values`. `read` applies each `source` to a `draft` that
 //! starts from a `profile`, and `check` compares the settings with each other. `sample` writes `angarium.toml` from the same
-//! definitions; `difference` compares two configurations for a reload.
+//! definitions; `difference` compares two configurations for a reload, and `shared` combines those of a node and its cluster.
 
 mod check;
 mod config;
@@ -33,6 +33,7 @@ mod sample;
 mod section;
 mod sections;
 mod setting;
+mod shared;
 mod source;
 mod values;
 

@@ -29,7 +29,16 @@ pub fn parse(sources: &[Source], fallback: Profile) -> Result<Config, Vec<Config
 
 /// Reads a configuration as [`parse`] does, and keeps where each value comes from.
 pub fn parse_sourced(sources: &[Source], fallback: Profile) -> Result<Sourced, Vec<ConfigError>> {
-    let mut draft = read(sources, fallback);
+    finish(read(sources, fallback))
+}
+
+/// Adds the defaults that depend on other settings, and checks the result.
+pub(crate) fn finish(mut draft: Draft) -> Result<Sourced, Vec<ConfigError>> {
+    for (name, listener) in &mut draft.config.listeners {
+        if !draft.origins.contains_key(&format!("listeners.{name}.tls")) {
+            listener.tls = listener.protocol.default_tls();
+        }
+    }
     check(&mut draft);
     let errors = draft.take_errors();
     if !errors.is_empty() {
@@ -59,11 +68,5 @@ fn read(sources: &[Source], fallback: Profile) -> Draft {
         true => first.config.server.profile,
         false => fallback,
     };
-    let mut draft = apply(Draft::of(profile));
-    for (name, listener) in &mut draft.config.listeners {
-        if !draft.origins.contains_key(&format!("listeners.{name}.tls")) {
-            listener.tls = listener.protocol.default_tls();
-        }
-    }
-    draft
+    apply(Draft::of(profile))
 }

@@ -42,6 +42,8 @@ pub enum SettingOrigin {
     Environment(Arc<str>),
     /// An option of the command line.
     CommandLine(Arc<str>),
+    /// The shared settings of the cluster.
+    Cluster,
 }
 
 impl SettingOrigin {
@@ -53,6 +55,7 @@ impl SettingOrigin {
             Self::File(..) => "file",
             Self::Environment(_) => "environment",
             Self::CommandLine(_) => "command line",
+            Self::Cluster => "cluster",
         }
     }
 }
@@ -60,7 +63,7 @@ impl SettingOrigin {
 impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Default => f.write_str("default"),
+            Self::Default | Self::Cluster => f.write_str(self.word()),
             Self::Profile(profile) => write!(f, "profile {profile}"),
             Self::File(name, Some((line, column))) => write!(f, "{name}:{line}:{column}"),
             Self::File(name, None) | Self::Environment(name) | Self::CommandLine(name) => f.write_str(name),

@@ -15,6 +15,15 @@ pub trait Loader: Send + Sync + 'static {
     /// # Errors
     /// Every error, also those in files that the configuration names.
     fn load(&self) -> Result<Loaded, Vec<String>>;
+
+    /// Called when everything that a loaded configuration needs is prepared, just before the switch. A cluster stores its shared
+    /// settings here. Blocks.
+    ///
+    /// # Errors
+    /// Why the old configuration must stay.
+    fn commit(&self, _loaded: &Loaded) -> Result<(), Vec<String>> {
+        Ok(())
+    }
 }
 
 /// A configuration that was read.

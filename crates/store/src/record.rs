@@ -65,6 +65,7 @@ records! {
     access::StoredCredential: "token or session",
     access::SecondFactor: "second factor",
     ban::Ban: "ban",
+    cluster::SharedSettings: "shared settings",
     cluster::Roster: "members of the cluster",
     filter::Training: "state of a spam filter",
     filter::TrainingEvent: "training event",

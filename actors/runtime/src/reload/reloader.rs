@@ -26,7 +26,7 @@ use super::{ConfigChanges, ConfigSubscriber, Loaded, Loader, ReloadOutcome, Relo
 use crate::admin::AdminContext;
 
 /// How long a caller may wait: for reloads before its own, and for slow sources.
-const CALL_LIMIT: Duration = Duration::from_secs(300);
+pub const CALL_LIMIT: Duration = Duration::from_secs(300);
 
 /// How long a reload waits until every actor has taken the new settings. A busy actor takes them later.
 const CONFIGURE_LIMIT: Duration = Duration::from_secs(10);
@@ -42,6 +42,13 @@ pub enum Msg {
         request: ReloadRequest,
         /// Where the result goes.
         reply: Reply<Reloaded>,
+    },
+    /// Use the configuration of another loader, without an entry in the audit log: another node has reloaded, and written one.
+    Follow {
+        /// Where the configuration comes from.
+        loader: Arc<dyn Loader>,
+        /// Where the changes go, or the reason why the old configuration stays.
+        reply: Reply<Result<ConfigChanges, ReloadOutcome>>,
     },
 }
 
@@ -122,8 +129,16 @@ impl Actor for Reloader {
     }
 
     async fn handle(_: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
-        let Msg::Reload { request, reply } = msg;
         let (began, args) = (Instant::now(), state.args.clone());
+        let (request, reply) = match msg {
+            Msg::Reload { request, reply } => (request, reply),
+            Msg::Follow { loader, reply } => {
+                let mut changes = ConfigChanges::default();
+                let switched = Args { loader, ..args }.reload(began, false, &mut changes).await;
+                reply.send(switched.map(|_| changes));
+                return Ok(());
+            }
+        };
         let mut reloaded = Reloaded {
             id: args.context.ids.id(),
             at: args.context.clock.timestamp(),
@@ -207,6 +222,7 @@ impl Args {
             if !errors.is_empty() {
                 return Err(errors);
             }
+            args.loader.commit(&next)?;
             switches.into_iter().for_each(|switch| switch());
             args.context.explain(sourced.values.clone());
             *in_use = InUse {

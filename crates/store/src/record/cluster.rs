@@ -1,6 +1,8 @@
-//! The members of a cluster. Which of them vote is in the replicated log.
+//! The members of a cluster and their shared settings. Which members vote is in the replicated log.
 
 use std::net::SocketAddr;
+
+use std::collections::BTreeMap;
 
 use message::{id::NodeId, time::Timestamp};
 use serde::{Deserialize, Serialize};
@@ -69,4 +71,24 @@ pub struct StoredJoinToken {
     pub expires: Timestamp,
     /// How many more nodes it admits.
     pub joins: u32,
+}
+
+/// The part of the configuration that all members share.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedSettings {
+    /// Values in TOML, by the name of the setting.
+    pub values: BTreeMap<String, String>,
+    /// Certificates for listeners, by section: `tls` or `certificates.NAME`.
+    pub certificates: BTreeMap<String, SharedCertificate>,
+}
+
+/// A certificate that a member has read from its files.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedCertificate {
+    /// That member.
+    pub node: NodeId,
+    /// The certificate and its chain in PEM.
+    pub chain: Vec<u8>,
+    /// The private key in PEM.
+    pub key: Vec<u8>,
 }
