@@ -103,7 +103,10 @@ impl State {
     fn filter(&self) -> Targets {
         let mut all = self.all();
         let level = all.remove(EVERYTHING).map_or(LevelFilter::INFO, filter);
+        // It logs whole messages between nodes, and so mail and keys. The actors of the peers report failed connections.
+        all.retain(|target, _| !target.starts_with("ractor_cluster"));
         Targets::new()
+            .with_target("ractor_cluster", LevelFilter::OFF)
             .with_default(LevelFilter::WARN.min(level))
             // Its warnings are dumps of whole DNS packets. The queue reports what a failed validation means for mail.
             .with_target("hickory_net::dnssec", LevelFilter::ERROR)
@@ -152,6 +155,11 @@ mod tests {
         assert!(enables("angarium::pop3", TracingLevel::TRACE));
         assert!(!enables("angarium::queue", TracingLevel::INFO));
         assert!(levels.list().iter().all(|level| level.is_set));
+
+        for target in ["ractor", "ractor_cluster", "ractor_cluster::net"] {
+            levels.set(target, Some(LogLevel::Trace));
+            assert!(!enables("ractor_cluster::net::session", TracingLevel::DEBUG));
+        }
 
         levels.set("angarium::smtp", None);
         assert!(enables("angarium::smtp", TracingLevel::DEBUG));

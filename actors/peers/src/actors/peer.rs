@@ -1,0 +1,159 @@
+//! The actor of another node: sends heartbeats, measures the offset of its clock, and disconnects it when it is silent.
+//!
+//! Transient: it ends when its node is removed. A restart loses only the connection for heartbeats.
+
+use std::{io, sync::Arc, time::Duration};
+
+use bytes::Buf as _;
+use message::id::NodeId;
+use runtime::clock::Clock;
+use supervision::{Actor, ActorError, Context, Inspection};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{
+    lock,
+    network::{PeerNetwork, PeerReport},
+    pool::StreamPool,
+    stream::{MAX_SMALL_FRAME, Purpose, SILENCE_LIMIT},
+};
+
+/// The pause between heartbeats.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// The time for an answer. It is short enough for a second attempt before the node counts as unreachable.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// The pause after a failed heartbeat. It doubles with each further one, up to [`MAX_BACKOFF`].
+const FIRST_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+pub(super) struct PeerActor;
+
+/// The result of a heartbeat.
+type Msg = io::Result<PeerReport>;
+
+pub(super) struct State {
+    network: PeerNetwork,
+    node: NodeId,
+    streams: Arc<StreamPool>,
+    /// The next heartbeat.
+    task: JoinSet<()>,
+    silent_since: Instant,
+    backoff: Duration,
+    /// Why the node is unreachable.
+    failure: Option<String>,
+}
+
+impl Actor for PeerActor {
+    const CLASS: &'static str = "cluster_peer";
+    type Msg = Msg;
+    type Args = (PeerNetwork, NodeId);
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, (network, node): Self::Args) -> Result<State, ActorError> {
+        let mut state = State {
+            streams: StreamPool::new(&network.endpoint, node, Purpose::Heartbeat),
+            network,
+            node,
+            task: JoinSet::new(),
+            silent_since: Instant::now(),
+            backoff: FIRST_BACKOFF,
+            failure: None,
+        };
+        state.schedule(ctx, Duration::ZERO);
+        Ok(state)
+    }
+
+    async fn handle(ctx: &Context<Msg>, result: Msg, state: &mut State) -> Result<(), ActorError> {
+        if !state.network.addresses().contains_key(&state.node) {
+            ctx.stop();
+            return Ok(());
+        }
+        let pause = match result {
+            Ok(report) => state.answered(report),
+            Err(why) => state.failed(&why),
+        };
+        state.schedule(ctx, pause);
+        Ok(())
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        let heard = state.network.heard(state.node);
+        Inspection::default()
+            .with(
+                "address",
+                state
+                    .network
+                    .addresses()
+                    .get(&state.node)
+                    .map(ToString::to_string),
+            )
+            .with(
+                "round_trip_ms",
+                heard.as_ref().map(|it| it.round_trip.as_millis() as u64),
+            )
+            .with("clock_offset_ms", heard.map(|it| it.clock_offset_millis))
+            .with("failure", state.failure.clone())
+    }
+}
+
+impl State {
+    fn schedule(&mut self, ctx: &Context<Msg>, pause: Duration) {
+        let (actor, streams, clock) = (
+            ctx.address(),
+            Arc::clone(&self.streams),
+            self.network.endpoint.clock,
+        );
+        self.task = JoinSet::from_iter([async move {
+            sleep(pause).await;
+            let result = heartbeat(&streams, clock).await;
+            // Unlike a cast, a call waits until the actor has started.
+            let _ = actor.call::<()>(Duration::MAX, |_| result).await;
+        }]);
+    }
+
+    /// Returns the pause before the next heartbeat.
+    fn answered(&mut self, report: PeerReport) -> Duration {
+        if self.failure.take().is_some() {
+            tracing::info!(target: "angarium::cluster", node = %self.node, "node is reachable again");
+        }
+        self.silent_since = report.at;
+        self.backoff = FIRST_BACKOFF;
+        *lock(&self.network.link(self.node).heard) = Some(report);
+        INTERVAL
+    }
+
+    /// Returns the pause before the next heartbeat.
+    fn failed(&mut self, why: &io::Error) -> Duration {
+        if self.silent_since.elapsed() >= SILENCE_LIMIT && self.failure.replace(why.to_string()).is_none() {
+            tracing::warn!(target: "angarium::cluster", node = %self.node, %why, "node is unreachable");
+            // The streams of Raft need nothing: each is closed when a call on it is given up.
+            let link = self.network.link(self.node);
+            link.proposals.disconnect();
+            link.services.disconnect();
+        }
+        let pause = self.backoff;
+        self.backoff = MAX_BACKOFF.min(pause * 2);
+        pause
+    }
+}
+
+async fn heartbeat(streams: &Arc<StreamPool>, clock: Clock) -> io::Result<PeerReport> {
+    let (began, sent) = (Instant::now(), clock.timestamp());
+    let mut report = timeout(ANSWER_LIMIT, streams.call(&[], MAX_SMALL_FRAME)).await??;
+    let round_trip = began.elapsed();
+    // If this node was suspended meanwhile, the answer says nothing about the clocks.
+    if round_trip > ANSWER_LIMIT {
+        return Err(io::ErrorKind::TimedOut.into());
+    }
+    let (theirs, ours) = (report.try_get_i64()?, (sent + round_trip / 2).as_millis());
+    Ok(PeerReport {
+        report,
+        clock_offset_millis: theirs.saturating_sub_unsigned(ours),
+        round_trip,
+        at: began + round_trip,
+    })
+}

@@ -1,0 +1,140 @@
+//! TLS 1.3 between nodes. Sessions are not resumed, so every connection shows a certificate that is valid now.
+
+use std::{
+    io,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+
+use runtime::clock::Clock;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, PeerIncompatible, RootCertStore,
+    ServerConfig, SignatureScheme,
+    client::{
+        WebPkiServerVerifier,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    },
+    crypto::{self, CryptoProvider},
+    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
+    server::WebPkiClientVerifier,
+    time_provider::TimeProvider,
+    version::TLS13,
+};
+
+use crate::{
+    certificates::{NodeIdentity, der},
+    stream::Purpose,
+};
+
+static RING: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(crypto::ring::default_provider()));
+
+/// Both sides of TLS for one identity.
+pub(crate) struct NodeTls {
+    /// It also accepts clients without a certificate, which may only ask to join.
+    pub(crate) server: Arc<ServerConfig>,
+    pub(crate) client: ClientConfig,
+}
+
+impl NodeTls {
+    pub(crate) fn new(identity: &NodeIdentity, clock: Clock) -> io::Result<Self> {
+        let authority = der(&identity.authority)?;
+        let roots = roots(&authority).map_err(io::Error::other)?;
+        let chain = vec![der(&identity.certificate)?, authority];
+        let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).map_err(io::Error::other)?;
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&RING));
+        let clients = clients
+            .allow_unauthenticated()
+            .build()
+            .map_err(io::Error::other)?;
+        let build = || -> Result<Self, Error> {
+            let mut server = ServerConfig::builder_with_details(Arc::clone(&RING), Arc::new(NodeTime(clock)))
+                .with_protocol_versions(&[&TLS13])?
+                .with_client_cert_verifier(clients)
+                .with_single_cert(chain.clone(), key.clone_key())?;
+            server.alpn_protocols = Purpose::ALL.map(|purpose| purpose.alpn().to_vec()).into();
+            server.send_tls13_tickets = 0;
+            let client = ClientConfig::builder_with_details(Arc::clone(&RING), Arc::new(NodeTime(clock)))
+                .with_protocol_versions(&[&TLS13])?
+                .with_root_certificates(roots)
+                .with_client_auth_cert(chain, key)?;
+            let server = Arc::new(server);
+            Ok(Self { server, client })
+        };
+        build().map_err(io::Error::other)
+    }
+}
+
+/// A client without a certificate, which knows only the fingerprint of the authority.
+pub(crate) fn joining_client(fingerprint: [u8; 32]) -> io::Result<ClientConfig> {
+    Ok(ClientConfig::builder_with_provider(Arc::clone(&RING))
+        .with_protocol_versions(&[&TLS13])
+        .map_err(io::Error::other)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(PinnedAuthority(fingerprint)))
+        .with_no_client_auth())
+}
+
+fn roots(authority: &CertificateDer<'_>) -> Result<Arc<RootCertStore>, Error> {
+    let mut roots = RootCertStore::empty();
+    roots.add(authority.clone())?;
+    Ok(Arc::new(roots))
+}
+
+#[derive(Debug)]
+struct NodeTime(Clock);
+
+impl TimeProvider for NodeTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        let seconds = self.0.timestamp().as_secs();
+        Some(UnixTime::since_unix_epoch(Duration::from_secs(seconds)))
+    }
+}
+
+/// Finds the authority in the server's chain by its fingerprint, and verifies the server's certificate with it.
+#[derive(Debug)]
+struct PinnedAuthority([u8; 32]);
+
+impl ServerCertVerifier for PinnedAuthority {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let authority = chain.iter().find(|it| blake3::hash(it) == self.0);
+        let roots = roots(authority.ok_or(CertificateError::UnknownIssuer)?)?;
+        WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&RING))
+            .build()
+            .map_err(|why| Error::General(why.to_string()))?
+            .verify_server_cert(certificate, &[], name, ocsp, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        Err(PeerIncompatible::Tls12NotOffered.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        crypto::verify_tls13_signature(
+            message,
+            certificate,
+            signature,
+            &RING.signature_verification_algorithms,
+        )
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        RING.signature_verification_algorithms.supported_schemes()
+    }
+}
