@@ -8,6 +8,7 @@
 //! The manifest is written last: an interrupted backup leaves segments without a manifest, which the next one
 //! uses.
 
+mod objects;
 mod restore;
 mod segment;
 pub mod snapshot;
@@ -26,10 +27,12 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::restore::NewStore;
 pub use self::{
-    restore::{Restored, Verified, restore, verify_backup},
+    objects::RestoreBucket,
+    restore::{Restored, Verified, restore, restore_with_bucket, verify_backup},
     take::{Taken, take},
 };
 use crate::{
+    blob::BucketError,
     disk::{self, Lock},
     engine::StoreError,
     open::OpenError,
@@ -124,6 +127,9 @@ pub enum BackupError {
     /// The store cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// An object cannot be downloaded or uploaded.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
     /// The restored store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),

@@ -4,6 +4,7 @@
 //! part of the command that refers to the blob, and the sync of that command covers all chunks. Chunks that
 //! no command refers to are deleted.
 
+mod bucket;
 pub(crate) mod chunk;
 mod reader;
 mod writer;
@@ -13,6 +14,8 @@ use message::id::BlobId;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    bucket::{Bucket, BucketError, LoadedObject, OBJECTS_AT_ONCE},
+    chunk::decode as decode_chunk,
     reader::BlobReader,
     writer::{BlobWriter, PendingBlob},
 };
@@ -53,6 +56,9 @@ pub enum BlobError {
     /// The store has failed or was closed.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The chunk is in a bucket, which does not return it now.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
     /// A chunk does not exist.
     #[error("chunk {chunk} of blob {id} is missing")]
     Missing {

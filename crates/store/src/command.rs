@@ -11,6 +11,7 @@ pub mod filter;
 pub mod import;
 pub mod mailbox;
 pub mod messages;
+pub mod offload;
 pub mod operator;
 pub mod plan;
 pub mod properties;
@@ -47,6 +48,7 @@ pub use filter::{MAX_TRAINED, Train, TrainingChange};
 pub use import::{CopyMessages, ImportMessages, MAX_COPIED, MAX_IMPORTED, MAX_IMPORTED_OCTETS, NewMessage};
 pub use mailbox::{CreateMailbox, DeleteMailbox, MAX_MAILBOXES, NewMailbox, RenameMailbox, RenamedMailbox};
 pub use messages::{Append, ChangeFlags, Expunge, FlagChange, MAX_EXPUNGED, MAX_FLAGGED};
+pub use offload::Offload;
 pub use operator::{Ban, BanDuration, SetMaintenanceJob, Unban, WriteAuditEntry};
 pub use properties::{MarkRecent, SetAcl, SetMetadata, Subscribe};
 pub use save::{MAX_SAVED_OCTETS, Save};
@@ -186,6 +188,7 @@ commands! {
     WriteAuditEntry(Box<WriteAuditEntry>),
     SetMaintenanceJob(SetMaintenanceJob),
     Save(Save),
+    Offload(Offload),
 }
 
 impl Command {
@@ -208,6 +211,7 @@ impl Command {
                 | Self::Sweep(_)
                 | Self::SetMaintenanceJob(_)
                 | Self::Save(_)
+                | Self::Offload(_)
         )
     }
 

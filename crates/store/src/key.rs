@@ -9,6 +9,7 @@ pub mod access;
 pub mod acme;
 pub mod api;
 pub mod blob;
+pub mod bucket;
 pub mod cluster;
 pub mod directory;
 pub mod dmarc;
@@ -30,7 +31,7 @@ use std::fmt;
 
 use message::{
     address::DomainName,
-    id::{AccountId, BlobId, CommandId, ID_LENGTH, MailboxId, MessageId, TenantId},
+    id::{AccountId, BlobId, CommandId, ID_LENGTH, Id, MailboxId, MessageId, TenantId},
     time::Timestamp,
 };
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         api::TABLES,
         blob::TABLES,
         cluster::TABLES,
+        bucket::TABLES,
         directory::TABLES,
         dmarc::TABLES,
         filter::TABLES,
@@ -262,6 +264,7 @@ key_parts! {
     AccountId = |octets: 16| Self::from_bytes(octets),
     BlobId = |octets: 16| Self::from_bytes(octets),
     CommandId = |octets: 16| Self::from_bytes(octets),
+    Id = |octets: 16| Self::from_bytes(octets),
     MailboxId = |octets: 16| Self::from_bytes(octets),
     MessageId = |octets: 16| Self::from_bytes(octets),
     u32 = |octets: 4| Self::from_be_bytes(octets),

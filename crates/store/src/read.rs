@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod bucket;
 pub mod directory;
 pub mod filter;
 pub mod job;

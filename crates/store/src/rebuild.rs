@@ -4,6 +4,7 @@
 //! indexes, counters. A missing record that others refer to is replaced by one with what is known: an account
 //! then has no password, and a mailbox that lost its name is called `Recovered-` and its id.
 
+mod bucket;
 mod directory;
 mod mailboxes;
 mod spool;
@@ -15,6 +16,7 @@ use crate::{
     key::{
         Damaged, Key, TableId,
         blob::UPLOADS,
+        bucket::BUCKET_USAGE,
         directory::{DOMAIN_NAMES, MAINTENANCE_JOBS, TENANT_NAMES},
         mailbox::{self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, MailboxKey, SHARED, STATES, VANISHED},
         spool::DUE,
@@ -44,6 +46,7 @@ pub fn is_derived(key: &Key) -> bool {
         || BLOB_TOMBSTONES.has(key)
         || DUE.has(key)
         || UPLOADS.has(key)
+        || BUCKET_USAGE.has(key)
 }
 
 /// Makes a consistent store of an engine's records, which must be without those that are
@@ -59,6 +62,7 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
     rebuild.find_messages()?;
     rebuild.inboxes()?;
     rebuild.remove_orphans()?;
+    rebuild.objects()?;
     rebuild.properties()?;
     rebuild.scripts()?;
     advance_counters(engine)

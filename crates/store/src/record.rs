@@ -8,6 +8,7 @@ pub mod api;
 pub mod audit;
 pub mod ban;
 pub mod blob;
+pub mod bucket;
 pub mod cluster;
 pub mod directory;
 pub mod dmarc;

@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     time::Instant,
@@ -13,6 +13,7 @@ use message::id::{BlobId, TenantId};
 use tokio::sync::{broadcast, watch};
 
 use crate::{
+    blob::Bucket,
     disk::Lock,
     engine::{Engine, StoreError},
     feed::Committed,
@@ -29,6 +30,7 @@ pub(crate) struct Core {
     pub(crate) queue: Queue,
     pub(crate) feed: broadcast::Sender<Arc<Vec<Committed>>>,
     pub(crate) statistics: Mutex<Statistics>,
+    pub(crate) bucket: OnceLock<Arc<dyn Bucket>>,
     /// Absent for a store in memory.
     pub(crate) gauge: Option<Arc<SpaceGauge>>,
     /// Absent for a store in memory.

@@ -15,7 +15,7 @@ use tokio::sync::{broadcast, watch};
 
 use crate::{
     apply::{Outcome, Writes},
-    blob::{BlobError, BlobReader, BlobRef, BlobWriter},
+    blob::{BlobError, BlobReader, BlobRef, BlobWriter, Bucket},
     command::{Command, Proposal},
     committer::Committer,
     disk::Lock,
@@ -129,6 +129,7 @@ impl Store {
                 sequence,
                 ..Statistics::default()
             }),
+            bucket: Default::default(),
             gauge,
             mark,
             has_webhooks: AtomicBool::new(!owners.is_ok_and(|owners| owners.is_empty())),
@@ -268,6 +269,17 @@ impl Store {
     /// Reads one chunk of a blob. A caller that knows the size of the message need not look up the blob first. Blocks.
     pub fn blob_chunk(&self, tenant: TenantId, id: BlobId, number: u32) -> Result<bytes::Bytes, BlobError> {
         self.inner.core.chunk(tenant, id, number)
+    }
+
+    /// Sets the bucket from which chunks are read that were moved there. Only the first call has an effect.
+    pub fn set_bucket(&self, bucket: Arc<dyn Bucket>) {
+        self.inner.core.bucket.get_or_init(|| bucket);
+    }
+
+    /// The bucket, if one is set.
+    #[must_use]
+    pub fn bucket(&self) -> Option<&dyn Bucket> {
+        self.inner.core.bucket.get().map(|bucket| &**bucket)
     }
 
     /// Deletes the chunks of a blob whose command was rejected. Does nothing if a command refers to it.

@@ -5,6 +5,7 @@
 //! that key subtracts what is stored there. Every sum must be 0 in the end. This needs no memory, but says
 //! only which kind of counter or index is wrong.
 
+mod bucket;
 mod data;
 mod directory;
 mod mailboxes;
@@ -29,7 +30,10 @@ use crate::{
 };
 
 pub(crate) use self::data::read_blob;
-pub use self::data::{MessageStep, verify_blob, verify_messages};
+pub use self::{
+    bucket::verify_objects,
+    data::{MessageStep, verify_blob, verify_messages},
+};
 
 /// What an administrator can do when the engine cannot read its files.
 pub const UNREADABLE: &str =
@@ -69,7 +73,7 @@ pub struct CheckSummary {
     pub findings: u64,
 }
 
-/// Checks all records, and the data of all messages.
+/// Checks all records, and the local data of all messages.
 pub fn verify(view: &View, mut found: impl FnMut(Finding)) -> Result<CheckSummary, StoreError> {
     let proceed = &mut |_: &CheckSummary| ControlFlow::Continue(());
     let mut summary = verify_records(view, &mut found, proceed)?.unwrap_or_default();
@@ -138,6 +142,7 @@ impl StoreCheck<'_> {
         self.each(&mailbox::MESSAGES, Self::message)?;
         self.message_indexes()?;
         self.blobs()?;
+        self.objects()?;
         self.each(&AUDIT, |check, key, _, id, entry| {
             check.expect(key, entry.id == id.0, "the entry has another id");
             Ok(())

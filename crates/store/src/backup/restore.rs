@@ -7,7 +7,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{BackupDir, BackupError, BackupProgress, Manifest, find, segment};
+use super::{
+    BackupDir, BackupError, BackupProgress, Manifest, find,
+    objects::{ObjectRestorer, RestoreBucket},
+    segment,
+};
 use crate::{
     apply::{MAX_WRITE_OCTETS, octets_of},
     disk::{self, Lock},
@@ -54,6 +58,17 @@ pub fn restore(
     dir: &Path,
     name: Option<&str>,
     data: &Path,
+    watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
+) -> Result<Restored, BackupError> {
+    restore_with_bucket(dir, name, data, None, watch)
+}
+
+/// Like [`restore`], but message data that was in a bucket goes to this one instead of the disk.
+pub fn restore_with_bucket(
+    dir: &Path,
+    name: Option<&str>,
+    data: &Path,
+    bucket: Option<RestoreBucket<'_>>,
     mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open(dir)?;
@@ -66,6 +81,7 @@ pub fn restore(
         }));
     }
     let mut store = NewStore::begin(data)?;
+    let mut objects = ObjectRestorer::new(bucket);
     let mut progress = BackupProgress {
         total: Some(manifest.parts.len() as u64),
         ..BackupProgress::default()
@@ -73,8 +89,12 @@ pub fn restore(
     for part in &manifest.parts {
         segment::read(&backups.segment(&part.name), part, |record| {
             progress.records += 1;
-            Ok(store.write(record)?)
+            Ok(objects
+                .convert(record)?
+                .into_iter()
+                .try_for_each(|write| store.write(write))?)
         })?;
+        objects.upload()?;
         progress.segments += 1;
         progress.octets += part.octets;
         if watch(&progress).is_break() {
@@ -87,6 +107,9 @@ pub fn restore(
             progress.records, manifest.records
         );
         return Err(BackupError::unusable(dir, why));
+    }
+    if let Some(usage) = objects.usage()? {
+        store.write(usage)?;
     }
     // An old store is converted when it is opened.
     store.finish(manifest.sequence, manifest.format)?;

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use message::time::Timestamp;
 
 use super::{
-    BackupDir, BackupError, BackupProgress, Manifest,
+    BackupDir, BackupError, BackupProgress, Manifest, Part, objects,
     segment::{self, SegmentWriter},
 };
 use crate::{
+    blob::{Bucket, OBJECTS_AT_ONCE},
     disk,
     engine::StoreError,
-    key::{Key, KeyRange, Keyspace, blob::CHUNKS, directory::MAINTENANCE_JOBS},
+    key::{Key, KeyRange, Keyspace, blob::CHUNKS, bucket::OBJECTS, directory::MAINTENANCE_JOBS},
     open::FORMAT,
     record, sequence,
     store::Store,
@@ -32,12 +33,12 @@ pub struct Taken {
 const RECORDS: u32 = 4096;
 /// A segment has this many chunks of messages on average.
 const CHUNKS_ON_AVERAGE: u32 = 256;
+/// A segment has this many objects on average. All are downloaded again when one of them is deleted.
+const OBJECTS_ON_AVERAGE: u32 = 32;
 /// The most records in a segment.
 const MAX_RECORDS: usize = 8192;
 /// The most octets of values that are held in memory for a segment.
 const MAX_OCTETS: usize = 4 << 20;
-/// After how many records free space is checked again.
-const CHECK_EVERY: usize = 16;
 
 impl Store {
     /// Takes a backup of what is committed now; see [`take`].
@@ -47,7 +48,7 @@ impl Store {
         at: Timestamp,
         watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
     ) -> Result<Taken, BackupError> {
-        take(&self.snapshot(), dir, at, watch)
+        take(&self.snapshot(), self.bucket(), dir, at, watch)
     }
 }
 
@@ -58,6 +59,7 @@ impl Store {
 /// [`BackupError`]; earlier backups stay intact.
 pub fn take(
     view: &View,
+    bucket: Option<&dyn Bucket>,
     dir: &Path,
     at: Timestamp,
     watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
@@ -71,6 +73,7 @@ pub fn take(
     let mut backup = Backup {
         target: BackupDir::create(dir)?,
         view,
+        bucket,
         watch,
         manifest,
         progress: BackupProgress::default(),
@@ -97,10 +100,11 @@ pub fn take(
 struct Backup<'b, W> {
     target: BackupDir,
     view: &'b View,
+    bucket: Option<&'b dyn Bucket>,
     watch: W,
     manifest: Manifest,
     progress: BackupProgress,
-    /// The records of the next segment. Chunks of messages are read only if the segment must be written.
+    /// The records of the next segment. Chunks and objects are read only if the segment must be written.
     segment: Vec<(Key, Option<Bytes>)>,
     /// Octets of the values in it.
     octets: usize,
@@ -116,14 +120,24 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
 
     fn record(&mut self, key: Key) -> Result<(), BackupError> {
         // A restored store must not continue the job that takes this backup.
-        if MAINTENANCE_JOBS.has(&key) {
+        if MAINTENANCE_JOBS.has(&key) || objects::is_of_bucket(&key) {
             return Ok(());
         }
         self.progress.records += 1;
-        let is_chunk = CHUNKS.has(&key);
-        let border = if is_chunk { CHUNKS_ON_AVERAGE } else { RECORDS };
+        // Objects have segments of their own, so that other changes cause no downloads.
+        if self
+            .segment
+            .last()
+            .is_some_and(|(last, _)| OBJECTS.has(last) != OBJECTS.has(&key))
+        {
+            self.end_segment()?;
+        }
+        let (border, value) = match &key {
+            key if CHUNKS.has(key) => (CHUNKS_ON_AVERAGE, None),
+            key if OBJECTS.has(key) => (OBJECTS_ON_AVERAGE, None),
+            key => (RECORDS, Some(self.read(key)?)),
+        };
         let is_border = crc32fast::hash(&key.bytes).is_multiple_of(border);
-        let value = if is_chunk { None } else { Some(self.read(&key)?) };
         self.octets += value.as_ref().map_or(0, Bytes::len);
         self.segment.push((key, value));
         if is_border || self.octets >= MAX_OCTETS || self.segment.len() == MAX_RECORDS {
@@ -138,7 +152,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         if records.is_empty() {
             return Ok(());
         }
-        // The data under the key of a chunk never changes, so its key is enough.
+        // The data under the key of a chunk or an object never changes, so its key is enough.
         let mut hasher = blake3::Hasher::new();
         for (key, value) in &records {
             for octets in [key.bytes.as_slice(), value.as_deref().unwrap_or_default()] {
@@ -152,24 +166,36 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
                 self.progress.known += 1;
                 part
             }
-            None => {
-                let mut writer = SegmentWriter::create(&path).map_err(BackupError::io(&path))?;
-                for (number, (key, value)) in records.into_iter().enumerate() {
-                    let value = value.map_or_else(|| self.read(&key), Ok)?;
-                    if number.is_multiple_of(CHECK_EVERY) {
-                        self.target.require_space((value.len() * CHECK_EVERY) as u64)?;
-                        self.report_progress()?;
-                    }
-                    writer.push(&key, &value).map_err(BackupError::io(&path))?;
-                }
-                let part = writer.finish(name).map_err(BackupError::io(&path))?;
-                self.progress.segments += 1;
-                self.progress.octets += part.octets;
-                part
-            }
+            None => self.write_segment(&path, name, records)?,
         };
         self.manifest.parts.push(part);
         self.report_progress()
+    }
+
+    fn write_segment(
+        &mut self,
+        path: &Path,
+        name: String,
+        mut records: Vec<(Key, Option<Bytes>)>,
+    ) -> Result<Part, BackupError> {
+        let mut writer = SegmentWriter::create(path).map_err(BackupError::io(path))?;
+        for records in records.chunks_mut(OBJECTS_AT_ONCE) {
+            objects::download(self.view, self.bucket, records)?;
+            let values = records
+                .iter_mut()
+                .map(|(key, value)| value.take().map_or_else(|| self.read(key), Ok));
+            let values: Vec<_> = values.collect::<Result<_, _>>()?;
+            self.target
+                .require_space(values.iter().map(|value| value.len() as u64).sum())?;
+            self.report_progress()?;
+            for ((key, _), value) in records.iter().zip(values) {
+                writer.push(key, &value).map_err(BackupError::io(path))?;
+            }
+        }
+        let part = writer.finish(name).map_err(BackupError::io(path))?;
+        self.progress.segments += 1;
+        self.progress.octets += part.octets;
+        Ok(part)
     }
 
     /// The value of a key in the view.

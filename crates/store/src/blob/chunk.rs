@@ -49,7 +49,7 @@ pub(crate) fn encode(raw: &[u8], compression: Compression) -> Bytes {
 }
 
 /// The octets of a stored chunk, or what is wrong with it.
-pub(crate) fn decode(stored: &Bytes) -> Result<Bytes, &'static str> {
+pub fn decode(stored: &Bytes) -> Result<Bytes, &'static str> {
     let head = stored.first_chunk::<HEAD_OCTETS>().ok_or("too short")?;
     let &[version, method, l0, l1, l2, l3, ..] = head;
     if !has_checksum(stored) {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use message::id::{BlobId, TenantId};
 
-use super::{BlobError, BlobRef, chunk};
-use crate::{key::blob, shared::Core};
+use super::{BlobError, BlobRef, BucketError, chunk};
+use crate::{key::blob, read::bucket::object, shared::Core, space::Space, view::View};
 
-/// Reads one blob. All reads may touch the disk and block.
+/// Reads one blob. All reads may wait for the disk or the bucket.
 #[derive(Clone, Debug)]
 pub struct BlobReader {
     core: Arc<Core>,
@@ -69,7 +69,21 @@ impl BlobReader {
 
 impl Core {
     pub(crate) fn chunk(&self, tenant: TenantId, id: BlobId, chunk: u32) -> Result<Bytes, BlobError> {
-        let stored = self.engine.get(&blob::chunk(tenant, id, chunk))?;
+        let key = blob::chunk(tenant, id, chunk);
+        let mut stored = self.engine.get(&key)?;
+        if stored.is_none() {
+            // A snapshot has either the chunk or its object, even while the chunk is moved.
+            let view = View::from(self.engine.snapshot());
+            stored = view.get(&key)?;
+            if let Some(object) =
+                object(&view, tenant, id, chunk)?.filter(|object| object.chunks().contains(&chunk))
+            {
+                drop(view);
+                let bucket = self.bucket.get().ok_or(BucketError::NotConfigured)?;
+                let space = self.gauge.as_ref().map(|gauge| gauge.space(object.octets));
+                return Ok(bucket.chunk(&object, chunk, space != Some(Space::Low))?);
+            }
+        }
         let stored = stored.ok_or(BlobError::Missing { id, chunk })?;
         chunk::decode(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })
     }

@@ -8,11 +8,13 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::messages::{MAX_EXPUNGED, remove_message};
+use super::{
+    messages::{MAX_EXPUNGED, remove_message},
+    references::delete_chunks,
+};
 use crate::{
     apply::{Outcome, Rejected, Transaction, bounded},
     key::{
-        blob::chunk as chunk_key,
         directory::ban as ban_key,
         mailbox::{MailboxKey, blob_tombstone},
         once,
@@ -22,6 +24,7 @@ use crate::{
     },
     record::{
         ban::{Ban, Network},
+        bucket::CHUNKS_PER_OBJECT,
         mailbox::{BlobTombstone, MailboxMessage, MailboxState, MailboxTombstone, ModSeq, Uid, Vanished},
     },
 };
@@ -130,10 +133,10 @@ impl Reap {
         let Some(rest) = tx.find::<BlobTombstone>(&key)? else {
             return Ok(true);
         };
-        let next = rest.chunks.min(rest.next.saturating_add(MAX_SWEEP as u32));
-        for chunk in rest.next..next {
-            tx.delete(chunk_key(self.tenant, blob, chunk));
-        }
+        // No step ends within an object.
+        let step = MAX_SWEEP as u32 / CHUNKS_PER_OBJECT * CHUNKS_PER_OBJECT;
+        let next = rest.chunks.min(rest.next.saturating_add(step));
+        delete_chunks(self.tenant, blob, rest.next..next, tx)?;
         if next == rest.chunks {
             tx.delete(key);
             return Ok(true);

@@ -3,11 +3,14 @@
 use message::{id::TenantId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::offload::release_object;
 use super::{LimitTenant, MAX_SWEEP, SCRIPT_PROTOCOL, Spooled};
 use crate::{
     apply::{Outcome, Rejected, Transaction, bounded},
     key::{
-        Key, directory,
+        Key,
+        bucket::OBJECTS,
+        directory,
         mailbox::tenant_state,
         tenant::{DAYS, ONLY, PLANS, day_name, erasure},
         tenant_of,
@@ -195,7 +198,12 @@ impl Erase {
                         "only keys of an erased tenant are deleted",
                     ));
                 }
-                keys.iter().for_each(|key| tx.delete(key.clone()));
+                for key in keys.iter().cloned() {
+                    match OBJECTS.has(&key) {
+                        true => release_object(key, tx)?,
+                        false => tx.delete(key),
+                    }
+                }
             }
         }
         Ok(Outcome::Done)

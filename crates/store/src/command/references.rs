@@ -1,16 +1,20 @@
 //! Reference counts of message data: a blob is added with one reference, and deleted with its last.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
 
+use super::offload::release_object;
 use crate::{
     apply::{Change, MAX_WRITES, Rejected, Transaction, rejected::Noun},
     blob::BlobRef,
     key::{
         blob::{blob as blob_key, chunk as chunk_key, upload as upload_key},
+        bucket::object as object_key,
         mailbox::blob_tombstone,
     },
-    record::{blob::BlobRow, mailbox::BlobTombstone},
+    record::{blob::BlobRow, bucket::CHUNKS_PER_OBJECT, mailbox::BlobTombstone},
 };
 
 /// A blob of at most so many chunks is deleted with its last reference; a larger one leaves a tombstone.
@@ -69,10 +73,7 @@ pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<
     tx.delete(key);
     // The second half of the transaction's limit is for the other messages of the command.
     if row.chunks <= MAX_CHUNKS_AT_ONCE && tx.written() < MAX_WRITES / 2 {
-        for chunk in 0..row.chunks {
-            tx.delete(chunk_key(tenant, blob, chunk));
-        }
-        return Ok(());
+        return delete_chunks(tenant, blob, 0..row.chunks, tx);
     }
     let rest = BlobTombstone {
         next: 0,
@@ -80,5 +81,21 @@ pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<
     };
     tx.put(blob_tombstone(tenant, blob), &rest)?;
     tx.notify(Change::Tombstone(tenant));
+    Ok(())
+}
+
+/// Deletes chunks of a blob, and the objects that begin with them.
+pub(super) fn delete_chunks(
+    tenant: TenantId,
+    blob: BlobId,
+    chunks: Range<u32>,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    for chunk in chunks {
+        tx.delete(chunk_key(tenant, blob, chunk));
+        if chunk.is_multiple_of(CHUNKS_PER_OBJECT) {
+            release_object(object_key(tenant, blob, chunk), tx)?;
+        }
+    }
     Ok(())
 }

@@ -10,8 +10,12 @@ use crate::{
         KeyRange,
         blob::{self, BLOBS},
     },
+    read::bucket::object,
     view::View,
 };
+
+/// What a message counts for whose data is in the bucket.
+const OBJECT_RECORD_OCTETS: u64 = 512;
 
 /// A part of a check of message data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -40,7 +44,10 @@ pub fn verify_messages(
             let key = blob::blob(tenant, id);
             step.messages += 1;
             // A small message takes time, too.
-            step.octets += row.octets + 1;
+            step.octets += match object(view, tenant, id, 0)? {
+                Some(_) => OBJECT_RECORD_OCTETS,
+                None => row.octets + 1,
+            };
             if let Err(why) = verify_blob(view, tenant, &row.blob(id)) {
                 found(Finding {
                     key: Some(key.clone()),
@@ -57,7 +64,8 @@ pub fn verify_messages(
     Ok(step)
 }
 
-/// Compares the data of a message with its checksum, one chunk at a time.
+/// Compares the data of a message with its checksum, one chunk at a time. The bucket is not asked: see
+/// [`verify_objects`](super::verify_objects).
 pub fn verify_blob(view: &View, tenant: TenantId, blob: &BlobRef) -> Result<(), BlobError> {
     if read_blob(view, tenant, blob.id, Some(blob.chunks))? == *blob {
         return Ok(());
@@ -69,17 +77,25 @@ pub fn verify_blob(view: &View, tenant: TenantId, blob: &BlobRef) -> Result<(), 
     })
 }
 
-/// Computes size and checksum of a message's data, which has this many chunks, or all that there are.
+/// Computes size and checksum of a message's data, which has this many chunks, or all that there are. If some are in
+/// the bucket, the others are only decoded, and the result is what the record of the object says.
 pub(crate) fn read_blob(
     view: &View,
     tenant: TenantId,
     id: BlobId,
-    chunks: Option<u32>,
+    mut chunks: Option<u32>,
 ) -> Result<BlobRef, BlobError> {
     let mut hasher = blake3::Hasher::new();
-    let mut chunk = 0;
+    let (mut chunk, mut recorded) = (0, None);
     while chunks.is_none_or(|chunks| chunk < chunks) {
         let Some(stored) = view.get(&blob::chunk(tenant, id, chunk))? else {
+            if let Some(object) =
+                object(view, tenant, id, chunk)?.filter(|object| object.chunks().contains(&chunk))
+            {
+                (chunk, chunks) = (object.chunks().end, Some(object.blob.chunks));
+                recorded = Some(object.blob.blob(id));
+                continue;
+            }
             if chunk > 0 && chunks.is_none() {
                 break;
             }
@@ -89,10 +105,10 @@ pub(crate) fn read_blob(
         hasher.update(&octets);
         chunk += 1;
     }
-    Ok(BlobRef {
+    Ok(recorded.unwrap_or_else(|| BlobRef {
         id,
         octets: hasher.count(),
         checksum: *hasher.finalize().as_bytes(),
         chunks: chunk,
-    })
+    }))
 }

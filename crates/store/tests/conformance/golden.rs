@@ -164,7 +164,7 @@ fn backups_and_damaged_stores_of_the_previous_version_are_converted() {
     copy(&stored("previous-store").join("data"), &data);
     let engine = FjallEngine::open(&data.join("store"), 1 << 20).unwrap();
     let (view, at) = (engine.snapshot().into(), Timestamp::EPOCH);
-    let taken = take(&view, &backups, at, |_| ControlFlow::Continue(())).unwrap();
+    let taken = take(&view, None, &backups, at, |_| ControlFlow::Continue(())).unwrap();
     drop((view, engine));
     // As the version before would have written it.
     let manifest = Manifest {

@@ -1,0 +1,121 @@
+//! Objects in backups. A backup has the content of an object in place of its record, and none of the names in the bucket.
+//! So it needs no bucket, and a store that is restored from it cannot delete the objects of the original.
+
+use bytes::Bytes;
+use message::id::Id;
+
+use super::BackupError;
+use crate::{
+    blob::{Bucket, BucketError, LoadedObject, OBJECTS_AT_ONCE},
+    engine::{StoreError, Write},
+    key::{
+        Damaged, Key, blob,
+        bucket::{self, BUCKET_USAGE, OBJECTS, PENDING_OBJECTS, UNUSED_OBJECTS},
+    },
+    record::{
+        self, Record,
+        bucket::{BucketUsage, ObjectContent, ObjectName},
+    },
+    view::View,
+};
+
+/// Whether a record is left out of backups.
+pub(super) fn is_of_bucket(key: &Key) -> bool {
+    PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key) || BUCKET_USAGE.has(key)
+}
+
+/// Sets the values of the objects among these records to their content.
+pub(super) fn download(
+    view: &View,
+    source: Option<&dyn Bucket>,
+    records: &mut [(Key, Option<Bytes>)],
+) -> Result<(), BackupError> {
+    let (mut objects, mut values) = (Vec::new(), Vec::new());
+    for (key, value) in records.iter_mut().filter(|(key, _)| OBJECTS.has(key)) {
+        objects.push(Damaged::check(key, &view.get(key)?.unwrap_or_default()).map_err(unreadable)?);
+        values.push(value);
+    }
+    if !objects.is_empty() {
+        let results = source.ok_or(BucketError::NotConfigured)?.download_all(&objects);
+        for (value, result) in values.into_iter().zip(results) {
+            *value = Some(result?.content());
+        }
+    }
+    Ok(())
+}
+
+/// The bucket of a store that is restored.
+#[derive(Clone, Copy)]
+pub struct RestoreBucket<'b> {
+    /// The bucket.
+    pub bucket: &'b dyn Bucket,
+    /// Makes the ids of uploads.
+    pub new_id: &'b dyn Fn() -> Id,
+}
+
+/// Uploads the objects of a backup under new names. Without a bucket they become local chunks again.
+pub(super) struct ObjectRestorer<'b> {
+    target: Option<RestoreBucket<'b>>,
+    waiting: Vec<LoadedObject>,
+    usage: BucketUsage,
+}
+
+impl<'b> ObjectRestorer<'b> {
+    pub(super) fn new(target: Option<RestoreBucket<'b>>) -> Self {
+        Self {
+            target,
+            waiting: Vec::new(),
+            usage: BucketUsage::default(),
+        }
+    }
+
+    /// What the new store has for a record of the backup.
+    pub(super) fn convert(&mut self, (key, value): Write) -> Result<Vec<Write>, BackupError> {
+        let Some((tenant, (id, first))) = OBJECTS.parse(&key.bytes).filter(|_| OBJECTS.has(&key)) else {
+            return Ok(vec![(key, value)]);
+        };
+        let value = value.unwrap_or_default();
+        let content: ObjectContent = Damaged::check(&key, &value).map_err(unreadable)?;
+        let Some(target) = self.target else {
+            let keys = (first..content.blob.chunks).map(|number| blob::chunk(tenant, id, number));
+            return Ok(keys.zip(content.chunks.into_iter().map(Some)).collect());
+        };
+        let name = ObjectName {
+            tenant,
+            blob: id,
+            first,
+            upload: (target.new_id)(),
+        };
+        let object = LoadedObject::new(name, content.blob, value);
+        let written = write(key, object.record())?;
+        self.usage = self.usage.plus(object.record());
+        self.waiting.push(object);
+        if self.waiting.len() == OBJECTS_AT_ONCE {
+            self.upload()?;
+        }
+        Ok(vec![written])
+    }
+
+    /// Uploads the objects that wait.
+    pub(super) fn upload(&mut self) -> Result<(), BucketError> {
+        match self.target.filter(|_| !self.waiting.is_empty()) {
+            Some(target) => target.bucket.upload_all(&std::mem::take(&mut self.waiting)),
+            None => Ok(()),
+        }
+    }
+
+    /// The record that counts the objects, if there are any.
+    pub(super) fn usage(&self) -> Result<Option<Write>, StoreError> {
+        (self.usage.objects > 0)
+            .then(|| write(bucket::usage(), &self.usage))
+            .transpose()
+    }
+}
+
+fn write(key: Key, row: &impl Record) -> Result<Write, StoreError> {
+    Ok((key, Some(record::encode(row).map_err(unreadable)?)))
+}
+
+fn unreadable(why: impl std::error::Error) -> StoreError {
+    StoreError::Unreadable(why.to_string())
+}

@@ -1,0 +1,52 @@
+//! Keys of objects in a bucket. Each object is in one of three tables, from before its upload until after its deletion.
+
+use message::{
+    id::{BlobId, Id, TenantId},
+    time::Timestamp,
+};
+
+use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
+use crate::record::bucket::{BucketUsage, CHUNKS_PER_OBJECT, ObjectName, StoredObject};
+
+tables! {
+    /// Objects whose upload has begun.
+    PENDING_OBJECTS: Table<Id, ObjectName> = (Blob, b'p');
+    /// Objects that are in use, by their first chunk.
+    OBJECTS: Table<(BlobId, u32), StoredObject> = (Blob, b'o');
+    /// Objects to delete, by the time since which they are unused. They are in the system tenant, which is never erased.
+    UNUSED_OBJECTS: Table<(Timestamp, Id), ObjectName> = (Blob, b'x');
+    /// The sum of [`OBJECTS`].
+    BUCKET_USAGE: Table<(), BucketUsage> = (Blob, b's');
+}
+
+/// The object that has a chunk.
+#[must_use]
+pub fn object(tenant: TenantId, blob: BlobId, chunk: u32) -> Key {
+    let first = chunk - chunk % CHUNKS_PER_OBJECT;
+    OBJECTS.key(
+        tenant,
+        Partition::OF_TENANT,
+        &[blob.as_bytes(), &first.to_be_bytes()],
+    )
+}
+
+pub(crate) fn used(name: &ObjectName) -> Key {
+    object(name.tenant, name.blob, name.first)
+}
+
+pub(crate) fn pending(name: &ObjectName) -> Key {
+    PENDING_OBJECTS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[name.upload.as_bytes()])
+}
+
+pub(crate) fn unused(since: Timestamp, name: &ObjectName) -> Key {
+    let since = since.as_millis().to_be_bytes();
+    UNUSED_OBJECTS.key(
+        SYSTEM_TENANT,
+        Partition::OF_TENANT,
+        &[&since, name.upload.as_bytes()],
+    )
+}
+
+pub(crate) fn usage() -> Key {
+    BUCKET_USAGE.key(SYSTEM_TENANT, Partition::OF_TENANT, &[])
+}

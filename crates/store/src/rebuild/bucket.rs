@@ -1,0 +1,45 @@
+//! Rebuilds the records of objects, without asking the bucket. Records that were deleted may have come back.
+
+use super::Rebuild;
+use crate::{
+    engine::StoreError,
+    key::{
+        blob,
+        bucket::{self, OBJECTS, UNUSED_OBJECTS},
+    },
+    record::bucket::{BucketUsage, StoredObject},
+};
+
+impl Rebuild<'_> {
+    pub(super) fn objects(&self) -> Result<(), StoreError> {
+        let (view, mut usage) = (self.view(), BucketUsage::default());
+        for row in OBJECTS.all(&view)? {
+            let (tenant, (id, _), object) = row?;
+            let name = &object.name;
+            if !self.has(&blob::blob(tenant, id))? {
+                self.put(&bucket::unused(name.upload.timestamp(), name), name)?;
+                self.delete(bucket::used(name))?;
+                continue;
+            }
+            usage = usage.plus(&object);
+            for key in object.chunks().map(|chunk| blob::chunk(tenant, id, chunk)) {
+                if view.has(&key)? {
+                    self.delete(key)?;
+                }
+            }
+        }
+        for row in UNUSED_OBJECTS.all(&view)? {
+            let (_, (since, _), name) = row?;
+            if self
+                .get(&bucket::used(&name))?
+                .is_some_and(|used: StoredObject| used.name == name)
+            {
+                self.delete(bucket::unused(since, &name))?;
+            }
+        }
+        match usage.objects {
+            0 => Ok(()),
+            _ => self.put(&bucket::usage(), &usage),
+        }
+    }
+}
