@@ -6,6 +6,7 @@
 
 use std::{
     any::Any,
+    cell::Cell,
     collections::VecDeque,
     fmt,
     panic::{self, AssertUnwindSafe},
@@ -16,8 +17,33 @@ use std::{
 use supervision::ActorError;
 use tokio::{
     runtime::Handle,
-    sync::{Notify, Semaphore, oneshot},
+    sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot},
 };
+
+thread_local! {
+    /// The pool whose job this thread runs.
+    static POOL: Cell<Option<BlockingPool>> = const { Cell::new(None) };
+    /// The permit of that job, if it is [driven](BlockingPool::drive).
+    static PERMIT: Cell<Option<OwnedSemaphorePermit>> = const { Cell::new(None) };
+}
+
+/// Runs a closure that waits for another server. If a job of a pool calls this, its place in the pool and its permit are free
+/// for other jobs in the meantime. The caller must limit the number of threads that wait.
+pub fn wait_outside<T>(wait: impl FnOnce() -> T) -> T {
+    let Some(pool) = POOL.take() else {
+        return wait();
+    };
+    let share = PERMIT.take().map(|permit| Arc::clone(permit.semaphore()));
+    let mut queue = pool.lock();
+    queue.threads -= 1;
+    pool.add_thread(queue);
+    let result = panic::catch_unwind(AssertUnwindSafe(wait));
+    let acquire = |share: Arc<Semaphore>| Handle::current().block_on(share.acquire_owned()).ok();
+    PERMIT.set(share.and_then(acquire));
+    pool.lock().threads += 1;
+    POOL.set(Some(pool));
+    result.unwrap_or_else(|panic| panic::resume_unwind(panic))
+}
 
 /// A bounded thread pool. Copies share its limit. It borrows its threads from the runtime that uses it first.
 #[derive(Clone)]
@@ -81,7 +107,7 @@ impl BlockingPool {
             let waker = Waker::from(Arc::clone(&woken));
             let permit = Arc::clone(&share).acquire_owned().await;
             let poll = move || {
-                let _permit = permit;
+                PERMIT.set(permit.ok());
                 (work.as_mut().poll(&mut Context::from_waker(&waker)), work)
             };
             match self.run(poll).await? {
@@ -114,6 +140,7 @@ impl BlockingPool {
     }
 
     fn run_jobs(&self) {
+        POOL.set(Some(self.clone()));
         let mut queue = self.lock();
         queue.is_waking = false;
         while queue.threads <= queue.limit
@@ -123,9 +150,11 @@ impl BlockingPool {
             self.add_thread(queue);
             // The panic hook logs a panic, and the caller finds the channel closed.
             let _ = panic::catch_unwind(AssertUnwindSafe(|| job.run()));
+            PERMIT.set(None);
             queue = self.lock();
         }
         queue.threads -= 1;
+        POOL.set(None);
     }
 
     fn lock(&self) -> MutexGuard<'_, JobQueue> {
@@ -185,6 +214,20 @@ mod tests {
             })
         });
         assert_eq!(try_join_all(jobs).await.unwrap().into_iter().max(), Some(4));
+    }
+
+    #[tokio::test]
+    async fn jobs_that_wait_outside_hold_neither_thread_nor_permit() {
+        let (pool, share) = (BlockingPool::new(1), Arc::new(Semaphore::new(1)));
+        let barrier = Arc::new(Barrier::new(4));
+        let jobs = (0..4).map(|_| {
+            let (barrier, copy) = (Arc::clone(&barrier), Arc::clone(&share));
+            pool.drive(Arc::clone(&share), async move {
+                wait_outside(|| barrier.wait());
+                copy.available_permits()
+            })
+        });
+        assert_eq!(try_join_all(jobs).await.unwrap(), [0; 4]);
     }
 
     #[tokio::test]
