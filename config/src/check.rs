@@ -48,6 +48,7 @@ pub(crate) fn check(draft: &mut Draft) {
     checks.scanners();
     checks.routes();
     checks.limits();
+    checks.bucket();
     let errors = checks.errors;
     for error in errors {
         draft.error(error.origin, &error.key, error.message);
@@ -124,6 +125,18 @@ impl Checks<'_> {
                 "required because listeners.{name} offers TLS; set tls.key, too, or else acme.enabled"
             );
             self.error(&["tls.certificate", "tls.key", "tls.enabled"], message);
+        }
+    }
+
+    fn bucket(&mut self) {
+        let bucket = &self.draft.config.bucket;
+        for (key, is_set) in [
+            ("bucket.access_key", bucket.access_key.is_some()),
+            ("bucket.secret_key", bucket.secret_key.is_some()),
+        ] {
+            if bucket.url.is_some() && !is_set {
+                self.error(&[key, "bucket.url"], "required with bucket.url");
+            }
         }
     }
 

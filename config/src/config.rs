@@ -18,7 +18,7 @@ use crate::{
         protocols::{ImapConfig, Pop3Config, SmtpConfig},
         scanners::Scanner,
         server::{HttpConfig, ServerConfig, ShellConfig, StatsdConfig},
-        store::{QueueConfig, StoreConfig},
+        store::{BucketConfig, QueueConfig, StoreConfig},
         tenants::{TenantsConfig, Tier},
         web::{AcmeConfig, WebConfig},
         webhooks::WebhooksConfig,
@@ -98,6 +98,8 @@ sections! {
     store: StoreConfig,
     /// Replication between the nodes of a cluster.
     cluster: ClusterConfig,
+    /// Object storage for old mail.
+    bucket: BucketConfig,
     /// Delivery.
     queue: QueueConfig,
     /// Events for web servers.

@@ -59,7 +59,7 @@ pub use sections::outbound::{
 pub use sections::protocols::{EarlyTalkers, ImapConfig, Pop3Config, SmtpConfig};
 pub use sections::scanners::{OnScanFailure, Scanner, ScannerAddress, ScannerProtocol};
 pub use sections::server::{HttpConfig, MetricPrefix, ServerConfig, ShellConfig, StatsdConfig};
-pub use sections::store::{QueueConfig, StoreConfig};
+pub use sections::store::{BucketConfig, QueueConfig, StoreConfig};
 pub use sections::tenants::{Feature, TenantsConfig, Tier};
 pub use sections::web::{AcmeChallenge, AcmeConfig, MtaStsMode, WebConfig};
 pub use sections::webhooks::WebhooksConfig;
@@ -70,5 +70,5 @@ pub use values::duration::{parse_duration, print_duration};
 pub use values::endpoint::{Endpoint, Host};
 pub use values::network::Network;
 pub use values::secret::SecretReference;
-pub use values::url::{HttpsUrl, WebhookUrl};
+pub use values::url::{BucketUrl, HttpsUrl, WebhookUrl};
 pub use values::window::Window;

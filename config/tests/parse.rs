@@ -69,6 +69,8 @@ fn the_sample_has_the_defaults() {
     config.server.sendmail = None;
     config.cluster.bind = None;
     (config.webhooks.url, config.webhooks.secret) = (None, None);
+    let bucket = &mut config.bucket;
+    (bucket.url, bucket.access_key, bucket.secret_key, bucket.ca_file) = (None, None, None, None);
     let oidc = &mut config.oidc;
     (oidc.issuer, oidc.client_id, oidc.client_secret, oidc.ca_file) = (None, None, None, None);
     (config.web.url, config.web.assets) = (None, None);

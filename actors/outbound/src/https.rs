@@ -100,7 +100,7 @@ impl HttpsClient<'_> {
 }
 
 /// Connects to one of the addresses of a web server. With TLS, it needs a valid certificate.
-pub(crate) async fn connect(
+pub async fn connect(
     host: &str,
     addresses: &[IpAddr],
     port: u16,

@@ -82,6 +82,7 @@ pub const CLASSES: &[&str] = &[
     "statsd_sender",
     "store_feed",
     "store_maintenance",
+    "store_offloader",
     "store_sweeper",
     "tenant_keeper",
     "tls_reporter",

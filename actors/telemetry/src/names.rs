@@ -319,6 +319,24 @@ table! {
     STORE_MAINTENANCE_FAILED: Counter = "store.maintenance.failed", Count;
     /// Damaged records found while reading.
     STORE_RECORDS_DAMAGED: Counter = "store.records.damaged", Count;
+    /// Objects in the bucket that are in use.
+    BUCKET_OBJECTS_STORED: Gauge = "bucket.objects.stored", Count;
+    /// Size of these objects.
+    BUCKET_OBJECTS_SIZE: Gauge = "bucket.objects.size", Bytes;
+    /// Objects uploaded to the bucket.
+    BUCKET_OBJECTS_UPLOADED: Counter = "bucket.objects.uploaded", Count;
+    /// Objects downloaded from the bucket, including those that are read back after an upload.
+    BUCKET_OBJECTS_DOWNLOADED: Counter = "bucket.objects.downloaded", Count;
+    /// Objects deleted from the bucket.
+    BUCKET_OBJECTS_DELETED: Counter = "bucket.objects.deleted", Count;
+    /// Requests to the bucket that failed or returned wrong data.
+    BUCKET_REQUESTS_FAILED: Counter = "bucket.requests.failed", Count;
+    /// Reads that were refused because `bucket.max_reads` others waited.
+    BUCKET_READS_REFUSED: Counter = "bucket.reads.refused", Count;
+    /// Chunks that were read from the cache instead of the bucket.
+    BUCKET_CACHE_HITS: Counter = "bucket.cache.hits", Count;
+    /// Disk space used by that cache.
+    BUCKET_CACHE_SIZE: Gauge = "bucket.cache.size", Bytes;
 
     /// Resident memory.
     PROCESS_MEMORY_RESIDENT: Gauge = "process.memory.resident", Bytes;

@@ -1,12 +1,14 @@
 //! The sections `store` and `queue`.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use crate::{
     section::section,
     values::{
         byte_size::ByteSize,
-        duration::{DAY, HOUR, MINUTE},
+        duration::{DAY, HOUR, MINUTE, SECOND},
+        secret::SecretReference,
+        url::BucketUrl,
         window::Window,
     },
 };
@@ -61,6 +63,9 @@ section! {
         /// How long ids of expunged messages are kept, so that IMAP clients can resynchronise quickly (RFC 7162).
         expunged_retention: Duration = 30 * DAY, HOUR..=MAX_RETENTION => Shared;
 
+        /// How long the data of a message stays on the local disk before it moves to the bucket, if bucket.url is set.
+        tier_after: Duration = 30 * DAY, SECOND..=MAX_RETENTION => Shared;
+
         /// The time of day in UTC at which disk space of deleted mail is reclaimed. "23:00-01:00" is over midnight,
         /// "00:00-00:00" the whole day.
         maintenance: Window = Window::hours(2, 5);
@@ -69,8 +74,41 @@ section! {
         /// message takes two commands.
         maintenance_load: u32 = 50, 1..=1_000_000;
 
-        /// Bytes per second that checks and backups of a running server read.
+        /// Bytes per second that checks and backups of a running server read, and that are moved to the bucket.
         maintenance_pace: ByteSize = ByteSize::mib(32), ByteSize::kib(64)..=ByteSize::gib(64);
+    }
+}
+
+section! {
+    /// S3-compatible object storage for mail that is older than store.tier_after. All nodes of a cluster need the same bucket.
+    pub struct BucketConfig: Node {
+        /// The bucket, and optionally a prefix in it: `https://s3.example.org/bucket/prefix` or
+        /// `https://bucket.s3.example.org/prefix`. If it is not set, all mail stays on the local disk.
+        url: Option<BucketUrl> = None => Restart;
+
+        /// The region for which requests are signed.
+        region: String = "us-east-1".to_owned() => Restart;
+
+        /// The id of the access key. Required with url.
+        access_key: Option<String> = None => Restart;
+
+        /// Where the secret key is: "file:" and a path, or "env:" and the name of an environment variable. Required with url.
+        secret_key: Option<SecretReference> = None => Restart;
+
+        /// A PEM file with the authorities of the bucket's certificate, instead of those that browsers trust.
+        ca_file: Option<PathBuf> = None => Restart;
+
+        /// Disk space for mail that was read from the bucket.
+        cache: ByteSize = ByteSize::gib(1), ByteSize::mib(32)..=ByteSize::gib(64) => Restart;
+
+        /// How long a request may take, with its retries. An object has at most 32 chunks (store.chunk_size).
+        timeout: Duration = 30 * SECOND, SECOND..=5 * MINUTE => Restart;
+
+        /// Reads of clients that wait for the bucket at the same time. Further ones get a temporary error.
+        max_reads: u32 = 64, 1..=256 => Restart;
+
+        /// How long the objects of deleted mail are kept. A backup that takes longer can fail, and must be started again.
+        delete_after: Duration = DAY, SECOND..=MAX_RETENTION => Shared;
     }
 }
 

@@ -97,3 +97,26 @@ impl fmt::Display for HttpsUrl {
         write!(f, "https://{}{}", self.authority(), self.path)
     }
 }
+
+/// The URL of a bucket, or of a prefix in it. Its path ends with `/`, and needs no percent-encoding.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BucketUrl(pub WebhookUrl);
+
+text_setting!(BucketUrl: "a URL", "\"https://s3.example.org/bucket/prefix\"", Self::new);
+
+impl BucketUrl {
+    fn new(text: &str) -> Option<Self> {
+        let url = WebhookUrl::new(&format!("{}/", text.trim_end_matches('/')))?;
+        let is_plain = url
+            .path
+            .bytes()
+            .all(|octet| octet.is_ascii_alphanumeric() || b"/-._".contains(&octet));
+        (is_plain && !url.path.contains("//") && !url.path.contains("/.")).then_some(Self(url))
+    }
+}
+
+impl fmt::Display for BucketUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
