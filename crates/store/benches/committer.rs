@@ -6,6 +6,8 @@
 //! each with a new store.
 #![expect(clippy::unwrap_used, reason = "a bench that cannot go on ends")]
 
+#[path = "common/cpu.rs"]
+mod cpu;
 #[path = "../tests/engine/fixture.rs"]
 #[expect(dead_code, reason = "the bench needs a part of what the tests need")]
 mod fixture;
@@ -21,6 +23,7 @@ use std::{
 
 use store::{options::Options, store::Store};
 
+use cpu::cpu_time;
 use fixture::{TENANT, accept, add_account, append, blob, noise, octets};
 
 const BODY_OCTETS: usize = 4096;
@@ -187,18 +190,4 @@ fn body(case: Case, n: u64) -> Vec<u8> {
     }
     text.truncate(BODY_OCTETS);
     text
-}
-
-/// CPU time of this process so far, in user and system mode.
-fn cpu_time() -> Duration {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
-    // Fields 14 and 15 of proc(5), in ticks of 10 ms; the first two were cut off.
-    let ticks: u64 = fields
-        .iter()
-        .skip(11)
-        .take(2)
-        .map(|ticks| ticks.parse::<u64>().unwrap())
-        .sum();
-    Duration::from_millis(ticks * 10)
 }
