@@ -3,7 +3,7 @@
 use store::record::reason::ReasonKind;
 
 /// The most values that a label may have.
-pub(crate) const MAX_LABEL_VALUES: usize = 40;
+pub(crate) const MAX_LABEL_VALUES: usize = 48;
 
 const _: () = assert!(CLASSES.len() <= MAX_LABEL_VALUES && ReasonKind::NAMES.len() <= MAX_LABEL_VALUES);
 
