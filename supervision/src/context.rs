@@ -105,8 +105,13 @@ impl<M: Send + 'static> Context<M> {
 
     /// Sends a message to this actor after a delay, unless the timer is dropped before.
     pub fn after(&self, delay: Duration, msg: M) -> Timer {
+        self.when(async move { tokio::time::sleep(delay).await }, msg)
+    }
+
+    /// Sends a message to this actor when a future has completed, unless the timer is dropped before.
+    pub(crate) fn when(&self, event: impl Future<Output = ()> + Send + 'static, msg: M) -> Timer {
         let message = SentMessage::new(msg, NanoInstant::NEVER, None);
-        Timer::start(Arc::clone(&self.mailbox), delay, message)
+        Timer::start(Arc::clone(&self.mailbox), event, message)
     }
 
     pub(crate) fn run(&self) -> &Arc<Run> {
@@ -134,9 +139,13 @@ impl<M> fmt::Debug for Context<M> {
 pub struct Timer(AbortHandle);
 
 impl Timer {
-    fn start(mailbox: Arc<Mailbox>, delay: Duration, mut message: SentMessage) -> Self {
+    fn start(
+        mailbox: Arc<Mailbox>,
+        event: impl Future<Output = ()> + Send + 'static,
+        mut message: SentMessage,
+    ) -> Self {
         let task = tokio::spawn(async move {
-            tokio::time::sleep(delay).await;
+            event.await;
             message.at = NanoInstant::now();
             let _ = mailbox.send(message);
         });

@@ -31,6 +31,8 @@ pub(crate) enum Event {
     AllOverdue,
     /// The companion of a child has ended.
     CompanionEnded(Arc<Slot>),
+    /// The condition of a child must be evaluated again.
+    Outdated(Arc<Slot>),
     /// An administrator restarts a child.
     Restart(Arc<Slot>),
 }

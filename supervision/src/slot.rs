@@ -19,7 +19,7 @@ const USUAL_PATH: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Phase {
-    /// Not running. A call starts it.
+    /// Not running, until a call starts it or its condition holds.
     Idle,
     /// Not running. It will be started after others, after its backoff, or when its last run has ended.
     Waiting,
@@ -162,6 +162,7 @@ impl Slot {
             (Phase::Idle | Phase::Passivating | Phase::Waiting, Some(Below::Pool(pool))) => {
                 Arc::clone(pool).start_idle(self)
             }
+            (Phase::Idle, _) => false,
             _ => true,
         }
     }

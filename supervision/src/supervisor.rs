@@ -3,6 +3,7 @@
 mod actor;
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -30,7 +31,11 @@ pub struct Child {
     pub(crate) spawn: Spawn,
     /// Its kind in the settings; `None` if it does not depend on them.
     kind: Option<String>,
+    condition: Option<Condition>,
 }
+
+/// See [`Child::only_while`].
+type Condition = Box<dyn Fn() -> (bool, Pin<Box<dyn Future<Output = ()> + Send>>) + Send + Sync>;
 
 /// An actor as a child, and its address. `make_args` is called at every start with the current settings.
 #[must_use]
@@ -63,7 +68,22 @@ impl Child {
             restart,
             spawn,
             kind: None,
+            condition: None,
         }
+    }
+
+    /// Makes it depend on a condition, which is evaluated before each start: whether it runs or stays idle, and a future that
+    /// completes when this answer is outdated. Then the child is stopped, which is not a crash, and the condition is evaluated again.
+    #[must_use]
+    pub fn only_while<F: Future<Output = ()> + Send + 'static>(
+        mut self,
+        condition: impl Fn() -> (bool, F) + Send + Sync + 'static,
+    ) -> Self {
+        self.condition = Some(Box::new(move || {
+            let (holds, outdated) = condition();
+            (holds, Box::pin(outdated))
+        }));
+        self
     }
 
     pub(crate) fn start_root(&self, tree: &Arc<Tree>) {

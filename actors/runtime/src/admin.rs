@@ -9,6 +9,7 @@ mod caller;
 mod change;
 mod context;
 mod operation;
+pub mod remote;
 
 pub use store::command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME};
 

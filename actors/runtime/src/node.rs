@@ -1,6 +1,10 @@
 //! What every part of a running server needs: the store, the clock, ids, and threads for work that blocks.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::HashSet,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use config::Config;
 use message::id::{AccountId, CommandId, TenantId};
@@ -14,6 +18,7 @@ use store::{
     store::Store,
 };
 use supervision::ActorError;
+use tokio::sync::watch;
 
 use crate::{
     blocking_pool::BlockingPool, clock::Clock, cluster::Cluster, id_generator::IdGenerator,
@@ -41,6 +46,10 @@ pub struct Node {
     pub account_threads: Arc<KeyedSemaphore<AccountId, THREADS_PER_ACCOUNT>>,
     /// The cluster, unless this node is alone.
     pub cluster: Option<Arc<dyn Cluster>>,
+    /// Has a receiver for each confirmed [`crate::cluster::SendPermit`].
+    pub(crate) sending: watch::Sender<()>,
+    /// The names of the locks that this node holds.
+    pub(crate) locks: Arc<Mutex<HashSet<String>>>,
 }
 
 impl Node {
@@ -53,6 +62,8 @@ impl Node {
             reads: BlockingPool::new(config.store.readers as usize),
             account_threads: Arc::default(),
             cluster: None,
+            sending: watch::Sender::default(),
+            locks: Arc::default(),
         }
     }
 

@@ -218,6 +218,18 @@ pub async fn end_those_of(context: &AdminContext, is_meant: &(dyn Fn(AccountId) 
         .count()
 }
 
+/// Tells all connections and event streams to end, without waiting for that.
+pub fn end_all(running: &Running) {
+    let deadline = Instant::now() + END_LIMIT;
+    for row in ["/listeners", "/web/streams"]
+        .into_iter()
+        .flat_map(|path| running.tree(path))
+    {
+        // This fails for supervisors and acceptors, which stay.
+        let _ = running.dismiss(&row.path, deadline);
+    }
+}
+
 /// Ends sessions; returns how many did not end gracefully.
 async fn end(running: &Running, mut paths: Vec<String>, now: bool) -> usize {
     if !now {

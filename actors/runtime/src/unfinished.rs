@@ -1,12 +1,14 @@
 //! Marks changes in the audit log whose process died before their outcome was recorded.
 
-use message::{id::ReceiptId, time::Timestamp};
+use message::{
+    id::ReceiptId,
+    time::{Tick, Timestamp},
+};
 use store::{
     command::{Command, WriteAuditEntry},
     engine::StoreError,
     read::{audit, directory},
     record::audit::{AuditEntry, AuditOutcome},
-    store::Store,
 };
 
 use crate::node::Node;
@@ -18,13 +20,17 @@ const EXAMINED: usize = 1024;
 const PAGE: usize = 32;
 
 /// Marks the changes that the previous process did not finish, except maintenance, which continues. To be called at the start,
-/// before any change. Blocks while it reads.
+/// before any change; in a cluster, when the node has caught up. Blocks while it reads.
 ///
 /// # Errors
 /// When the audit log cannot be read.
 pub async fn end(node: &Node) -> Result<(), StoreError> {
     let now = node.clock.timestamp();
-    for begun in begun(&node.store)? {
+    let started = now - node.clock.tick().since(Tick::ZERO);
+    let is_own = |entry: &AuditEntry| {
+        node.cluster.is_none() || (entry.id.id().node() == node.number() && entry.at < started)
+    };
+    for begun in begun(node)?.into_iter().filter(is_own) {
         let entry = ended(begun, now);
         tracing::warn!(
             target: "angarium::audit",
@@ -43,10 +49,10 @@ pub async fn end(node: &Node) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn begun(store: &Store) -> Result<Vec<AuditEntry>, StoreError> {
-    let snapshot = store.snapshot();
+fn begun(node: &Node) -> Result<Vec<AuditEntry>, StoreError> {
+    let snapshot = node.store.snapshot();
     // If its record is damaged, maintenance does not continue.
-    let continuing = directory::maintenance_job(&snapshot)
+    let continuing = directory::maintenance_job(&snapshot, node.number())
         .ok()
         .flatten()
         .map(|job| job.receipt);

@@ -107,6 +107,8 @@ pub struct State {
     node: Node,
     /// A job that the previous instance of this actor did not finish.
     unfinished: Option<MaintenanceJob>,
+    /// Whether that was read before this node had caught up with its cluster.
+    is_behind: bool,
     running: Option<RunningJob>,
     last: Option<(MaintenanceJob, JobProgress, JobResult)>,
     /// Commands that were committed before space was last reclaimed, or before this actor started.
@@ -141,11 +143,10 @@ impl Actor for Maintenance {
 
     async fn pre_start(ctx: &Context<Msg>, node: Node) -> Result<State, ActorError> {
         let sequence = node.store.statistics().sequence;
-        // If its record is damaged, the job is not continued.
-        let unfinished = node.read(|store| read::directory::maintenance_job(&store.snapshot()));
-        let unfinished = unfinished.await?.ok().flatten();
+        let unfinished = unfinished_job(&node).await?;
         Ok(State {
             last_day: window_day(&node, &ctx.settings().of::<Config>().store),
+            is_behind: node.cluster.is_some(),
             node,
             unfinished,
             running: None,
@@ -194,7 +195,10 @@ impl State {
     async fn tick(&mut self, ctx: &Context<Msg>) -> Result<(), ActorError> {
         let config = ctx.settings().shared_of::<Config>();
         let is_busy = self.commands_per_second() >= f64::from(config.store.maintenance_load);
-        match self.unfinished.take() {
+        if self.node.unready().is_none() {
+            self.catch_up().await?;
+        }
+        match self.unfinished.take_if(|_| !self.is_behind) {
             Some(record) if record.task == MaintenanceTask::Reclaim => {
                 let why = "interrupted by a restart, and not repeated automatically";
                 let result = Err(JobError::Failed(why.to_owned()));
@@ -219,12 +223,19 @@ impl State {
             }
         }
         self.remove_old_journals();
-        let pause = if self.running.is_some() {
+        let pause = if self.running.is_some() || self.is_behind {
             SAVE_INTERVAL
         } else {
             CHECK_INTERVAL
         };
         self.timer = ctx.after(pause, Msg::Tick);
+        Ok(())
+    }
+
+    async fn catch_up(&mut self) -> Result<(), ActorError> {
+        if self.is_behind && self.node.catch_up().await.is_ok() {
+            (self.unfinished, self.is_behind) = (unfinished_job(&self.node).await?, false);
+        }
         Ok(())
     }
 
@@ -267,6 +278,10 @@ impl State {
         ctx: &Context<Msg>,
         request: JobRequest,
     ) -> Result<Result<StartedJob, String>, ActorError> {
+        self.catch_up().await?;
+        if self.is_behind {
+            return Ok(Err("this node has not caught up with the cluster".to_owned()));
+        }
         let running = self.running.as_ref().map(|job| &job.record);
         if let Some(MaintenanceJob { task, receipt, .. }) = running.or(self.unfinished.as_ref()) {
             return Ok(Err(format!("a {} is already running ({receipt})", name(task))));
@@ -401,8 +416,11 @@ impl State {
 
     /// Replaces the record of the running job.
     async fn save(&self, record: Option<MaintenanceJob>) -> Result<(), ProposeError> {
-        self.propose(Command::SetMaintenanceJob(SetMaintenanceJob { job: record }))
-            .await
+        self.propose(Command::SetMaintenanceJob(SetMaintenanceJob {
+            job: record,
+            node: self.node.number(),
+        }))
+        .await
     }
 
     async fn propose(&self, command: Command) -> Result<(), ProposeError> {
@@ -411,6 +429,13 @@ impl State {
             Err(_) => Err(ProposeError::Unknown),
         }
     }
+}
+
+/// The job that this node was running. If its record is damaged, it is not continued.
+async fn unfinished_job(node: &Node) -> Result<Option<MaintenanceJob>, ActorError> {
+    let number = node.number();
+    let job = node.read(move |store| read::directory::maintenance_job(&store.snapshot(), number));
+    Ok(job.await?.ok().flatten())
 }
 
 /// The day whose maintenance window is open now, if any.

@@ -1,6 +1,7 @@
 //! Descriptions of commands.
 
 use schemars::{JsonSchema, SchemaGenerator, generate::SchemaSettings};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::words::quoted;
@@ -39,7 +40,7 @@ pub enum Effect {
 }
 
 /// Who may run a command. The later role includes the earlier.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
     /// Members of the group `shell.readers`.
     Reader,

@@ -8,7 +8,7 @@ use clap::{
 use serde_json::Value;
 
 use crate::{
-    Effect, Problem, Spec,
+    Effect, Problem, Server, Spec,
     command::{Field, Kind},
     protocol::Request,
 };
@@ -17,7 +17,14 @@ use crate::{
 const REASON: &str = "reason";
 const DRY_RUN: &str = "dry-run";
 
-/// An argument or option for each field, and for a change `--reason` and `--dry-run`.
+/// The option that has another member of the cluster run an operation.
+const NODE: &str = "node";
+
+fn takes_node(spec: &Spec, fields: &[Field]) -> bool {
+    spec.server != Server::Stopped && fields.iter().all(|field| field.name != NODE)
+}
+
+/// An argument or option for each field, `--node`, and for a change `--reason` and `--dry-run`.
 #[must_use]
 pub fn arguments(spec: &Spec, fields: &[Field]) -> Vec<Arg> {
     let mut arguments: Vec<Arg> = fields.iter().map(argument).collect();
@@ -26,6 +33,10 @@ pub fn arguments(spec: &Spec, fields: &[Field]) -> Vec<Arg> {
         let dry_run = Arg::new(DRY_RUN).long(DRY_RUN).action(ArgAction::SetTrue);
         arguments.push(reason.help("The reason, for the audit log"));
         arguments.push(dry_run.help("Only check and show what would be changed"));
+    }
+    if takes_node(spec, fields) {
+        let node = Arg::new(NODE).long(NODE).value_name("NAME");
+        arguments.push(node.help("Run it on this node of the cluster"));
     }
     arguments
 }
@@ -38,6 +49,9 @@ pub fn request(spec: &Spec, fields: &[Field], matches: &ArgMatches) -> Request {
     if spec.effect != Effect::Reads {
         request.reason = matches.get_one::<String>(REASON).cloned();
         request.dry_run = matches.get_flag(DRY_RUN);
+    }
+    if takes_node(spec, fields) {
+        request.node = matches.get_one::<String>(NODE).cloned();
     }
     request
 }

@@ -1,8 +1,8 @@
 //! Errors of commands, and exit codes.
 
-use std::{error::Error, fmt, sync::Arc, time::Duration};
+use std::{error::Error, fmt, io, sync::Arc, time::Duration};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The exit code of the program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ impl Exit {
 }
 
 /// An error message for administrators. Other errors are converted with `?`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Problem {
     /// The message, in lower case and without a full stop.
     pub message: String,
@@ -34,7 +34,7 @@ pub struct Problem {
 }
 
 /// What has gone wrong.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ProblemKind {
     /// The request cannot be parsed.
     Malformed,
@@ -63,7 +63,16 @@ pub enum ProblemKind {
     /// No server is running, or it does not answer.
     NoServer,
     /// An error of another part of the program.
+    #[serde(serialize_with = "error_as_text", deserialize_with = "error_from_text")]
     Error(Arc<dyn Error + Send + Sync>),
+}
+
+fn error_as_text<S: Serializer>(error: &impl fmt::Display, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(error)
+}
+
+fn error_from_text<'de, D: Deserializer<'de>>(text: D) -> Result<Arc<dyn Error + Send + Sync>, D::Error> {
+    Ok(Arc::new(io::Error::other(String::deserialize(text)?)))
 }
 
 impl Problem {

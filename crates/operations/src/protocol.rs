@@ -33,6 +33,9 @@ pub struct Request {
     /// Whether to only check a change.
     #[serde(default)]
     pub dry_run: bool,
+    /// The member of the cluster that is to run it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }
 
 /// What a server sends.
@@ -105,6 +108,7 @@ impl Request {
             request,
             reason: None,
             dry_run: false,
+            node: None,
         }
     }
 
@@ -126,7 +130,11 @@ impl Request {
                 "the server has protocol version {VERSION}, not {version}"
             )));
         }
-        request.reason.iter().try_for_each(|reason| check(reason))?;
+        request
+            .reason
+            .iter()
+            .chain(&request.node)
+            .try_for_each(|text| check(text))?;
         for (field, value) in &request.request {
             if let Err(problem) = check_texts(value)
                 && !is_content(&request.operation, field)

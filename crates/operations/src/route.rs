@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 /// The place of a command in the REST API.
 #[derive(Debug, Clone, Copy)]
 pub struct HttpRoute {
@@ -94,7 +96,7 @@ impl fmt::Display for Scope {
 }
 
 /// A set of scopes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scopes(u64);
 
 impl Scopes {

@@ -31,7 +31,7 @@ use std::fmt;
 
 use message::{
     address::DomainName,
-    id::{AccountId, BlobId, CommandId, ID_LENGTH, Id, MailboxId, MessageId, TenantId},
+    id::{AccountId, BlobId, CommandId, ID_LENGTH, Id, MailboxId, MessageId, NodeId, TenantId},
     time::Timestamp,
 };
 use serde::{Deserialize, Serialize};
@@ -205,7 +205,13 @@ impl Partition {
     /// The partition of a message in the spool.
     #[must_use]
     pub const fn of_message(message: MessageId) -> Self {
-        Self(message.id().node().get() % PARTITIONS)
+        Self::of_node(message.id().node())
+    }
+
+    /// The partition of the messages that a node has accepted, and of its maintenance job.
+    #[must_use]
+    pub const fn of_node(node: NodeId) -> Self {
+        Self(node.get() % PARTITIONS)
     }
 }
 

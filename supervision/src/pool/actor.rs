@@ -60,7 +60,7 @@ impl Actor for PoolActor {
                 slot.kill(End::killed("killed: still busy after its companion has ended"))
             }
             Event::AllOverdue => state.kill_all(),
-            Event::Started(_) => {}
+            Event::Started(_) | Event::Outdated(_) => {}
         }
         let table = state.pool.table();
         if matches!(table.status, PoolStatus::Draining) && table.children.is_empty() {

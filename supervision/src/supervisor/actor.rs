@@ -46,6 +46,8 @@ struct Supervised {
     restarts: Restarts,
     /// The timer of its backoff or its deadline.
     timer: Option<Timer>,
+    /// Reports when its condition must be evaluated again.
+    condition: Option<Timer>,
     /// The deadline of its shutdown, if one has begun.
     deadline: Option<Instant>,
 }
@@ -71,7 +73,7 @@ impl Actor for GroupActor {
             shutdown: None,
         };
         state.configure_children(ctx)?;
-        state.start_due();
+        state.start_due(ctx);
         Ok(state)
     }
 
@@ -81,6 +83,7 @@ impl Actor for GroupActor {
         | Event::Retry(slot)
         | Event::Overdue(slot)
         | Event::Restart(slot)
+        | Event::Outdated(slot)
         | Event::CompanionEnded(slot)) = &event
         else {
             return Ok(());
@@ -97,17 +100,23 @@ impl Actor for GroupActor {
             (Event::Retry(_), Stage::Waiting) => supervised.stage = Stage::Due,
             (Event::Overdue(slot), _) => slot.kill(End::killed("killed: not drained by the deadline")),
             (Event::Ended(_, crash), _) => state.ended(ctx, index, crash.as_deref())?,
+            (Event::Outdated(_), _) if state.shutdown.is_some() || supervised.deadline.is_some() => {}
+            (Event::Outdated(_), Stage::Done) => supervised.stage = Stage::Due,
+            (Event::Outdated(slot), Stage::Starting | Stage::Up) => {
+                supervised.stage = Stage::Restarting;
+                slot.kill(End::Stopped);
+            }
             (Event::Restart(_), _) if supervised.deadline.is_none() => state.restart_group(index),
             _ => {}
         }
-        state.start_due();
+        state.start_due(ctx);
         state.continue_shutdown(ctx);
         Ok(())
     }
 
     async fn configure(ctx: &Context<Event>, _: &Settings, state: &mut GroupState) -> Result<(), ActorError> {
         state.configure_children(ctx)?;
-        state.start_due();
+        state.start_due(ctx);
         Ok(())
     }
 
@@ -279,10 +288,18 @@ impl GroupState {
     }
 
     /// Starts the children that may be started now.
-    fn start_due(&mut self) {
-        let stages: Vec<Stage> = self.children.iter().map(|supervised| supervised.stage).collect();
+    fn start_due(&mut self, ctx: &Context<Event>) {
+        let mut stages: Vec<Stage> = self.children.iter().map(|supervised| supervised.stage).collect();
         for (index, supervised) in self.children.iter_mut().enumerate() {
             if !self.group.strategy.may_start(self.is_starting, index, &stages) {
+                continue;
+            }
+            if !supervised.meets_condition(ctx) {
+                supervised.stage = Stage::Done;
+                supervised.child.slot.set_phase(Phase::Idle);
+                if let Some(stage) = stages.get_mut(index) {
+                    *stage = Stage::Done;
+                }
                 continue;
             }
             supervised.stage = Stage::Starting;
@@ -327,8 +344,18 @@ impl Supervised {
             stage: Stage::Due,
             restarts: Restarts::default(),
             timer: None,
+            condition: None,
             deadline: None,
         }
+    }
+
+    fn meets_condition(&mut self, ctx: &Context<Event>) -> bool {
+        let Some(condition) = &self.child.condition else {
+            return true;
+        };
+        let (holds, outdated) = condition();
+        self.condition = Some(ctx.when(outdated, Event::Outdated(Arc::clone(&self.child.slot))));
+        holds
     }
 
     /// Shuts the child down until a deadline. If a shutdown has begun, this can only shorten its deadline.

@@ -91,6 +91,11 @@ impl Output {
         self.0.send(line).await.map_err(|_| Disconnected)
     }
 
+    /// Passes on a line from the output of another node.
+    pub(super) async fn relay(&self, line: String) -> Result<(), Disconnected> {
+        self.0.send(line).await.map_err(|_| Disconnected)
+    }
+
     /// Sends a part from a thread that may block.
     pub fn part_blocking(&self, part: impl Serialize) -> Result<(), Disconnected> {
         let line = to_line(&Frame::Part(part));

@@ -7,9 +7,10 @@ use message::{
     id::{AccountId, TenantId},
 };
 use operations::{Level, Role, Scopes};
+use serde::{Deserialize, Serialize};
 
 /// Who calls an operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caller {
     /// The name of the user or the token.
     pub name: String,
@@ -30,7 +31,7 @@ pub struct Caller {
 }
 
 /// What a caller is responsible for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reach {
     /// Everything.
     Server,

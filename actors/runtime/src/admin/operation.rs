@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
-use super::{AdminContext, Call};
+use super::{AdminContext, Call, remote};
 
 /// An operation of administrators. Its type is its request: the doc comments are the help, the fields are arguments and
 /// options. One that wraps the request of another needs `#[serde(transparent)]`.
@@ -39,6 +39,7 @@ pub struct Registered {
     pub command: CommandSchema,
     /// Its place in the REST API, if it has one.
     pub route: Option<HttpRoute>,
+    needs_leader: bool,
     start: for<'a> fn(
         &'a AdminContext,
         &'a Call,
@@ -55,6 +56,7 @@ impl Registered {
         Self {
             command: CommandSchema::of::<O, O::Answer>(const { &O::SPEC }),
             route: None,
+            needs_leader: false,
             // This exists once for each operation. For an owned `Value`, serde would add code for arrays and for dropping it.
             start: |context, call, request| {
                 let request = O::deserialize(request)?;
@@ -76,7 +78,37 @@ impl Registered {
         call: &'a Call,
         request: &Map<String, Value>,
     ) -> Result<OperationFuture<'a>, Problem> {
+        let leader = context.cluster_state(|state| state.leader).flatten();
+        match leader.filter(|leader| self.needs_leader && *leader != context.number()) {
+            Some(leader) => Ok(Box::pin(remote::run_on(
+                leader,
+                context,
+                call,
+                self.command.spec.name,
+                request.clone(),
+            ))),
+            None => self.start_here(context, call, request),
+        }
+    }
+
+    /// Like [`Self::start`], but never on another node.
+    ///
+    /// # Errors
+    /// When a field is missing or has a wrong value.
+    pub fn start_here<'a>(
+        &self,
+        context: &'a AdminContext,
+        call: &'a Call,
+        request: &Map<String, Value>,
+    ) -> Result<OperationFuture<'a>, Problem> {
         (self.start)(context, call, request).map_err(|error| Problem::usage(error.to_string()))
+    }
+
+    /// In a cluster it runs on the leader, if one is known.
+    #[must_use]
+    pub const fn on_leader(mut self) -> Self {
+        self.needs_leader = true;
+        self
     }
 
     /// With a route for GET.

@@ -3,6 +3,7 @@ mod window;
 use std::{fs, path::Path};
 
 use fixture::Fixture;
+use message::NodeId;
 use message::id::{BlobId, Id, NodeId};
 use runtime::{admin::DEFAULT_TENANT, clock::Clock};
 use store::{
@@ -48,7 +49,9 @@ async fn end_of(store: &Store, receipt: ReceiptId) -> AuditEntry {
     loop {
         let snapshot = store.snapshot();
         let entry = audit::entry(&snapshot, receipt).unwrap();
-        let is_cleared = directory::maintenance_job(&snapshot).unwrap().is_none();
+        let is_cleared = directory::maintenance_job(&snapshot, NodeId::new(0))
+            .unwrap()
+            .is_none();
         if let Some(entry) = entry
             && entry.ended.is_some()
             && is_cleared
@@ -103,7 +106,10 @@ async fn an_interrupted_check_continues_after_its_position() {
         found: 1,
     };
     let receipt = record.receipt;
-    let save = Command::SetMaintenanceJob(SetMaintenanceJob { job: Some(record) });
+    let save = Command::SetMaintenanceJob(SetMaintenanceJob {
+        job: Some(record),
+        node: NodeId::new(0),
+    });
     store.propose(fixture.proposal(save)).await.unwrap();
     let maintenance = start(fixture.node.clone(), Config::clone(&fixture.config));
     let entry = end_of(store, receipt).await;
@@ -139,10 +145,8 @@ async fn one_job_runs_at_a_time_and_can_be_stopped() {
     let fixture = Fixture::new().await;
     let dir = tempfile::tempdir().unwrap();
     let store = large(&dir.path().join("store"));
-    let node = Node {
-        store: store.clone(),
-        ..fixture.node.clone()
-    };
+    let mut node = fixture.node.clone();
+    node.store = store.clone();
     let backup = dir.path().join("backup");
     let task = MaintenanceTask::Backup {
         dir: backup.display().to_string(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use message::time::Timestamp;
+use message::{id::NodeId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -146,12 +146,14 @@ impl WriteAuditEntry {
 pub struct SetMaintenanceJob {
     /// The job; `None` when it has ended.
     pub job: Option<MaintenanceJob>,
+    /// The member of a cluster that runs it; 0 for a node alone.
+    pub node: NodeId,
 }
 
 impl SetMaintenanceJob {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let Some(job) = &self.job else {
-            tx.delete(job_key());
+            tx.delete(job_key(self.node));
             return Ok(Outcome::Done);
         };
         let reason = job.reason.as_deref().map_or(0, str::len);
@@ -165,7 +167,7 @@ impl SetMaintenanceJob {
         bounded("line", job.line.len(), MAX_JOB_LINE_OCTETS)?;
         bounded("position", position, MAX_JOB_LINE_OCTETS)?;
         bounded("directory", dir, MAX_JOB_LINE_OCTETS)?;
-        tx.put(job_key(), job)?;
+        tx.put(job_key(self.node), job)?;
         Ok(Outcome::Done)
     }
 }

@@ -2,7 +2,7 @@
 
 use message::{
     address::DomainName,
-    id::{AccountId, TenantId},
+    id::{AccountId, NodeId, TenantId},
 };
 
 use super::{Key, KeyPart, Partition, SYSTEM_TENANT, Table, tables, take};
@@ -85,8 +85,8 @@ pub fn ban(network: &Network) -> Key {
 
 /// The maintenance job that is running.
 #[must_use]
-pub fn maintenance_job() -> Key {
-    MAINTENANCE_JOBS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[])
+pub fn maintenance_job(node: NodeId) -> Key {
+    MAINTENANCE_JOBS.key(SYSTEM_TENANT, Partition::of_node(node), &[])
 }
 
 impl KeyPart for Network {

@@ -40,7 +40,10 @@ fn keys_do_not_change() {
             directory::address(tenant, "a@b"),
             "directory:00000001000040614062",
         ),
-        (directory::maintenance_job(), "directory:00000000000077"),
+        (
+            directory::maintenance_job(message::NodeId::new(0)),
+            "directory:00000000000077",
+        ),
         (
             directory::ban(&"192.0.2.0/24".parse().unwrap()),
             "directory:0000000000006200000000000000000000ffffc000020078",

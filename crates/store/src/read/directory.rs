@@ -2,7 +2,7 @@
 
 use message::{
     address::{DomainName, EmailAddress},
-    id::{AccountId, MailboxId, TenantId},
+    id::{AccountId, MailboxId, NodeId, TenantId},
     time::Timestamp,
 };
 
@@ -289,6 +289,6 @@ pub fn lapsed_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<N
 }
 
 /// The maintenance job that has not ended.
-pub fn maintenance_job(view: &View) -> Result<Option<MaintenanceJob>, ReadError> {
-    record(view, &keys::maintenance_job())
+pub fn maintenance_job(view: &View, node: NodeId) -> Result<Option<MaintenanceJob>, ReadError> {
+    record(view, &keys::maintenance_job(node))
 }

@@ -79,7 +79,7 @@ impl Night {
     /// Waits until no job runs.
     async fn finish(&self) {
         let started = Instant::now();
-        while directory::maintenance_job(&self.fixture.store.snapshot())
+        while directory::maintenance_job(&self.fixture.store.snapshot(), NodeId::new(0))
             .unwrap()
             .is_some()
         {
@@ -142,7 +142,10 @@ async fn an_interrupted_reclamation_is_not_repeated_in_the_same_window() {
         found: 0,
     };
     let receipt = record.receipt;
-    let save = Command::SetMaintenanceJob(SetMaintenanceJob { job: Some(record) });
+    let save = Command::SetMaintenanceJob(SetMaintenanceJob {
+        job: Some(record),
+        node: NodeId::new(0),
+    });
     fixture.store.propose(fixture.proposal(save)).await.unwrap();
     let mut night = Night::at(fixture, 2, 10).await;
     night.commands(MANY).await;

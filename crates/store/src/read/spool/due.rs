@@ -145,6 +145,8 @@ impl DueCursor {
             rows.extend(page.rows.into_iter().map(|(key, _)| DueRow::from(key)));
             if let Some(last) = page.next {
                 rest.from = successor(&last);
+                // The partitions take turns, so that the mail of one node does not hold up that of the others.
+                self.0.rotate_left(Priority::ALL.len());
                 return Ok((rows, true));
             }
             rest.from = later;

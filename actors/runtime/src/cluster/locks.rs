@@ -1,0 +1,88 @@
+//! Advisory locks for the whole cluster. A node takes a lock in its own memory, then asks the others whether they have it, too.
+//! So a lock survives elections, ends with its process, and needs no write and no renewal.
+//!
+//! The locks of a node that does not answer are ignored. What must hold during a partition, too, is for a store command to decide.
+
+use std::{
+    collections::HashSet,
+    future::ready,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use operations::Problem;
+use tokio::time::{Instant, sleep};
+
+use crate::node::Node;
+
+const SERVICE: &str = "lock";
+
+/// How long another node may take to answer. A node that has just failed delays each lock by this.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// How long [`Node::lock`] waits, and its longest pause between two attempts.
+const WAIT_LIMIT: Duration = Duration::from_secs(30);
+const MAX_PAUSE: Duration = Duration::from_millis(100);
+
+/// A lock, which is released when this is dropped.
+#[derive(Debug)]
+pub struct NamedLock {
+    name: String,
+    held: Arc<Mutex<HashSet<String>>>,
+}
+
+impl Drop for NamedLock {
+    fn drop(&mut self) {
+        names(&self.held).remove(&self.name);
+    }
+}
+
+fn names(held: &Mutex<HashSet<String>>) -> MutexGuard<'_, HashSet<String>> {
+    held.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Node {
+    /// Lets other nodes ask for the locks of this one.
+    pub fn serve_locks(&self) {
+        let held = Arc::clone(&self.locks);
+        self.serve(SERVICE, move |name: String| ready(names(&held).contains(&name)));
+    }
+
+    /// Takes a lock, unless it is held or another node tries at the same moment. The store then has what its last holder wrote.
+    ///
+    /// # Errors
+    /// As [`Self::catch_up`].
+    pub async fn try_lock(&self, name: &str) -> Result<Option<NamedLock>, Problem> {
+        if !names(&self.locks).insert(name.to_owned()) {
+            return Ok(None);
+        }
+        let lock = NamedLock {
+            name: name.to_owned(),
+            held: Arc::clone(&self.locks),
+        };
+        if self
+            .ask_others(SERVICE, &name, ANSWER_LIMIT)
+            .await
+            .contains(&true)
+        {
+            return Ok(None);
+        }
+        self.catch_up().await?;
+        Ok(Some(lock))
+    }
+
+    /// Waits for a lock that is seldom held.
+    ///
+    /// # Errors
+    /// When that takes too long, and as [`Self::catch_up`].
+    pub async fn lock(&self, name: &str) -> Result<NamedLock, Problem> {
+        let deadline = Instant::now() + WAIT_LIMIT;
+        while Instant::now() < deadline {
+            if let Some(lock) = self.try_lock(name).await? {
+                return Ok(lock);
+            }
+            sleep(MAX_PAUSE.mul_f64(rand::random())).await;
+        }
+        Err(Problem::unavailable("another node is making the same change"))
+    }
+}
