@@ -202,6 +202,10 @@ fn done<T: Send + 'static>(value: T) -> Pending<'static, Result<T>> {
 }
 
 impl Backend for Mailboxes {
+    fn catch_up(&self) -> Pending<'_, Result<()>> {
+        Box::pin(ready(Ok(())))
+    }
+
     fn log_in(&mut self, request: LoginRequest) -> Pending<'_, LoginStep> {
         Box::pin(ready(match request {
             LoginRequest::Begin { initial: None, .. } => LoginStep::Challenge(Vec::new()),

@@ -30,6 +30,8 @@ pub async fn key_authorization(context: &AdminContext, token: &str) -> Result<St
     if token.len() > MAX_TOKEN {
         return Err(not_found());
     }
+    // The leader has written it a moment ago.
+    context.catch_up().await?;
     let found = context.read_saved(ACME_CHALLENGES, SYSTEM_TENANT, token);
     Ok(found.await?.ok_or_else(not_found)?.0)
 }

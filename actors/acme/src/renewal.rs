@@ -1,4 +1,5 @@
-//! When certificates are ordered. Orders are made one after the other, and each name fails by itself.
+//! When certificates are ordered. Orders are made one after the other, and each name fails by itself. In a cluster the leader orders,
+//! and the others only read the certificates from the store.
 
 use std::{
     collections::HashMap,
@@ -52,6 +53,10 @@ const LOOKUPS: usize = 32;
 const MAX_ERROR: usize = 1_000;
 /// The port of TLSA records for SMTP. RFC 7672 §2.2.3
 const SMTP_PORT: u16 = 25;
+
+/// By this the leader tells the other nodes of a new certificate. One that misses it reads them after [`INTERVAL`].
+const SERVICE: &str = "read certificates";
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// What the task shares with operations. Clones share it.
 #[derive(Clone, Default)]
@@ -121,6 +126,11 @@ pub(crate) async fn run(context: AdminContext, shared: Renewals) {
             .service::<Directory>()
             .map_or(0, |it| it.snapshot().domains())
     };
+    let wake = Arc::clone(&shared.wake);
+    context.serve(SERVICE, move |()| {
+        wake.notify_one();
+        async {}
+    });
     let mut renewer = Renewer {
         context: context.clone(),
         shared,
@@ -128,6 +138,10 @@ pub(crate) async fn run(context: AdminContext, shared: Renewals) {
         warned: HashMap::new(),
     };
     loop {
+        // The store of a node that has just started lacks the newest certificates.
+        while context.catch_up().await.is_err() {
+            sleep(DOMAIN_INTERVAL).await;
+        }
         let known = domains();
         let renewed = Box::pin(renewer.renew_all()).await;
         if let Err(why) = renewed.and(Box::pin(renewer.warn()).await) {
@@ -150,6 +164,9 @@ impl Renewer {
     async fn renew_all(&mut self) -> Result<(), Problem> {
         let context = &self.context.clone();
         inventory::publish(context).await?;
+        if !context.is_leading() {
+            return Ok(());
+        }
         inventory::remove_obsolete(context).await?;
         // Left by an order that was interrupted.
         for token in inventory::read_all(context, &ACME_CHALLENGES).await?.keys() {
@@ -269,7 +286,9 @@ impl Renewer {
         self.shared.edit(context, name, &done).await?;
         ACME_ORDERS_DONE.count(1);
         tracing::info!(target: "angarium::tls", name, expires = %certificate.period().1, "obtained a certificate");
-        inventory::install(context, name, certificate)
+        inventory::install(context, name, certificate)?;
+        context.ask_others::<()>(SERVICE, &(), ANSWER_LIMIT).await;
+        Ok(())
     }
 
     /// Stores the key and the time of the next attempt, so that a server that restarts again and again makes no more orders.
@@ -331,7 +350,9 @@ impl Renewer {
             tracing::warn!(target: "angarium::tls", name = row.name, state = row.state, "a certificate needs renewal");
             let data =
                 json!({"name": row.name, "source": row.source, "expires": row.expires, "error": row.error});
-            emit(&self.context, None, EventType::CertificateExpiring, data).await;
+            if self.context.is_leading() {
+                emit(&self.context, None, EventType::CertificateExpiring, data).await;
+            }
             self.warned.insert(row.name, Instant::now());
         }
         Ok(())

@@ -109,6 +109,12 @@ impl Sasl {
         // A new log-in ends an exchange that the client has cancelled.
         self.dialogue
             .take_if(|_| !matches!(request, LoginRequest::Response(_)));
+        // The password or the mailbox may just have been changed on another node.
+        if let Err(why) = self.logins.directory.catch_up().await {
+            tracing::info!(target: "angarium::security", peer = %self.peer, %why, "a log-in was deferred");
+            self.dialogue = None;
+            return LoginStep::Denied(LoginDenial::Temporary);
+        }
         match request {
             LoginRequest::Password {
                 command,

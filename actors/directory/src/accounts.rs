@@ -7,10 +7,7 @@ use message::{
     id::{AccountId, TenantId},
 };
 use operations::{Octets, Problem, Spec, Time};
-use runtime::{
-    admin::{AdminContext, Arg, Call, Changed, DEFAULT_TENANT, Limit, Notes, Operation},
-    sessions,
-};
+use runtime::admin::{AdminContext, Arg, Call, Changed, DEFAULT_TENANT, Limit, Notes, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
@@ -32,6 +29,7 @@ use store::{
 use super::{
     argument, commit, dkim_keys, find_domain,
     listing::Listing,
+    suspended,
     tenants::{changed_limits, create, limit_options, prepare},
 };
 
@@ -516,8 +514,7 @@ impl Operation for AccountSuspend {
         let at = context.clone();
         let work = async move {
             commit(&at, Command::SuspendAccount(suspend)).await?;
-            // Busy sessions end at their next command anyway, idle ones do not.
-            let notes = match sessions::end_those_of(&at, &|account| account == id).await {
+            let notes = match suspended::end_sessions(&at, &|account| account == id).await {
                 0 => Vec::new(),
                 count => vec![format!("{count} sessions were told to end")],
             };

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use config::Config;
+use operations::Problem;
 use runtime::node::Node;
 use store::{
     apply::Change,
@@ -14,7 +15,7 @@ use store::{
     store::Store,
 };
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings};
-use tokio::{task::JoinSet, time::Instant};
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{Directory, DirectorySnapshot};
 
@@ -33,6 +34,8 @@ pub enum Msg {
     Missed,
     /// Reply when sessions see the changes of all messages before this one.
     Publish(Reply<()>),
+    /// Reply when sessions see all changes that the store has now.
+    CatchUp(Reply<()>),
 }
 
 /// Arguments of the directory actor.
@@ -52,6 +55,8 @@ pub struct State {
     args: Args,
     /// The task that follows the store.
     follower: JoinSet<()>,
+    /// Requests to that task, at most one for each session.
+    catching_up: mpsc::UnboundedSender<Reply<()>>,
 }
 
 impl Actor for DirectoryKeeper {
@@ -67,8 +72,18 @@ impl Actor for DirectoryKeeper {
         // The listeners start after this actor and need the directory.
         read(&args, ctx.settings()).await?;
         let mut follower = JoinSet::new();
-        follower.spawn(follow(changes, ctx.address()));
-        Ok(State { args, follower })
+        let (catching_up, requests) = mpsc::unbounded_channel();
+        follower.spawn(follow(changes, requests, ctx.address()));
+        if args.node.cluster.is_some() {
+            args.directory
+                .member
+                .get_or_init(|| (args.node.clone(), ctx.address()));
+        }
+        Ok(State {
+            args,
+            follower,
+            catching_up,
+        })
     }
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
@@ -76,6 +91,7 @@ impl Actor for DirectoryKeeper {
             Msg::Changed(changes) => update(&state.args, changes).await?,
             Msg::Missed => read(&state.args, ctx.settings()).await?,
             Msg::Publish(reply) => reply.send(()),
+            Msg::CatchUp(reply) => drop(state.catching_up.send(reply)),
         }
         if state.follower.try_join_next().is_some() {
             return Err(ActorError::because("the task that follows the store has ended"));
@@ -129,12 +145,34 @@ async fn update(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
 }
 
 /// Tells the actor of all changes. It does not wait for the actor, which may be reading for long, and so misses nothing.
-async fn follow(mut changes: Changes, keeper: Address<Msg>) {
+async fn follow(
+    mut changes: Changes,
+    mut requests: mpsc::UnboundedReceiver<Reply<()>>,
+    keeper: Address<Msg>,
+) {
     // Until the actor can be reached, messages would be lost.
     let _ = keeper.call(START_LIMIT, Msg::Publish).await;
-    while let Some(next) = changes.next().await {
-        tell(&keeper, next);
+    loop {
+        tokio::select! {
+            next = changes.next() => match next {
+                Some(next) => tell(&keeper, next),
+                None => return,
+            },
+            Some(reply) = requests.recv() => {
+                while let Some(ready) = changes.ready() {
+                    tell(&keeper, ready);
+                }
+                let _ = keeper.cast(Msg::Publish(reply));
+            }
+        }
     }
+}
+
+/// See [`Directory::catch_up`].
+pub(crate) async fn catch_up(node: &Node, keeper: &Address<Msg>) -> Result<(), Problem> {
+    node.catch_up().await?;
+    let published = keeper.call(PUBLISH_LIMIT, Msg::CatchUp).await;
+    published.map_err(|_| Problem::unavailable("the directory of this node is not up to date"))
 }
 
 /// Tells the actor what was changed.

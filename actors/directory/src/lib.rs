@@ -19,17 +19,21 @@ pub mod passwords;
 pub mod rename;
 pub mod snapshot;
 pub mod suppressions;
+pub mod suspended;
 pub mod tenants;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 use arc_swap::ArcSwap;
 use message::{AccountId, DomainName, EmailAddress, TenantId};
 use operations::Problem;
-use runtime::admin::{self, AdminContext, Changed, Notes};
+use runtime::{
+    admin::{self, AdminContext, Changed, Notes},
+    node::Node,
+};
 use store::{command::Command, propose::Answer, read, record, store::Store};
 use supervision::Address;
 use tokio::sync::watch;
@@ -43,6 +47,8 @@ pub struct Directory {
     snapshot: Arc<ArcSwap<DirectorySnapshot>>,
     tenants: watch::Sender<Arc<Tenants>>,
     api_calls: Arc<Mutex<BTreeMap<TenantId, u64>>>,
+    /// Set in a cluster: this node, and the keeper.
+    member: Arc<OnceLock<(Node, Address<Msg>)>>,
 }
 
 impl From<DirectorySnapshot> for Directory {
@@ -57,6 +63,31 @@ impl Directory {
     /// The current snapshot.
     pub fn snapshot(&self) -> Arc<DirectorySnapshot> {
         self.snapshot.load_full()
+    }
+
+    /// Waits until the store and the snapshot have all changes that any node has acknowledged so far.
+    ///
+    /// # Errors
+    /// When this node has no contact with a leader, or is far behind.
+    pub async fn catch_up(&self) -> Result<(), Problem> {
+        match self.member.get() {
+            Some((node, keeper)) => Box::pin(keeper::catch_up(node, keeper)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The current snapshot, after [`Self::catch_up`] if it lacks something that may just have been created on another node.
+    ///
+    /// # Errors
+    /// As [`Self::catch_up`].
+    pub async fn snapshot_with(
+        &self,
+        has_it: impl FnOnce(&DirectorySnapshot) -> bool,
+    ) -> Result<Arc<DirectorySnapshot>, Problem> {
+        if self.member.get().is_some() && !has_it(&self.snapshot()) {
+            self.catch_up().await?;
+        }
+        Ok(self.snapshot())
     }
 
     /// The tenants, now and after each change of one.

@@ -76,6 +76,9 @@ impl HealthEndpoints {
     }
 
     async fn ready(&self) -> Response<String> {
+        if let Some(why) = self.context.unready() {
+            return text(StatusCode::SERVICE_UNAVAILABLE, &why);
+        }
         let limit = self.context.config().http.ready_timeout + RESTART_MARGIN;
         match self.readiness.call(limit, readiness::Msg::Test).await {
             Ok(Ok(())) => text(StatusCode::OK, "ready"),

@@ -226,6 +226,17 @@ impl Backend for StoreBackend {
         })
     }
 
+    fn catch_up(&self) -> Pending<'_, Result<()>> {
+        Box::pin(async {
+            if self.user.is_some() && self.parts.node.catch_up().await.is_err() {
+                return Err(ImapError::No(
+                    "[UNAVAILABLE] no contact with the cluster, try again later".into(),
+                ));
+            }
+            Ok(())
+        })
+    }
+
     fn account(&self, address: &str) -> Option<AccountId> {
         let (logins, (tenant, _)) = (&self.parts.logins, self.user?);
         let (directory, name) = (

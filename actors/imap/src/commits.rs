@@ -121,6 +121,9 @@ impl Commits {
         {
             return Err(ImapError::No("[LIMIT] too many messages for one command".into()));
         }
+        if self.node.space(0) == Space::Low {
+            return Err(not_written(BlobError::Full));
+        }
         let mut upload = Upload::new(&self.node, tenant);
         upload.expect(size).map_err(not_written)?;
         self.upload = Some(Box::new((upload, flags, date)));
@@ -195,7 +198,7 @@ impl Commits {
     ) -> Result<()> {
         for (count, uids) in batches(uids, MAX_COPIED) {
             // A move stays possible, because that is how clients delete mail.
-            if !copy.remove && self.lost.is_none() && self.node.store.space(0) == Space::Low {
+            if !copy.remove && self.lost.is_none() && self.node.space(0) == Space::Low {
                 return Err(not_written(BlobError::Full));
             }
             let Outcome::Copied(batch) = self

@@ -15,7 +15,7 @@ use store::{
 };
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer};
 use telemetry::LIMITS_BANS_BEGUN;
-use tokio::time::Instant;
+use tokio::{task::JoinSet, time::Instant};
 
 use crate::{Limits, Offence, bans::Bans, file::SavedCounters};
 
@@ -58,6 +58,8 @@ pub struct State {
     args: Args,
     timer: Timer,
     _read_again: Timer,
+    /// In a cluster, the task that sends counts to the other nodes.
+    _sharing: JoinSet<()>,
 }
 
 impl Actor for LimitsActor {
@@ -68,7 +70,12 @@ impl Actor for LimitsActor {
 
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
         let _ = args.limits.shared.actor.set(ctx.address());
+        let mut sharing = JoinSet::new();
+        if args.node.cluster.is_some() {
+            sharing.spawn(args.limits.share(args.node.clone()));
+        }
         let state = State {
+            _sharing: sharing,
             timer: ctx.after(SAVE_EVERY, Msg::Save),
             // Bans may change before this actor can receive messages.
             _read_again: ctx.after(Duration::ZERO, Msg::ReadBans),
@@ -119,6 +126,9 @@ impl State {
         self.args.limits.bans_mut().set(network, ban);
         match ban {
             Some(ban) => {
+                if self.args.node.cluster.is_some() {
+                    self.args.limits.forget_offences(network.first());
+                }
                 LIMITS_BANS_BEGUN.count(1);
                 tracing::warn!(
                     target: "angarium::security",

@@ -6,9 +6,10 @@
 //! allocated when they are needed.
 
 use std::{
+    collections::HashMap,
     hash::{BuildHasher, RandomState},
     mem::size_of,
-    sync::{Mutex, PoisonError},
+    sync::{Mutex, OnceLock, PoisonError},
 };
 
 use super::sliding_window::{SlidingWindow, WindowTime};
@@ -21,6 +22,9 @@ const WAYS: usize = 8;
 
 /// The table has so many parts with a lock each.
 const SHARDS: usize = 64;
+
+/// Keys of a table whose new counts wait to be sent to other nodes. Those of further keys count only here.
+const MAX_NEW: usize = 4096;
 
 /// The counters of one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,11 +57,29 @@ type Set = [Counters; WAYS];
 pub(super) struct CounterTable {
     shards: Box<[Mutex<Shard>]>,
     hash: RandomState,
+    /// Only in a cluster: the counts that the other nodes have not been sent yet.
+    new: OnceLock<Mutex<HashMap<Key, [u32; 6]>>>,
 }
 
 type Shard = Box<[Option<Box<Set>>]>;
 
 impl Counters {
+    /// The windows in the order of the file.
+    pub(super) fn windows(&mut self, now: Times) -> [(&mut SlidingWindow, WindowTime); 6] {
+        [
+            (&mut self.connections, now.connections),
+            (&mut self.messages, now.messages),
+            (&mut self.recipients, now.messages),
+            (&mut self.offences, now.offences),
+            (&mut self.logins, now.logins),
+            (&mut self.sent, now.sent),
+        ]
+    }
+
+    pub(super) fn counts(mut self, now: Times) -> [u32; 6] {
+        self.windows(now).map(|(window, now)| window.count(now))
+    }
+
     fn is_empty(&self, now: Times) -> bool {
         self.connections.is_empty(now.connections)
             && self.messages.is_empty(now.messages)
@@ -91,6 +113,7 @@ impl CounterTable {
         Self {
             shards: (0..SHARDS).map(shard).collect(),
             hash: RandomState::new(),
+            new: OnceLock::new(),
         }
     }
 
@@ -103,8 +126,36 @@ impl CounterTable {
         found.unwrap_or_default()
     }
 
+    /// Takes what was added since the last call. Before the first call this is not recorded.
+    pub(super) fn take_new(&self) -> HashMap<Key, [u32; 6]> {
+        let new = self.new.get_or_init(Mutex::default);
+        std::mem::take(&mut new.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// Changes the counters of a key.
     pub(super) fn change<R>(
+        &self,
+        key: &Key,
+        now: Times,
+        change: impl FnOnce(&mut Counters) -> R,
+    ) -> Option<R> {
+        let Some(new) = self.new.get() else {
+            return self.change_unshared(key, now, change);
+        };
+        let (before, result, after) = self.change_unshared(key, now, |counters| {
+            (counters.counts(now), change(counters), counters.counts(now))
+        })?;
+        let mut new = new.lock().unwrap_or_else(PoisonError::into_inner);
+        if before != after && (new.len() < MAX_NEW || new.contains_key(key)) {
+            for ((sum, before), after) in new.entry(*key).or_default().iter_mut().zip(before).zip(after) {
+                *sum = sum.saturating_add(after.saturating_sub(before));
+            }
+        }
+        Some(result)
+    }
+
+    /// The same for a change that other nodes are not told of.
+    pub(super) fn change_unshared<R>(
         &self,
         key: &Key,
         now: Times,

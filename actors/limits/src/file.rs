@@ -12,10 +12,7 @@ use std::{
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    counters::{CounterTable, Counters, Key, Times},
-    sliding_window::{SlidingWindow, WindowTime},
-};
+use super::counters::{CounterTable, Counters, Key, Times};
 
 /// The beginning of the file, with the version of its format.
 const MAGIC: &[u8; 16] = b"angarium limits2";
@@ -88,34 +85,31 @@ pub(super) fn rows(table: &CounterTable, now: Times) -> Vec<SavedRow> {
         entries.select_nth_unstable_by_key(MAX_ROWS, |(importance, ..)| std::cmp::Reverse(*importance));
         entries.truncate(MAX_ROWS);
     }
-    let row = |(_, key, mut counters): (_, Key, Counters)| SavedRow {
+    let row = |(_, key, counters): (_, Key, Counters)| SavedRow {
         key,
-        counts: windows(&mut counters, now).map(|(window, now)| window.count(now)),
+        counts: counters.counts(now),
     };
     entries.into_iter().map(row).collect()
+}
+
+/// What this node has counted since the last call.
+pub(super) fn take_new_rows(table: &CounterTable) -> Vec<SavedRow> {
+    table
+        .take_new()
+        .into_iter()
+        .map(|(key, counts)| SavedRow { key, counts })
+        .collect()
 }
 
 /// Adds counts of this age, as far as they are still in their windows.
 pub(super) fn restore(table: &CounterTable, rows: &[SavedRow], now: Times, age: Duration) {
     for row in rows {
-        table.change(&row.key, now, |counters| {
-            for ((window, now), count) in windows(counters, now).into_iter().zip(row.counts) {
+        table.change_unshared(&row.key, now, |counters| {
+            for ((window, now), count) in counters.windows(now).into_iter().zip(row.counts) {
                 window.add(now, now.decay(count, age));
             }
         });
     }
-}
-
-/// The windows in the order of the file.
-fn windows(counters: &mut Counters, now: Times) -> [(&mut SlidingWindow, WindowTime); 6] {
-    [
-        (&mut counters.connections, now.connections),
-        (&mut counters.messages, now.messages),
-        (&mut counters.recipients, now.messages),
-        (&mut counters.offences, now.offences),
-        (&mut counters.logins, now.logins),
-        (&mut counters.sent, now.sent),
-    ]
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod file;
 mod offence;
 pub mod operations;
 mod policy;
+mod sharing;
 mod sliding_window;
 
 use std::{

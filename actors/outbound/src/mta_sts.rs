@@ -161,20 +161,36 @@ impl MtaSts {
 
     /// The policies that are kept. The first call reads them from the store.
     pub(crate) async fn kept(&self) -> MutexGuard<'_, Policies> {
-        let read =
-            async {
-                let read = |store: &Store| {
-                    all_saved(&store.snapshot(), &STS_POLICIES, SYSTEM_TENANT, None, MAX_KEPT)
-                };
-                let saved = self.node.try_read(read).await.map(|page| page.rows).unwrap_or_else(|why| {
-tracing::error!(target: "angarium::outbound", %why, "cannot read the MTA-STS policies");
-Vec::new() });
-                let policies = saved.into_iter().filter_map(|(domain, saved)| {
-                    Some((domain.parse().ok()?, Arc::new(StsPolicy::parse(&saved).ok()?)))
-                });
-                Mutex::new(policies.collect())
-            };
-        lock(self.kept.get_or_init(|| read).await)
+        lock(
+            self.kept
+                .get_or_init(|| async { Mutex::new(self.saved().await) })
+                .await,
+        )
+    }
+
+    /// Reads the policies that other nodes have saved.
+    pub async fn read_again(&self) {
+        let saved = self.saved().await;
+        if !saved.is_empty() {
+            *self.kept().await = saved;
+        }
+    }
+
+    async fn saved(&self) -> Policies {
+        let read = |store: &Store| all_saved(&store.snapshot(), &STS_POLICIES, SYSTEM_TENANT, None, MAX_KEPT);
+        let saved = self
+            .node
+            .try_read(read)
+            .await
+            .map(|page| page.rows)
+            .unwrap_or_else(|why| {
+                tracing::error!(target: "angarium::outbound", %why, "cannot read the MTA-STS policies");
+                Vec::new()
+            });
+        let policies = saved.into_iter().filter_map(|(domain, saved)| {
+            Some((domain.parse().ok()?, Arc::new(StsPolicy::parse(&saved).ok()?)))
+        });
+        policies.collect()
     }
 
     /// Finds the policy of a domain.

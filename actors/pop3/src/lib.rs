@@ -21,7 +21,7 @@ use connection::{
 use limits::Offence;
 use mailbox::{FindMailbox, Lease};
 use pop3::{Pop3Counters, Pop3Event, Pop3Login, Pop3Server, Pop3Settings};
-use runtime::node::Node;
+use runtime::{cluster::NamedLock, node::Node};
 use store::{key::mailbox::MailboxKey, record::directory::Protocol};
 use supervision::{ActorError, Inspection};
 
@@ -55,6 +55,8 @@ struct Checkpoint {
     opened: Option<MailboxKey>,
     /// Locks the mailbox as long as the connection exists.
     lease: Arc<Lease>,
+    /// Locks it on the other nodes of a cluster.
+    cluster_lock: Option<Arc<NamedLock>>,
 }
 
 impl connection::Checkpoint for Checkpoint {
@@ -121,6 +123,7 @@ impl Session for Pop3Session {
                 Checkpoint {
                     server: Pop3Server::new(settings, connection.security(), parts.node.clock.tick()),
                     opened: None,
+                    cluster_lock: None,
                     lease: Arc::new(maildrop::lease(&connection)),
                 }
             }

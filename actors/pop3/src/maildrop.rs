@@ -44,7 +44,7 @@ impl Pop3Session {
         };
         let inbox = MailboxKey::new(tenant, account, mailbox);
         let started = Instant::now();
-        match self.lock(inbox).await {
+        match self.lock_on_all_nodes(inbox).await {
             Ok(maildrop) => {
                 telemetry::POP3_MAILDROPS_OPENED.count(1);
                 telemetry::POP3_MAILDROPS_TIME.took(started.elapsed());
@@ -59,6 +59,17 @@ impl Pop3Session {
         }
     }
 
+    async fn lock_on_all_nodes(&mut self, mailbox: MailboxKey) -> Result<Arc<Maildrop>, NotOpened> {
+        let (node, mut lock) = (&self.parts.node, None);
+        if node.cluster.is_some() {
+            let taken = Box::pin(node.try_lock(&format!("pop3 {}", mailbox.mailbox))).await;
+            lock = Some(taken.or(Err(NotOpened::Unavailable))?.ok_or(NotOpened::InUse)?);
+        }
+        let maildrop = self.lock(mailbox).await?;
+        self.state.cluster_lock = lock.map(Arc::new);
+        Ok(maildrop)
+    }
+
     async fn lock(&self, mailbox: MailboxKey) -> Result<Arc<Maildrop>, NotOpened> {
         let lease = Arc::downgrade(&self.state.lease);
         let opened = (self.parts.mailboxes)(mailbox)
@@ -69,6 +80,7 @@ impl Pop3Session {
 
     /// Releases the lock before the last reply is sent: the client may connect again at once. RFC 1939 §6
     pub(super) fn release(&mut self) {
+        self.state.cluster_lock = None;
         let Some(opened) = self.state.opened.take() else {
             return;
         };

@@ -36,7 +36,7 @@ use self::{
 };
 use crate::{
     attempt::{DueRecipient, subject},
-    schedule::{READ_INTERVAL, ReadTimer, read_due},
+    schedule::{READ_INTERVAL, ReadTimer, is_waiting, read_due},
 };
 
 /// How long to wait after the store could not be read or written.
@@ -205,8 +205,8 @@ impl State {
         self.workers = self.args.workers(&ctx.settings());
         let now = self.args.node.clock.timestamp();
         for spooled in messages {
-            // Held back by its sender. If it arrived in the future, the clock was set back since, and the message is due.
-            if spooled.due > now && spooled.arrival.at <= now {
+            // Held back by its sender.
+            if is_waiting(spooled.arrival.at, spooled.due, now) {
                 self.timer.set(ctx, spooled.due, Msg::Read);
                 continue;
             }

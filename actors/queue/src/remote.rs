@@ -37,7 +37,6 @@ use message::{
 use runtime::node::Node;
 use store::{
     engine::StoreError,
-    key::Partition,
     read::spool::{DueCursor, due_messages, pause},
     record::{
         spool::{Destination, Pause},
@@ -56,7 +55,7 @@ use self::{
 };
 use crate::{
     attempt::{Crashes, subject},
-    schedule::read_due,
+    schedule::{due_since, read_due},
 };
 
 /// Recipients that are read at once.
@@ -254,11 +253,9 @@ impl State {
         self.active.is_empty() && self.waiting.is_empty() && !self.is_reading && !self.has_more
     }
 
-    /// All recipients of the domain whose messages were accepted by this node.
+    /// All recipients of the domain.
     fn everything(&self) -> DueCursor {
-        let partition = Partition::of_message(self.args.node.ids.id());
-        let destination = Destination::Remote(self.domain.clone());
-        DueCursor::new(self.args.tenant, partition, &destination, Timestamp::EPOCH)
+        due_since(&self.args.node, self.args.tenant, &self.domain, Timestamp::EPOCH)
     }
 
     fn wake(&mut self, due: Option<DueCursor>) {
@@ -270,7 +267,9 @@ impl State {
         self.is_reading = false;
         self.pause = due.pause;
         self.has_more |= due.has_more;
-        self.rest.merge(due.rest);
+        // In this order, because the cursor that was read knows whose turn it is.
+        let woken = mem::replace(&mut self.rest, due.rest);
+        self.rest.merge(woken);
         if self.is_webhook() {
             self.again
                 .extend(due.messages.iter().filter(|id| self.active.contains(id)));
@@ -417,7 +416,7 @@ fn read_mail(
     let is_unread = rest.is_unread();
     let (rows, has_more) = match rest.read(&view, now, WINDOW) {
         Ok((rows, has_more)) if !(is_unread && rows.is_empty()) => (rows, has_more),
-        // The index is damaged, or was written while the clock was wrong, or on another node.
+        // The index is damaged, or was written while the clock was wrong, or by a former member of the cluster.
         _ => (read_due(store, tenant, &queue, now, WINDOW)?.rows, false),
     };
     let mut messages: Vec<_> = rows.into_iter().map(|row| row.message).collect();

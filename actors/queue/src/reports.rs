@@ -1,5 +1,5 @@
 //! Keeps counts about other domains, and sends each domain that asks for it a report about the day before. There is one
-//! reporter for [`tls`] and one for [`dmarc`].
+//! reporter for [`tls`] and one for [`dmarc`]. In a cluster all nodes count, and the leader sends.
 //!
 //! Supervised by `/` (permanent). If it dies, the counts of the last minutes are lost. A report may be sent again then, with the same
 //! id.
@@ -132,6 +132,9 @@ impl<K: ReportKind> Args<K> {
     async fn work(&self, config: &Config, actor: &str) -> Result<(), Problem> {
         let now = self.node.clock.timestamp();
         self.save(now.as_secs() / DAY).await?;
+        if !self.node.is_leading() {
+            return Ok(());
+        }
         let read = |store: &Store| all_saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, None, MAX_REPORTS);
         for (name, counts) in self.node.try_read(read).await?.rows {
             let (day, domain) = name.split_once(' ').unwrap_or_default();
@@ -152,6 +155,8 @@ impl<K: ReportKind> Args<K> {
 
     /// Adds new counts of domains that want reports to those of the day.
     async fn save(&self, day: u64) -> Result<(), Problem> {
+        // All nodes add to the same records.
+        let _lock = self.node.lock(K::CLASS).await?;
         let mut begun = 0;
         for (domain, new) in self.kind.take(&self.pool).await {
             let name = counts_name(day, domain.as_str());

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use config::Config;
-use message::{id::TenantId, time::Timestamp};
-use runtime::clock::Clock;
+use message::{DomainName, id::TenantId, time::Timestamp};
+use runtime::{clock::Clock, node::Node};
 use store::{
     engine::StoreError,
-    read::spool::{DuePage, due_from, due_rows, due_without_index},
+    key::Partition,
+    read::spool::{DueCursor, DuePage, due_from, due_rows, due_without_index},
     record::spool::{Destination, RecipientState, SpoolMessage, SpoolRecipient},
     store::Store,
 };
@@ -20,17 +21,37 @@ pub(crate) const READ_INTERVAL: Duration = Duration::from_secs(30);
 /// wrong.
 pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
 
+/// How far the clock of another node may be ahead. One that is further ahead takes no mail.
+const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
+
+/// The due index of a domain from a time on, for the mail that any member of the cluster has accepted. That of former members is
+/// found when the scheduler reads the index.
+pub(crate) fn due_since(node: &Node, tenant: TenantId, domain: &DomainName, since: Timestamp) -> DueCursor {
+    let destination = Destination::Remote(domain.clone());
+    let of = |partition| DueCursor::new(tenant, partition, &destination, since);
+    let mut cursor = of(Partition::of_message(node.ids.id()));
+    for other in node.others() {
+        cursor.merge(of(Partition::of_node(other)));
+    }
+    cursor
+}
+
+/// Whether a wait that began at `set_at` has not ended. One that began while the clock was far ahead does not count.
+pub(crate) fn is_waiting(set_at: Timestamp, due: Timestamp, now: Timestamp) -> bool {
+    due > now.max(set_at) && set_at <= now + MAX_CLOCK_OFFSET
+}
+
 /// When a message was due first: its sender may have held it back.
 pub(crate) fn first_due(message: &SpoolMessage) -> Timestamp {
     let hold = message.options.hold;
     hold.map_or(message.arrived, |hold| hold.due(message.arrived))
 }
 
-/// Whether a recipient is not due yet. A time that was set while the clock was ahead does not count.
+/// Whether a recipient is not due yet.
 pub(crate) fn must_wait(message: &SpoolMessage, recipient: &SpoolRecipient, now: Timestamp) -> bool {
     let last = recipient.last.as_ref();
     let set_at = last.map_or(message.arrived, |last| last.at);
-    set_at <= now && matches!(recipient.state, RecipientState::Due(due) if due > now)
+    matches!(recipient.state, RecipientState::Due(due) if is_waiting(set_at, due, now))
 }
 
 /// The wait after a failed attempt, from `queue.retry`, whose last entry repeats.

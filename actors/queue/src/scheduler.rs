@@ -16,7 +16,6 @@ use message::{DomainName, id::TenantId, time::Timestamp};
 use runtime::node::Node;
 use store::{
     engine::StoreError,
-    key::Partition,
     read::spool::{DomainPlace, DueCursor, domain_after, pause},
     record::{spool::Destination, webhook::webhook_of},
     store::Store,
@@ -26,7 +25,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     remote::{self, RemoteQueue, StartCursors},
-    schedule::{READ_INTERVAL, ReadTimer, read_due},
+    schedule::{READ_INTERVAL, ReadTimer, due_since, read_due},
 };
 
 /// Queues of domains that run at once.
@@ -65,6 +64,8 @@ pub struct DueDomains {
     paused: Vec<(DomainName, Timestamp)>,
     /// When the next attempt of a webhook is due: their first wait is shorter than [`READ_INTERVAL`].
     next: Option<Timestamp>,
+    /// The same for all queues. New mail is not due yet if the clock of the node that has accepted it is ahead.
+    next_of_all: Option<Timestamp>,
     /// Whether any domain has mail, due now or later.
     has_any: bool,
     /// Whether the list ends because it is long.
@@ -93,8 +94,7 @@ pub struct Scheduler;
 /// Its state.
 pub struct State {
     args: Args,
-    /// The partition of new messages.
-    partition: Partition,
+
     /// The last domain whose queue was started, so that all have their turn.
     last: Option<DomainPlace>,
     /// Until when domains are paused. Their queues would take the places of those that can send.
@@ -119,7 +119,6 @@ impl Actor for Scheduler {
         args.has_mail.store(true, Relaxed);
         let now = args.node.clock.timestamp();
         Ok(State {
-            partition: Partition::of_message(args.node.ids.id()),
             timer: ReadTimer::start(ctx, args.node.clock, Msg::Read),
             args,
             last: None,
@@ -169,15 +168,17 @@ impl State {
         let earliest = self.pauses.get(&domain).map_or(due, |until| due.max(*until));
         if earliest > self.args.node.clock.timestamp() {
             self.read_at(ctx, earliest);
-        } else if !self.start(&(self.partition, domain), due) || self.is_crowded() {
+        } else if !self.start(
+            &domain,
+            due_since(&self.args.node, self.args.tenant, &domain, due),
+        ) || self.is_crowded()
+        {
             self.read_after(ctx, CROWDED_INTERVAL);
         }
     }
 
-    /// Starts the queue of a domain, or tells it that more is due from a time on; `false` if too many run.
-    fn start(&self, (partition, domain): &DomainPlace, since: Timestamp) -> bool {
-        let destination = Destination::Remote(domain.clone());
-        let due = DueCursor::new(self.args.tenant, *partition, &destination, since);
+    /// Starts the queue of a domain, or tells it that more is due; `false` if too many run.
+    fn start(&self, domain: &DomainName, due: DueCursor) -> bool {
         let queue = self.args.queues.address(domain.as_str());
         if queue.cast(remote::Msg::Wake(Some(due.clone()))).is_ok() {
             return true;
@@ -198,7 +199,7 @@ impl State {
 
     fn read(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
-            return;
+            return self.read_after(ctx, CROWDED_INTERVAL);
         }
         (self.is_reading, self.is_notified) = (true, false);
         let (node, tenant, last) = (self.args.node.clone(), self.args.tenant, self.last.clone());
@@ -235,7 +236,9 @@ impl State {
         }
         for place in found.due {
             self.pauses.remove(&place.1);
-            if !self.start(&place, Timestamp::EPOCH) {
+            let destination = Destination::Remote(place.1.clone());
+            let all = DueCursor::new(self.args.tenant, place.0, &destination, Timestamp::EPOCH);
+            if !self.start(&place.1, all) {
                 return self.read_after(ctx, CROWDED_INTERVAL);
             }
             self.last = Some(place);
@@ -251,7 +254,8 @@ impl State {
                 false => READ_INTERVAL,
             },
         );
-        if let Some(next) = found.next {
+        let in_cluster = self.args.node.cluster.as_ref().and(found.next_of_all);
+        if let Some(next) = in_cluster.or(found.next) {
             self.read_at(ctx, next);
         }
     }
@@ -276,7 +280,7 @@ fn due_domains(
 ) -> Result<DueDomains, StoreError> {
     let (started, view) = (Instant::now(), store.snapshot());
     let (mut due, mut paused, mut has_any) = (Vec::new(), Vec::new(), false);
-    let mut next = None;
+    let (mut next, mut next_of_all) = (None, None);
     while due.len() < MAX_QUEUES {
         let Some(place) = domain_after(&view, tenant, last.as_ref())? else {
             break;
@@ -289,6 +293,7 @@ fn due_domains(
             let page = read_due(store, tenant, &queue, now, 1)?;
             due.extend((!page.rows.is_empty()).then(|| place.clone()));
             next = webhook_of(&place.1).and(page.next).into_iter().chain(next).min();
+            next_of_all = page.next.into_iter().chain(next_of_all).min();
         }
         last = Some(place);
     }
@@ -297,6 +302,7 @@ fn due_domains(
         due,
         paused,
         next,
+        next_of_all,
         has_any,
         took: started.elapsed(),
     })

@@ -3,6 +3,7 @@
 use access::{link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
 use connection::trace::operations::{TraceImap, TraceManageSieve, TracePop3, TraceSmtp};
 use directory::{
+    Directory,
     accounts::*,
     dkim_keys::*,
     dns::{DomainCheck, DomainDns},
@@ -12,7 +13,7 @@ use directory::{
     suppressions::*,
 };
 use limits::operations::{BanAdd, BanList, BanRemove};
-use message::EmailAddress;
+use message::{EmailAddress, NodeId};
 use operations::{
     Effect, Level, Problem,
     Scope::*,
@@ -25,7 +26,10 @@ use queue::{
     webhooks::{attempts::*, operations::*},
 };
 use runtime::{
-    admin::{AdminContext, AuditList, AuditShow, Call, Caller, Operation, Output, Registered},
+    admin::{
+        AdminContext, AuditList, AuditShow, Call, Caller, Operation, Output, Registered,
+        remote::{self, OperationResult},
+    },
     inspect::*,
     log_levels::{LogLevelSet, LogList},
     reload::operation::Reload,
@@ -122,9 +126,9 @@ pub static OPERATIONS: &[Registered] = &[
     of::<mail::MailSend>().post("/accounts/{address}/messages", MailSend, Level::Account),
     of::<mail::MailSendRaw>().post("/accounts/{address}/raw-messages", MailSend, Level::Account).consumes("message/rfc822"),
     // Domains, aliases and tenants
-    of::<acme::CertificateList>().get("/certificates", ServerRead, Level::Server),
-    of::<acme::CertificateRenew>().post("/certificates/{name}/renew", ServerWrite, Level::Server),
-    of::<acme::CertificateRollKey>().post("/certificates/{name}/roll-key", ServerWrite, Level::Server),
+    of::<acme::CertificateList>().on_leader().get("/certificates", ServerRead, Level::Server),
+    of::<acme::CertificateRenew>().on_leader().post("/certificates/{name}/renew", ServerWrite, Level::Server),
+    of::<acme::CertificateRollKey>().on_leader().post("/certificates/{name}/roll-key", ServerWrite, Level::Server),
     of::<DomainAdd>().post("/domains", DomainsWrite, Level::Tenant),
     of::<DomainCatchAll>().put("/domains/{domain}/catch-all", DomainsWrite, Level::Domain),
     of::<DomainCheck>().get("/domains/{domain}/dns", DomainsRead, Level::Domain),
@@ -157,7 +161,7 @@ pub static OPERATIONS: &[Registered] = &[
     of::<TenantSuspend>().post("/tenants/{tenant}/suspend", TenantsWrite, Level::Server),
     of::<TenantResume>().post("/tenants/{tenant}/resume", TenantsWrite, Level::Server),
     of::<TenantRestore>().post("/tenants/{tenant}/restore", TenantsWrite, Level::Server),
-    of::<TenantErase>().post("/tenants/{tenant}/erase", TenantsWrite, Level::Server),
+    of::<TenantErase>().on_leader().post("/tenants/{tenant}/erase", TenantsWrite, Level::Server),
     of::<TenantErasures>().get("/erasures", TenantsRead, Level::Server),
     of::<TenantUsage>().get("/tenants/{tenant}/usage", TenantsRead, Level::Tenant),
     of::<TenantUsageCsv>().get("/tenants/{tenant}/usage.csv", TenantsRead, Level::Tenant).produces("text/csv"),
@@ -167,24 +171,24 @@ pub static OPERATIONS: &[Registered] = &[
     // Queue and message trace
     of::<QueueBounce>().post("/queue/bounce", QueueWrite, Level::Tenant),
     of::<QueueDelete>().post("/queue/delete", QueueWrite, Level::Tenant),
-    of::<QueueDomains>().get("/queue/domains", QueueRead, Level::Tenant),
+    of::<QueueDomains>().on_leader().get("/queue/domains", QueueRead, Level::Tenant),
     of::<QueueHold>().post("/queue/hold", QueueWrite, Level::Tenant),
     of::<QueueList>().get("/queue", QueueRead, Level::Tenant),
-    of::<QueueRelease>().post("/queue/release", QueueWrite, Level::Tenant),
+    of::<QueueRelease>().on_leader().post("/queue/release", QueueWrite, Level::Tenant),
     of::<QueueReroute>().post("/queue/reroute", QueueWrite, Level::Server),
     of::<QueueRetry>().post("/queue/retry", QueueWrite, Level::Tenant),
     of::<QueueShow>().get("/queue/{message}", QueueRead, Level::Tenant),
-    of::<QueueWhy>().get("/queue/{message}/why", QueueRead, Level::Tenant),
+    of::<QueueWhy>().on_leader().get("/queue/{message}/why", QueueRead, Level::Tenant),
     of::<SuppressionAdd>().post("/suppressions", QueueWrite, Level::Tenant),
     of::<SuppressionDelete>().delete("/suppressions/{address}", QueueWrite, Level::Tenant),
     of::<SuppressionList>().get("/suppressions", QueueRead, Level::Tenant),
-    of::<Trace>(),
+    of::<Trace>().on_leader(),
     of::<TraceImap>(),
     of::<TraceManageSieve>(),
     of::<TracePop3>(),
     of::<TraceSmtp>(),
     of::<trail::Find>().get("/messages", TrailsRead, Level::Domain),
-    of::<trail::Trail>().get("/messages/{message}/trail", TrailsRead, Level::Domain),
+    of::<trail::Trail>().on_leader().get("/messages/{message}/trail", TrailsRead, Level::Domain),
     of::<WhatIf>(),
     // Webhooks
     of::<WebhookAdd>().post("/webhooks", WebhooksWrite, Level::Tenant),
@@ -238,6 +242,10 @@ fn find(name: &str) -> Option<&'static Registered> {
     OPERATIONS.iter().find(|known| known.command.spec.name == name)
 }
 
+fn named(name: &str) -> Result<&'static Registered, Problem> {
+    find(name).ok_or_else(|| Problem::usage(format!("there is no operation {name:?}")))
+}
+
 /// Whether a field of an operation holds content, such as a script.
 pub(crate) fn is_content(operation: &str, name: &str) -> bool {
     let mut fields = find(operation).into_iter().flat_map(|it| it.command.fields());
@@ -263,7 +271,7 @@ async fn run(
     output: &Output,
 ) -> Result<End<JsonAnswer>, Problem> {
     let name = &request.operation;
-    let operation = find(name).ok_or_else(|| Problem::usage(format!("there is no operation {name:?}")))?;
+    let operation = named(name)?;
     let (command, spec) = (operation.command, operation.command.spec);
     if caller.role < spec.role {
         return Err(Problem::not_allowed(format!("{name} is only for administrators")));
@@ -280,7 +288,19 @@ async fn run(
         }
     }
     let call = Call::of_request(&command, &request, caller, output.clone());
-    let running = operation.start(context, &call, &request.request)?;
+    let running = match &request.node {
+        Some(node) => Box::pin(remote::run_on(
+            member(context, node)?,
+            context,
+            &call,
+            name,
+            request.request.clone(),
+        )),
+        None => {
+            catch_up(context, name).await;
+            operation.start(context, &call, &request.request)?
+        }
+    };
     // These write no entries of their own, because the REST API lets owners use them, too.
     if let Some(route) = operation.route.filter(|_| name.starts_with("mail "))
         && let Some(Value::String(address)) = request.request.get("address")
@@ -290,6 +310,41 @@ async fn run(
     }
     let (exit, answer) = running.await?;
     Ok(End::of(exit, answer))
+}
+
+/// Runs an operation for another node, which has checked the rights of the caller.
+///
+/// # Errors
+/// Those of the operation.
+pub async fn execute_forwarded(
+    context: &AdminContext,
+    call: &Call,
+    name: &str,
+    request: &Map<String, Value>,
+) -> OperationResult {
+    catch_up(context, name).await;
+    named(name)?.start_here(context, call, request)?.await
+}
+
+fn member(context: &AdminContext, name: &str) -> Result<NodeId, Problem> {
+    let members = context.cluster_state(|state| state.members.clone());
+    let members = members.ok_or_else(|| Problem::usage("--node needs a running member of a cluster"))?;
+    let found = members.iter().find(|(_, known)| known == name);
+    Ok(found
+        .ok_or_else(|| Problem::not_found(format!("there is no node {name:?}")))?
+        .0)
+}
+
+/// Administrators need the shell most when there is no leader. Then operations read what this node has, and the store refuses changes.
+async fn catch_up(context: &AdminContext, operation: &str) {
+    let expects_leader = context.cluster_state(|state| state.leader.is_some() || state.unready.is_none());
+    if expects_leader == Some(true)
+        && operation != "cluster status"
+        && let Ok(directory) = context.service::<Directory>()
+        && let Err(why) = directory.catch_up().await
+    {
+        tracing::warn!(target: "angarium::shell", operation, %why, "the answer may be out of date");
+    }
 }
 
 /// List values of a format that begin with this text, for completion

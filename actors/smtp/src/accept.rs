@@ -50,6 +50,10 @@ impl SmtpSession {
         if why == ProposeError::Overloaded {
             return Ok(table::OVERLOADED);
         }
+        if why == ProposeError::Unknown && node.cluster.is_some() {
+            tracing::warn!(target: "angarium::smtp", %message, "the cluster has not confirmed a message; it may still be delivered");
+            return Ok(table::UNCONFIRMED);
+        }
         tracing::error!(target: "angarium::smtp", %message, %why, "a message was not accepted");
         Ok(table::LOCAL_ERROR)
     }
@@ -134,6 +138,7 @@ impl SmtpSession {
         // Queued behind the proposal, which was withdrawn with the session unless it had been applied.
         match self.parts.node.store.recall(self.tenant(), id).await {
             Ok(true) => accepted(id),
+            Err(_) if self.parts.node.cluster.is_some() => table::UNCONFIRMED,
             Ok(false) | Err(_) => table::LOCAL_ERROR,
         }
     }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use config::{Config, Protocol};
 use connection::{ConnectionState, Session};
 use message::{EmailAddress, MessageId, ReversePath};
+use smtp::reply::table;
 use store::command::Spooled;
 use supervision::{ActorError, Settings};
 
@@ -107,6 +108,11 @@ impl DirectMail {
         }
         let reply = session.accept(String::new()).await?;
         session.log_end(&reply, Some(self.text.len() as u64));
+        if reply == table::UNCONFIRMED {
+            return Err(ActorError::because(
+                "the cluster has not confirmed the message; it may still be sent",
+            ));
+        }
         let accepted = session.message_id().filter(|_| reply.is_positive());
         Ok(accepted.ok_or_else(|| Refused::new(TEXT, reply.wire())))
     }

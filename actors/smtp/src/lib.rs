@@ -306,7 +306,7 @@ impl SmtpSession {
         }
         self.check_sending().await?;
         self.count_message(mail)?;
-        match self.parts.node.store.space(mail.declared_size.unwrap_or(0)) {
+        match self.parts.node.space(mail.declared_size.unwrap_or(0)) {
             Space::Enough => Ok(()),
             Space::Low => Err(table::STORE_FULL),
         }

@@ -44,7 +44,7 @@ impl SmtpSession {
         if let Some((tenant, sender)) = forwarded {
             (forwarder, address) = (Some(tenant), sender);
         }
-        let routes: Routes = match self.parts.logins.directory.resolve(&address) {
+        let routes: Routes = match self.resolve(&address, may_relay).await? {
             Resolution::Local(other, routes) => {
                 let own = *tenant.get_or_insert(other);
                 if own != other && self.login().is_none() {
@@ -83,6 +83,19 @@ impl SmtpSession {
         self.state.addressees = addressees;
         self.state.tenant = tenant.or(forwarder);
         Ok(routes)
+    }
+
+    /// A recipient is refused for good only by a node that has caught up with its cluster.
+    async fn resolve(&self, address: &EmailAddress, may_relay: bool) -> Result<Resolution, SmtpReply> {
+        let directory = &self.parts.logins.directory;
+        match directory.resolve(address) {
+            Resolution::Foreign if may_relay => Ok(Resolution::Foreign),
+            Resolution::Unknown | Resolution::Refused | Resolution::Foreign => {
+                directory.catch_up().await.or(Err(table::LOCAL_ERROR))?;
+                Ok(directory.resolve(address))
+            }
+            found => Ok(found),
+        }
     }
 
     /// The sender of a message that this server has forwarded, if `address` is the return path that it got: bounces go on to them.

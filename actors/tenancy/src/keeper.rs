@@ -1,5 +1,5 @@
 //! The tenant keeper: once a minute and after a reload it applies changed tiers, sends notices about limits, records usage, and
-//! erases tenants that were deleted 30 days ago.
+//! erases tenants that were deleted 30 days ago. On a follower of a cluster it only records the API calls of this node.
 //!
 //! Supervised by `/` (permanent). What is to be done follows from the store, so its death loses only API calls that it is writing.
 
@@ -85,14 +85,21 @@ impl Actor for TenantKeeper {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         let config = ctx.settings().shared_of::<Config>();
-        state.apply_plan(&config, matches!(msg, Msg::Configured)).await;
+        let is_leading = state.args.context.is_leading();
+        if is_leading {
+            state.apply_plan(&config, matches!(msg, Msg::Configured)).await;
+        }
         // A start writes as little as possible: the disk may be full.
         if state.rounds > 0 {
             let Args { context, directory } = &state.args;
             log_failure("record usage", usage::record_api_calls(context, directory).await);
-            log_failure("record usage", usage::record_sizes(context, directory).await);
+            if is_leading {
+                log_failure("record usage", usage::record_sizes(context, directory).await);
+            }
         }
-        log_failure("find expired data", state.remove_expired(config).await);
+        if is_leading {
+            log_failure("find expired data", state.remove_expired(config).await);
+        }
         state.rounds += 1;
         state.timer = ctx.after(INTERVAL, Msg::Round);
         Ok(())

@@ -1,12 +1,9 @@
 //! Operations that restrict, suspend and delete tenants, and that undo this.
 
-use directory::{Directory, commit};
+use directory::{Directory, commit, suspended};
 use message::id::TenantId;
 use operations::{Problem, Spec, words::quoted};
-use runtime::{
-    admin::{AdminContext, Call, Changed, DEFAULT_TENANT, Notes, Operation},
-    sessions,
-};
+use runtime::admin::{AdminContext, Call, Changed, DEFAULT_TENANT, Notes, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
@@ -143,8 +140,7 @@ async fn switch(
     commit(&context, set_plan(id, before, after)).await?;
     let mut notes = Vec::new();
     if !allows_login && let Ok(directory) = context.service::<Directory>().map(Directory::snapshot) {
-        // Busy sessions end at their next command anyway, idle ones do not.
-        let count = sessions::end_those_of(&context, &|account| directory.tenant(account) == Some(id)).await;
+        let count = suspended::end_sessions(&context, &|account| directory.tenant(account) == Some(id)).await;
         notes.extend((count > 0).then(|| format!("{count} sessions were told to end")));
     }
     Ok(notes.into())

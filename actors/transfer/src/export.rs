@@ -21,7 +21,7 @@ use store::{
 
 use crate::{
     exporter::{Exporter, MARKER},
-    import::TransferLock,
+    import::lock_account,
     maildir, mbox,
     report::TransferReport,
 };
@@ -54,7 +54,7 @@ impl Operation for MailboxExport {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let account = find(context, &self.address).await?;
-        let lock = TransferLock::take(account.id)?;
+        let lock = lock_account(context, account.id).await?;
         let change = call.change(format!("export {} to {}", *self.address, self.directory));
         let (store, output) = (context.store.clone(), call.output.clone());
         let work = move || {

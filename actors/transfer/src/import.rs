@@ -3,12 +3,7 @@
 //! The last 64 bits of the id of an imported message are a hash of its place in the source. So the write that adds a message also
 //! records that it was imported: `docs/decisions/0101-imports-are-repeated.md`.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    fmt::Display,
-    mem,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::HashSet, fmt::Display, mem};
 
 use directory::accounts::{FoundAccount, find};
 use mailbox::upload::Upload;
@@ -23,6 +18,7 @@ use message::{
 use operations::{Problem, Spec};
 use runtime::{
     admin::{AdminContext, Call, Changed, Output},
+    cluster::NamedLock,
     node::Node,
 };
 use store::{
@@ -55,30 +51,10 @@ pub(crate) const SPECIAL_USES: [(SpecialUse, &[&str]); 5] = [
     (SpecialUse::Trash, &["Trash", "Deleted Items", "Deleted Messages"]),
 ];
 
-/// The accounts for which an import or export runs. Two would not know of each other's messages.
-static BUSY: Mutex<BTreeSet<AccountId>> = Mutex::new(BTreeSet::new());
-
-/// An entry of [`BUSY`].
-pub(crate) struct TransferLock(AccountId);
-
-impl TransferLock {
-    pub(crate) fn take(account: AccountId) -> Result<Self, Problem> {
-        let is_free = BUSY
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(account);
-        is_free
-            .then(|| Self(account))
-            .ok_or_else(|| Problem::failed("an import or export of this account is running already"))
-    }
-}
-
-impl Drop for TransferLock {
-    fn drop(&mut self) {
-        BUSY.lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&self.0);
-    }
+/// Excludes other imports and exports of an account. Two would not know of each other's messages.
+pub(crate) async fn lock_account(context: &AdminContext, account: AccountId) -> Result<NamedLock, Problem> {
+    let lock = context.try_lock(&format!("transfer {account}")).await?;
+    lock.ok_or_else(|| Problem::failed("an import or export of this account is running already"))
 }
 
 pub(crate) const fn spec(name: &'static str) -> Spec {
@@ -95,7 +71,7 @@ pub(crate) async fn run(
 ) -> Result<Changed<TransferReport>, Problem> {
     let FoundAccount { tenant, id, .. } = find(context, address).await?;
     // Before the audit log is written: then the last batch of an interrupted import is committed, too.
-    let lock = TransferLock::take(id)?;
+    let lock = lock_account(context, id).await?;
     let (node, output) = (context.node.clone(), call.output.clone());
     let work = move || {
         let _lock = lock;

@@ -3,7 +3,8 @@
 //! Supervised by `/` (permanent). Notifications are lost when it dies, or falls behind by more than
 //! `store::feed::MAX_FEED`. Actors that depend on them are then told to read the store again. The directory follows the store itself.
 //!
-//! It also publishes crashes as events, and writes the webhook of the configuration to the store before the listeners start.
+//! It also publishes crashes as events, and writes the webhook of the configuration to the store before the listeners start. In a
+//! cluster it starts the queues when this node becomes the leader, and ends the sessions when it is no longer ready.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,8 +14,11 @@ use imap_server::Watchers;
 use message::{DomainName, id::TenantId, time::Timestamp};
 use queue::{local, scheduler, webhooks};
 use runtime::{
+    admin::AdminContext,
+    cluster::NodeState,
     events::{EventType, emit_to, new_event},
     node::Node,
+    sessions,
 };
 use serde_json::json;
 use storage::sweeper;
@@ -30,7 +34,7 @@ use store::{
     record::{spool::Destination, webhook::QUEUE_SUFFIX},
 };
 use supervision::{Actor, ActorError, Address, Context, CrashReport, Reply, Settings, Timer};
-use tokio::{task::JoinSet, time::timeout};
+use tokio::{sync::watch, task::JoinSet, time::timeout};
 
 use crate::tenants::TenantBranches;
 
@@ -53,6 +57,10 @@ pub(crate) enum Msg {
     StartQueues,
     /// The list of tenants has changed.
     TenantsChanged,
+    /// This node has become the leader.
+    Elected,
+    /// This node takes no sessions any more.
+    Unready,
 }
 
 /// Arguments of the change feed.
@@ -60,6 +68,8 @@ pub(crate) enum Msg {
 pub(crate) struct Args {
     /// Store, clock, ids and threads.
     pub(crate) node: Node,
+    /// Has the supervision tree, with the sessions.
+    pub(crate) admin: AdminContext,
     /// Tells which tenants there are.
     pub(crate) directory: Directory,
     /// Their queues are notified of accepted and deferred messages, their open mailboxes of changes.
@@ -103,6 +113,9 @@ impl Actor for ChangeFeed {
         });
         let node = args.node.clone();
         followers.spawn(ctx.follow_crashes(move |crash| publish_crash(node.clone(), crash)));
+        if let Some(cluster) = &args.node.cluster {
+            followers.spawn(follow_cluster(cluster.state(), ctx.address()));
+        }
         let webhook_url = configure_webhook(&args.node, &ctx.settings(), None).await;
         Ok(State {
             webhook_url,
@@ -133,6 +146,14 @@ impl Actor for ChangeFeed {
                 state.start_queues(ctx);
                 Self::configure(ctx, &ctx.settings(), state).await?;
             }
+            Msg::Elected => {
+                state.wake_queues();
+                // A read that began before the election may have missed mail.
+                state.reader = JoinSet::new();
+                state.webhook_url = None;
+                state.timer = ctx.after(Duration::ZERO, Msg::StartQueues);
+            }
+            Msg::Unready => state.args.admin.running().iter().for_each(sessions::end_all),
             Msg::TenantsChanged => state.args.tenants.remove_deleted(),
         }
         if state.followers.try_join_next().is_some() {
@@ -148,6 +169,9 @@ async fn configure_webhook(
     settings: &Settings,
     stored: Option<Option<WebhookUrl>>,
 ) -> Option<Option<WebhookUrl>> {
+    if !node.is_leading() {
+        return None;
+    }
     let url = &settings.of::<Config>().webhooks.url;
     if stored.as_ref() == Some(url) {
         return stored;
@@ -170,6 +194,24 @@ async fn publish_crash(node: Node, crash: Arc<CrashReport>) {
         false => Receivers::All,
     };
     emit_to(&node, new_event(&node, None, EventType::ActorCrashed, &data), to).await;
+}
+
+async fn follow_cluster(mut states: watch::Receiver<NodeState>, feed: Address<Msg>) {
+    let mut before = NodeState::default();
+    loop {
+        let state = states.borrow_and_update().clone();
+        // An actor that is still starting reads the store anyway.
+        if state.leading.is_some() && state.leading != before.leading {
+            let _ = feed.cast(Msg::Elected);
+        }
+        if state.unready.is_some() && before.unready.is_none() {
+            let _ = feed.cast(Msg::Unready);
+        }
+        before = state;
+        if states.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Passes the groups to the actor one by one, so that its queue never holds more than one.
@@ -256,6 +298,9 @@ impl State {
 
     /// Notifies the queue of a tenant, and starts it if it is idle or ending: then it reads the store.
     fn notify_queue(&self, tenant: TenantId, msg: local::Msg) {
+        if !self.args.node.is_leading() {
+            return;
+        }
         let queue = &self.args.tenants.tenant(tenant).queue;
         let _ = queue.cast(msg);
         queue.start();
@@ -263,6 +308,9 @@ impl State {
 
     /// Notifies the scheduler of a tenant, or starts it: then it reads the store.
     fn notify_scheduler(&self, tenant: TenantId, msg: scheduler::Msg) {
+        if !self.args.node.is_leading() {
+            return;
+        }
         let tenant = self.args.tenants.tenant(tenant);
         if tenant.scheduler.cast(msg).is_err() {
             tenant.queue.start();
@@ -292,12 +340,18 @@ impl State {
         self.args.watchers.wake_all();
         self.args.tenants.spam_filter.missed();
         let _ = self.args.limits.cast(limits::actor::Msg::ReadBans);
+        self.wake_queues();
         for tenant in self.args.tenants.all_known() {
-            let _ = tenant.queue.cast(local::Msg::Missed);
-            let _ = tenant.scheduler.cast(scheduler::Msg::Missed);
             for mailbox in tenant.mailboxes.all_running() {
                 let _ = mailbox.cast(mailbox::Msg::Missed);
             }
+        }
+    }
+
+    fn wake_queues(&self) {
+        for tenant in self.args.tenants.all_known() {
+            let _ = tenant.queue.cast(local::Msg::Missed);
+            let _ = tenant.scheduler.cast(scheduler::Msg::Missed);
         }
     }
 
@@ -311,6 +365,9 @@ impl State {
         self.reader.spawn(async move {
             let filter = tenants.spam_filter.clone();
             let _ = node.read(move |store| filter.refresh(store)).await;
+            if !node.is_leading() {
+                return;
+            }
             match node.read(|store| tenants_with_due(&store.snapshot())).await {
                 Ok(Ok(due)) => due
                     .into_iter()

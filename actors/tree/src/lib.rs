@@ -5,7 +5,7 @@
 //! ├── directory                         in-memory index of domains, accounts and aliases
 //! ├── authenticator                     verifies passwords, slows down guessing
 //! ├── store                             one for one
-//! │   ├── sweeper                       removes deleted and expired data
+//! │   ├── sweeper                       removes deleted and expired data; in a cluster only on the leader
 //! │   ├── indexer                       writes the search index
 //! │   └── maintenance                   checks, backups, reclaiming of disk space
 //! ├── limits                            rate limits and bans
@@ -22,7 +22,7 @@
 //! ├── certificates                      orders and renews certificates by ACME
 //! ├── tenants/<name>                    rest for one; started on demand, ends when it is idle
 //! │   ├── mailboxes/<account>.<mailbox> started on demand: lock and listing
-//! │   └── queues                        one for one
+//! │   └── queues                        one for one; in a cluster only on the leader
 //! │       ├── local                     one for all
 //! │       │   ├── deliveries/<n>        started by the queue: append messages to mailboxes
 //! │       │   └── queue                 assigns due recipients to deliveries
@@ -73,7 +73,7 @@ use queue::{
     reports::{self, DailyReporter, ReportKind, dmarc::DmarcCounter, tls::TlsReports},
 };
 use runtime::{
-    admin::{AdminContext, RunningServices},
+    admin::{AdminContext, RunningServices, remote},
     clock::Clock,
     log_levels::LogLevels,
     node::Node,
@@ -163,6 +163,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     let (limits_actor, limits_address) = limits_actor(parts, &limits);
     let watchers = Watchers::default();
     let feed_args = feed::Args {
+        admin: parts.admin.clone(),
         node: parts.node.clone(),
         directory: directory.clone(),
         tenants: tenants.clone(),
@@ -205,13 +206,14 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         Some(log) => services.with(Arc::clone(log)),
         None => services,
     });
+    serve_other_nodes(&admin, &directory);
     let parts = &ServerParts {
         admin: admin.clone(),
         ..parts.clone()
     };
     let store = Supervisor::new("store", Strategy::OneForOne)
         .intensity(10, Duration::from_secs(10))
-        .child(sweeper)
+        .child(parts.node.on_leader(sweeper))
         .child(indexer)
         .child(maintenance);
     let keeper_args = keeper::Args {
@@ -227,14 +229,26 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .child(telemetry(parts))
         .child(reloader)
         .child(http_server::branch(&parts.admin, &parts.http))
-        .child(permanent::<PoolKeeper>("connections", pool.clone()))
+        .child(
+            parts
+                .node
+                .restarted_with_role(permanent::<PoolKeeper>("connections", pool.clone())),
+        )
         .child(reporter("tls_reports", TlsReports, parts, &directory, &pool))
         .child(reporter("dmarc_reports", dmarc, parts, &directory, &pool))
-        .child(permanent::<CertificateKeeper>("certificates", admin.clone()))
+        .child(
+            parts
+                .node
+                .restarted_with_role(permanent::<CertificateKeeper>("certificates", admin.clone())),
+        )
         .child(&tenants)
         .child(permanent::<ChangeFeed>("feed", feed_args))
         .child(web)
-        .child(permanent::<TenantKeeper>("tenancy", keeper_args))
+        .child(
+            parts
+                .node
+                .restarted_with_role(permanent::<TenantKeeper>("tenancy", keeper_args)),
+        )
         .child(permanent::<RoutineChecks>("checks", (checks, admin.clone())))
         .child(shared.scanners.supervisor())
         // Before the listeners, so that administrators can watch the server start and drain.
@@ -249,6 +263,14 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         admin,
         reloader: reloader_address,
     }
+}
+
+fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {
+    admin.serve_locks();
+    directory::suspended::serve(admin, directory);
+    remote::serve(admin, |context, call, name, request| {
+        Box::pin(shell::table::execute_forwarded(context, call, name, request))
+    });
 }
 
 /// What the sessions of all protocols use.

@@ -252,7 +252,17 @@ impl ListenerBranch {
         let sessions = connections.clone();
         let connect: MakeConnect = Box::new(move |factory, config, listener, security| {
             let parts = make_parts(factory, config, listener, security);
-            factory.connect::<S>(parts, &sessions, security)
+            let (node, connect) = (
+                factory.parts.node.clone(),
+                factory.connect::<S>(parts, &sessions, security),
+            );
+            Arc::new(move |stream, peer, permit| {
+                if node.unready().is_none() {
+                    return connect(stream, peer, permit);
+                }
+                S::PROTOCOL.refusals.refuse_unready(stream);
+                Ok(())
+            })
         });
         self.with_acceptor(connections, S::PROTOCOL.refusals, connect)
     }

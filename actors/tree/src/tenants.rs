@@ -142,7 +142,7 @@ impl TenantBranches {
             .child(scheduler);
         let branch = Supervisor::new(&name, Strategy::RestForOne)
             .child(&mailboxes)
-            .child(queues);
+            .child(self.node.on_leader(queues));
         let tenant = TenantActors {
             name,
             queue,

@@ -169,13 +169,15 @@ impl ApiClient {
         let _locked = match wanted {
             // It matches every state, and all tenants would wait for the same lock.
             "*" => None,
-            tags => Some(
-                self.api()?
+            tags => {
+                let turn = self
+                    .api()?
                     .conditional
                     .of(tags.to_owned())
                     .acquire_owned()
-                    .await?,
-            ),
+                    .await?;
+                Some((self.context.lock(&format!("if-match {tags}")).await?, turn))
+            }
         };
         let outdated = |why| Problem::new(ProblemKind::Outdated, why);
         let reader = self.endpoints()?.reader(resource);

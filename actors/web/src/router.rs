@@ -14,6 +14,13 @@ use crate::{
 /// # Errors
 /// Why it is refused.
 pub async fn respond(site: &Site, request: Request) -> Result<Response, Problem> {
+    if request.head.uri.path().starts_with(api::PREFIX) {
+        if let Some(why) = site.admin.unready() {
+            return Err(Problem::unavailable(format!("this node is not ready: {why}")));
+        }
+        // The previous request of the client may have gone to another node.
+        site.logins.directory.catch_up().await?;
+    }
     match request.head.uri.path().strip_prefix(api::PREFIX) {
         Some("branding") if request.is_read() => Box::pin(branding::show(site, &request)).await,
         Some("branding/logo") if request.is_read() => Box::pin(branding::logo(site, &request)).await,

@@ -27,6 +27,8 @@ pub type Pending<'b, T> = Pin<Box<dyn Future<Output = T> + Send + 'b>>;
 pub trait Backend: MessageSource + Send + Sync {
     /// Verifies a step of a log-in.
     fn log_in(&mut self, request: LoginRequest) -> Pending<'_, LoginStep>;
+    /// Waits until reads show what other servers of a cluster have acknowledged so far.
+    fn catch_up(&self) -> Pending<'_, Result<()>>;
     /// The account with this address.
     fn account(&self, address: &str) -> Option<AccountId>;
     /// The address of an account.

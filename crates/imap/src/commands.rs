@@ -38,6 +38,10 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     cx.by_uid = args.space()?.accept("UID ");
     let name = args.word()?;
     cx.may_expunge = cx.by_uid || !matches!(name.as_str(), "FETCH" | "STORE" | "SEARCH" | "SORT" | "THREAD");
+    // The client may have seen a newer state on a connection to another server.
+    if matches!(name.as_str(), "STATUS" | "LIST" | "NOOP") {
+        cx.backend.catch_up().await?;
+    }
     match (name.as_str(), cx.by_uid) {
         // These run again after a crash. A client that is not told of a stored message would store it twice.
         ("APPEND", false) => append::append(cx, args),
@@ -45,8 +49,8 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
         ("COPY", _) => copy::copy(cx, args, false).await,
         ("MOVE", _) => copy::copy(cx, args, true).await,
         ("IDLE", false) => idle::idle(cx, args),
-        ("SELECT", false) => select::select(cx, args, false),
-        ("EXAMINE", false) => select::select(cx, args, true),
+        ("SELECT", false) => select::select(cx, args, false).await,
+        ("EXAMINE", false) => select::select(cx, args, true).await,
         ("SEARCH", _) => search::search(cx, args),
         _ if cx.session.has_crashed => Err(ImapError::Crashed),
 

@@ -40,6 +40,11 @@ pub(super) enum RefusalReason {
 }
 
 impl RefusalReplies {
+    /// Refuses a client in the same way as during a shutdown, so that it tries another node.
+    pub fn refuse_unready(self, stream: TcpStream) {
+        self.refuse(stream, RefusalReason::Closing);
+    }
+
     /// Replies and closes. It never waits: the buffer of a new socket has room for a line.
     pub(super) fn refuse(self, stream: TcpStream, why: RefusalReason) {
         let Ok(mut stream) = stream.into_std() else {

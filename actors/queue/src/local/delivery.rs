@@ -323,7 +323,12 @@ impl State {
     }
 
     async fn append(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult {
-        let directory = self.args.directory.snapshot();
+        let directory = self
+            .args
+            .directory
+            .snapshot_with(|it| it.inbox(account).is_some())
+            .await
+            .map_err(Failure::local_error)?;
         let Some(mailbox) = directory.inbox(account) else {
             return Err(self.explain_missing_inbox(account).await.into());
         };

@@ -14,7 +14,7 @@ use outbound::{
     ConnectAttempt, Connector, HostError, ServerChoice, ServerName, Socket, TlsFailure, TlsPolicy,
     TlsRequirement, dial,
 };
-use runtime::{clock::Clock, node::Node};
+use runtime::{clock::Clock, cluster::SendPermit, node::Node};
 use smtp::{
     Mail,
     client::{
@@ -245,12 +245,13 @@ impl Connection {
         count: usize,
         text: &MessageText<'_>,
         next: Option<&Envelope>,
+        permit: &mut SendPermit,
     ) -> Vec<RecipientResult> {
         self.messages += 1;
         self.has_begun = false;
         loop {
             match self.event().await {
-                ClientEvent::SendText => self.send_text(text, next).await,
+                ClientEvent::SendText => self.send_text(text, next, permit).await,
                 ClientEvent::Finished(results) => {
                     while !self.has_begun
                         && let Some(event) = self.client.poll()
@@ -275,7 +276,7 @@ impl Connection {
         }
     }
 
-    async fn send_text(&mut self, text: &MessageText<'_>, next: Option<&Envelope>) {
+    async fn send_text(&mut self, text: &MessageText<'_>, next: Option<&Envelope>, permit: &mut SendPermit) {
         self.client.text(text.results, self.clock.tick());
         self.client.text(text.signatures, self.clock.tick());
         let mut converter = text
@@ -308,6 +309,10 @@ impl Connection {
                 return self.client.disconnected();
             }
             self.client.text(&lines, self.clock.tick());
+        }
+        // Another node may have become the leader, and would send the message, too.
+        if !permit.confirm().await {
+            return self.client.disconnected();
         }
         self.has_begun = next.is_some_and(|(mail, recipients)| self.client.follow(mail, recipients));
         self.client.end_text(self.clock.tick());

@@ -18,7 +18,7 @@ use message::{
     DomainName,
     id::{MessageId, TenantId},
 };
-use runtime::node::Node;
+use runtime::{cluster::SendPermit, node::Node};
 use store::record::{spool::Pause, trail::Settlement, webhook::webhook_of};
 use supervision::{ActorError, Address, catching};
 use telemetry::QUEUE_ATTEMPTS_TIME;
@@ -73,6 +73,7 @@ pub struct DeliverySummary {
 
 /// The state of a delivery between its messages.
 struct Progress {
+    permit: SendPermit,
     lease: Option<Lease>,
     /// The last pause of the domain, until a server is reached.
     pause: Option<Pause>,
@@ -99,10 +100,11 @@ impl Delivery {
         messages: Vec<MessageId>,
         queue: &Address<Msg>,
     ) -> Result<DeliverySummary, ActorError> {
-        let count = messages.len();
+        let (count, permit) = (messages.len(), self.node.send_permit().await);
         let (mut mails, pause) = self.read(messages).await?;
         let mut read = Instant::now();
         let mut progress = Progress {
+            permit,
             lease: None,
             pause,
             summary: DeliverySummary {
@@ -156,7 +158,10 @@ impl Delivery {
             }
         }
         let Progress {
-            lease, mut summary, ..
+            lease,
+            mut summary,
+            permit,
+            ..
         } = progress;
         summary.again = mails.into_iter().map(|mail| mail.id).collect();
         if let Some(lease) = lease {
@@ -165,6 +170,7 @@ impl Delivery {
         for (mail, proposed) in tried {
             self.confirm_all(&mail, proposed, &mut summary).await;
         }
+        drop(permit);
         Ok(summary)
     }
 
@@ -175,6 +181,9 @@ impl Delivery {
         let outcomes = if let Some(crashes) = crashes.filter(|it| it.count >= MAX_CRASHES) {
             mail.for_all(Ok(crashes.hold()))
         } else if let Some(id) = webhook_of(&self.domain) {
+            if !progress.permit.confirm().await {
+                return Attempted::Stopped;
+            }
             Box::pin(self.call_webhook(id, mail)).await
         } else if let Some(pause) = &self.pause {
             self.settle_late(mail, &pause.why)
@@ -184,6 +193,7 @@ impl Delivery {
                     Ok(outcomes) => outcomes,
                     Err(attempted) => return attempted,
                 },
+                Ok(NextHop::Maildir(_)) if !progress.permit.confirm().await => return Attempted::Stopped,
                 Ok(NextHop::Maildir(template)) => Box::pin(self.write_maildirs(mail, template)).await,
                 Ok(NextHop::Discard) => mail.for_all(Ok(discarded())),
                 Err(why) => Box::pin(self.unreachable(mail, why, progress)).await,

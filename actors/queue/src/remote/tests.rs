@@ -1,5 +1,7 @@
 //! The queue of a domain with a mail server and a DNS server on loopback.
 
+mod cluster;
+
 use std::net::SocketAddr;
 
 use config::{Host, Profile, RouteConfig as RouteSettings, RouteName, Source, TlsRequired};

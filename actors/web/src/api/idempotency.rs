@@ -83,7 +83,8 @@ impl IdempotencyKey {
         change: BoxFuture<'_, Result<Response, Problem>>,
     ) -> Result<Response, Problem> {
         let lock = context.service::<Api>()?.running_keys.of(self.name.clone());
-        let _locked = lock.acquire().await?;
+        let _turn = lock.acquire().await?;
+        let _locked = context.lock(&format!("idempotency {}", self.name)).await?;
         let (tenant, now) = (
             context.store.tenant().unwrap_or(SYSTEM_TENANT),
             context.clock.timestamp(),
@@ -102,7 +103,9 @@ impl IdempotencyKey {
             };
             Save::new(&IDEMPOTENT_REQUESTS, tenant, &self.name, &request)
         };
-        context.propose(Command::Save(save(None)?)).await?;
+        // The lock does not exclude a node that has not answered.
+        let first = save(None)?.replacing::<IdempotentRequest>(None)?;
+        context.propose(Command::Save(first)).await?;
 
         let response = change.await.unwrap_or_else(|problem| http::problem(&problem));
         let (last, response) = match response.status() {

@@ -85,6 +85,9 @@ fn parse(endpoints: &Endpoints, line: &str) -> Result<Invocation, Problem> {
         Problem::usage("there is no such command, or it works only in the shell of the server")
     })?;
     let request = grammar::parse(endpoint.operation.command.spec, &endpoint.fields, rest)?;
+    if request.node.is_some() {
+        return Err(Problem::usage("--node works only in the shell of the server"));
+    }
     let input = Input {
         fields: request.request,
         reason: request.reason,

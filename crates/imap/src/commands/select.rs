@@ -27,7 +27,11 @@ struct Qresync {
     uids: NumberSet,
 }
 
-pub(super) fn select(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_examine: bool) -> Completion {
+pub(super) async fn select(
+    cx: &mut CommandContext<'_>,
+    args: &mut Parser<'_>,
+    is_examine: bool,
+) -> Completion {
     cx.session.authenticated()?;
     let name = args.space()?.text()?;
     let (mut condstore, mut qresync) = (false, None);
@@ -49,6 +53,7 @@ pub(super) fn select(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, is_exam
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
+    cx.backend.catch_up().await?;
     cx.session.enabled.condstore |= condstore;
     open(cx, &name, is_examine, qresync).inspect_err(|_| cx.session.selected = None)
 }

@@ -110,6 +110,7 @@ replies! {
     // The connection is closed.
 
     SHUTTING_DOWN "421 4.3.2 Shutting down";
+    UNCONFIRMED "421 4.3.0 Cannot confirm that the message was stored, closing connection";
     TIMED_OUT "421 4.4.2 Timeout, closing connection";
     TOO_MANY_CONNECTIONS "421 4.7.0 Too many connections";
     LOGIN_ENDED "421 4.7.0 Your log-in has ended";

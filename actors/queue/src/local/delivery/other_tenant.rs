@@ -30,7 +30,12 @@ impl State {
     pub(super) async fn pass_on(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let (original, recipient) = (attempt.spool.message.clone(), &attempt.spool.recipient);
         // The address may have been changed or deleted since the message was accepted.
-        let directory = self.args.directory.snapshot();
+        let directory = self
+            .args
+            .directory
+            .snapshot_with(|it| matches!(it.resolve(&recipient.address), Resolution::Local(..)))
+            .await
+            .map_err(Failure::local_error)?;
         let (tenant, routes) = match directory.resolve(&recipient.address) {
             Resolution::Local(tenant, routes) => (tenant, routes),
             Resolution::Discard => return Ok(self.settle(attempt, discarded(), None)),

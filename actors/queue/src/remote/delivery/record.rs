@@ -104,6 +104,8 @@ impl Delivery {
                     return true;
                 }
                 Err(ProposeError::Overloaded) => sleep(OVERLOAD_PAUSE).await,
+                // If it was applied after all, the repetition is rejected.
+                Err(ProposeError::Unknown) if self.node.cluster.is_some() => sleep(OVERLOAD_PAUSE).await,
                 Err(ProposeError::Rejected(Rejected::Stale(why))) => {
                     // An administrator has released the message meanwhile: it must not be sent again.
                     let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });

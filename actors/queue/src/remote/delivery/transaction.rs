@@ -8,6 +8,7 @@ use message::{
     conversion::{ConversionTarget, EncodingConverter},
     dsn::EnhancedCode,
 };
+use runtime::cluster::SendPermit;
 use smtp::{
     Mail,
     client::{ClientPhase, DeliveryFailure, RecipientResult},
@@ -77,7 +78,7 @@ impl Delivery {
         Ok(progress.lease.is_some())
     }
 
-    /// Sends the message. `None` if the connection had ended before, which is no failure.
+    /// Sends the message. `None` if the connection had ended before, or this node no longer leads, which is no failure.
     async fn transact(
         &self,
         mail: &DueMail,
@@ -86,7 +87,10 @@ impl Delivery {
         progress: &mut Progress,
     ) -> Option<Vec<Outcome>> {
         let is_reused = lease.connection.messages > 0;
-        let results = self.send(mail, next, &mut lease).await;
+        let results = self.send(mail, next, &mut lease, &mut progress.permit).await;
+        if progress.permit.has_expired() {
+            return None;
+        }
         let is_unsent = results
             .iter()
             .all(|result| matches!(result, Err(DeliveryFailure::Unsent)));
@@ -127,7 +131,13 @@ impl Delivery {
     }
 
     /// Sends the message, and the envelope of the next one.
-    async fn send(&self, mail: &DueMail, next: Option<&DueMail>, lease: &mut Lease) -> Vec<RecipientResult> {
+    async fn send(
+        &self,
+        mail: &DueMail,
+        next: Option<&DueMail>,
+        lease: &mut Lease,
+        permit: &mut SendPermit,
+    ) -> Vec<RecipientResult> {
         let (count, has_room) = (mail.recipients.len(), lease.has_room());
         let connection = &mut lease.connection;
         if !connection.has_begun {
@@ -140,7 +150,9 @@ impl Delivery {
             Some(next) if has_room => self.envelope(next, connection).await.ok(),
             _ => None,
         };
-        connection.complete(count, &self.text(mail), next.as_ref()).await
+        connection
+            .complete(count, &self.text(mail), next.as_ref(), permit)
+            .await
     }
 
     async fn envelope(&self, mail: &DueMail, connection: &Connection) -> Result<Envelope, DeliveryFailure> {

@@ -1,6 +1,6 @@
 //! Closes connections that nobody uses. Supervised by `/` (permanent); while it is restarted, they stay open.
 
-use std::{mem, time::Duration};
+use std::{mem, sync::Arc, time::Duration};
 
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
 use tokio::{task::JoinSet, time::Instant};
@@ -41,6 +41,13 @@ impl Actor for PoolKeeper {
             .load(&pool.0.node)
             .await
             .map_err(ActorError::because)?;
+        if pool.0.node.cluster.is_some() && pool.0.node.is_leading() {
+            // Other leaders have saved what they learned meanwhile.
+            pool.sites().retain(|_, site| Arc::strong_count(site) > 1);
+            if let Some(connector) = pool.current_connector() {
+                connector.mta_sts.read_again().await;
+            }
+        }
         Ok(State {
             pool,
             timer: ctx.after(SWEEP_INTERVAL, Msg::Sweep),

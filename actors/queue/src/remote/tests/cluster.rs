@@ -1,0 +1,59 @@
+//! The queue of a domain on the leader of a cluster.
+
+use runtime::clock::Clock;
+
+use super::*;
+use crate::schedule::is_waiting;
+
+#[tokio::test]
+async fn a_leader_without_a_lease_does_not_send_the_final_dot() {
+    let mut test = Test::new(|_, line| usual(line)).await;
+    let [(node, cluster)] = test.fixture.members();
+    test.fixture.node = node;
+    let message = test.accept(&["a"]).await;
+    cluster.set_leading(Some(1));
+    cluster.has_contact.send_replace(false);
+    let _queue = test.queue();
+    let mut checks = cluster.lease_checks.subscribe();
+    timeout(DEADLINE, checks.wait_for(|checks| *checks > 0))
+        .await
+        .unwrap()
+        .unwrap();
+    cluster.set_leading(None);
+    test.fixture.finish_sending().await;
+
+    cluster.has_contact.send_replace(true);
+    cluster.set_leading(Some(3));
+    test.until(is_done).await;
+    test.assert_settled(message, &["Delivered"]);
+    let lines = std::iter::from_fn(|| test.lines.try_recv().ok());
+    assert_eq!(Vec::from_iter(lines.filter(|line| line.ends_with(" ."))), ["1 ."]);
+}
+
+#[tokio::test]
+async fn the_mail_of_all_members_is_read_in_turn() {
+    let mut test = Test::new(|_, line| usual(line)).await;
+    for (node, _) in test.fixture.members::<3>() {
+        test.fixture.node = node;
+        for _ in 0..3 {
+            test.accept(&["a"]).await;
+        }
+    }
+    let mut cursor = due_since(&test.fixture, DEFAULT_TENANT, &domain(), Timestamp::EPOCH);
+    let (view, now) = (test.fixture.store.snapshot(), test.fixture.clock.timestamp());
+    let mut read = |limit| {
+        let (rows, _) = cursor.read(&view, now, limit).unwrap();
+        Vec::from_iter(rows.iter().map(|row| row.message.id().node().get()))
+    };
+    assert_eq!([read(2), read(2), read(2)], [[3, 3], [1, 1], [2, 2]]);
+    assert_eq!(read(WINDOW), [3, 1, 2]);
+}
+
+#[test]
+fn a_message_stays_held_back_if_the_clock_of_its_node_is_ahead() {
+    let (now, hour) = (Clock::system().timestamp(), Duration::from_secs(3600));
+    let arrived = now + Duration::from_secs(30);
+    assert!(is_waiting(arrived, arrived + hour, now));
+    assert!(!is_waiting(arrived, arrived, now));
+    assert!(!is_waiting(now + hour, now + 2 * hour, now));
+}
