@@ -16,7 +16,10 @@ use crate::{Addresses, DEADLINE, Home, until};
 
 /// The program, with a directory of its own.
 pub struct Program {
-    path: PathBuf,
+    /// Its file.
+    pub path: PathBuf,
+    /// A command that executes the program, such as `nsenter` with its options; usually empty.
+    pub launcher: Vec<String>,
     /// The directory.
     pub home: Home,
 }
@@ -26,6 +29,7 @@ impl Program {
     pub fn new(path: &str, settings: &[&str]) -> anyhow::Result<Self> {
         Ok(Self {
             path: path.into(),
+            launcher: Vec::new(),
             home: Home::empty(settings)?,
         })
     }
@@ -34,6 +38,10 @@ impl Program {
     #[must_use]
     pub fn bare(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.path);
+        if let Some((launcher, options)) = self.launcher.split_first() {
+            command = Command::new(launcher);
+            command.args(options).arg(&self.path);
+        }
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy();
             if name.starts_with("SMTP_") || name.starts_with("ANGARIUM_") {
@@ -186,7 +194,9 @@ impl Process {
             Ok((has_ended || text.ends_with('\n')).then_some(text))
         });
         let ready = ready.await?.context("the server is not ready in time")?;
-        self.addresses = Addresses::parse(&ready, self.home.certificate())
+        // A node of a cluster prints another line when it has restarted itself.
+        let ready = ready.lines().last().unwrap_or_default();
+        self.addresses = Addresses::parse(ready, self.home.certificate())
             .with_context(|| format!("the server does not start: {}", self.log().unwrap_or_default()))?;
         Ok(self.addresses.clone())
     }

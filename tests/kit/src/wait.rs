@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The longest wait of a test: a busy machine may be slow, and only a failure takes so long.
@@ -13,6 +13,9 @@ const EAGER_CHECKS: u32 = 64;
 
 /// Between the checks after those.
 const INTERVAL: Duration = Duration::from_millis(1);
+
+/// Between two attempts of [`retry`], each of which makes work for a server.
+const RETRY: Duration = Duration::from_millis(50);
 
 /// Repeats a check until it returns a value; `None` when the time is over.
 pub async fn until<T>(
@@ -47,6 +50,17 @@ pub async fn eventually(
     let found = until(DEADLINE, async || Ok(holds().await?.then_some(()))).await?;
     ensure!(found.is_some(), "not within {DEADLINE:?}: {what}");
     Ok(())
+}
+
+/// Repeats an attempt until it succeeds. When the time is over, the error is that of the last one.
+pub async fn retry<T>(what: &str, mut attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let end = Instant::now() + DEADLINE;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < end => pause(RETRY).await,
+            last => return last.with_context(|| format!("not within {DEADLINE:?}: {what}")),
+        }
+    }
 }
 
 /// Lets time pass between two faults or two messages.
