@@ -9,6 +9,7 @@ use std::{
 
 use anyhow::{Context, ensure};
 use rustix::fs::statvfs;
+use testkit::retry;
 
 use crate::run::Run;
 
@@ -57,6 +58,31 @@ impl SmallDisk {
     /// Frees that space.
     pub(crate) fn clear(&self) -> anyhow::Result<()> {
         fs::remove_file(self.path.join(FILLER)).context("the space cannot be freed")
+    }
+
+    /// Makes it so small that only this much is free, which is faster than filling it.
+    pub(crate) async fn shrink(&self, free: u64) -> anyhow::Result<()> {
+        // It fails if more was written meanwhile.
+        retry("the disk shrinks", async || {
+            let stat = statvfs(&self.path)?;
+            self.resize((stat.f_blocks - stat.f_bfree) * stat.f_frsize + free)
+        })
+        .await
+    }
+
+    /// Changes its size.
+    pub(crate) fn resize(&self, octets: u64) -> anyhow::Result<()> {
+        let options = format!("remount,size={octets}");
+        let mount = Command::new("mount")
+            .args(["--options-mode=ignore", "-o", &options])
+            .arg(&self.path)
+            .output()?;
+        ensure!(
+            mount.status.success(),
+            "{}",
+            String::from_utf8_lossy(&mount.stderr)
+        );
+        Ok(())
     }
 
     /// Copies the content beside it, so that a failure can be examined.

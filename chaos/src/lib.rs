@@ -2,6 +2,7 @@
 //! accepted message is lost, duplicated or changed. `docs/chaos.md` describes the scenarios.
 
 mod checks;
+pub mod cluster;
 mod destination;
 mod disk;
 mod load;

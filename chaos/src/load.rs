@@ -44,6 +44,8 @@ pub(crate) enum Tolerance {
     Temporary,
     /// Any, broken connections included, but no permanent refusal.
     Anything,
+    /// The same, but a message that was answered 451 or 452 must not be stored. A node that does not know says 421.
+    Failover,
 }
 
 /// The first unexpected error of any session.
@@ -81,6 +83,8 @@ pub(crate) struct Environment {
     pub(crate) slow_after: u64,
     /// Whether messages are sent without pauses.
     pub(crate) is_fast: bool,
+    /// If it is set, it replaces all pauses.
+    pub(crate) interval: Option<Duration>,
 }
 
 /// Sessions that go on until they are stopped.
@@ -172,14 +176,14 @@ impl Session {
             let is_expected = match self.tolerance {
                 Tolerance::Nothing => false,
                 Tolerance::Temporary => !matches!(work, Work::Send(..)),
-                Tolerance::Anything => true,
+                Tolerance::Anything | Tolerance::Failover => true,
             };
             if !is_expected || why.is::<Violation>() {
                 self.environment
                     .errors
                     .add(format!("{name} got an error: {why:#}"));
             }
-            pause(RETRY).await;
+            self.pause(RETRY).await;
         }
     }
 
@@ -191,6 +195,10 @@ impl Session {
             _ = stop.wait_for(|stop| *stop) => None,
             server = server.wait_for(Option::is_some) => server.ok()?.clone(),
         }
+    }
+
+    async fn pause(&self, usual: Duration) {
+        pause(self.environment.interval.unwrap_or(usual)).await;
     }
 
     fn is_running(&self) -> bool {
@@ -228,6 +236,9 @@ impl Session {
                         Violation(format!("message {number} was refused permanently: {reply}")).into(),
                     );
                 }
+                Sent::Refused(reply) if self.tolerance == Tolerance::Failover && reply.code != 421 => {
+                    history.set(number, Outcome::Refused);
+                }
                 Sent::Refused(reply) => {
                     let is_expected = self.tolerance != Tolerance::Nothing && reply.code == 451;
                     ensure!(is_expected, "message {number} was answered {reply}");
@@ -237,7 +248,7 @@ impl Session {
                     }
                 }
             }
-            pause(match history.sent() > *slow_after {
+            self.pause(match history.sent() > *slow_after {
                 _ if *is_fast => Duration::ZERO,
                 true => LONG_PAUSE,
                 false => PAUSE.mul_f64(rng.random()),
@@ -275,7 +286,7 @@ impl Session {
                 }
             }
             pop3.noop().await?;
-            pause(PAUSE).await;
+            self.pause(PAUSE).await;
         }
         pop3.quit().await
     }
@@ -311,7 +322,7 @@ impl Session {
                 return Err(Violation(format!("UID {uid} is not message {number}")).into());
             }
             imap.ok("IDLE").await?;
-            pause(if history.sent() > *slow_after {
+            self.pause(if history.sent() > *slow_after {
                 LONG_PAUSE
             } else {
                 PAUSE
@@ -333,7 +344,7 @@ impl Session {
                 break;
             }
             ensure!(!shell.run(line).await?.is_null(), "{line:?} has no answer");
-            pause(PAUSE).await;
+            self.pause(PAUSE).await;
         }
         Ok(())
     }

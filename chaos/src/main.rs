@@ -1,10 +1,14 @@
-//! Runs one scenario, all of them, or power cuts, and prints how to repeat a failure.
+//! Runs one scenario, all of them, power cuts or faults in a cluster, and prints how to repeat a failure.
 
 use std::{env, process::ExitCode, time::Duration};
 
 use anyhow::{Context, bail};
 use chaos::{
     Plan,
+    cluster::{
+        self, ClusterFaults,
+        measure::{self, ClusterFigures},
+    },
     power_cuts::{self, PowerCuts},
     run_all,
     scenario::Scenario,
@@ -34,6 +38,8 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     PowerCuts(PowerCuts),
+    Cluster(ClusterFaults),
+    ClusterFigures(ClusterFigures),
 }
 
 fn main() -> ExitCode {
@@ -58,8 +64,11 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         return Ok(true);
     }
     let program = env::current_exe().context("cannot find this program")?;
-    if let Some(Command::PowerCuts(options)) = &arguments.command {
-        return power_cuts::run(options, &program);
+    match &arguments.command {
+        Some(Command::PowerCuts(options)) => return power_cuts::run(options, &program),
+        Some(Command::Cluster(options)) => return cluster::run(options, &program),
+        Some(Command::ClusterFigures(options)) => return measure::run(options).map(|()| true),
+        None => {}
     }
     let mut scenarios = Scenario::ALL.to_vec();
     if arguments.scenario != "all" {

@@ -286,6 +286,7 @@ impl Run {
             socket: self.home.socket(),
             slow_after: self.effort.slow_after,
             is_fast: false,
+            interval: None,
         }
     }
 

@@ -1,0 +1,130 @@
+//! Faults of the network between the nodes, and a stranger in it.
+
+use std::{
+    fs,
+    process::Command,
+    time::{Duration, SystemTime},
+};
+
+use anyhow::{Result, ensure};
+use futures_util::future::try_join_all;
+use peers::{ClusterAuthority, NodeIdentity};
+use rand::RngExt as _;
+use serde_json::Value;
+use testkit::{TestMember, pause, retry, run};
+use tokio::net::TcpStream;
+
+use crate::cluster::{
+    network::{drop_packets, heal},
+    testbed::Testbed,
+};
+
+/// Long enough for a follower to miss its leader.
+const ELECTION: Duration = Duration::from_secs(2);
+
+/// More than a node keeps open before they are authenticated.
+const IDLE_CONNECTIONS: usize = 200;
+
+/// No packet passes between the target and the others.
+pub(super) async fn partition(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    isolate(testbed, nodes, &[sent(nodes), received(nodes)].concat()).await
+}
+
+/// The target only sends, or only receives.
+pub(super) async fn one_way(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    let links = if testbed.rng.random() {
+        sent(nodes)
+    } else {
+        received(nodes)
+    };
+    isolate(testbed, nodes, &links).await
+}
+
+async fn isolate(
+    testbed: &mut Testbed,
+    [target, others @ ..]: [usize; 3],
+    links: &[(usize, usize)],
+) -> Result<()> {
+    drop_packets(links, 100).await?;
+    let time = testbed.duration();
+    let meanwhile = async {
+        testbed.accept(&others).await?;
+        pause(time).await;
+        anyhow::Ok(())
+    };
+    testbed.refuses_during(target, meanwhile).await??;
+    heal()
+}
+
+/// Two nodes cannot reach each other, but both reach the third.
+pub(super) async fn cut_link(testbed: &mut Testbed, [target, second, third]: [usize; 3]) -> Result<()> {
+    drop_packets(&[(target, second), (second, target)], 100).await?;
+    pause(ELECTION + testbed.duration()).await;
+    testbed.accept(&[third]).await?;
+    heal()
+}
+
+/// Up to a fifth of the packets to and from the target are lost.
+pub(super) async fn packet_loss(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    drop_packets(
+        &[sent(nodes), received(nodes)].concat(),
+        testbed.rng.random_range(5..=20),
+    )
+    .await?;
+    pause(ELECTION + testbed.duration()).await;
+    testbed.accept(&nodes[1..]).await?;
+    heal()
+}
+
+const fn sent([target, second, third]: [usize; 3]) -> [(usize, usize); 2] {
+    [(target, second), (target, third)]
+}
+
+fn received(nodes: [usize; 3]) -> [(usize, usize); 2] {
+    sent(nodes).map(|(from, to)| (to, from))
+}
+
+/// Clients without a certificate, or with that of another cluster, are refused. Idle connections do not keep a member out.
+pub(super) async fn stranger(testbed: &mut Testbed, [target, second, _]: [usize; 3]) -> Result<()> {
+    let (target, second) = (&testbed.cluster.nodes[target], &testbed.cluster.nodes[second]);
+    let file: Value =
+        serde_json::from_slice(&fs::read(second.program.home.data().join("cluster/identity"))?)?;
+    let genuine: NodeIdentity = serde_json::from_value(file["identity"].clone())?;
+    let forged = ClusterAuthority::generate()?.issue(genuine.node()?, SystemTime::now().into())?;
+    ensure!(!admits(target, second, None).await?, "no certificate is needed");
+    ensure!(
+        !admits(target, second, Some(&forged)).await?,
+        "a forged certificate is accepted"
+    );
+    retry(
+        "the same client is admitted with the certificate of a member",
+        async || {
+            let idle = (0..IDLE_CONNECTIONS).map(|_| TcpStream::connect(target.cluster_address()));
+            let _idle = try_join_all(idle).await?;
+            ensure!(admits(target, second, Some(&genuine)).await?, "it is refused");
+            Ok(())
+        },
+    )
+    .await
+}
+
+/// Greets a node in the name of another, and then announces a frame of 2 GB, for which the node closes the connection.
+async fn admits(node: &TestMember, claimed: &TestMember, identity: Option<&NodeIdentity>) -> Result<bool> {
+    let mut client = Command::new("timeout");
+    client
+        .args("60 openssl s_client -quiet -alpn angarium-raft/1 -connect".split(' '))
+        .arg(node.cluster_address());
+    if let Some(NodeIdentity { certificate, key, .. }) = identity {
+        let file = node.program.home.path().join("client.pem");
+        fs::write(&file, format!("{certificate}{key}"))?;
+        client.arg("-cert").arg(file);
+    }
+    let address = claimed.cluster_address();
+    let length = char::from(u8::try_from(address.len())?);
+    let output = run(client, &format!("\0\0\0{length}\0{address}\x7f\0\0\0\0")).await?;
+    ensure!(
+        matches!(output.status.code(), Some(0 | 1)),
+        "openssl hangs or is missing: {output:?}"
+    );
+    Ok(output.stdout.ends_with(b"admitted"))
+}

@@ -1,0 +1,111 @@
+//! Clocks that are wrong, and disks that are slow, broken or full.
+
+use std::{
+    fs,
+    process::{Child, Command},
+};
+
+use anyhow::{Context, Result, ensure};
+use rand::RngExt as _;
+use rustix::process::{Pid, Signal, kill_process};
+use testkit::{TestCluster, TestMember, pause, retry};
+
+use crate::cluster::testbed::{DISK, Testbed};
+
+/// The clock jumps by an offset that is only reported, then by one at which the node takes no mail, and back.
+pub(super) async fn clock_offset(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    let [target, others @ ..] = nodes;
+    let sign = if testbed.rng.random() { 1 } else { -1 };
+    testbed.set_clock(target, sign * 10)?;
+    let is_off = |row: &serde_json::Value| {
+        row["clock_offset_ms"]
+            .as_i64()
+            .is_some_and(|offset| sign * offset > 5000)
+    };
+    testbed
+        .reports(others[0], target, is_off)
+        .await
+        .context("is libfaketime installed?")?;
+    testbed.accept(&nodes).await?;
+    testbed.set_clock(target, sign * 3600)?;
+    testbed
+        .reports(target, target, |row| row["state"] == "clock wrong")
+        .await?;
+    testbed.accept(&others).await?;
+    testbed.set_clock(target, 0)
+}
+
+/// Every sync takes up to a second.
+pub(super) async fn slow_syncs(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    let delay = format!("delay_enter={}ms", testbed.rng.random_range(100..1000));
+    let mut strace = change_syncs(testbed.node(nodes[0]), &delay, "(DELAYED)").await?;
+    testbed.accept(&nodes).await?;
+    pause(testbed.duration()).await;
+    kill_process(Pid::from_child(&strace), Signal::TERM)?;
+    strace.wait()?;
+    Ok(())
+}
+
+/// Syncs fail, so the node must exit.
+pub(super) async fn failed_sync(testbed: &mut Testbed, [target, others @ ..]: [usize; 3]) -> Result<()> {
+    let mut strace = change_syncs(testbed.node(target), "error=EIO", "(INJECTED)").await?;
+    let status = testbed.node(target).process()?.ended().await?;
+    ensure!(
+        status.code() > Some(0),
+        "a sync failed and the node ended with {status}"
+    );
+    strace.wait()?;
+    testbed.accept(&others).await?;
+    testbed.node(target).start().await
+}
+
+/// Attaches strace to a node, and waits until its output has the mark of a changed call.
+async fn change_syncs(node: &mut TestMember, change: &str, mark: &str) -> Result<Child> {
+    let calls = node.program.home.path().join("syncs");
+    fs::write(&calls, "")?;
+    let strace = Command::new("strace")
+        .args(["-f", "-qq", "--trace=fsync,fdatasync"])
+        .arg(format!("--inject=fsync,fdatasync:{change}"))
+        .arg(format!("--attach={}", node.process()?.pid()?))
+        .arg(format!("--output={}", calls.display()))
+        .spawn()
+        .context("cannot run strace")?;
+    retry("strace changes a sync", async || {
+        ensure!(fs::read_to_string(&calls)?.contains(mark), "no call is {mark}");
+        Ok(())
+    })
+    .await?;
+    Ok(strace)
+}
+
+/// Little or no space is left. The node reports it, or exits because a write has failed; the others go on.
+pub(super) async fn full_disk(testbed: &mut Testbed, [target, others @ ..]: [usize; 3]) -> Result<()> {
+    testbed.disks[target]
+        .shrink(if testbed.rng.random() { 1 << 20 } else { 0 })
+        .await?;
+    let node = testbed.node(target);
+    retry("the node notices its full disk", async || {
+        if node.process()?.has_ended()?.is_none() {
+            let status = node.run("cluster status").await?;
+            let row = TestCluster::row(&status, &node.name);
+            ensure!(row.is_some_and(|row| row["state"] == "disk low"), "{status}");
+        }
+        Ok(())
+    })
+    .await?;
+    testbed.accept(&others).await?;
+    pause(testbed.duration()).await;
+    testbed.disks[target].resize(u64::from(DISK) << 20)?;
+    // The node may still be about to exit.
+    retry("the node accepts mail again", async || {
+        if let Some(status) = testbed.node(target).process()?.has_ended()? {
+            ensure!(
+                status.code() > Some(0),
+                "a write failed and the node ended with {status}"
+            );
+            testbed.node(target).start().await?;
+        }
+        testbed.offer(target, 100).await
+    })
+    .await
+}
