@@ -63,7 +63,8 @@ fn only_segments_that_are_new_or_damaged_are_fetched() {
     install_and_compare(&source, data);
 
     wait(source.propose(small(&source, 1000))).unwrap();
-    assert!((1..1_500_000).contains(&build(&source, data)));
+    // Two large segments change: one has the record of the new blob, the other its chunk.
+    assert!((1..2_500_000).contains(&build(&source, data)));
     install_and_compare(&source, data).flush().unwrap();
 
     let (path, mut octets) = files(data)
