@@ -1,6 +1,6 @@
 //! [`Config`]: all sections together.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use message::DomainName;
 
@@ -127,12 +127,24 @@ impl Config {
             .or_else(|| routes.get("*"))
     }
 
+    /// The host names of this node and of the others in its cluster, in the same order on all of them.
+    pub fn hostnames(&self) -> BTreeSet<&DomainName> {
+        self.cluster
+            .hostnames
+            .iter()
+            .chain([&self.server.hostname])
+            .collect()
+    }
+
     /// The names under which mail is sent, and their addresses.
     pub fn mail_sources(&self) -> Vec<MailSource> {
         let of_routes = self.routes.values().flat_map(|route| &route.sources);
         let mut sources: Vec<_> = self.outbound.sources.iter().chain(of_routes).cloned().collect();
         if self.outbound.sources.is_empty() {
-            sources.push(self.usual_source());
+            sources.extend(self.hostnames().into_iter().map(|name| MailSource {
+                name: name.clone(),
+                addresses: Vec::new(),
+            }));
         }
         sources
     }

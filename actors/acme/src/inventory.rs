@@ -42,7 +42,7 @@ pub(crate) fn hosts(config: &Config) -> impl Iterator<Item = String> {
     let of_url = config.web.url.iter().map(|url| url.host.to_ascii_lowercase());
     of_url
         .filter(|host| host.parse::<IpAddr>().is_err())
-        .chain([config.server.hostname.to_string()])
+        .chain(config.hostnames().into_iter().map(ToString::to_string))
 }
 
 /// The names that need a certificate, each with whether it is that of a domain.

@@ -7,7 +7,7 @@ use outbound::{DnsError, Resolver};
 pub fn mta_sts_policy(config: &Config) -> String {
     let web = &config.web;
     let mut policy = format!("version: STSv1\r\nmode: {}\r\n", web.mta_sts);
-    for host in [&config.server.hostname].into_iter().chain(&web.mta_sts_mx) {
+    for host in config.hostnames().into_iter().chain(&web.mta_sts_mx) {
         policy += &format!("mx: {host}\r\n");
     }
     policy + &format!("max_age: {}\r\n", web.mta_sts_max_age.as_secs())

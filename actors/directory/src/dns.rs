@@ -173,13 +173,15 @@ impl Kind {
 fn needed(domain: &Domain, config: &Config) -> Vec<Record> {
     let (name, host) = (&domain.name, &config.server.hostname);
     let is_receiver = config.listeners.values().any(|it| it.protocol == Protocol::Smtp);
-    let mx = Record::new(
-        name,
-        Kind::Mx(name.clone()),
-        format!("10 {host}."),
-        &[&format!("{host}.")],
-    );
-    let mut records = Vec::from_iter(is_receiver.then_some(mx));
+    let mx = |host: &DomainName| {
+        Record::new(
+            name,
+            Kind::Mx(name.clone()),
+            format!("10 {host}."),
+            &[&format!("{host}.")],
+        )
+    };
+    let mut records = Vec::from_iter(config.hostnames().into_iter().filter(|_| is_receiver).map(mx));
     records.extend(for_spf(name, config));
     records.extend(domain.dkim_keys.iter().filter_map(|key| for_dkim(name, key)));
     let policy = |label: &str, version, tags: &str| {

@@ -2,6 +2,8 @@
 
 use std::{net::SocketAddr, time::Duration};
 
+use message::DomainName;
+
 use crate::{
     section::section,
     values::{
@@ -13,6 +15,9 @@ use crate::{
 section! {
     /// Applies after "angarium cluster init" or "angarium cluster join"; see docs/cluster.md. Use the same times on all nodes.
     pub struct ClusterConfig: Node {
+        /// The server.hostname of every node. They get certificates by ACME, and are in MX and SPF records and MTA-STS policies.
+        hostnames: Vec<DomainName> = Vec::new() => Shared;
+
         /// The IP address and port on which this node listens for the others, if that is not the address at which they reach it.
         bind: Option<SocketAddr> = None => Restart;
 

@@ -104,3 +104,22 @@ fn managesieve_has_a_service_record() {
     let expected = "_sieve._tcp.example.org. IN SRV 0 1 4190 mail.example.org.";
     assert!(records.iter().any(|record| record.to_string() == expected));
 }
+
+#[test]
+fn every_node_of_a_cluster_names_all_hosts() {
+    for own in ["server.hostname=a.test", "server.hostname=b.test"] {
+        let settings = [own, r#"cluster.hostnames=["b.test", "a.test"]"#];
+        let values = Vec::from_iter(
+            records(&settings, &[])
+                .into_iter()
+                .take(3)
+                .map(|record| record.value),
+        );
+        assert_eq!(
+            values,
+            ["10 a.test.", "10 b.test.", "v=spf1 a:a.test a:b.test -all"]
+        );
+        let config = parse(&settings.map(Source::command_line), Profile::Development).unwrap();
+        assert!(discovery::mta_sts_policy(&config).contains("mx: a.test\r\nmx: b.test\r\n"));
+    }
+}

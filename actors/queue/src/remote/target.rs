@@ -279,7 +279,7 @@ impl Target {
     /// How to connect. `is_last` tells that mail is returned if that fails.
     pub(crate) fn attempt(&self, config: &Config, is_last: bool) -> AttemptSettings {
         let listeners = config.listeners.values().flat_map(|listener| &listener.bind);
-        let mut own_names = vec![config.server.hostname.clone()];
+        let mut own_names = Vec::from_iter(config.hostnames().into_iter().cloned());
         own_names.extend(config.mail_sources().into_iter().map(|source| source.name));
         AttemptSettings {
             rules: RouteRules {
