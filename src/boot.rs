@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context, anyhow};
 use auth::Secret;
+use bucket::S3Bucket;
 use config::{Config, Sourced};
 use connection::{
     listener::{connection_limit::ConnectionLimit, socket, table::ListenerTable},
@@ -350,8 +351,13 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     // Other users must not read mail.
     let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
     created.with_context(|| format!("cannot create the data directory {}", data.display()))?;
-    Store::open(data, options(config, accept_truncation))
-        .with_context(|| format!("cannot open the store in {}", data.display()))
+    let bucket = S3Bucket::open(config)?;
+    let (store, report) = Store::open(data, options(config, accept_truncation))
+        .with_context(|| format!("cannot open the store in {}", data.display()))?;
+    if let Some(bucket) = bucket {
+        store.set_bucket(Arc::new(bucket));
+    }
+    Ok((store, report))
 }
 
 /// Whether the data directory has a store.

@@ -3,18 +3,23 @@
 use std::{cell::RefCell, mem, ops::ControlFlow, path::Path};
 
 use anyhow::Context as _;
+use bucket::S3Bucket;
 use config::Config;
 use operations::{
     CommandSchema, Exit, Problem, Server, Spec,
     command::FILE,
     protocol::{self, End, JsonAnswer, Request},
 };
-use runtime::admin::{AdminContext, Call, Changed};
+use runtime::{
+    admin::{AdminContext, Call, Changed},
+    clock::Clock,
+    id_generator::IdGenerator,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{
-    backup,
+    backup::{self, RestoreBucket},
     options::Options,
     salvage::{SalvageEvent, salvage},
     store::Store,
@@ -63,7 +68,7 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
     let written = tokio::task::spawn_blocking(move || {
         let arguments = Value::Object(request.request);
         let (result, lost) = match is_restored {
-            true => restore(&config.server.data, &serde_json::from_value(arguments)?, &call)?,
+            true => restore(&config, &serde_json::from_value(arguments)?, &call)?,
             false => {
                 let Salvage { to } = serde_json::from_value(arguments)?;
                 let to = to.context("--to is required: the new data directory")?;
@@ -104,7 +109,8 @@ fn failed(problem: Problem) -> anyhow::Error {
     anyhow::Error::msg(problem.message)
 }
 
-fn restore(data: &Path, request: &Restore, call: &Call) -> anyhow::Result<(String, Vec<String>)> {
+fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(String, Vec<String>)> {
+    let data = &config.server.data;
     let (directory, name) = (Path::new(&request.directory), request.name.as_deref());
     let manifest = if call.is_dry_run {
         let (backups, _) = backup::list(directory)?;
@@ -112,7 +118,13 @@ fn restore(data: &Path, request: &Restore, call: &Call) -> anyhow::Result<(Strin
         let found = newest_first.find(|backup| name.is_none_or(|name| backup.name() == name));
         found.context("there is no such backup")?
     } else {
-        let restored = backup::restore(directory, name, data, |progress| {
+        let (bucket, ids) = (
+            S3Bucket::open(config)?,
+            IdGenerator::new(Clock::system(), config.server.node),
+        );
+        let new_id = &|| ids.id();
+        let bucket = bucket.as_ref().map(|bucket| RestoreBucket { bucket, new_id });
+        let restored = backup::restore_with_bucket(directory, name, data, bucket, |progress| {
             call.output
                 .progress("segments", progress.segments, progress.total);
             ControlFlow::Continue(())

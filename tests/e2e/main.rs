@@ -15,6 +15,7 @@ mod api;
 mod api_isolation;
 mod bench;
 mod bounces;
+mod bucket;
 mod cluster;
 mod command_line;
 mod config;

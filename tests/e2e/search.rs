@@ -5,15 +5,18 @@ use std::{fs, path::PathBuf};
 use anyhow::Result;
 use testkit::{Imap, Node, eventually};
 
-/// Waits until the first block of the only index has this word.
+/// The first block of the only index, if it has this word.
+pub(crate) fn block_with(node: &Node, word: &str) -> Option<PathBuf> {
+    let mut accounts = fs::read_dir(node.home.data().join("search")).ok()?;
+    let path = accounts.next()?.ok()?.path().join("0");
+    String::from_utf8_lossy(&fs::read(&path).ok()?)
+        .contains(word)
+        .then_some(path)
+}
+
+/// Waits until it has.
 async fn indexed(node: &Node, word: &str) -> Result<PathBuf> {
-    let block = || {
-        let mut accounts = fs::read_dir(node.home.data().join("search")).ok()?;
-        let path = accounts.next()?.ok()?.path().join("0");
-        String::from_utf8_lossy(&fs::read(&path).ok()?)
-            .contains(word)
-            .then_some(path)
-    };
+    let block = || block_with(node, word);
     eventually("the word is indexed", async || Ok(block().is_some())).await?;
     Ok(block().unwrap())
 }

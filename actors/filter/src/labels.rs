@@ -11,6 +11,7 @@ use store::{
     command::MAX_TRAINED,
     key::{filter::ModelKey, mailbox::MailboxKey},
     read::{
+        bucket::object,
         filter::{event, training},
         mailbox,
     },
@@ -135,6 +136,8 @@ impl Observation {
             if !is_explicit {
                 if !is_informative(&content.prefix, is_spam, &training)
                     || event(view, self.model, row.message)?.is_some()
+                    // Setting a flag must not wait for the bucket.
+                    || object(view, self.model.tenant, content.blob.id, 0)?.is_some()
                 {
                     continue;
                 }

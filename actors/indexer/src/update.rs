@@ -14,6 +14,7 @@ use message::{
 };
 use search::{Document, Text};
 use store::{
+    blob::{BlobError, BucketError},
     key::mailbox::MailboxKey,
     read::mailbox::{self, ALL_UIDS},
     record::mailbox::MailboxMessage,
@@ -86,8 +87,9 @@ impl Update {
                 .read(self.owner, number, |block| block.retain(documents()))
                 .unwrap_or_default();
             let (started, mut is_late) = (Instant::now(), false);
+            let (mut skipped, mut outage) = (Vec::new(), None);
             for &(document, mailbox, uid) in &messages {
-                if is_late || !block.is_free(document) {
+                if is_late || outage.is_some() || !block.is_free(document) {
                     continue;
                 }
                 let key = MailboxKey::new(self.owner.0, self.owner.1, mailbox);
@@ -95,12 +97,21 @@ impl Update {
                 match catch_unwind(AssertUnwindSafe(|| text(store, key, uid))) {
                     Ok(Ok(Some(text))) => block.add(document, Some(&text)),
                     Ok(Ok(None)) => continue,
+                    // It stays out of the index until a later update can read it.
+                    Ok(Err(why)) if bucket_error(&why).is_some() => {
+                        skipped.push(document);
+                        outage = bucket_error(&why)
+                            .is_some_and(BucketError::is_outage)
+                            .then_some(why);
+                    }
                     // Searches open it, and report what is wrong.
                     Ok(Err(_)) | Err(_) => block.add(document, None),
                 }
                 is_late = started.elapsed() > STEP;
             }
             files.write(self.owner, number, &block)?;
+            outage.map_or(Ok(()), Err)?;
+            messages.retain(|(document, ..)| !skipped.contains(document));
             self.blocks.extend(is_late.then_some((number, messages)));
         }
         Ok(ControlFlow::Continue(()))
@@ -109,6 +120,13 @@ impl Update {
 
 pub(crate) fn document(row: &MailboxMessage) -> Document {
     Document::new(row.document.get(), search::id_check(row.message), row.size as u32)
+}
+
+fn bucket_error(error: &io::Error) -> Option<&BucketError> {
+    match error.get_ref()?.downcast_ref()? {
+        BlobError::Bucket(why) => Some(why),
+        _ => None,
+    }
 }
 
 /// `None` if the message was moved or expunged.

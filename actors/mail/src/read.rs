@@ -235,7 +235,15 @@ impl Operation for MailRaw {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {
         let account = MailAccount::find(context, &self.address).await?;
-        let mail = account.message(self.id.0).await?;
+        let mut mail = account.message(self.id.0).await?;
+        // An error can only be reported before the download has begun.
+        let open = move |account: &MailAccount| {
+            let first = mail
+                .content
+                .read(&account.source(), &mut (0..mail.row.size.into()));
+            first.map(|_| mail).map_err(unreadable)
+        };
+        let mail = account.read(open).await?;
         let range = 0..mail.row.size.into();
         call.download(Download {
             content_type: "message/rfc822".to_owned(),

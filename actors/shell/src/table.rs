@@ -1,6 +1,7 @@
 //! The table of all operations, and how a request becomes a call of one.
 
 use access::{link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
+use bucket::BucketStatus;
 use connection::trace::operations::{TraceImap, TraceManageSieve, TracePop3, TraceSmtp};
 use directory::{
     Directory,
@@ -224,6 +225,7 @@ pub static OPERATIONS: &[Registered] = &[
     of::<CheckStore>().post("/store/check", ServerWrite, Level::Server),
     of::<Space>().get("/store", ServerRead, Level::Server),
     of::<SpaceReclaim>().post("/store/reclaim", ServerWrite, Level::Server),
+    of::<BucketStatus>().get("/store/bucket", ServerRead, Level::Server),
     of::<MaintenanceShow>().get("/store/maintenance", ServerRead, Level::Server),
     of::<MaintenanceEnd>().delete("/store/maintenance", ServerWrite, Level::Server),
     // Actors

@@ -19,9 +19,10 @@ use message::time::Timestamp;
 use operations::text::size;
 use store::{
     backup::{self, BackupError},
+    key::bucket::OBJECTS,
     record::maintenance::{MaintenanceJob, MaintenanceTask},
     store::Store,
-    verify::{Finding, UNREADABLE, verify_messages, verify_records},
+    verify::{Finding, UNREADABLE, verify_messages, verify_objects, verify_records},
 };
 use telemetry::{STORE_COMPACTIONS_FREED, STORE_COMPACTIONS_MADE, STORE_COMPACTIONS_TIME};
 use tokio::sync::oneshot;
@@ -194,7 +195,7 @@ impl Job<'_> {
             progress.found_in_records = progress.found.saturating_sub(record.found);
         });
         let mut position = record.position.clone();
-        loop {
+        while position.as_ref().is_none_or(|key| OBJECTS.parse(key).is_none()) {
             let step = verify_messages(
                 &self.store.snapshot(),
                 position.as_deref(),
@@ -216,10 +217,42 @@ impl Job<'_> {
             }
             self.pause(step.octets)?;
         }
+        self.check_objects(position, &mut found)?;
         let findings = control.progress().found;
         Ok(format!(
             "{records} records and {messages} messages, {findings} findings"
         ))
+    }
+
+    /// Downloads the objects in the bucket, after a position.
+    fn check_objects(
+        &mut self,
+        mut position: Option<Vec<u8>>,
+        found: &mut impl FnMut(Finding),
+    ) -> Result<(), JobError> {
+        loop {
+            let step = verify_objects(
+                &self.store.snapshot(),
+                self.store.bucket(),
+                position.as_deref(),
+                &mut *found,
+            );
+            let step = step.map_err(|why| {
+                let findings = self.control.progress().found;
+                JobError::Failed(format!(
+                    "{findings} findings so far, but objects cannot be checked: {why}"
+                ))
+            })?;
+            position = step.next;
+            if position.is_none() {
+                return Ok(());
+            }
+            self.control.update(|progress| {
+                progress.octets += step.octets;
+                progress.position.clone_from(&position);
+            });
+            self.pause(step.octets)?;
+        }
     }
 
     fn backup(mut self, dir: &Path, keep: Option<u32>, now: Timestamp) -> JobResult {

@@ -3,9 +3,9 @@
 use std::io::{self, Write};
 
 use message::mailbox::{Keywords, MailboxName, SEPARATOR, Uid};
-use operations::Problem;
 use runtime::admin::Output;
 use store::{
+    blob::BlobError,
     key::mailbox::MailboxKey,
     read::mailbox::{self as read, ALL_UIDS},
     record::mailbox::MailboxMessage,
@@ -57,20 +57,22 @@ impl Exporter<'_> {
         Ok(())
     }
 
-    /// A message. If it cannot be read, that is reported.
-    pub(crate) fn text(&mut self, uid: Uid) -> Option<Vec<u8>> {
-        let read = || {
-            let content =
-                read::content(self.view, self.key, uid)?.ok_or_else(|| Problem::failed("it is missing"))?;
-            let data = self
-                .store
-                .blob_reader(self.key.tenant, &content.blob)
-                .whole(content.blob.octets)?;
-            Ok::<_, Problem>([content.prefix, data].concat())
+    /// A message. If it cannot be read, that is reported. An outage of the bucket ends the export.
+    pub(crate) fn text(&mut self, uid: Uid) -> io::Result<Option<Vec<u8>>> {
+        let why = match read::content(self.view, self.key, uid) {
+            Ok(Some(content)) => {
+                let reader = self.store.blob_reader(self.key.tenant, &content.blob);
+                match reader.whole(content.blob.octets) {
+                    Ok(data) => return Ok(Some([content.prefix, data].concat())),
+                    Err(BlobError::Bucket(why)) if why.is_outage() => return Err(io::Error::other(why)),
+                    Err(why) => why.to_string(),
+                }
+            }
+            Ok(None) => "it is missing".to_owned(),
+            Err(why) => why.to_string(),
         };
-        read()
-            .map_err(|why| self.report.omit(format!("{}, UID {uid}", self.name), why))
-            .ok()
+        self.report.omit(format!("{}, UID {uid}", self.name), why);
+        Ok(None)
     }
 }
 

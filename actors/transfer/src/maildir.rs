@@ -200,7 +200,7 @@ pub(crate) fn export(root: &Path, exporter: &mut Exporter<'_>) -> io::Result<()>
         if let Some(old) = existing.get(&unique) {
             fs::rename(old, finished)?;
             exporter.report.count_known();
-        } else if let Some(text) = exporter.text(uid) {
+        } else if let Some(text) = exporter.text(uid)? {
             write_file(&unfinished, &finished, |file| {
                 text.split_inclusive(|octet| *octet == b'\n')
                     .try_for_each(|line| write_line(file, line))?;

@@ -291,7 +291,7 @@ pub(crate) fn export(root: &Path, exporter: &mut Exporter<'_>) -> io::Result<()>
     let (mut messages, mut octets) = (0, 0);
     write_file(&root.join(".unfinished"), &path, |file| {
         exporter.each(|exporter, uid, message| {
-            if let Some(text) = exporter.text(uid) {
+            if let Some(text) = exporter.text(uid)? {
                 write_message(
                     file,
                     &text,

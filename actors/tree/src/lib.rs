@@ -7,7 +7,8 @@
 //! ├── store                             one for one
 //! │   ├── sweeper                       removes deleted and expired data; in a cluster only on the leader
 //! │   ├── indexer                       writes the search index
-//! │   └── maintenance                   checks, backups, reclaiming of disk space
+//! │   ├── maintenance                   checks, backups, reclaiming of disk space
+//! │   └── offloader                     moves old mail to object storage, if bucket.url is set
 //! ├── limits                            rate limits and bans
 //! ├── telemetry                         one for one
 //! │   ├── sampler                       reads gauges at an interval
@@ -53,6 +54,7 @@ use std::{
 };
 
 use acme::{CertificateKeeper, Renewals};
+use bucket::Offloader;
 use config::Config;
 use connection::{
     listener::{connection_limit::ConnectionLimit, table::ListenerTable},
@@ -216,6 +218,10 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .child(parts.node.on_leader(sweeper))
         .child(indexer)
         .child(maintenance);
+    let store = match parts.node.store.bucket() {
+        Some(_) => store.child(permanent::<Offloader>("offloader", parts.node.clone())),
+        None => store,
+    };
     let keeper_args = keeper::Args {
         context: admin.clone(),
         directory: directory.clone(),

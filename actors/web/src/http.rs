@@ -14,7 +14,7 @@ use hyper::{
 use operations::{Problem, ProblemKind};
 use runtime::admin::ByteStream;
 use serde_json::{Value, json};
-use store::{apply::Rejected, propose::ProposeError};
+use store::{apply::Rejected, blob::BlobError, propose::ProposeError};
 use tokio::sync::Mutex;
 
 /// The media type of JSON.
@@ -200,6 +200,7 @@ fn classify(problem: &Problem) -> (StatusCode, &'static str) {
             )) => INTERNAL,
             Some(ProposeError::Rejected(_)) => CONFLICT,
             Some(ProposeError::Overloaded) => UNAVAILABLE,
+            _ if matches!(error.downcast_ref(), Some(BlobError::Bucket(_))) => UNAVAILABLE,
             _ => INTERNAL,
         },
     }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use bucket::BucketReport;
 use config::OnScanFailure;
 use operations::{
     Problem,
@@ -27,6 +28,7 @@ const RESERVES_AHEAD: u64 = 4;
 
 pub(super) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     add_disk(report, context);
+    add_bucket(report, context).await?;
     add_backup(report, context).await?;
     add_certificates(report, context).await?;
     add_scanners(report, context).await?;
@@ -62,6 +64,18 @@ fn add_disk(report: &mut DailyReport, context: &AdminContext) {
         );
     }
     report.check("Disk", free, Some(report.at.0), &[AttentionKind::Disk]);
+}
+
+async fn add_bucket(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
+    if let Some(why) = BucketReport::read(context).await?.problem {
+        let what = "The object storage for old mail does not work".to_owned();
+        report.found.add(
+            AttentionKind::Store
+                .problem(what, &format!("Reason: {why}"), "bucket status")
+                .error_if(true),
+        );
+    }
+    Ok(())
 }
 
 async fn add_backup(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {

@@ -1,0 +1,240 @@
+//! The three requests to S3 that are needed: GET, PUT and DELETE of an object.
+
+use std::{
+    error::Error,
+    io,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use config::{BucketConfig, BucketUrl, SecretReference, WebhookUrl};
+use http_body_util::{BodyExt as _, Full};
+use hyper::{
+    Method, Request, StatusCode,
+    client::conn::http1::{self, SendRequest},
+    header::{CONTENT_LENGTH, HOST},
+};
+use hyper_util::rt::TokioIo;
+use message::time::Timestamp;
+use outbound::{TlsClient, connect_http, public_roots};
+use runtime::{clock::Clock, secret::read_secret};
+use rustls::{
+    RootCertStore,
+    pki_types::{CertificateDer, pem::PemObject as _},
+};
+use store::blob::BucketError;
+use tokio::{
+    net::lookup_host,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use crate::signature::S3Credentials;
+
+/// The waits before a request is repeated. S3 expects clients to repeat after 500 and 503.
+const RETRIES: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(400)];
+/// How long a connection is used again. A firewall may have dropped an older one without notice.
+const MAX_IDLE: Duration = Duration::from_secs(15);
+/// Octets of a response that are read beyond what is expected, which is enough for an error.
+const MAX_ERROR_OCTETS: usize = 4096;
+/// The longest error code that is reported.
+const MAX_CODE: usize = 64;
+
+type AnyError = Box<dyn Error + Send + Sync>;
+
+pub(crate) struct S3Client {
+    url: WebhookUrl,
+    region: String,
+    access_key: String,
+    secret_key: SecretReference,
+    tls: Option<TlsClient>,
+    timeout: Duration,
+    idle: Mutex<Vec<Connection>>,
+}
+
+struct Connection {
+    sender: SendRequest<Full<Bytes>>,
+    used: Instant,
+    /// Owns the socket, which is closed when this is dropped.
+    _task: JoinSet<hyper::Result<()>>,
+}
+
+impl S3Client {
+    /// Reads the files that the configuration names, but does not connect.
+    pub(crate) fn new(BucketUrl(url): &BucketUrl, config: &BucketConfig) -> io::Result<Self> {
+        let keys = config.access_key.clone().zip(config.secret_key.clone());
+        let (access_key, secret_key) = keys.ok_or_else(|| io::Error::other("the bucket needs keys"))?;
+        secret(&secret_key)?;
+        let mut roots = public_roots();
+        if let Some(path) = &config.ca_file {
+            let found = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            roots = RootCertStore::empty();
+            roots.add_parsable_certificates(
+                found.map_err(|why| io::Error::other(format!("bucket.ca_file: {why}")))?,
+            );
+        }
+        Ok(Self {
+            url: url.clone(),
+            region: config.region.clone(),
+            access_key,
+            secret_key,
+            tls: url.has_tls.then(|| TlsClient::new(roots)),
+            timeout: config.timeout,
+            idle: Mutex::default(),
+        })
+    }
+
+    /// An object of this size; of a larger one only the beginning. `None` if it or the bucket does not exist.
+    pub(crate) async fn get(&self, name: &str, octets: usize) -> Result<Option<Bytes>, BucketError> {
+        match self
+            .send(self.request(Method::GET, name, Bytes::new(), now())?, octets)
+            .await?
+        {
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            response => successful(response).map(Some),
+        }
+    }
+
+    /// Stores an object. S3 refuses that if more than 15 minutes have passed since `begun`.
+    pub(crate) async fn put(&self, name: &str, content: Bytes, begun: Timestamp) -> Result<(), BucketError> {
+        let request = self.request(Method::PUT, name, content, begun.min(now()))?;
+        successful(self.send(request, 0).await?).map(drop)
+    }
+
+    /// Deletes an object, if it exists.
+    pub(crate) async fn delete(&self, name: &str) -> Result<(), BucketError> {
+        match self
+            .send(self.request(Method::DELETE, name, Bytes::new(), now())?, 0)
+            .await?
+        {
+            (StatusCode::NOT_FOUND, body) if error_code(&body) == Some("NoSuchKey") => Ok(()),
+            response => successful(response).map(drop),
+        }
+    }
+
+    fn request(
+        &self,
+        method: Method,
+        name: &str,
+        body: Bytes,
+        at: Timestamp,
+    ) -> Result<Request<Bytes>, BucketError> {
+        let mut request = Request::builder().uri(format!("{}{name}", self.url.path));
+        if method == Method::PUT {
+            request = request.header(CONTENT_LENGTH, body.len());
+        }
+        let request = request.method(method).header(HOST, &self.url.authority);
+        let mut request = request.body(body).map_err(unavailable)?;
+        let credentials = S3Credentials {
+            access_key: &self.access_key,
+            secret_key: &secret(&self.secret_key).map_err(unavailable)?,
+            region: &self.region,
+        };
+        credentials.sign(&mut request, at).map_err(unavailable)?;
+        Ok(request)
+    }
+
+    async fn send(&self, request: Request<Bytes>, octets: usize) -> Result<(StatusCode, Bytes), BucketError> {
+        let attempts = async {
+            for wait in RETRIES {
+                match self.exchange(request.clone(), octets).await {
+                    Ok((status, _))
+                        if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {}
+                    Ok(response) => return Ok(response),
+                    Err(_) => self.idle().clear(),
+                }
+                sleep(wait).await;
+            }
+            self.exchange(request, octets).await.map_err(unavailable)
+        };
+        let result = timeout(self.timeout, attempts).await;
+        result.map_err(|_| unavailable("no answer within bucket.timeout"))?
+    }
+
+    async fn exchange(
+        &self,
+        request: Request<Bytes>,
+        octets: usize,
+    ) -> Result<(StatusCode, Bytes), AnyError> {
+        let mut connection = self.connection().await?;
+        let (head, mut body) = connection
+            .sender
+            .send_request(request.map(Full::new))
+            .await?
+            .into_parts();
+        let mut content = Vec::new();
+        while let Some(frame) = body.frame().await {
+            content.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            if content.len() > octets + MAX_ERROR_OCTETS {
+                return Ok((head.status, content.into()));
+            }
+        }
+        // After an error the server may not have read the whole request.
+        if head.status.is_success() {
+            connection.used = Instant::now();
+            self.idle().push(connection);
+        }
+        Ok((head.status, content.into()))
+    }
+
+    async fn connection(&self) -> Result<Connection, AnyError> {
+        let idle = self.idle().pop();
+        if let Some(mut connection) = idle
+            && connection.sender.ready().await.is_ok()
+        {
+            return Ok(connection);
+        }
+        // The resolver of the system, because the name is often a private one.
+        let WebhookUrl { host, port, .. } = &self.url;
+        let addresses: Vec<_> = lookup_host((&**host, *port))
+            .await?
+            .map(|address| address.ip())
+            .collect();
+        let stream = connect_http(host, &addresses, *port, self.tls.as_ref()).await?;
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        Ok(Connection {
+            sender,
+            used: Instant::now(),
+            _task: JoinSet::from_iter([connection]),
+        })
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(|idle| idle.used.elapsed() < MAX_IDLE && !idle.sender.is_closed());
+        idle
+    }
+}
+
+pub(crate) fn now() -> Timestamp {
+    Clock::system().timestamp()
+}
+
+pub(crate) fn unavailable(why: impl ToString) -> BucketError {
+    BucketError::Unavailable(why.to_string())
+}
+
+fn secret(reference: &SecretReference) -> io::Result<String> {
+    read_secret(reference).map_err(|why| io::Error::other(format!("bucket.secret_key: {why}")))
+}
+
+fn successful((status, body): (StatusCode, Bytes)) -> Result<Bytes, BucketError> {
+    if status.is_success() {
+        return Ok(body);
+    }
+    Err(match error_code(&body) {
+        Some(code) => unavailable(format!("{status} ({code})")),
+        None => unavailable(status),
+    })
+}
+
+/// The code in an error of S3, such as `SignatureDoesNotMatch`.
+fn error_code(body: &[u8]) -> Option<&str> {
+    let (code, _) = str::from_utf8(body)
+        .ok()?
+        .split_once("<Code>")?
+        .1
+        .split_once('<')?;
+    (code.len() <= MAX_CODE && code.bytes().all(|octet| octet.is_ascii_alphanumeric())).then_some(code)
+}

@@ -1,0 +1,21 @@
+//! Old mail in S3-compatible object storage (docs/object-storage.md).
+//!
+//! The [`Offloader`] moves message data to the bucket and deletes objects. The store reads them through an [`S3Bucket`], which
+//! belongs to the process like the store itself. Below that are the `cache`, and the `client` with its `signature`.
+
+mod cache;
+mod client;
+mod objects;
+mod offloader;
+mod signature;
+mod status;
+mod steps;
+
+pub use self::{
+    objects::S3Bucket,
+    offloader::Offloader,
+    status::{BucketReport, BucketStatus},
+};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,228 @@
+//! Uploads, downloads and deletes the objects of a store.
+//!
+//! All requests run on a thread of their own. So hashing and TLS take no time from sessions, and any other thread may block
+//! until a request has ended.
+
+use std::{
+    any::Any,
+    io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use config::Config;
+use futures_util::future::try_join_all;
+use runtime::blocking_pool::wait_outside;
+use store::{
+    blob::{Bucket, BucketError, LoadedObject, decode_chunk},
+    record::bucket::{ObjectName, StoredObject},
+    store::Store,
+};
+use tokio::{
+    runtime::{Builder, Handle},
+    sync::{Semaphore, oneshot, watch},
+    time::sleep,
+};
+
+use crate::{
+    cache::ChunkCache,
+    client::{S3Client, now, unavailable},
+};
+
+/// An empty object that is written before all others. Without it the URL is wrong, and "not found" means nothing.
+const MARKER: &str = "angarium";
+
+/// How often the bucket is tried during an outage.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The bucket of a store.
+pub struct S3Bucket {
+    client: Arc<S3Client>,
+    pub(crate) cache: ChunkCache,
+    runtime: Handle,
+    reads: Semaphore,
+    /// Why reads fail at once.
+    pub(crate) outage: watch::Sender<Option<BucketError>>,
+    failure: Mutex<Option<String>>,
+    /// The thread ends when this is dropped.
+    _stop: oneshot::Sender<()>,
+}
+
+impl S3Bucket {
+    /// The bucket of a configuration, if it has one. The bucket need not be reachable.
+    ///
+    /// # Errors
+    /// When the secret key or the authorities cannot be read.
+    pub fn open(config: &Config) -> io::Result<Option<Self>> {
+        let Some(url) = &config.bucket.url else {
+            return Ok(None);
+        };
+        let client = Arc::new(S3Client::new(url, &config.bucket)?);
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
+        thread::Builder::new()
+            .name("bucket".to_owned())
+            .spawn(move || runtime.block_on(stopped))?;
+        Ok(Some(Self {
+            client,
+            cache: ChunkCache::new(&config.server.data, config.bucket.cache.as_bytes()),
+            runtime: handle,
+            reads: Semaphore::new(config.bucket.max_reads as usize),
+            outage: watch::Sender::new(None),
+            failure: Mutex::default(),
+            _stop: stop,
+        }))
+    }
+
+    pub(crate) fn of(store: &Store) -> Result<&Self, BucketError> {
+        let bucket = store
+            .bucket()
+            .and_then(|bucket| (bucket as &dyn Any).downcast_ref());
+        bucket.ok_or(BucketError::NotConfigured)
+    }
+
+    /// Why the last step of the offloader failed.
+    pub(crate) fn failure(&self) -> MutexGuard<'_, Option<String>> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes requests on the thread of the bucket.
+    pub(crate) async fn run<T: Send + 'static, F>(
+        &self,
+        requests: impl FnOnce(Arc<S3Client>) -> F,
+    ) -> Result<T, BucketError>
+    where
+        F: Future<Output = Result<T, BucketError>> + Send + 'static,
+    {
+        let result = self.runtime.spawn(requests(self.client())).await;
+        result.map_err(unavailable)?.inspect_err(count_failure)
+    }
+
+    /// The same for a caller that blocks. The requests start at once; the returned closure waits for them.
+    fn start<T: Send + 'static, F>(&self, requests: F) -> impl FnOnce() -> Result<T, BucketError> + use<T, F>
+    where
+        F: Future<Output = Result<T, BucketError>> + Send + 'static,
+    {
+        let (sender, result) = mpsc::channel();
+        self.runtime
+            .spawn(async move { drop(sender.send(requests.await)) });
+        move || result.recv().map_err(unavailable)?.inspect_err(count_failure)
+    }
+
+    fn client(&self) -> Arc<S3Client> {
+        Arc::clone(&self.client)
+    }
+
+    /// Makes reads fail at once until the bucket answers again (a circuit breaker). Otherwise a FETCH of a whole mailbox would
+    /// wait for the time limit with each old message.
+    fn note_outage(&self, why: &BucketError, waited: Duration) {
+        if !why.is_outage() || self.outage.send_replace(Some(why.clone())).is_some() {
+            return;
+        }
+        let (client, outage) = (self.client(), self.outage.clone());
+        self.runtime.spawn(async move {
+            // A bucket may answer for the empty marker, and still be too slow for data.
+            sleep(waited / 10).await;
+            while check_marker(Arc::clone(&client), false).await.is_err() {
+                sleep(PROBE_INTERVAL).await;
+            }
+            outage.send_replace(None);
+        });
+    }
+
+    /// Downloads an object into the cache, and returns one of its chunks.
+    fn fetch(&self, object: &StoredObject, number: u32, has_space: bool) -> Result<Bytes, BucketError> {
+        let begun = Instant::now();
+        let loaded = self.start(download(self.client(), *object))();
+        let chunks = loaded
+            .inspect_err(|why| self.note_outage(why, begun.elapsed()))?
+            .chunks()?;
+        self.cache.trim(has_space);
+        let put = |(number, stored): &(u32, Bytes)| self.cache.put((object.name.upload, *number), stored);
+        if has_space && let Err(why) = chunks.iter().try_for_each(put) {
+            tracing::warn!(target: "angarium::store", %why, "cannot write the cache of the bucket");
+        }
+        let chunk = chunks.iter().find(|(other, _)| *other == number);
+        chunk
+            .and_then(|(_, stored)| decode_chunk(stored).ok())
+            .ok_or(BucketError::Wrong(object.name))
+    }
+}
+
+impl Bucket for S3Bucket {
+    fn chunk(&self, object: &StoredObject, number: u32, has_space: bool) -> Result<Bytes, BucketError> {
+        if let Some(octets) = self.cache.get((object.name.upload, number)) {
+            telemetry::BUCKET_CACHE_HITS.count(1);
+            return Ok(octets);
+        }
+        if let Some(why) = self.outage.borrow().clone() {
+            return Err(why);
+        }
+        let Ok(_permit) = self.reads.try_acquire() else {
+            telemetry::BUCKET_READS_REFUSED.count(1);
+            return Err(unavailable("too many reads wait for it (bucket.max_reads)"));
+        };
+        wait_outside(|| self.fetch(object, number, has_space))
+    }
+
+    fn download_all(&self, objects: &[StoredObject]) -> Vec<Result<LoadedObject, BucketError>> {
+        let started: Vec<_> = objects
+            .iter()
+            .map(|object| self.start(download(self.client(), *object)))
+            .collect();
+        started.into_iter().map(|wait| wait()).collect()
+    }
+
+    fn upload_all(&self, objects: &[LoadedObject]) -> Result<(), BucketError> {
+        self.start(check_marker(self.client(), true))()?;
+        let uploads = objects.iter().map(|object| upload(self.client(), object.clone()));
+        self.start(try_join_all(uploads))().map(drop)
+    }
+}
+
+/// Checks that the URL is that of the store's objects. Any URL is right for a store that `is_new` to the bucket.
+pub(crate) async fn check_marker(client: Arc<S3Client>, is_new: bool) -> Result<(), BucketError> {
+    match client.get(MARKER, 0).await? {
+        Some(content) if content.is_empty() => Ok(()),
+        None if is_new => client.put(MARKER, Bytes::new(), now()).await,
+        _ => Err(unavailable(format!(
+            "it has no empty object \"{MARKER}\"; check bucket.url"
+        ))),
+    }
+}
+
+async fn download(client: Arc<S3Client>, object: StoredObject) -> Result<LoadedObject, BucketError> {
+    let content = client
+        .get(&object.name.to_string(), object.octets as usize)
+        .await?;
+    let content = content.ok_or(BucketError::Missing(object.name));
+    let loaded = content.and_then(|content| LoadedObject::verify(&object, content));
+    match loaded {
+        Ok(_) => telemetry::BUCKET_OBJECTS_DOWNLOADED.count(1),
+        Err(_) => check_marker(client, false).await?,
+    }
+    loaded
+}
+
+/// Uploads an object and reads it back, because it will be the only copy.
+pub(crate) async fn upload(client: Arc<S3Client>, object: LoadedObject) -> Result<(), BucketError> {
+    let (record, name) = (*object.record(), object.record().name);
+    client
+        .put(&name.to_string(), object.content(), name.upload.timestamp())
+        .await?;
+    drop(object);
+    telemetry::BUCKET_OBJECTS_UPLOADED.count(1);
+    download(client, record).await.map(drop)
+}
+
+pub(crate) async fn delete(client: Arc<S3Client>, name: ObjectName) -> Result<(), BucketError> {
+    client.delete(&name.to_string()).await?;
+    telemetry::BUCKET_OBJECTS_DELETED.count(1);
+    Ok(())
+}
+
+fn count_failure(_: &BucketError) {
+    telemetry::BUCKET_REQUESTS_FAILED.count(1);
+}

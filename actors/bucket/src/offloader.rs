@@ -1,0 +1,125 @@
+//! The offloader: moves old message data to the bucket, and deletes unused objects. In a cluster only that of the leader does;
+//! the others check that the bucket answers, and trim their cache.
+//!
+//! Supervised by `/store` (permanent), if there is a bucket. Its death loses nothing: what is to be done follows from the store.
+//! Steps run as a task, so that neither a reload nor a shutdown waits for the bucket.
+
+use std::{panic::AssertUnwindSafe, time::Duration};
+
+use config::Config;
+use futures_util::FutureExt as _;
+use operations::Problem;
+use runtime::node::Node;
+use store::read::bucket::MovableSearch;
+use supervision::{Actor, ActorError, Context, Timer};
+use tokio::{task::JoinSet, time::Instant};
+
+use crate::{objects::S3Bucket, steps::step};
+
+/// The wait after a step that has failed, or has left nothing to do.
+const INTERVAL: Duration = Duration::from_secs(60);
+/// The time between two searches for old data.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(15 * 60);
+
+/// Messages to the offloader.
+pub enum Msg {
+    /// Sent by its timer: take the next step.
+    Step,
+    /// The step has ended.
+    Ended(Option<MovableSearch>, Result<Option<u64>, Problem>),
+    /// The step has panicked.
+    Panicked,
+}
+
+/// The offloader.
+pub struct Offloader;
+
+/// Its state.
+pub struct State {
+    node: Node,
+    search: Option<MovableSearch>,
+    search_begun: Instant,
+    step_begun: Instant,
+    task: JoinSet<()>,
+    timer: Timer,
+}
+
+impl Actor for Offloader {
+    const CLASS: &'static str = "store_offloader";
+    type Msg = Msg;
+    type Args = Node;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, node: Node) -> Result<State, ActorError> {
+        Ok(State {
+            node,
+            search: None,
+            search_begun: Instant::now(),
+            step_begun: Instant::now(),
+            task: JoinSet::new(),
+            timer: ctx.after(Duration::ZERO, Msg::Step),
+        })
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        match msg {
+            Msg::Step => state.start_step(ctx),
+            Msg::Ended(search, result) => {
+                // After a failure, what is left is tried again as soon as the search has ended.
+                state.search = search.filter(|search| result.is_ok() || !search.is_done());
+                let pause = state.pause(&result, ctx.settings().of());
+                state.timer = ctx.after(pause, Msg::Step);
+                state.report(result.err());
+            }
+            Msg::Panicked => return Err(ActorError::because("a step has panicked")),
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    fn start_step(&mut self, ctx: &Context<Msg>) {
+        let (node, config, myself) = (
+            self.node.clone(),
+            ctx.settings().shared_of::<Config>(),
+            ctx.address(),
+        );
+        let is_due = self.search_begun.elapsed() >= SEARCH_INTERVAL.min(config.store.tier_after);
+        let mut search = self.search.take().filter(|search| !(is_due && search.is_done()));
+        self.step_begun = Instant::now();
+        if search.is_none() {
+            self.search_begun = self.step_begun;
+        }
+        self.task = JoinSet::new();
+        self.task.spawn(async move {
+            let result = AssertUnwindSafe(step(&node, &config, &mut search))
+                .catch_unwind()
+                .await;
+            let _ = myself.cast(result.map_or(Msg::Panicked, |result| Msg::Ended(search, result)));
+        });
+    }
+
+    fn pause(&self, result: &Result<Option<u64>, Problem>, config: &Config) -> Duration {
+        let Ok(Some(octets)) = result else {
+            return INTERVAL.min(config.store.tier_after);
+        };
+        let seconds = *octets as f64 / config.store.maintenance_pace.as_bytes() as f64;
+        Duration::from_secs_f64(seconds).saturating_sub(self.step_begun.elapsed())
+    }
+
+    /// Keeps the failure of a step for `bucket status`, and logs changes.
+    fn report(&self, failure: Option<Problem>) {
+        let Ok(bucket) = S3Bucket::of(&self.node.store) else {
+            return;
+        };
+        let (mut last, failure) = (bucket.failure(), failure.map(|why| why.message));
+        match &failure {
+            _ if *last == failure => {}
+            Some(why) => {
+                tracing::warn!(target: "angarium::store", why, "cannot move mail to the bucket or delete objects")
+            }
+            None => tracing::info!(target: "angarium::store", "the bucket works again"),
+        }
+        *last = failure;
+    }
+}

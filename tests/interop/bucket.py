@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Old mail in SeaweedFS, an S3 server that checks signatures, over TLS.
+
+Usage: bucket.py PROGRAM. $WEED is the program of SeaweedFS.
+"""
+
+import base64
+import imaplib
+import json
+import os
+import pathlib
+import random
+import re
+import secrets
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+
+from server import PASSWORD, Server, run_checks, until
+
+ALICE = "alice@example.org"
+# SeaweedFS needs fixed ports, so it gets a loopback address of its own.
+HOST = f"127.83.{random.randrange(256)}.{random.randrange(1, 255)}"
+BUCKET = f"https://{HOST}:8333/mail"
+SIZES = [random.randrange(20_000) for _ in range(200)] + [300_000, 7_000_000]
+MESSAGES = [b"Subject: old\r\n\r\n" + base64.encodebytes(random.randbytes(size)).replace(b"\n", b"\r\n") for size in SIZES]
+# The largest message has three.
+OBJECTS = len(MESSAGES) + 2
+
+
+class Site:
+    """SeaweedFS and Angarium, in the current directory."""
+
+    def __init__(self, program):
+        self.program, self.secret, self.server = program, secrets.token_hex(), None
+        pathlib.Path("secret").write_text(self.secret)
+        identity = {"name": "mail", "credentials": [{"accessKey": "mail", "secretKey": self.secret}], "actions": ["Admin"]}
+        pathlib.Path("s3.json").write_text(json.dumps({"identities": [identity]}))
+        certificate = f"""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out s3.pem
+            -subj /CN=s3 -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:FALSE"""
+        subprocess.run(certificate.split(), check=True, capture_output=True)
+        options = f"""server -dir=. -ip={HOST} -ip.bind={HOST} -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=32
+            -volume.port=8380 -volume.minFreeSpace=1MiB -filer.localSocket=filer.sock -s3 -s3.localSocket=s3.sock
+            -s3.port.iceberg=0 -s3.config=s3.json -s3.cert.file=s3.pem -s3.key.file=key.pem"""
+        command = [os.environ.get("WEED", "weed"), "-logtostderr", *options.split()]
+        self.weed = subprocess.Popen(command, stdout=open("weed.log", "w"), stderr=subprocess.STDOUT)
+
+    def s3(self, method, path):
+        """A request that curl signs."""
+        command = f"""curl -sf --noproxy * --max-time 60 --cacert s3.pem --aws-sigv4 aws:amz:us-east-1:s3 --user mail:{self.secret}
+            -H x-amz-content-sha256:UNSIGNED-PAYLOAD -X {method} {BUCKET}{path}"""
+        return subprocess.run(command.split(), capture_output=True, text=True)
+
+    def objects(self):
+        listing = self.s3("GET", "")
+        listing.check_returncode()
+        return set(re.findall(r"<Key>(old/1/[^<]+)</Key>", listing.stdout))
+
+    def settings(self, **changed):
+        settings = {"url": f"{BUCKET}/old", "access_key": "mail", "secret_key": f"file:{os.getcwd()}/secret"}
+        settings |= {"ca_file": f"{os.getcwd()}/s3.pem", "delete_after": "1s", **changed}
+        return ["store.tier_after=1s", *(f"bucket.{key}={value}" for key, value in settings.items() if value)]
+
+    def restart(self, directory="original", accounts=(), **changed):
+        """Kills the server and starts it again, which empties its cache."""
+        if self.server:
+            self.server.process.kill()
+            self.server.process.wait()
+        os.makedirs(directory, exist_ok=True)
+        self.server = Server(self.program, os.path.abspath(directory), accounts, *self.settings(**changed))
+
+    def imap(self):
+        client = imaplib.IMAP4("127.0.0.1", self.server.ports["imap"], timeout=180)
+        client.login(ALICE, PASSWORD)
+        client.select()
+        return client
+
+    def status(self):
+        return self.server.shell("bucket", "status")
+
+    def has_all_mail(self):
+        result, data = self.imap().fetch("1:*", "BODY.PEEK[]")
+        return result == "OK" and [item[1] for item in data if isinstance(item, tuple)] == MESSAGES
+
+    def delete_all_mail(self):
+        client = self.imap()
+        client.store("1:*", "+FLAGS.SILENT", "\\Deleted")
+        client.expunge()
+        until("the objects are deleted", lambda: (status := self.status())["objects"] == status["unused"] == 0)
+
+
+def mail_is_moved_although_the_server_is_killed(site):
+    site.restart(accounts=[ALICE], url=None)
+    client = site.imap()
+    for message in MESSAGES:
+        assert client.append("INBOX", None, None, message)[0] == "OK"
+    for _ in range(5):
+        site.restart()
+        time.sleep(random.uniform(0, 0.2))
+    until("all mail is moved", lambda: site.status()["objects"] == OBJECTS)
+    # Interrupted uploads are deleted after an hour.
+    assert OBJECTS <= len(site.objects()) <= OBJECTS + site.status()["unfinished"]
+    assert site.has_all_mail()
+    site.server.shell("check", "store")
+
+
+def wrong_settings_are_reported(site):
+    pathlib.Path("wrong").write_text("wrong")
+    for changed, expected in [
+        ({"secret_key": f"file:{os.getcwd()}/wrong"}, "SignatureDoesNotMatch"),
+        ({"url": f"{BUCKET}/other"}, "check bucket.url"),
+        ({"url": None}, "bucket.url is not set"),
+        ({"ca_file": None}, "certificate"),
+    ]:
+        site.restart(**changed)
+        problem = until("the problem is reported", lambda: site.status()["problem"])
+        assert expected in problem, problem
+        assert b"[UNAVAILABLE]" in site.imap().fetch("1", "BODY.PEEK[]")[1][0]
+
+
+def mail_is_read_again_after_the_bucket_was_frozen(site):
+    site.restart(timeout="5s")
+    site.weed.send_signal(signal.SIGSTOP)
+    try:
+        assert not site.has_all_mail()
+    finally:
+        site.weed.send_signal(signal.SIGCONT)
+    until("the mail can be read", site.has_all_mail)
+
+
+def a_restored_copy_has_objects_of_its_own(site):
+    site.restart()
+    original = site.objects()
+    site.server.shell("backup", os.path.abspath("backups"))
+    settings = [f"--set={setting}" for setting in site.settings()]
+    subprocess.run([site.program, "restore", "backups", "--yes", "--data", "copy/data", *settings], check=True, stdout=subprocess.DEVNULL)
+    site.restart("copy")
+    assert len(site.objects() - original) == OBJECTS and site.has_all_mail()
+    site.delete_all_mail()
+    assert site.objects() == original
+
+
+def the_backup_outlives_the_objects(site):
+    site.restart()
+    site.delete_all_mail()
+    assert len(site.objects()) <= site.status()["unfinished"]
+    subprocess.run([site.program, "restore", "backups", "--yes", "--data", "local/data"], check=True, stdout=subprocess.DEVNULL)
+    site.restart("local", url=None)
+    assert site.has_all_mail()
+
+
+CHECKS = [
+    mail_is_moved_although_the_server_is_killed,
+    wrong_settings_are_reported,
+    mail_is_read_again_after_the_bucket_was_frozen,
+    a_restored_copy_has_objects_of_its_own,
+    the_backup_outlives_the_objects,
+]
+
+
+def main(program):
+    with tempfile.TemporaryDirectory() as directory:
+        os.chdir(directory)
+        site = Site(program)
+        try:
+            until("the bucket is created", lambda: site.s3("PUT", "").returncode == 0 or site.weed.poll() is not None)
+            assert site.weed.poll() is None, pathlib.Path("weed.log").read_text()
+            return run_checks(CHECKS, site)
+        finally:
+            for process in filter(None, [site.weed, site.server and site.server.process]):
+                process.kill()
+                process.wait()
+
+
+if __name__ == "__main__":
+    sys.exit(main(os.path.abspath(sys.argv[1])))
