@@ -15,8 +15,8 @@ use testkit::{Addresses, PASSWORD, pause};
 use tokio::time::Instant;
 
 use crate::{
+    accounts::address,
     message::{Entry, History, Outcome, TestMessage},
-    run::address,
 };
 
 /// A broken guarantee. Unlike other errors of a session, it is never tolerated.

@@ -9,20 +9,13 @@ use testkit::{Home, MailAnswer, MailServer, Shell, until};
 use tokio::net::TcpListener;
 
 use crate::{
+    accounts::{FIRST, domain},
     checks::{Violation, is_same, violation},
     message::{History, Outcome, TestMessage},
 };
 
-/// Accounts from this number on are addresses on other servers.
-pub(crate) const FIRST: usize = 1 << 20;
-
 /// How long the queue may take to become empty when all destinations work.
 const SENDING_LIMIT: Duration = Duration::from_secs(60);
-
-/// The domain of an account on another server.
-pub(crate) fn domain(account: usize) -> String {
-    format!("d{}.test", account.saturating_sub(FIRST))
-}
 
 /// The mail server of a domain. It does not run at first.
 pub(crate) struct Destination {

@@ -1,6 +1,7 @@
 //! Fault injection: kills actors and processes, fills disks and more, while sessions send and read mail, and checks that no
 //! accepted message is lost, duplicated or changed. `docs/chaos.md` describes the scenarios.
 
+mod accounts;
 mod checks;
 pub mod cluster;
 mod destination;
@@ -9,11 +10,11 @@ mod load;
 mod message;
 pub mod power_cuts;
 mod run;
-pub mod scenario;
+mod scenario;
 
 use std::{ffi::OsString, process::ExitCode};
 
-pub use run::{Plan, run_all};
+pub use run::{Plan, Scenario, run_all};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::signal::unix::{SignalKind, signal};
 

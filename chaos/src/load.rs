@@ -18,9 +18,9 @@ use testkit::{Addresses, PASSWORD, Shell, pause};
 use tokio::{sync::watch, task::JoinSet};
 
 use crate::{
+    accounts::address,
     checks::{SeenUids, Violation, is_same},
     message::{History, Outcome, TestMessage},
-    run::address,
 };
 
 /// Messages or commands of a session before it ends and the next begins.

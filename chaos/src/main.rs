@@ -4,14 +4,13 @@ use std::{env, process::ExitCode, time::Duration};
 
 use anyhow::{Context, bail};
 use chaos::{
-    Plan,
+    Plan, Scenario,
     cluster::{
         self, ClusterFaults,
         measure::{self, ClusterFigures},
     },
     power_cuts::{self, PowerCuts},
     run_all,
-    scenario::Scenario,
 };
 use clap::{Parser, Subcommand};
 

@@ -2,6 +2,7 @@
 
 use std::{
     path::PathBuf,
+    pin::Pin,
     process::Command,
     sync::Arc,
     time::{Duration, Instant},
@@ -15,11 +16,10 @@ use tokio::sync::watch;
 
 use crate::{
     SERVER,
+    accounts::address,
     checks::{SeenUids, Violation, check_mailboxes, memory_limit, percentile},
-    destination,
     load::{Environment, Errors, Load},
     message::{History, Outcome, TestMessage},
-    scenario::Scenario,
 };
 
 /// Short retry and shutdown times, so that a run ends soon.
@@ -40,14 +40,6 @@ const SMALL_LIMITS: [&str; 8] = [
     "queue.workers=16",
     "queue.active_window=1000",
 ];
-
-/// The address of an account, here or on another server.
-pub(crate) fn address(account: usize) -> String {
-    match account < destination::FIRST {
-        true => format!("a{account}@{DOMAIN}"),
-        false => format!("a@{}", destination::domain(account)),
-    }
-}
 
 /// The length and intensity of a run.
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +102,18 @@ impl Plan {
             time: None,
         }
     }
+}
+
+type Running<'a> = Pin<Box<dyn Future<Output = anyhow::Result<()>> + 'a>>;
+
+/// A scenario.
+#[derive(Clone, Copy)]
+pub struct Scenario {
+    /// Its name on the command line.
+    pub name: &'static str,
+    /// What happens, in one line.
+    pub summary: &'static str,
+    pub(crate) run: for<'a> fn(&'a mut Run) -> Running<'a>,
 }
 
 /// Runs scenarios one after the other, prints a line for each, and returns whether all checks held.

@@ -25,21 +25,7 @@ mod statsd_target_down;
 mod suspend_and_resume;
 mod sync_fails;
 
-use std::pin::Pin;
-
-use crate::run::Run;
-
-type Running<'a> = Pin<Box<dyn Future<Output = anyhow::Result<()>> + 'a>>;
-
-/// A scenario.
-#[derive(Clone, Copy)]
-pub struct Scenario {
-    /// Its name on the command line.
-    pub name: &'static str,
-    /// What happens, in one line.
-    pub summary: &'static str,
-    pub(crate) run: for<'a> fn(&'a mut Run) -> Running<'a>,
-}
+use crate::run::Scenario;
 
 macro_rules! scenarios {
     ($($name:ident: $summary:literal,)*) => {

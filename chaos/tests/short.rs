@@ -3,7 +3,7 @@
 use std::{env, time::Duration};
 
 use anyhow::{Context, ensure};
-use chaos::{Plan, run_all, scenario::Scenario};
+use chaos::{Plan, Scenario, run_all};
 
 fn check(name: &str) -> anyhow::Result<()> {
     let program = env!("CARGO_BIN_EXE_chaos").into();

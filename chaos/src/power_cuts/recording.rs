@@ -26,9 +26,10 @@ use super::{
 };
 use crate::{
     SERVER,
+    accounts::address,
     checks::UniqueId,
     message::{History, Outcome, TestMessage},
-    run::{address, send},
+    run::send,
 };
 
 /// What strace records: calls that change files or say where the next write goes, and those that answer clients.

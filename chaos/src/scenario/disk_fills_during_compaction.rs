@@ -9,11 +9,12 @@ use testkit::{Addresses, PASSWORD, Process, Shell, pause};
 
 use super::fill_disk::ended_with_error;
 use crate::{
+    accounts::address,
     checks::{Violation, violation},
     disk::{SmallDisk, on_small_disk},
     load::Tolerance,
     message::{Outcome, TestMessage},
-    run::{Run, address},
+    run::Run,
 };
 
 /// The disk, in MiB.

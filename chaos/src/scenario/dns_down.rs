@@ -5,11 +5,7 @@ use std::net::Ipv4Addr;
 use testdns::DnsServer;
 use tokio::net::UdpSocket;
 
-use crate::{
-    destination::{Destination, domain},
-    run::Run,
-    scenario::dead_mx::check_live_domain,
-};
+use crate::{accounts::domain, destination::Destination, run::Run, scenario::dead_mx::check_live_domain};
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut other = Destination::new(&run.home, 1).await?;

@@ -11,11 +11,12 @@ use testkit::{Addresses, PASSWORD, eventually, pause};
 use tokio::task::JoinSet;
 
 use crate::{
+    accounts::address,
     checks::{Violation, violation},
     disk::{SmallDisk, on_small_disk},
     load::Tolerance,
     message::{Outcome, TestMessage},
-    run::{Run, address, send},
+    run::{Run, send},
 };
 
 /// Files may grow up to a random size below this.

@@ -10,7 +10,8 @@ use supervision::Running;
 use testkit::{RECOVERY, pause, until};
 
 use crate::{
-    destination::{Destination, check_destinations, domain},
+    accounts::domain,
+    destination::{Destination, check_destinations},
     load::Tolerance,
     run::Run,
 };

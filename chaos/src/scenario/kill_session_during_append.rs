@@ -9,8 +9,9 @@ use store::command::MAX_COPIED;
 use testkit::{Imap, ImapReply, Node, imap_numbers};
 
 use crate::{
+    accounts::address,
     message::{Outcome, TestMessage},
-    run::{Run, address},
+    run::Run,
 };
 
 /// The minimum number of rounds.

@@ -18,10 +18,11 @@ use testkit::{Node, pause, until};
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::{
+    accounts::address,
     checks::{Violation, violation},
     load::Tolerance,
     message::{History, Outcome, TestMessage},
-    run::{Run, address},
+    run::Run,
 };
 
 /// Transactions at once.

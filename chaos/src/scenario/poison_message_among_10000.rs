@@ -29,10 +29,11 @@ use store::{
 use testkit::{Home, message_id, until};
 
 use crate::{
+    accounts::address,
     checks::{Violation, violation},
     load::Tolerance,
     message::{Outcome, TestMessage},
-    run::{Run, address},
+    run::Run,
 };
 
 /// Messages of the other accounts, if the time allows.

@@ -1,7 +1,8 @@
 //! The structure of an ARC chain. RFC 8617 §5.2
 
+use crate::canonical::Field;
 use crate::signature::{Signature, SignatureKind};
-use crate::verifier::{Field, SignedHeader};
+use crate::verifier::SignedHeader;
 
 /// Sets of a chain. RFC 8617 §4.2.1
 const MAX_SETS: usize = 50;

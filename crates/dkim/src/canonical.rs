@@ -1,5 +1,6 @@
 //! The canonicalisations `simple` and `relaxed`. RFC 6376 §3.4
 
+use message::field::split_field;
 use ring::digest::{Context, Digest, SHA256};
 
 /// Octets that are gathered before they are hashed.
@@ -10,6 +11,31 @@ const BUFFER: usize = 4096;
 pub(crate) enum Canonical {
     Simple,
     Relaxed,
+}
+
+/// A header field of a received message.
+pub(crate) struct Field<'a> {
+    /// In lower case.
+    pub(crate) name: Vec<u8>,
+    /// The name as it is written, with its colon.
+    label: &'a [u8],
+    pub(crate) value: &'a [u8],
+}
+
+impl<'a> Field<'a> {
+    pub(crate) fn parse(field: &'a [u8]) -> Option<Self> {
+        let (name, value) = split_field(field)?;
+        let label = field.get(..field.len() - value.len())?;
+        Some(Self { name, label, value })
+    }
+
+    /// Appends the canonical form that it has with this value.
+    pub(crate) fn append(&self, form: Canonical, value: &[u8], out: &mut Vec<u8>) {
+        match form {
+            Canonical::Relaxed => append_field(&self.name, value, out),
+            Canonical::Simple => out.extend(self.label.iter().chain(value)),
+        }
+    }
 }
 
 /// Appends a header field in its relaxed form, with its CRLF. `name` is in lower case. RFC 6376 §3.4.2

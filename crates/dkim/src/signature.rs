@@ -5,8 +5,7 @@ use message::time::Timestamp;
 use ring::digest::{SHA256, digest};
 use ring::signature::{ED25519, RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY, UnparsedPublicKey};
 
-use crate::canonical::Canonical;
-use crate::verifier::Field;
+use crate::canonical::{Canonical, Field};
 use crate::{Algorithm, rsa};
 use SignatureFault::{Mismatch, Unusable};
 

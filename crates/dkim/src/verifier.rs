@@ -1,10 +1,10 @@
 //! Verifies the signatures of a message that streams by. The caller looks up the keys. RFC 6376 §6
 
-use message::field::{append_header, split_field, split_header};
+use message::field::{append_header, split_header};
 use message::time::Timestamp;
 use ring::digest::Digest;
 
-use crate::canonical::{BodyHasher, Canonical, append_field};
+use crate::canonical::{BodyHasher, Canonical, Field};
 use crate::signature::{MALFORMED, Signature, SignatureFault, SignatureKind, require};
 
 /// DKIM signatures that are looked at, from the top. Each takes a DNS lookup.
@@ -81,30 +81,6 @@ impl ReceivedMessage {
         SignedHeader {
             fields,
             bodies: &self.bodies,
-        }
-    }
-}
-
-pub(crate) struct Field<'a> {
-    /// In lower case.
-    name: Vec<u8>,
-    /// The name as it is written, with its colon.
-    label: &'a [u8],
-    pub(crate) value: &'a [u8],
-}
-
-impl<'a> Field<'a> {
-    fn parse(field: &'a [u8]) -> Option<Self> {
-        let (name, value) = split_field(field)?;
-        let label = field.get(..field.len() - value.len())?;
-        Some(Self { name, label, value })
-    }
-
-    /// Appends the canonical form that it has with this value.
-    fn append(&self, form: Canonical, value: &[u8], out: &mut Vec<u8>) {
-        match form {
-            Canonical::Relaxed => append_field(&self.name, value, out),
-            Canonical::Simple => out.extend(self.label.iter().chain(value)),
         }
     }
 }

@@ -26,10 +26,10 @@ mod store;
 mod subscribe;
 mod thread;
 
-use self::list::ListCommand;
 use crate::{
     context::{CommandContext, Completion},
     failure::{ImapError, bad},
+    list::ListCommand,
     parser::Parser,
 };
 

@@ -1,29 +1,23 @@
 //! What SEARCH, SORT and THREAD share: messages are examined in as many turns as it takes, and then the reply is made.
 
-mod criteria;
+pub(crate) mod criteria;
 mod forest;
 pub(crate) mod matcher;
 pub(crate) mod order;
 
-use std::{
-    mem,
-    sync::{Arc, Mutex},
-};
+use std::{mem, sync::Arc};
 
 use self::{
-    criteria::Criteria,
     forest::{Forest, Member},
     matcher::Matcher,
     order::SortKey,
 };
 use crate::{
     backend::Backend,
-    context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, Result},
     fetch::content::OpenMessage,
     numbers::{NumberSet, PartialRange},
-    parser::Parser,
-    session::{QueuedReply, SelectedMailbox},
+    selected::SelectedMailbox,
     string::{put, untagged},
     view::{MailboxView, MessageRow},
 };
@@ -75,69 +69,46 @@ pub(crate) enum Algorithm {
     References,
 }
 
-/// Parses the search keys with which a command ends, and queues its work.
-pub(crate) fn begin(
-    cx: &mut CommandContext<'_>,
-    args: &mut Parser<'_>,
-    charset: &[u8],
-    results: Results,
-) -> Completion {
-    let view = cx.view()?;
-    cx.report_new(&view)?;
-    let criteria = Criteria::parse(
-        args.space()?,
-        charset,
-        cx.session.selected()?,
-        &view,
-        cx.backend.now(),
-    )?;
-    // RFC 7162 §3.2.10.2
-    cx.may_expunge &= !criteria.has_sequence_numbers;
-    if criteria.has_modseq {
-        cx.enable_condstore();
-    }
-    let query = Query {
-        view,
-        matcher: Matcher::new(cx.session.selected()?.mailbox, criteria),
-        by_uid: cx.by_uid,
-        done: 0,
-        turns: 0,
-        found: NumberSet::default(),
-        results,
-    };
-    cx.session
-        .replies
-        .push_back(QueuedReply::Query(Arc::new(Mutex::new(query))));
-    COMPLETED
-}
-
-/// Does the work of one turn. Returns whether that was all; then the reply is queued.
-pub(crate) fn step(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<bool> {
-    let query = query.lock().ok().filter(|_| !cx.session.has_crashed);
-    let mut query = query.ok_or(ImapError::Crashed)?;
-    let (tag, selected) = (cx.session.tag.clone(), cx.session.selected()?);
-    let (view, mut work) = (Arc::clone(&query.view), 0);
-    let (first, last) = query.matcher.criteria.bounds;
-    for row in view.range(first.max(query.done.saturating_add(1))..=last) {
-        if work >= TURN_WORK {
-            query.turns += 1;
-            if query.turns % PROGRESS_TURNS == 0 {
-                untagged!(cx.out, "OK still searching");
-            }
-            return Ok(false);
-        }
-        match query.examine(row, selected, cx.backend) {
-            Ok(()) | Err(ImapError::Expunged) => query.done = row.uid,
-            Err(why) => return Err(why),
-        }
-        work += mem::take(&mut query.matcher.work);
-    }
-    let reply = query.reply(&tag, selected);
-    cx.session.replies.push_front(QueuedReply::Octets(reply.into()));
-    Ok(true)
-}
-
 impl Query {
+    pub(crate) fn new(view: Arc<MailboxView>, matcher: Matcher, by_uid: bool, results: Results) -> Self {
+        Self {
+            view,
+            matcher,
+            by_uid,
+            done: 0,
+            turns: 0,
+            found: NumberSet::default(),
+            results,
+        }
+    }
+
+    /// Does the work of one turn. Returns the reply if that was all.
+    pub(crate) fn step(
+        &mut self,
+        tag: &str,
+        selected: &mut SelectedMailbox,
+        backend: &dyn Backend,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Vec<u8>>> {
+        let (view, mut work) = (Arc::clone(&self.view), 0);
+        let (first, last) = self.matcher.criteria.bounds;
+        for row in view.range(first.max(self.done.saturating_add(1))..=last) {
+            if work >= TURN_WORK {
+                self.turns += 1;
+                if self.turns.is_multiple_of(PROGRESS_TURNS) {
+                    untagged!(*out, "OK still searching");
+                }
+                return Ok(None);
+            }
+            match self.examine(row, selected, backend) {
+                Ok(()) | Err(ImapError::Expunged) => self.done = row.uid,
+                Err(why) => return Err(why),
+            }
+            work += mem::take(&mut self.matcher.work);
+        }
+        Ok(Some(self.reply(tag, selected)))
+    }
+
     fn examine(&mut self, row: &MessageRow, selected: &SelectedMailbox, backend: &dyn Backend) -> Result<()> {
         if !self.matcher.matches(row, backend)? {
             return Ok(());

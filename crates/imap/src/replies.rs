@@ -1,13 +1,18 @@
 //! Writes the queued replies, as many as fit into a turn, and finds what has changed in the selected mailbox.
 
-use std::{collections::VecDeque, ops::RangeInclusive, sync::Arc};
+use std::{
+    collections::VecDeque,
+    ops::RangeInclusive,
+    sync::{Arc, Mutex},
+};
 
 use crate::{
+    commands::list,
     context::CommandContext,
     failure::{ImapError, Result},
     fetch::{FetchReplies, TURN_OCTETS},
     numbers::NumberSet,
-    query,
+    query::Query,
     session::{AfterTurn, QueuedReply},
     string::{put, untagged},
 };
@@ -29,8 +34,10 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
             }
             QueuedReply::Fetch(replies) => write_fetch(cx, replies),
             QueuedReply::Unsolicited(replies) => replies.write(cx.backend, &mut cx.out),
-            QueuedReply::Query(query) => query::step(cx, query).or_else(|why| fail(cx, why)),
-            QueuedReply::List { replies, done } => replies.write(cx, done).or_else(|why| fail(cx, why)),
+            QueuedReply::Query(query) => continue_query(cx, query).or_else(|why| fail(cx, why)),
+            QueuedReply::List { replies, done } => {
+                list::write(cx, replies, done).or_else(|why| fail(cx, why))
+            }
             QueuedReply::Octets(rest) => {
                 put!(cx.out, rest.split_to(rest.len().min(TURN_OCTETS)));
                 Ok(rest.is_empty())
@@ -58,6 +65,18 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
         None => {}
     }
     true
+}
+
+/// Returns whether the query has ended; then its reply is queued.
+fn continue_query(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<bool> {
+    let query = query.lock().ok().filter(|_| !cx.session.has_crashed);
+    let mut query = query.ok_or(ImapError::Crashed)?;
+    let (tag, selected) = (cx.session.tag.clone(), cx.session.selected()?);
+    let Some(reply) = query.step(&tag, selected, cx.backend, &mut cx.out)? else {
+        return Ok(false);
+    };
+    cx.session.replies.push_front(QueuedReply::Octets(reply.into()));
+    Ok(true)
 }
 
 /// Ends the current command with an error, between two of its replies.

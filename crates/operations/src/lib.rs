@@ -4,6 +4,7 @@
 //! [`words`] splits a command line, [`grammar`] makes a request of it, [`protocol`] carries that to the server, and [`text`]
 //! formats the answer. An error is a [`Problem`]. [`HttpRoute`] places a command in the REST API.
 
+mod cell;
 pub mod command;
 pub mod grammar;
 mod problem;

@@ -4,8 +4,8 @@ use serde_json::Value;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::{
+    cell::cell,
     command::{has_type, not_null},
-    text::cell,
 };
 
 const BOLD: &str = "\u{1b}[1m";

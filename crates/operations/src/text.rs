@@ -1,11 +1,12 @@
 //! The text of an answer, made from its JSON and its schema.
 
-use std::{fmt::Write as _, time::Duration};
+use std::fmt::Write as _;
 
 use serde_json::{Map, Value};
 use unicode_width::UnicodeWidthStr as _;
 
-use crate::{command::not_null, table};
+pub use crate::cell::{cell, duration, size};
+use crate::{cell::printable, command::not_null, table};
 
 /// How an answer is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,88 +149,6 @@ fn receipt(receipt: &Map<String, Value>, has_failed: bool) -> String {
     };
     let id = text("id").unwrap_or_default();
     format!("done: {what}{touches}\nreceipt {id}; {undo}\n")
-}
-
-/// A value in one line.
-#[must_use]
-pub fn cell(value: &Value, schema: &Value) -> String {
-    let schema = not_null(schema);
-    match (value, schema["format"].as_str()) {
-        (Value::Null, _) => "-".to_owned(),
-        (Value::Bool(true), _) => "yes".to_owned(),
-        (Value::Bool(false), _) => "no".to_owned(),
-        (Value::Number(number), Some("octets")) => size(number.as_u64().unwrap_or(0)),
-        (Value::Number(number), Some("milliseconds")) => {
-            let seconds = number.as_f64().unwrap_or(0.0) / 1000.0;
-            duration(Duration::try_from_secs_f64(seconds).unwrap_or_default())
-        }
-        (Value::String(text), Some("date-time")) => time(text),
-        (Value::String(text), _) if text.is_empty() => "-".to_owned(),
-        (Value::String(text), _) => printable(text),
-        (Value::Array(items), _) if items.is_empty() => "-".to_owned(),
-        (Value::Array(items), _) => {
-            let items: Vec<String> = items.iter().map(|item| cell(item, &schema["items"])).collect();
-            items.join(" ")
-        }
-        (other, _) => printable(&other.to_string()),
-    }
-}
-
-/// Rounds to two digits or units: `12ms`, `1.5s`, `2h05m`.
-#[must_use]
-pub fn duration(duration: Duration) -> String {
-    let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
-    let secs = us / 1_000_000;
-    match us {
-        0..1_000 => format!("{us}us"),
-        1_000..10_000 => format!("{}.{}ms", us / 1_000, us % 1_000 / 100),
-        10_000..1_000_000 => format!("{}ms", us / 1_000),
-        1_000_000..10_000_000 => format!("{secs}.{}s", us % 1_000_000 / 100_000),
-        _ => match secs {
-            0..100 => format!("{secs}s"),
-            100..3_600 => format!("{}m{:02}s", secs / 60, secs % 60),
-            3_600..172_800 => format!("{}h{:02}m", secs / 3_600, secs % 3_600 / 60),
-            _ => format!("{}d{:02}h", secs / 86_400, secs % 86_400 / 3_600),
-        },
-    }
-}
-
-/// Rounds to two or three digits: `1.4MiB`.
-#[must_use]
-pub fn size(octets: u64) -> String {
-    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    if octets < 1024 {
-        return format!("{octets}B");
-    }
-    let (mut tenths, mut unit) = (octets.saturating_mul(10) / 1024, 0);
-    while tenths >= 10_240 && unit + 1 < UNITS.len() {
-        tenths /= 1024;
-        unit += 1;
-    }
-    let unit = UNITS.get(unit).copied().unwrap_or_default();
-    match tenths {
-        0..100 => format!("{}.{}{unit}", tenths / 10, tenths % 10),
-        _ => format!("{}{unit}", tenths / 10),
-    }
-}
-
-/// Shortens a time of RFC 3339 to seconds.
-fn time(text: &str) -> String {
-    match text.split_once('.') {
-        Some((whole, _)) => format!("{}Z", whole.replace('T', " ")),
-        None => printable(text),
-    }
-}
-
-/// Replaces characters that control a terminal, because answers contain text from clients.
-fn printable(text: &str) -> String {
-    let is_control = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{2028}' | '\u{2029}')
-    };
-    text.chars()
-        .map(|c| if is_control(c) { '\u{fffd}' } else { c })
-        .collect()
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod actions;
 mod body;
+mod compare;
 mod conditions;
 mod replies;
 mod variables;

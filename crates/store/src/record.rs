@@ -22,6 +22,7 @@ pub mod outcome;
 pub mod properties;
 pub mod reason;
 pub mod script;
+mod settlement;
 pub mod spool;
 pub mod state;
 pub mod tenant;

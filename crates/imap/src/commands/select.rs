@@ -9,7 +9,8 @@ use crate::{
     failure::{ImapError, Result, bad},
     numbers::NumberSet,
     parser::Parser,
-    session::{QueuedReply, SelectedMailbox},
+    selected::SelectedMailbox,
+    session::QueuedReply,
     string::untagged,
 };
 

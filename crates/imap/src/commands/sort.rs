@@ -1,10 +1,11 @@
 //! SORT. RFC 5256 §3
 
+use super::search;
 use crate::{
     context::{CommandContext, Completion},
     failure::bad,
     parser::Parser,
-    query::{self, Results, order::SortKey},
+    query::{Results, order::SortKey},
 };
 
 pub(super) fn sort(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -29,5 +30,5 @@ pub(super) fn sort(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comple
         Ok(())
     })?;
     let charset = args.require(") ")?.astring()?;
-    query::begin(cx, args, &charset, Results::Sorted(keys, Vec::new()))
+    search::begin(cx, args, &charset, Results::Sorted(keys, Vec::new()))
 }

@@ -4,41 +4,13 @@ use message::mailbox::Rights;
 
 use crate::{
     context::{COMPLETED, CommandContext, Completion},
-    failure::{Result, bad},
+    failure::Result,
     namespace::VisibleMailbox,
     numbers::NumberSet,
     parser::Parser,
+    status::{StatusItem, parse_items},
     string::{put, separate},
 };
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StatusItem {
-    Messages,
-    Recent,
-    UidNext,
-    UidValidity,
-    Unseen,
-    Deleted,
-    DeletedStorage,
-    Size,
-    HighestModSeq,
-    MailboxId,
-    AppendLimit,
-}
-
-const ITEMS: [(&str, StatusItem); 11] = [
-    ("MESSAGES", StatusItem::Messages),
-    ("RECENT", StatusItem::Recent),
-    ("UIDNEXT", StatusItem::UidNext),
-    ("UIDVALIDITY", StatusItem::UidValidity),
-    ("UNSEEN", StatusItem::Unseen),
-    ("DELETED", StatusItem::Deleted),
-    ("DELETED-STORAGE", StatusItem::DeletedStorage),
-    ("SIZE", StatusItem::Size),
-    ("HIGHESTMODSEQ", StatusItem::HighestModSeq),
-    ("MAILBOXID", StatusItem::MailboxId),
-    ("APPENDLIMIT", StatusItem::AppendLimit),
-];
 
 pub(super) fn status(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     let namespace = cx.namespace()?;
@@ -48,21 +20,6 @@ pub(super) fn status(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
     let found = namespace.find(&name, Rights::READ)?;
     write(cx, &found, &items)?;
     COMPLETED
-}
-
-pub(super) fn parse_items(args: &mut Parser<'_>) -> Result<Vec<(&'static str, StatusItem)>> {
-    let mut items = Vec::new();
-    for name in args.require(" (")?.separated(" ", Parser::word)? {
-        let item = ITEMS
-            .iter()
-            .find(|(known, _)| *known == name)
-            .ok_or(bad("unknown STATUS item"))?;
-        if !items.contains(item) {
-            items.push(*item);
-        }
-    }
-    args.require(")")?;
-    Ok(items)
 }
 
 pub(super) fn write(

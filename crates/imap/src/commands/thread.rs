@@ -1,10 +1,11 @@
 //! THREAD. RFC 5256 §3
 
+use super::search;
 use crate::{
     context::{CommandContext, Completion},
     failure::bad,
     parser::Parser,
-    query::{self, Algorithm, Results},
+    query::{Algorithm, Results},
 };
 
 pub(super) fn thread(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -15,5 +16,5 @@ pub(super) fn thread(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
         _ => return Err(bad("unknown algorithm")),
     };
     let charset = args.space()?.astring()?;
-    query::begin(cx, args, &charset, Results::Threads(algorithm, Vec::new()))
+    search::begin(cx, args, &charset, Results::Threads(algorithm, Vec::new()))
 }

@@ -10,7 +10,7 @@ use crate::{
     failure::{Result, bad, no},
     numbers::{NumberSet, SequenceSet},
     parser::Parser,
-    session::SelectedMailbox,
+    selected::SelectedMailbox,
     view::MailboxView,
 };
 
@@ -22,14 +22,14 @@ const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 /// The search keys of a command.
 #[derive(Debug, Default)]
-pub(super) struct Criteria {
+pub(crate) struct Criteria {
     /// Each operator follows its operands.
     pub(super) terms: Vec<Term>,
     pub(super) texts: Vec<TextKey>,
     /// The lowest and the highest UID that can match.
     pub(super) bounds: (u32, u32),
-    pub(super) has_sequence_numbers: bool,
-    pub(super) has_modseq: bool,
+    pub(crate) has_sequence_numbers: bool,
+    pub(crate) has_modseq: bool,
 }
 
 /// An operator or a key. Times are seconds since 1970.
@@ -65,7 +65,7 @@ enum Open {
 
 impl Criteria {
     /// Parses keys up to the end of the command.
-    pub(super) fn parse(
+    pub(crate) fn parse(
         args: &mut Parser<'_>,
         charset: &[u8],
         selected: &SelectedMailbox,

@@ -60,7 +60,7 @@ struct Known {
 }
 
 impl Matcher {
-    pub(super) fn new(mailbox: MailboxRef, criteria: Criteria) -> Self {
+    pub(crate) fn new(mailbox: MailboxRef, criteria: Criteria) -> Self {
         let names = criteria.texts.iter().filter_map(|key| match &key.scope {
             Scope::Field(name) => Some(name.as_slice()),
             Scope::Body | Scope::Everywhere => None,

@@ -4,6 +4,7 @@ use message::mailbox::{Flags, MailboxName, SpecialUse};
 
 use super::{
     LOOKUP_STEPS, Run, at_most,
+    compare::find,
     conditions::PARSE_STEPS,
     variables::{INTERNAL_FLAGS, flag_names, modified},
 };
@@ -11,7 +12,6 @@ use crate::{
     Checked, Plan, StoredCopy, compose,
     header::{Field, REDIRECTED_FROM},
     language::Command,
-    matching::find,
     parser::{Arguments, Node},
     values::{flag, is_among},
 };

@@ -8,6 +8,7 @@ use message::mailbox::SpecialUse;
 use super::{
     LOOKUP_STEPS, NODE_STEPS, Run, at_most,
     body::Body,
+    compare::find,
     variables::{INTERNAL_FLAGS, flag_names},
 };
 use crate::{
@@ -16,7 +17,6 @@ use crate::{
     date,
     header::Field,
     language::Test,
-    matching::find,
     parser::{Arguments, Node},
     values::Mailto,
 };

@@ -6,7 +6,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{mailbox::ModSeq, outcome::Appended, trail::Settlement};
+use super::{mailbox::ModSeq, outcome::Appended, settlement::Settlement};
 
 macro_rules! types {
     ($($(#[$comment:meta])* $type:ident = $name:literal;)+) => {

@@ -1,8 +1,7 @@
 //! Usage, limits and counters of tenants and accounts: small records, written with every append.
 
+use message::mailbox::{DocumentId, ModSeq, UidValidity};
 use serde::{Deserialize, Serialize};
-
-use super::mailbox::{DocumentId, ModSeq, UidValidity};
 
 /// What a mailbox, an account or a tenant stores. A message in two mailboxes counts twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,247 @@
+//! The options of LIST, and the names and attributes that it returns. RFC 9051 §6.3.9, RFC 5258, RFC 6154
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use message::mailbox::{MailboxName, Rights};
+
+use crate::{
+    failure::{Result, bad, no},
+    namespace::{Namespace, VisibleMailbox, parents},
+    parser::Parser,
+    pattern::Pattern,
+    status::{self, StatusItem},
+};
+
+/// Patterns of one command.
+const MAX_PATTERNS: usize = 64;
+/// Octets of all of them.
+const MAX_PATTERN_OCTETS: usize = 8192;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ListCommand {
+    #[default]
+    List,
+    Lsub,
+    /// Google's predecessor of SPECIAL-USE, which Outlook needs.
+    Xlist,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ListRequest {
+    command: ListCommand,
+    /// Each with the reference before it.
+    pub(crate) patterns: Vec<String>,
+    /// Whether it has the syntax of RFC 5258.
+    pub(crate) is_extended: bool,
+    only_subscribed: bool,
+    only_special: bool,
+    is_recursive: bool,
+    returns_subscribed: bool,
+    pub(crate) status: Vec<(&'static str, StatusItem)>,
+}
+
+/// A name in the hierarchy.
+#[derive(Debug, Default)]
+pub(crate) struct ListEntry {
+    /// The name is the first `length` octets of `path`, which a mailbox shares with its parents.
+    path: Arc<str>,
+    length: usize,
+    mailbox: Option<Arc<VisibleMailbox>>,
+    is_subscribed: bool,
+    has_children: bool,
+    has_subscribed_children: bool,
+}
+
+/// The replies to a LIST, which may be too long for one turn.
+#[derive(Debug)]
+pub(crate) struct ListReplies {
+    pub(crate) request: ListRequest,
+    patterns: Vec<Pattern>,
+    pub(crate) entries: Vec<ListEntry>,
+}
+
+/// The mailboxes, the subscriptions and their parents by name, but INBOX first.
+fn hierarchy(mailboxes: Vec<VisibleMailbox>, subscriptions: &[MailboxName]) -> Vec<ListEntry> {
+    let mailboxes: Vec<_> = mailboxes.into_iter().map(Arc::new).collect();
+    let existing = mailboxes
+        .iter()
+        .map(|mailbox| (mailbox.name.as_str(), Some(mailbox)));
+    let subscribed = subscriptions.iter().map(|name| (name.as_str(), None));
+    let mut entries = BTreeMap::new();
+    for (whole, mailbox) in existing.chain(subscribed) {
+        let path = Arc::from(whole);
+        for name in parents(whole).chain([whole]) {
+            let entry = entries.entry(name).or_insert_with(|| ListEntry {
+                path: Arc::clone(&path),
+                length: name.len(),
+                ..ListEntry::default()
+            });
+            match mailbox {
+                Some(_) if name == whole => entry.mailbox = mailbox.cloned(),
+                Some(_) => entry.has_children = true,
+                None if name == whole => entry.is_subscribed = true,
+                None => entry.has_subscribed_children = true,
+            }
+        }
+    }
+    let inbox = entries.remove("INBOX");
+    inbox.into_iter().chain(entries.into_values()).collect()
+}
+
+impl ListReplies {
+    pub(crate) fn new(request: ListRequest, namespace: &Namespace<'_>) -> Result<Self> {
+        let patterns = request
+            .patterns
+            .iter()
+            .map(|pattern| Ok(Pattern::new(&namespace.decode(pattern)?)));
+        let patterns: Vec<Pattern> = patterns.collect::<Result<_>>()?;
+
+        let mut entries = hierarchy(namespace.list()?, &namespace.backend.subscriptions()?);
+        entries.retain(|entry| request.selects(entry));
+        Ok(Self {
+            request,
+            patterns,
+            entries,
+        })
+    }
+
+    /// The reply for a name that matches a pattern, and the mailbox whose STATUS follows it.
+    pub(crate) fn reply<'e>(
+        &self,
+        namespace: &Namespace<'_>,
+        entry: &'e ListEntry,
+    ) -> Option<(String, Option<&'e VisibleMailbox>)> {
+        let (name, _) = entry.path.split_at(entry.length);
+        let is_wanted = self.patterns.iter().any(|pattern| pattern.matches(name));
+        is_wanted.then(|| self.request.reply(namespace, name, entry))
+    }
+}
+
+impl ListRequest {
+    pub(crate) fn parse(args: &mut Parser<'_>, command: ListCommand) -> Result<Self> {
+        let mut request = Self {
+            command,
+            is_extended: args.is_at(" ("),
+            ..Self::default()
+        };
+        args.options(|option, _| {
+            match option {
+                "SUBSCRIBED" => (request.only_subscribed, request.returns_subscribed) = (true, true),
+                "SPECIAL-USE" => request.only_special = true,
+                "RECURSIVEMATCH" => request.is_recursive = true,
+                "REMOTE" => {}
+                _ => return Err(bad("unknown selection option")),
+            }
+            Ok(())
+        })?;
+        let reference = args.space()?.text()?;
+        request.is_extended |= args.is_at(" (");
+        let patterns = args.space()?.one_or_list(Parser::pattern)?;
+        if args.is_at(" RETURN (") {
+            request.is_extended = true;
+            args.require(" RETURN")?.options(|option, args| {
+                match option {
+                    "SUBSCRIBED" => request.returns_subscribed = true,
+                    "STATUS" => request.status = status::parse_items(args)?,
+                    // Always returned: Apple Mail expects special uses without asking.
+                    "CHILDREN" | "SPECIAL-USE" => {}
+                    _ => return Err(bad("unknown return option")),
+                }
+                Ok(())
+            })?;
+        }
+        args.end()?;
+        if request.is_extended && command != ListCommand::List {
+            return Err(bad("only LIST has options"));
+        }
+        if request.is_recursive && !request.only_subscribed {
+            return Err(bad("RECURSIVEMATCH needs SUBSCRIBED"));
+        }
+        let octets: usize = patterns
+            .iter()
+            .map(|pattern| reference.len() + pattern.len())
+            .sum();
+        if patterns.len() > MAX_PATTERNS || octets > MAX_PATTERN_OCTETS {
+            return Err(no("[LIMIT] the patterns are too many or too long"));
+        }
+        let patterns = patterns.iter().filter(|pattern| !pattern.is_empty());
+        request.patterns = patterns.map(|pattern| format!("{reference}{pattern}")).collect();
+        if command == ListCommand::Lsub {
+            // RFC 3501 §6.3.9: `%` also finds the parents of subscribed names.
+            request.only_subscribed = true;
+            request.is_recursive = request.patterns.iter().any(|pattern| pattern.ends_with('%'));
+        }
+        Ok(request)
+    }
+
+    pub(crate) const fn name(&self) -> &'static str {
+        match self.command {
+            ListCommand::List => "LIST",
+            ListCommand::Lsub => "LSUB",
+            ListCommand::Xlist => "XLIST",
+        }
+    }
+
+    fn selects(&self, entry: &ListEntry) -> bool {
+        if self.only_special
+            && entry
+                .mailbox
+                .as_ref()
+                .is_none_or(|mailbox| mailbox.special_use.is_none())
+        {
+            return false;
+        }
+        match self.only_subscribed {
+            true => entry.is_subscribed || (self.is_recursive && entry.has_subscribed_children),
+            false => entry.mailbox.is_some() || entry.has_children,
+        }
+    }
+
+    fn reply<'e>(
+        &self,
+        namespace: &Namespace<'_>,
+        name: &str,
+        entry: &'e ListEntry,
+    ) -> (String, Option<&'e VisibleMailbox>) {
+        let is_only_parent = self.only_subscribed && !entry.is_subscribed;
+        let readable = entry
+            .mailbox
+            .as_ref()
+            .filter(|mailbox| mailbox.rights.has(Rights::READ));
+        let existence = match readable {
+            None if entry.mailbox.is_none() && self.is_extended && !entry.has_children => {
+                Some("\\NonExistent")
+            }
+            None if entry.mailbox.is_none() && self.is_extended => Some("\\NonExistent \\Noselect"),
+            None => Some("\\Noselect"),
+            Some(_) => (is_only_parent && !self.is_extended).then_some("\\Noselect"),
+        };
+        let special_use = match (
+            self.command,
+            entry.mailbox.as_ref().and_then(|mailbox| mailbox.special_use),
+        ) {
+            (ListCommand::Xlist, Some("\\Junk")) => Some("\\Spam"),
+            (ListCommand::Xlist, _) if name == "INBOX" => Some("\\Inbox"),
+            (_, special_use) => special_use,
+        };
+        let subscribed = (self.returns_subscribed && entry.is_subscribed).then_some("\\Subscribed");
+        let children = if entry.has_children {
+            "\\HasChildren"
+        } else {
+            "\\HasNoChildren"
+        };
+        let attributes: Vec<&str> = [existence, subscribed, Some(children), special_use]
+            .into_iter()
+            .flatten()
+            .collect();
+        let name = namespace.encode(name);
+        let more = match self.is_extended && self.is_recursive && entry.has_subscribed_children {
+            true => r#" ("CHILDINFO" ("SUBSCRIBED"))"#,
+            false => "",
+        };
+        let attributes = attributes.join(" ");
+        let line = format!(r#"{} ({attributes}) "/" {name}{more}"#, self.name());
+        let with_status = readable.filter(|_| !self.status.is_empty() && !is_only_parent);
+        (line, with_status.map(Arc::as_ref))
+    }
+}
