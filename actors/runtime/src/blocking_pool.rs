@@ -3,12 +3,14 @@
 //!
 //! Waking a thread costs more than most reads. Therefore a thread that has finished a job takes the next one itself, and threads
 //! are woken one after the other, only for as long as jobs wait.
+//!
+//! A job leaves the queue when its caller is cancelled, so the limits on sessions, requests and deliveries also bound the queue.
 
 use std::{
     any::Any,
     cell::Cell,
     collections::VecDeque,
-    fmt,
+    fmt, mem,
     panic::{self, AssertUnwindSafe},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Wake, Waker},
@@ -51,7 +53,9 @@ pub struct BlockingPool(Arc<Mutex<JobQueue>>);
 
 #[derive(Default)]
 struct JobQueue {
+    /// In the order of their numbers.
     jobs: VecDeque<Job>,
+    submitted: u64,
     limit: usize,
     /// Threads that run jobs, including one that is being woken.
     threads: usize,
@@ -60,8 +64,26 @@ struct JobQueue {
 }
 
 struct Job {
+    number: u64,
     work: Box<dyn FnOnce() -> AnyValue + Send>,
     result: oneshot::Sender<AnyValue>,
+}
+
+/// Removes a job from the queue when it is dropped.
+struct CancelGuard<'p> {
+    pool: &'p BlockingPool,
+    number: u64,
+}
+
+impl Drop for CancelGuard<'_> {
+    fn drop(&mut self) {
+        let mut queue = self.pool.lock();
+        let position = queue.jobs.binary_search_by_key(&self.number, |job| job.number);
+        let job = position.ok().and_then(|position| queue.jobs.remove(position));
+        // In this order: the job may own the guard of another one.
+        drop(queue);
+        drop(job);
+    }
 }
 
 impl BlockingPool {
@@ -88,7 +110,9 @@ impl BlockingPool {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ActorError> {
-        let result = self.submit(Box::new(|| Box::new(work()))).await;
+        let (result, guard) = self.submit(Box::new(|| Box::new(work())));
+        let result = result.await;
+        mem::forget(guard);
         unbox(result.map_err(|_| ActorError::because("a blocking task has panicked"))?)
     }
 
@@ -118,12 +142,17 @@ impl BlockingPool {
         }
     }
 
-    fn submit(&self, work: Box<dyn FnOnce() -> AnyValue + Send>) -> oneshot::Receiver<AnyValue> {
+    fn submit(
+        &self,
+        work: Box<dyn FnOnce() -> AnyValue + Send>,
+    ) -> (oneshot::Receiver<AnyValue>, CancelGuard<'_>) {
         let (result, receiver) = oneshot::channel();
         let mut queue = self.lock();
-        queue.jobs.push_back(Job { work, result });
+        queue.submitted += 1;
+        let number = queue.submitted;
+        queue.jobs.push_back(Job { number, work, result });
         self.add_thread(queue);
-        receiver
+        (receiver, CancelGuard { pool: self, number })
     }
 
     /// Wakes another thread, if one is needed and allowed.
@@ -149,7 +178,7 @@ impl BlockingPool {
             // This job may take long, and the others must not wait for it.
             self.add_thread(queue);
             // The panic hook logs a panic, and the caller finds the channel closed.
-            let _ = panic::catch_unwind(AssertUnwindSafe(|| job.run()));
+            let _ = panic::catch_unwind(AssertUnwindSafe(|| drop(job.result.send((job.work)()))));
             PERMIT.set(None);
             queue = self.lock();
         }
@@ -165,14 +194,6 @@ impl BlockingPool {
 impl fmt::Debug for BlockingPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BlockingPool").finish_non_exhaustive()
-    }
-}
-
-impl Job {
-    fn run(self) {
-        if !self.result.is_closed() {
-            let _ = self.result.send((self.work)());
-        }
     }
 }
 
@@ -239,10 +260,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_job_that_is_cancelled_while_it_waits_does_not_run() {
+    async fn a_job_that_is_cancelled_while_it_waits_is_dropped_at_once() {
         let (pool, (ran, has_run)) = (BlockingPool::new(0), mpsc::channel());
+        let mut other = Box::pin(pool.run(|| 7));
+        assert!((&mut other).now_or_never().is_none());
         assert!(pool.run(move || ran.send(())).now_or_never().is_none());
+        assert_eq!(has_run.try_recv(), Err(mpsc::TryRecvError::Disconnected));
         pool.resize(1);
-        assert!(has_run.recv().is_err());
+        assert_eq!(other.await.unwrap(), 7);
     }
 }
