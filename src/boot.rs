@@ -382,6 +382,6 @@ pub(crate) fn options(config: &Config, accept_truncation: bool) -> Options {
         reserve_octets: store.reserve.as_bytes(),
         reserve_file_octets: store.reserve_file.as_bytes(),
         accept_truncation,
-        is_restored: false,
+        backup_age: None,
     }
 }

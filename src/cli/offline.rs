@@ -5,6 +5,7 @@ use std::{cell::RefCell, mem, ops::ControlFlow, path::Path};
 use anyhow::Context as _;
 use bucket::S3Bucket;
 use config::Config;
+use message::time::Timestamp;
 use operations::{
     CommandSchema, Exit, Problem, Server, Spec,
     command::FILE,
@@ -67,18 +68,22 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
     let is_restored = request.operation == RESTORE.name;
     let written = tokio::task::spawn_blocking(move || {
         let arguments = Value::Object(request.request);
-        let (result, lost) = match is_restored {
-            true => restore(&config, &serde_json::from_value(arguments)?, &call)?,
+        let (answer, taken) = match is_restored {
+            true => {
+                let (answer, taken) = restore(&config, &serde_json::from_value(arguments)?, &call)?;
+                (answer, Some(taken))
+            }
             false => {
                 let Salvage { to } = serde_json::from_value(arguments)?;
                 let to = to.context("--to is required: the new data directory")?;
                 let damaged = mem::replace(&mut config.server.data, to.into());
-                salvage_to(&config.server.data, &damaged, &call)?
+                let (result, lost) = salvage_to(&config.server.data, &damaged, &call)?;
+                (NewDataDirectory { result, lost }, None)
             }
         };
-        anyhow::Ok((config, call, NewDataDirectory { result, lost }))
+        anyhow::Ok((config, call, answer, taken))
     });
-    let (config, call, answer) = match written.await? {
+    let (config, call, answer, taken) = match written.await? {
         Ok(written) => written,
         Err(why) => return Ok(Problem::failed(format!("{why:#}")).into()),
     };
@@ -90,11 +95,16 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
         ));
     }
     let options = Options {
-        is_restored,
+        backup_age: taken.map(|taken| Clock::system().timestamp().since(taken)),
         ..boot::options(&config, false)
     };
     let (store, _) = Store::open(&config.server.data, options).context("cannot open the new store")?;
     let context = AdminContext::stopped(store.clone(), config.into());
+    if let Some(taken) = taken {
+        storage::restored::complete_backup(&context, taken)
+            .await
+            .map_err(failed)?;
+    }
     let change = call.change(answer.result.clone());
     let changed = change
         .make(&context, async { Ok(answer) })
@@ -109,7 +119,8 @@ fn failed(problem: Problem) -> anyhow::Error {
     anyhow::Error::msg(problem.message)
 }
 
-fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(String, Vec<String>)> {
+/// Also returns when the backup was taken.
+fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(NewDataDirectory, Timestamp)> {
     let data = &config.server.data;
     let (directory, name) = (Path::new(&request.directory), request.name.as_deref());
     let manifest = if call.is_dry_run {
@@ -132,10 +143,9 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(S
         restored?.manifest
     };
     let (name, records, data) = (manifest.name(), manifest.records, data.display());
-    Ok((
-        format!("restore backup {name} of {records} records to {data}"),
-        Vec::new(),
-    ))
+    let result = format!("restore backup {name} of {records} records to {data}");
+    let lost = Vec::new();
+    Ok((NewDataDirectory { result, lost }, manifest.at))
 }
 
 fn salvage_to(new: &Path, damaged: &Path, call: &Call) -> anyhow::Result<(String, Vec<String>)> {

@@ -6,4 +6,5 @@
 pub mod job;
 pub mod maintenance;
 pub mod operations;
+pub mod restored;
 pub mod sweeper;

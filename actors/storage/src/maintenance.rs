@@ -458,10 +458,13 @@ pub const fn name(task: &MaintenanceTask) -> &'static str {
 pub fn describe(task: &MaintenanceTask) -> String {
     match task {
         MaintenanceTask::Check => "check every record and every message".to_owned(),
-        MaintenanceTask::Backup { dir, .. } => format!("back up the store to {dir}"),
+        MaintenanceTask::Backup { dir, .. } => format!("{BACKUP_PREFIX}{dir}"),
         MaintenanceTask::Reclaim => "reclaim the disk space of deleted mail".to_owned(),
     }
 }
+
+/// What the description of a backup begins with.
+pub const BACKUP_PREFIX: &str = "back up the store to ";
 
 /// How many things a job changes.
 #[must_use]

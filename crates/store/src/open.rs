@@ -288,8 +288,8 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
     if format == Some(PREVIOUS_FORMAT) || layout.upgrade.exists() {
         layout.upgrade(&engine, &gauge)?;
     }
-    if loss.is_some() || options.is_restored {
-        advance_counters(&engine).map_err(unreadable)?;
+    if loss.is_some() || options.backup_age.is_some() {
+        advance_counters(&engine, options.backup_age.unwrap_or_default()).map_err(unreadable)?;
         let written = engine.write(Group::new(vec![sequence::write(sequence)], true));
         written.map_err(unreadable)?;
         mark.reset(sequence).map_err(OpenError::io(&layout.mark))?;

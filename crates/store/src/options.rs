@@ -1,5 +1,7 @@
 //! Options of a store.
 
+use std::time::Duration;
+
 /// Options of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
@@ -23,8 +25,8 @@ pub struct Options {
     pub reserve_file_octets: u64,
     /// Opens the store even if durable commands are lost.
     pub accept_truncation: bool,
-    /// The store was just restored from a backup. Skips the UIDs and MODSEQs that clients may have seen since that was taken.
-    pub is_restored: bool,
+    /// Set if the store was just restored from a backup. Skips the UIDs and MODSEQs that clients may have seen since that was taken.
+    pub backup_age: Option<Duration>,
 }
 
 /// How messages are compressed.
@@ -54,7 +56,7 @@ impl Default for Options {
             reserve_octets: 256 << 20,
             reserve_file_octets: 64 << 20,
             accept_truncation: false,
-            is_restored: false,
+            backup_age: None,
         }
     }
 }

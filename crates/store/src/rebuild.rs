@@ -9,7 +9,7 @@ mod directory;
 mod mailboxes;
 mod spool;
 
-use std::ops::ControlFlow;
+use std::{ops::ControlFlow, time::Duration};
 
 use crate::{
     engine::{Engine, Group, StoreError},
@@ -33,6 +33,10 @@ use crate::{
 /// How far the counters of UIDs, UIDVALIDITY, MODSEQ and documents are advanced when their newest values may be
 /// lost: none of them may name another message again.
 const ADVANCE: u32 = 1 << 20;
+/// Added for each second of the age of a backup, so that a second restore also skips what was used after the first.
+const ADVANCE_PER_SECOND: u64 = 4;
+/// The most that is added for the age, which is wrong if the clock is.
+const MAX_ADVANCE_FOR_AGE: u64 = 1 << 29;
 
 /// Whether a record follows from others: [`rebuild`] computes it again.
 #[must_use]
@@ -65,12 +69,14 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
     rebuild.objects()?;
     rebuild.properties()?;
     rebuild.scripts()?;
-    advance_counters(engine)
+    advance_counters(engine, Duration::ZERO)
 }
 
 /// Advances the counters of UIDs, UIDVALIDITY and MODSEQ after the newest commands were lost. Clients are
 /// told that all messages that they know and that are missing have vanished.
-pub(crate) fn advance_counters(engine: &dyn Engine) -> Result<(), StoreError> {
+pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Result<(), StoreError> {
+    let for_age = backup_age.as_secs().saturating_mul(ADVANCE_PER_SECOND);
+    let advance = ADVANCE + for_age.min(MAX_ADVANCE_FOR_AGE) as u32;
     let rebuild = Rebuild {
         engine,
         lost: &|_| {},
@@ -78,12 +84,12 @@ pub(crate) fn advance_counters(engine: &dyn Engine) -> Result<(), StoreError> {
     let view = rebuild.view();
     for row in ACCOUNT_STATES.all(&view)? {
         let (tenant, id, row) = row?;
-        let modseq = ModSeq::new(row.modseq.get().saturating_add(ADVANCE.into()));
+        let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
         let state = AccountState {
             next_document: DocumentId::new(row.next_document.get().saturating_add(ADVANCE)),
             modseq,
             list_modseq: modseq,
-            next_uid_validity: advanced(row.next_uid_validity),
+            next_uid_validity: UidValidity::new(row.next_uid_validity.get().saturating_add(advance)),
             ..row
         };
         rebuild.put(&mailbox::account_state(tenant, id), &state)?;
@@ -93,7 +99,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine) -> Result<(), StoreError> {
         let account: Option<AccountState> = rebuild.get(&mailbox::account_state(tenant, row.owner))?;
         let modseq = account.map_or(row.highest_modseq, |account| account.modseq);
         let state = MailboxState {
-            uid_next: Uid::new(row.uid_next.get().saturating_add(ADVANCE)),
+            uid_next: Uid::new(row.uid_next.get().saturating_add(advance)),
             highest_modseq: modseq,
             vanished_floor: modseq,
             ..row

@@ -9,11 +9,11 @@ use operations::{
     text::{duration, size},
     words::quoted,
 };
+use storage::maintenance::BACKUP_PREFIX;
 use store::{
     read::{audit, directory, spool},
     record::{
         audit::{AuditEntry, AuditOutcome},
-        maintenance::MaintenanceTask,
         spool::{Pause, RecipientState, Route, SpoolMessage, SpoolRecipient},
         state::AccountState,
     },
@@ -295,17 +295,13 @@ pub(super) enum LastBackup {
 
 impl LastBackup {
     pub(super) fn find(store: &Store, mut budget: usize) -> Result<Self, Problem> {
-        let beginning = storage::maintenance::describe(&MaintenanceTask::Backup {
-            dir: String::new(),
-            keep: None,
-        });
         let mut after = None;
         while spend(&mut budget, PAGE) {
             let page = audit::newest(&store.snapshot(), after, PAGE)?;
             let found = page
                 .rows
                 .into_iter()
-                .find(|it| it.what.starts_with(&beginning) && it.outcome != AuditOutcome::Begun);
+                .find(|it| it.what.starts_with(BACKUP_PREFIX) && it.outcome != AuditOutcome::Begun);
             match (found, page.next) {
                 (Some(entry), _) => return Ok(Self::Ended(Box::new(entry))),
                 (None, None) => return Ok(Self::Never),

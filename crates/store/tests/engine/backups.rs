@@ -2,12 +2,18 @@
 
 use std::{fs, ops::ControlFlow, time::Duration};
 
-use store::backup::{BackupError, BackupProgress, list, prune, restore, verify_backup};
+use store::{
+    backup::{BackupError, BackupProgress, list, prune, restore, verify_backup},
+    options::Options,
+    read::mailbox,
+    store::Store,
+};
 use tempfile::TempDir;
 
 use crate::{
     fixture::{
-        NOW, TENANT, blob, filled, large, noise, open, propose, rows, small, spooled, stored_blob, wait,
+        NOW, TENANT, append, blob, filled, inbox, large, noise, open, options, propose, rows, small, spooled,
+        stored_blob, wait,
     },
     salvages::files,
 };
@@ -183,4 +189,31 @@ fn every_damage_of_a_backup_is_noticed() {
         fs::write(&path, &octets).unwrap();
     }
     verify().unwrap();
+}
+
+#[test]
+fn a_second_restore_skips_the_uids_that_were_used_after_the_first() {
+    let dir = TempDir::new().unwrap();
+    let [data, backup] = ["data", "backup"].map(|name| dir.path().join(name));
+    filled(&data, 3).backup(&backup, NOW, go_on).unwrap();
+    let [first, second] = [60, 120].map(|seconds| {
+        let new = dir.path().join(seconds.to_string());
+        restore(&backup, None, &new, go_on).unwrap();
+        let backup_age = Some(Duration::from_secs(seconds));
+        Store::open(
+            &new,
+            Options {
+                backup_age,
+                ..options()
+            },
+        )
+        .unwrap()
+        .0
+    });
+    propose(&first, (10..20).map(|number| small(&first, number)));
+    propose(&first, (10..20).map(append));
+    let [first, second] =
+        [first, second].map(|store| mailbox::state(&store.snapshot(), inbox()).unwrap().unwrap());
+    assert!(second.uid_next >= first.uid_next);
+    assert!(second.highest_modseq > first.highest_modseq);
 }
