@@ -51,26 +51,7 @@ impl MessageSource for TenantMessages<'_> {
         if uids.is_empty() {
             return Ok(Vec::new());
         }
-        let (snapshot, key) = (self.store.snapshot(), self.key(mailbox));
-        // One scan is faster than single reads, as far as it finds the messages that are wanted.
-        let scanned = match *uids {
-            [first, _, .., last] => {
-                mailbox::summaries(&snapshot, key, Uid::new(first)..=Uid::new(last), uids.len())
-                    .map_err(unavailable)?
-                    .rows
-            }
-            _ => Vec::new(),
-        };
-        let mut scanned = scanned.into_iter().peekable();
-        let summary = |uid: Uid| {
-            while scanned.next_if(|(other, _)| *other < uid).is_some() {}
-            let record: Option<MessageSummary> = match scanned.next_if(|(other, _)| *other == uid) {
-                Some((_, record)) => Some(record),
-                None => record(&snapshot, &key.summary(uid)).map_err(unavailable)?,
-            };
-            Ok(record.and_then(|record| record.summary))
-        };
-        uids.iter().copied().map(Uid::new).map(summary).collect()
+        mailbox::summaries(&self.store.snapshot(), self.key(mailbox), uids).map_err(unavailable)
     }
 
     fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>> {

@@ -61,6 +61,11 @@ impl<'a> Summary<'a> {
         })
     }
 
+    /// Whether this version has written it.
+    pub(crate) fn is_current(octets: &[u8]) -> bool {
+        octets.first() == Some(&VERSION)
+    }
+
     /// The value of ENVELOPE.
     pub const fn envelope(&self) -> &'a [u8] {
         self.envelope

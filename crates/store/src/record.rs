@@ -29,7 +29,7 @@ pub mod tenant;
 pub mod trail;
 pub mod webhook;
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::literal::{Literal, intern};
@@ -158,6 +158,21 @@ pub fn decode<R: Record>(octets: &[u8]) -> Result<R, RecordError> {
         Ok((record, [])) => Ok(record),
         Ok(_) | Err(_) => Err(error("malformed fields")),
     }
+}
+
+/// The field `summary` of an encoded [`MessageSummary`](mailbox::MessageSummary), without a copy; `None` if the record is damaged.
+pub(crate) fn decode_summary(mut octets: Bytes) -> Option<Option<Bytes>> {
+    type Borrowed<'r> = (&'r [u8], mailbox::Parsed, Option<&'r [u8]>);
+    let fields = checked_fields(&octets, mailbox::MessageSummary::VERSION).ok()?;
+    let Ok(((_, _, summary), [])) = postcard::take_from_bytes::<Borrowed<'_>>(fields) else {
+        return None;
+    };
+    let (length, end) = (summary.map(<[u8]>::len), 1 + fields.len());
+    Some(length.map(|length| {
+        octets.truncate(end);
+        octets.advance(end - length);
+        octets
+    }))
 }
 
 /// The encoded fields, if checksum and version are right.

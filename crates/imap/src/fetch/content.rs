@@ -62,7 +62,7 @@ impl OpenMessage {
         if self.summary.is_none() {
             self.summary = backend.summaries(self.mailbox, &[self.uid])?.pop().flatten();
         }
-        if self.summary.as_deref().and_then(Summary::read).is_none() {
+        if !self.summary.as_deref().is_some_and(Summary::is_current) {
             let (mut scanner, mut rest) = (SummaryScanner::default(), 0..self.size);
             while let Some(octets) = self.read(backend, &mut rest)? {
                 scanner.feed(&octets);

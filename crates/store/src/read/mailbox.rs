@@ -12,12 +12,9 @@ use super::{Page, ReadError, blob, record, undamaged};
 use crate::{
     blob::BlobRef,
     engine::StoreError,
-    key::{
-        Table,
-        mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
-    },
+    key::mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
     record::{
-        Record,
+        decode_summary,
         mailbox::{
             Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState, MessageSummary, ModSeq, Named,
             Rights, Uid, Vanished,
@@ -106,7 +103,14 @@ pub fn messages(
     uids: RangeInclusive<Uid>,
     limit: usize,
 ) -> Result<Page<(Uid, MailboxMessage), RangeInclusive<Uid>>, StoreError> {
-    page(view, &MESSAGES, uids, key, limit)
+    let page = MESSAGES.page(view, key.uids(&MESSAGES, &uids), limit)?;
+    let rows = page.rows.into_iter().map(|((_, uid), row)| (uid, row));
+    let read = page.next.and_then(|key| MESSAGES.parse(&key));
+    let next = read.and_then(|(_, (_, uid))| uid.next());
+    Ok(Page {
+        rows: rows.collect(),
+        next: next.map(|next| next..=*uids.end()),
+    })
 }
 
 /// Calls `each` for all messages with these UIDs, in order. Faster than [`messages`]: nothing is copied.
@@ -120,31 +124,28 @@ pub fn each_message(
     messages.try_for_each(|row| row.map(|((_, uid), message)| each(uid, message)))
 }
 
-/// The summaries of the first `limit` messages with these UIDs; see [`messages`].
-pub fn summaries(
-    view: &View,
-    key: MailboxKey,
-    uids: RangeInclusive<Uid>,
-    limit: usize,
-) -> Result<Page<(Uid, MessageSummary), RangeInclusive<Uid>>, StoreError> {
-    page(view, &SUMMARIES, uids, key, limit)
-}
-
-fn page<R: Record>(
-    view: &View,
-    table: &Table<(MailboxId, Uid), R>,
-    uids: RangeInclusive<Uid>,
-    key: MailboxKey,
-    limit: usize,
-) -> Result<Page<(Uid, R), RangeInclusive<Uid>>, StoreError> {
-    let page = table.page(view, key.uids(table, &uids), limit)?;
-    let rows = page.rows.into_iter().map(|((_, uid), row)| (uid, row));
-    let read = page.next.and_then(|key| table.parse(&key));
-    let next = read.and_then(|(_, (_, uid))| uid.next());
-    Ok(Page {
-        rows: rows.collect(),
-        next: next.map(|next| next..=*uids.end()),
-    })
+/// The stored IMAP summaries of the messages with these UIDs, which are ascending.
+pub fn summaries(view: &View, key: MailboxKey, uids: &[u32]) -> Result<Vec<Option<Bytes>>, ReadError> {
+    // One scan is faster than single reads, as far as it finds the messages that are wanted.
+    let mut scanned = Vec::with_capacity(uids.len());
+    if let [first, _, .., last] = *uids {
+        let range = key.uids(&SUMMARIES, &(Uid::new(first)..=Uid::new(last)));
+        for row in view.rows(range).take(uids.len()) {
+            let (key, value) = row?;
+            scanned.extend(SUMMARIES.parse(&key).map(|(_, (_, uid))| (uid, value)));
+        }
+    }
+    let (mut scanned, mut summaries) = (scanned.into_iter().peekable(), Vec::with_capacity(uids.len()));
+    for uid in uids.iter().copied().map(Uid::new) {
+        while scanned.next_if(|(other, _)| *other < uid).is_some() {}
+        let found = scanned.next_if(|(other, _)| *other == uid);
+        summaries.push(match found.and_then(|(_, value)| decode_summary(value)) {
+            Some(summary) => summary,
+            // This also reports a damaged record.
+            None => record::<MessageSummary>(view, &key.summary(uid))?.and_then(|record| record.summary),
+        });
+    }
+    Ok(summaries)
 }
 
 /// A message.

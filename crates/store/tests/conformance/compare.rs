@@ -302,15 +302,17 @@ fn compare_messages(snapshot: &View, key: MailboxKey, mailbox: &Mailbox) {
             (expected.blob, expected.summary.prefix.clone())
         );
     }
-    let middle = listed.get(listed.len() / 2).map_or(Uid::new(1), |(uid, _)| *uid);
-    let summaries = mailbox::summaries(snapshot, key, middle..=Uid::new(u32::MAX), ALL).unwrap();
-    let expected = mailbox.messages.range(middle..);
-    assert_eq!(
-        summaries.rows,
-        expected
-            .map(|(uid, message)| (*uid, message.summary.clone()))
-            .collect::<Vec<_>>()
-    );
+    for step in [1, 2] {
+        let wanted = mailbox.messages.iter().step_by(step);
+        let (uids, expected): (Vec<_>, Vec<_>) = wanted
+            .map(|(uid, message)| (uid.get(), message.summary.summary.clone()))
+            .unzip();
+        assert_eq!(mailbox::summaries(snapshot, key, &uids).unwrap(), expected);
+    }
+    for (uid, message) in &mailbox.messages {
+        let stored = store::read::record(snapshot, &key.summary(*uid)).unwrap();
+        assert_eq!(stored, Some(message.summary.clone()));
+    }
     for since in (0..=mailbox.highest).rev().take(12) {
         let changed = mailbox::changed_since(snapshot, key, ModSeq::new(since)).unwrap();
         let expected = mailbox
