@@ -13,12 +13,9 @@ use operations::Problem;
 use runtime::admin::AdminContext;
 use store::{
     key::{SYSTEM_TENANT, Table, acme::ACME_CERTIFICATES},
-    read::outbound::all_saved,
+    read::outbound::saved_after,
     record::{Record, acme::AcmeCertificate},
 };
-
-/// Records that are read at once.
-const PAGE: usize = 100;
 
 /// A name that gets its certificate by ACME.
 pub(crate) struct ManagedName {
@@ -153,14 +150,9 @@ pub(crate) async fn read_all<R: Record + Send + Sync>(
     context: &AdminContext,
     table: &'static Table<String, R>,
 ) -> Result<BTreeMap<String, R>, Problem> {
-    let mut all = BTreeMap::<String, R>::new();
-    loop {
-        let after = all.keys().next_back().cloned();
-        let page = context
-            .read(move |store| all_saved(&store.snapshot(), table, SYSTEM_TENANT, after.as_deref(), PAGE));
-        match page.await?.rows {
-            rows if rows.is_empty() => return Ok(all),
-            rows => all.extend(rows),
-        }
-    }
+    context
+        .read(move |store| {
+            saved_after(&store.snapshot(), table, SYSTEM_TENANT, None).collect::<Result<_, _>>()
+        })
+        .await
 }

@@ -10,15 +10,12 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
     key::directory::ADDRESSES,
-    read::{ReadError, directory, outbound::all_saved},
+    read::{ReadError, directory, outbound::saved_after},
     record::directory::{Address, Domain},
     view::View,
 };
 
 use super::tenants::listed;
-
-/// Addresses that are read at once.
-const PAGE: usize = 256;
 
 /// The options of a list.
 #[derive(Deserialize, JsonSchema)]
@@ -46,22 +43,13 @@ impl Listing {
         let tenants = self.tenants(view, after.as_ref().and_then(|after| after.domain().name()))?;
         let (mut rows, mut after) = (Vec::new(), after.map(|after| after.lookup_key()));
         for (tenant, name) in tenants {
-            loop {
-                let page = all_saved(view, &ADDRESSES, tenant, after.as_deref(), PAGE)?;
-                after = page
-                    .next
-                    .and_then(|key| ADDRESSES.parse(&key))
-                    .map(|(_, last)| last);
-                for (_, known) in page.rows {
-                    if Some(rows.len()) == self.limit {
-                        return Ok(rows);
-                    }
-                    if reach.has_address(&known.address) && self.finds(known.address.shown()) {
-                        rows.extend(row(tenant, name.clone(), known)?);
-                    }
+            for known in saved_after(view, &ADDRESSES, tenant, after.take().as_deref()) {
+                let (_, known) = known?;
+                if Some(rows.len()) == self.limit {
+                    return Ok(rows);
                 }
-                if after.is_none() {
-                    break;
+                if reach.has_address(&known.address) && self.finds(known.address.shown()) {
+                    rows.extend(row(tenant, name.clone(), known)?);
                 }
             }
         }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use store::{
     command::{Command, Save},
     key::outbound::SUPPRESSIONS,
-    read::outbound::{all_saved, saved},
+    read::outbound::{saved, saved_after},
     record::{
         outbound::Suppression,
         reason::{Reason, ReasonKind},
@@ -35,8 +35,6 @@ const LONG_TERM: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// Entries that a list shows by default, and at most.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 10_000;
-/// Entries that are read at once.
-const PAGE: usize = 1000;
 
 /// Whether a server says with this status that an address does not exist or is closed. RFC 3463 §3.2, §3.3, RFC 7505 §4.2
 pub const fn is_for_good(status: EnhancedCode) -> bool {
@@ -151,25 +149,22 @@ impl Operation for SuppressionList {
             .read(move |store| {
                 let (view, mut rows) = (store.snapshot(), Vec::new());
                 for (tenant, shown) in listed(&view, self.tenant.as_deref())? {
-                    let mut after: Option<String> = None;
-                    loop {
-                        let page = all_saved(&view, &SUPPRESSIONS, tenant, after.as_deref(), PAGE)?;
-                        after = page.rows.last().map(|(name, _)| name.clone());
-                        let found = page.rows.into_iter();
-                        let found = found.filter(|(name, entry)| entry.holds(now) && is_wanted(name));
-                        rows.extend(found.map(|(address, entry)| SuppressionRow {
-                            address,
-                            since: entry.since.into(),
-                            until: entry.until.map(Into::into),
-                            reason: entry.why.text,
-                            tenant: shown.clone(),
-                        }));
-                        if page.next.is_none() || after.is_none() || rows.len() >= limit {
-                            break;
+                    for row in saved_after(&view, &SUPPRESSIONS, tenant, None) {
+                        if rows.len() == limit {
+                            return Ok(rows);
+                        }
+                        let (address, entry) = row?;
+                        if entry.holds(now) && is_wanted(&address) {
+                            rows.push(SuppressionRow {
+                                address,
+                                since: entry.since.into(),
+                                until: entry.until.map(Into::into),
+                                reason: entry.why.text,
+                                tenant: shown.clone(),
+                            });
                         }
                     }
                 }
-                rows.truncate(limit);
                 Ok::<_, Problem>(rows)
             })
             .await?;

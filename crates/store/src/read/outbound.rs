@@ -15,6 +15,17 @@ pub fn saved<R: Record>(
     undamaged(view, &table.named(tenant, name))
 }
 
+/// The records of a tenant after a name, by name.
+pub fn saved_after<'v, R: Record>(
+    view: &'v View,
+    table: &'v Table<String, R>,
+    tenant: TenantId,
+    after: Option<&str>,
+) -> impl Iterator<Item = Result<(String, R), StoreError>> + use<'v, R> {
+    let after = after.map(|name| table.named(tenant, name).bytes);
+    table.records(view, table.of_tenant(tenant).after(after.as_deref()))
+}
+
 /// At most `limit` records of a tenant after a name, by name.
 pub fn all_saved<R: Record>(
     view: &View,
