@@ -6,7 +6,7 @@ mod return_path;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 use auth::{Decoys, PasswordHash, ScramVerifier};
@@ -39,6 +39,8 @@ pub struct DirectorySnapshot {
     routed: Arc<HashMap<DomainName, bool>>,
     /// The name of this server, which has a postmaster, too.
     hostname: Option<DomainName>,
+    /// Results of [`postmaster`](Self::postmaster), which looks at all domains and accounts. Every change starts a new cache.
+    postmasters: Arc<Mutex<HashMap<TenantId, Resolution>>>,
     /// The key for SCRAM verifiers of unknown accounts and for return paths; none before the first start has created it.
     decoy_key: Option<DecoyKey>,
     /// How many accounts have a SCRAM verifier with so many iterations.

@@ -182,8 +182,8 @@ fn addresses_are_resolved() {
     }
 }
 
-#[test]
-fn every_postmaster_has_mail() {
+#[tokio::test]
+async fn every_postmaster_has_mail() {
     let mut snapshot = snapshot();
     let check = |snapshot: &DirectorySnapshot, text: &str, to: &str, route| {
         let expected = Resolution::Local(TENANT, vec![(address(to), route)]);
@@ -204,11 +204,18 @@ fn every_postmaster_has_mail() {
         snapshot.resolve(&address("postmaster@elsewhere.test")),
         Resolution::Foreign
     );
+    let cached = snapshot.postmaster(TENANT);
     for name in ["moved.example", "other.example"] {
         snapshot
             .domains
             .remove_mut(&DomainName::parse_utf8(name).unwrap());
     }
+    assert_eq!(
+        snapshot.postmaster(TENANT),
+        cached,
+        "the directory is searched once"
+    );
+    snapshot.update(&fixture::Fixture::new().await.store.snapshot(), &[]);
     let alice = Route::Local(account(1));
     check(&snapshot, "postmaster@example.org", "alice@example.org", alice);
 }
