@@ -154,7 +154,7 @@ fn fill(command: Command, operation: operations::CommandSchema) -> Command {
     let json = Arg::new(JSON).long(JSON).action(ArgAction::SetTrue);
     let mut notes = Vec::new();
     match spec.effect {
-        Effect::Reads => {}
+        Effect::Reads | Effect::Harmless => {}
         Effect::UndoneBy(undo) => notes.push(format!("Undo it with: {undo}")),
         Effect::Permanent(why) => notes.push(format!("Cannot be undone: {why}.")),
     }

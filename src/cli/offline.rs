@@ -56,7 +56,7 @@ struct NewDataDirectory {
 
 static RESTORE: Spec =
     Spec::permanent("restore", "delete the data directory to start again").on(Server::Stopped);
-static SALVAGE: Spec = Spec::permanent("salvage", "delete the new directory").on(Server::Stopped);
+static SALVAGE: Spec = Spec::harmless("salvage").on(Server::Stopped);
 
 pub(super) static COMMANDS: &[CommandSchema] = &[
     CommandSchema::of::<Restore, Changed<NewDataDirectory>>(&RESTORE),

@@ -30,7 +30,7 @@ pub struct LoginLink {
 }
 
 impl Operation for WebLink {
-    const SPEC: Spec = Spec::permanent("web", "the link expires by itself").on(Server::Running);
+    const SPEC: Spec = Spec::harmless("web").on(Server::Running);
     type Answer = Changed<LoginLink>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {

@@ -22,7 +22,7 @@ pub struct MailboxReindex {
 }
 
 impl Operation for MailboxReindex {
-    const SPEC: Spec = Spec::permanent("mailbox reindex", "no mail is changed").on(Server::Running);
+    const SPEC: Spec = Spec::harmless("mailbox reindex").on(Server::Running);
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {

@@ -143,7 +143,7 @@ pub struct BackupTake {
 }
 
 impl Operation for BackupTake {
-    const SPEC: Spec = Spec::permanent("backup", "the next backup with --keep deletes it");
+    const SPEC: Spec = Spec::harmless("backup");
     type Answer = Changed<JobReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
@@ -362,7 +362,7 @@ impl Operation for Space {
 pub struct SpaceReclaim {}
 
 impl Operation for SpaceReclaim {
-    const SPEC: Spec = Spec::permanent("space reclaim", "only deleted data is removed");
+    const SPEC: Spec = Spec::harmless("space reclaim");
     type Answer = Changed<JobReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
@@ -440,7 +440,7 @@ impl Operation for MaintenanceShow {
 pub struct MaintenanceEnd {}
 
 impl Operation for MaintenanceEnd {
-    const SPEC: Spec = Spec::permanent("maintenance end", "the job can be started again").on(Server::Running);
+    const SPEC: Spec = Spec::harmless("maintenance end").on(Server::Running);
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {

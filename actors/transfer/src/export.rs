@@ -49,7 +49,7 @@ enum ExportFormat {
 }
 
 impl Operation for MailboxExport {
-    const SPEC: Spec = Spec::permanent("mailbox export", "the files must be deleted by hand");
+    const SPEC: Spec = Spec::harmless("mailbox export");
     type Answer = Changed<TransferReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {

@@ -33,6 +33,8 @@ pub struct Spec {
 pub enum Effect {
     /// Nothing.
     Reads,
+    /// Nothing that would have to be undone.
+    Harmless,
     /// Something that this command undoes.
     UndoneBy(&'static str),
     /// Something that cannot be undone, for this reason.
@@ -80,6 +82,16 @@ impl Spec {
     pub const fn change(name: &'static str, undone_by: &'static str) -> Self {
         Self {
             effect: Effect::UndoneBy(undone_by),
+            role: Role::Administrator,
+            ..Self::read(name)
+        }
+    }
+
+    /// A command that is recorded as a change, but leaves mail and settings as they are.
+    #[must_use]
+    pub const fn harmless(name: &'static str) -> Self {
+        Self {
+            effect: Effect::Harmless,
             role: Role::Administrator,
             ..Self::read(name)
         }

@@ -143,12 +143,9 @@ fn receipt(receipt: &Map<String, Value>, has_failed: bool) -> String {
     if receipt.get("dry_run") == Some(&Value::Bool(true)) {
         return format!("would {what}{touches}; nothing was changed\n");
     }
-    let undo = match text("undo") {
-        Some(undo) => format!("undo: {undo}"),
-        None => "cannot be undone".to_owned(),
-    };
+    let undo = text("undo").map_or_else(String::new, |undo| format!("; undo: {undo}"));
     let id = text("id").unwrap_or_default();
-    format!("done: {what}{touches}\nreceipt {id}; {undo}\n")
+    format!("done: {what}{touches}\nreceipt {id}{undo}\n")
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ fn operation(endpoint: &Endpoint, id: &str, is_of_tenant: bool) -> Value {
         Level::Account => "administrators and the owner of an account",
     };
     let effect = match command.spec.effect {
-        Effect::Reads => String::new(),
+        Effect::Reads | Effect::Harmless => String::new(),
         Effect::UndoneBy(undo) => format!(" It is undone by {undo}."),
         Effect::Permanent(why) => format!(" It cannot be undone: {why}."),
     };

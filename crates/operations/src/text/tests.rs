@@ -124,6 +124,8 @@ fn objects_have_fields_then_tables_then_the_receipt() {
         lines[lines.len() - 2..],
         ["done: ban 192.0.2.1", "receipt abc; undo: ban remove 192.0.2.1"]
     );
+    shown.receipt.undo = None;
+    assert!(print(&shown, terminal(200)).ends_with("\nreceipt abc\n"));
     shown.receipt.dry_run = true;
     assert!(print(&shown, terminal(200)).ends_with("would ban 192.0.2.1; nothing was changed\n"));
 }
