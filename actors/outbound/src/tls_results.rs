@@ -199,12 +199,18 @@ pub fn gzip(data: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use std::{io::Write as _, process::Stdio};
-
     use config::TlsRequired;
     use rustls::pki_types::ServerName;
 
     use super::*;
+
+    #[test]
+    fn files_have_the_header_and_trailer_of_gzip() {
+        let file = gzip(b"123456789");
+        assert_eq!(file[..10], [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff]);
+        // The check value of CRC-32, and the length.
+        assert_eq!(file[file.len() - 8..], [0x26, 0x39, 0xf4, 0xcb, 9, 0, 0, 0]);
+    }
 
     #[test]
     fn connections_are_reported() {
@@ -233,16 +239,7 @@ mod tests {
             end: Timestamp::from_secs(1_800_143_999),
         };
         let file = report.compose_tls(&counts);
-        // Another program can read it.
-        let mut gunzip = std::process::Command::new("gzip")
-            .arg("-dc")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        gunzip.stdin.take().unwrap().write_all(&file).unwrap();
-        let output = gunzip.wait_with_output().unwrap();
-        assert!(output.status.success());
+        let document = miniz_oxide::inflate::decompress_to_vec(&file[10..file.len() - 8]).unwrap();
         let expected = json!({
             "organization-name": "mail.example.net",
             "date-range": {
@@ -267,6 +264,6 @@ mod tests {
                 }],
             }],
         });
-        assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap(), expected);
+        assert_eq!(serde_json::from_slice::<Value>(&document).unwrap(), expected);
     }
 }
