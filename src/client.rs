@@ -73,14 +73,14 @@ impl Trust {
 }
 
 /// A socket with or without TLS.
-pub trait ByteStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+pub trait ClientStream: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
-impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin> ByteStream for S {}
+impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin> ClientStream for S {}
 
 /// A connection for protocols that consist of lines, with or without TLS. All methods fail when the connection fails or the
 /// server does not answer.
 pub struct Connection {
-    stream: BufReader<Box<dyn ByteStream>>,
+    stream: BufReader<Box<dyn ClientStream>>,
     local: SocketAddr,
     /// The beginning of the next line.
     line: Vec<u8>,
@@ -106,7 +106,7 @@ impl Connection {
         Ok(Self::new(Box::new(socket), local))
     }
 
-    fn new(stream: Box<dyn ByteStream>, local: SocketAddr) -> Self {
+    fn new(stream: Box<dyn ClientStream>, local: SocketAddr) -> Self {
         Self {
             stream: BufReader::with_capacity(BUFFER, stream),
             local,
@@ -116,7 +116,7 @@ impl Connection {
 
     /// The socket, for protocols that do not consist of lines.
     #[must_use]
-    pub fn into_stream(self) -> Box<dyn ByteStream> {
+    pub fn into_stream(self) -> Box<dyn ClientStream> {
         Box::new(self.stream)
     }
 
@@ -226,7 +226,7 @@ impl Connection {
 
 /// What has arrived and is not consumed; nothing when the connection is closed. A server that closes before it has read all
 /// input resets the connection, and one that is killed does not end TLS.
-async fn fill(stream: &mut BufReader<Box<dyn ByteStream>>) -> anyhow::Result<&[u8]> {
+async fn fill(stream: &mut BufReader<Box<dyn ClientStream>>) -> anyhow::Result<&[u8]> {
     match stream.fill_buf().await {
         Err(why) if matches!(why.kind(), ConnectionReset | UnexpectedEof) => Ok(&[]),
         read => read.context("the connection failed"),

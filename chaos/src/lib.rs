@@ -14,7 +14,7 @@ mod scenario;
 
 use std::{ffi::OsString, process::ExitCode};
 
-pub use run::{Plan, Scenario, run_all};
+pub use run::{RunPlan, Scenario, run_all};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::signal::unix::{SignalKind, signal};
 

@@ -4,7 +4,7 @@ use std::{env, process::ExitCode, time::Duration};
 
 use anyhow::{Context, bail};
 use chaos::{
-    Plan, Scenario,
+    RunPlan, Scenario,
     cluster::{
         self, ClusterFaults,
         measure::{self, ClusterFigures},
@@ -78,5 +78,5 @@ fn run(arguments: &Arguments) -> anyhow::Result<bool> {
     }
     let seed = arguments.seed.unwrap_or_else(|| u64::from(rand::random::<u16>()));
     let time = Duration::from_secs(arguments.seconds);
-    run_all(&scenarios, &Plan::full(program, seed, time, arguments.kills))
+    run_all(&scenarios, &RunPlan::full(program, seed, time, arguments.kills))
 }

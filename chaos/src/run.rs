@@ -58,7 +58,7 @@ pub(crate) struct Effort {
 
 /// What is run, and how long.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct RunPlan {
     program: PathBuf,
     seed: u64,
     effort: Effort,
@@ -66,7 +66,7 @@ pub struct Plan {
     time: Option<Duration>,
 }
 
-impl Plan {
+impl RunPlan {
     /// Full scenarios, which share about this time. `program` is the path of `chaos`.
     #[must_use]
     pub const fn full(program: PathBuf, seed: u64, time: Duration, kills: u64) -> Self {
@@ -120,7 +120,7 @@ pub struct Scenario {
 ///
 /// # Errors
 /// When a run cannot begin.
-pub fn run_all(scenarios: &[Scenario], plan: &Plan) -> anyhow::Result<bool> {
+pub fn run_all(scenarios: &[Scenario], plan: &RunPlan) -> anyhow::Result<bool> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let mut held = true;
     println!("seed {}", plan.seed);

@@ -3,19 +3,19 @@
 use std::{env, time::Duration};
 
 use anyhow::{Context, ensure};
-use chaos::{Plan, Scenario, run_all};
+use chaos::{RunPlan, Scenario, run_all};
 
 fn check(name: &str) -> anyhow::Result<()> {
     let program = env!("CARGO_BIN_EXE_chaos").into();
     let scenario = Scenario::ALL.iter().find(|scenario| scenario.name == name);
     let plan = match env::var("ANGARIUM_CHAOS_SECONDS") {
-        Ok(seconds) => Plan::full(
+        Ok(seconds) => RunPlan::full(
             program,
             rand::random::<u16>().into(),
             Duration::from_secs(seconds.parse()?),
             0,
         ),
-        Err(_) => Plan::short(program, 1),
+        Err(_) => RunPlan::short(program, 1),
     };
     ensure!(
         run_all(&[*scenario.context("no such scenario")?], &plan)?,

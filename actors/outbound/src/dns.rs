@@ -30,7 +30,7 @@ use hickory_resolver::{
 use message::DomainName;
 use tokio::{sync::Semaphore, time::timeout};
 
-use crate::trust::Trust;
+use crate::trust::TrustRoots;
 
 /// How often a query is repeated that got no answer.
 const RETRIES: usize = 1;
@@ -69,7 +69,7 @@ impl DnsSettings {
         Self {
             servers: config.outbound.dns.clone(),
             timeout: Duration::from_secs(2),
-            trust_anchors: Trust::current().dns_keys.clone(),
+            trust_anchors: TrustRoots::current().dns_keys.clone(),
         }
     }
 }

@@ -36,8 +36,8 @@ pub use self::{
     openid::OpenIdProvider,
     route::{RouteError, RouteRules},
     tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, public_roots},
-    tls_results::{DailyReport, TlsResults, add_counts, gzip},
+    tls_results::{ReportHeader, TlsResults, add_counts, gzip},
     token::{AccessTokens, TokenSource},
-    trust::Trust,
+    trust::TrustRoots,
     webhook::WebhookTarget,
 };

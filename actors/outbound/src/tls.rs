@@ -29,7 +29,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use crate::{dane, dns::DnsError, trust::Trust};
+use crate::{dane, dns::DnsError, trust::TrustRoots};
 
 /// How long a handshake may take.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(30);
@@ -226,7 +226,7 @@ pub struct TlsClient {
 /// The authorities that browsers trust.
 #[must_use]
 pub fn public_roots() -> RootCertStore {
-    Trust::current().authorities.clone()
+    TrustRoots::current().authorities.clone()
 }
 
 impl TlsClient {

@@ -105,7 +105,7 @@ pub fn add_counts(counts: &mut TlsCounts, more: TlsCounts) {
 
 /// Who reports to which domain about which day, for TLS and for DMARC.
 #[derive(Debug)]
-pub struct DailyReport<'r> {
+pub struct ReportHeader<'r> {
     /// The domain that the report is about.
     pub domain: &'r str,
     /// The name of this server.
@@ -118,7 +118,7 @@ pub struct DailyReport<'r> {
     pub end: Timestamp,
 }
 
-impl DailyReport<'_> {
+impl ReportHeader<'_> {
     /// Its id, which is the same if it is sent again.
     #[must_use]
     pub fn id(&self) -> String {
@@ -231,7 +231,7 @@ mod tests {
         }
         let counts = results.take().remove(&domain).unwrap();
         assert!(results.take().is_empty());
-        let report = DailyReport {
+        let report = ReportHeader {
             domain: "example.org",
             submitter: &"mail.example.net".parse().unwrap(),
             contact: "postmaster@example.net",

@@ -6,16 +6,16 @@ use hickory_resolver::proto::dnssec::TrustAnchors;
 use rustls::RootCertStore;
 
 /// What this process trusts.
-pub struct Trust {
+pub struct TrustRoots {
     /// Keys of the root zone of DNS.
     pub dns_keys: TrustAnchors,
     /// Authorities for certificates.
     pub authorities: RootCertStore,
 }
 
-static TRUST: OnceLock<Trust> = OnceLock::new();
+static TRUST: OnceLock<TrustRoots> = OnceLock::new();
 
-impl Trust {
+impl TrustRoots {
     /// Trusts this from now on. Only for tests in a network of their own: it must come before everything else, and fails otherwise.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use message::{
     time::Timestamp,
 };
 use operations::Problem;
-use outbound::{Connector, DailyReport};
+use outbound::{Connector, ReportHeader};
 use runtime::{admin::DEFAULT_TENANT, node::Node};
 use store::{
     command::{Accept, Command},
@@ -71,7 +71,7 @@ pub trait ReportKind: Clone + Send + Sync + 'static {
         domain: &str,
     ) -> impl Future<Output = Result<Vec<ReportAddress>, String>> + Send;
     /// The name and the content of the file.
-    fn file(report: &DailyReport<'_>, counts: &Self::Counts) -> (String, Vec<u8>);
+    fn file(report: &ReportHeader<'_>, counts: &Self::Counts) -> (String, Vec<u8>);
 }
 
 /// Messages to the reporter.
@@ -187,7 +187,7 @@ impl<K: ReportKind> Args<K> {
     ) -> Result<(), Problem> {
         let host = &config.server.hostname;
         let (from, keys) = self.sender(host).await?;
-        let report = DailyReport {
+        let report = ReportHeader {
             domain,
             submitter: host,
             contact: &from.to_string(),

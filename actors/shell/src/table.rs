@@ -223,7 +223,7 @@ pub static OPERATIONS: &[Registered] = &[
     of::<BackupList>().get("/store/backups", ServerWrite, Level::Server),
     of::<BackupVerify>(),
     of::<CheckStore>().post("/store/check", ServerWrite, Level::Server),
-    of::<Space>().get("/store", ServerRead, Level::Server),
+    of::<SpaceShow>().get("/store", ServerRead, Level::Server),
     of::<SpaceReclaim>().post("/store/reclaim", ServerWrite, Level::Server),
     of::<BucketStatus>().get("/store/bucket", ServerRead, Level::Server),
     of::<MaintenanceShow>().get("/store/maintenance", ServerRead, Level::Server),

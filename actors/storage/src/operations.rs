@@ -309,7 +309,7 @@ impl Operation for CheckStore {
 
 /// Show the disk space that the store uses
 #[derive(Deserialize, JsonSchema)]
-pub struct Space {}
+pub struct SpaceShow {}
 
 /// The disk space of the store.
 #[derive(Serialize, JsonSchema)]
@@ -329,7 +329,7 @@ pub struct KeyspaceRow {
     garbage: Option<Octets>,
 }
 
-impl Operation for Space {
+impl Operation for SpaceShow {
     const SPEC: Spec = Spec::read("space");
     type Answer = StoreSpace;
 

@@ -104,7 +104,7 @@ records! {
     mailbox::MailboxMessage: "message" version 2,
     mailbox::MessageSummary: "summary of a message",
     mailbox::Keywords: "keywords",
-    mailbox::Changed: "entry of the index of changed messages",
+    mailbox::ChangeMark: "entry of the index of changed messages",
     mailbox::Vanished: "expunged messages",
     mailbox::MailboxTombstone: "deleted mailbox",
     mailbox::BlobTombstone: "deleted blob",

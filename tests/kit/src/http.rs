@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use angarium::client::{ByteStream, Connection, Trust};
+use angarium::client::{ClientStream, Connection, Trust};
 use anyhow::{Context as _, Result, ensure};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
@@ -152,7 +152,7 @@ impl Http {
     }
 
     /// A connection on which nothing was sent yet.
-    pub async fn connect(&self) -> Result<Box<dyn ByteStream>> {
+    pub async fn connect(&self) -> Result<Box<dyn ClientStream>> {
         let mut connection = match self.source {
             Some(source) => Connection::open_from(source, self.address).await?,
             None => Connection::open(self.address).await?,

@@ -18,7 +18,7 @@ use store::{
     record::dmarc::DmarcCounts,
 };
 
-use super::{DailyReport, MAX_REPORTS, ReportAddress, ReportKind};
+use super::{MAX_REPORTS, ReportAddress, ReportHeader, ReportKind};
 use crate::remote::pool::ConnectionPool;
 
 /// Octets of XML in memory between two saves. Beyond them, only known rows are counted.
@@ -113,7 +113,7 @@ impl ReportKind for DmarcCounter {
         Ok(found.into_iter().map(ReportAddress::Mail).collect())
     }
 
-    fn file(report: &DailyReport<'_>, counts: &DmarcCounts) -> (String, Vec<u8>) {
+    fn file(report: &ReportHeader<'_>, counts: &DmarcCounts) -> (String, Vec<u8>) {
         let metadata = ReportMetadata {
             submitter: report.submitter.as_str(),
             contact: report.contact,

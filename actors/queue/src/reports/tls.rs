@@ -9,7 +9,7 @@ use store::{
     record::outbound::TlsCounts,
 };
 
-use super::{DailyReport, ReportAddress, ReportKind};
+use super::{ReportAddress, ReportHeader, ReportKind};
 use crate::remote::pool::ConnectionPool;
 
 /// Addresses to which a domain gets a report.
@@ -49,7 +49,7 @@ impl ReportKind for TlsReports {
         Ok(addresses(connector, domain).await)
     }
 
-    fn file(report: &DailyReport<'_>, counts: &TlsCounts) -> (String, Vec<u8>) {
+    fn file(report: &ReportHeader<'_>, counts: &TlsCounts) -> (String, Vec<u8>) {
         (report.file_name("json"), report.compose_tls(counts))
     }
 }

@@ -29,7 +29,7 @@ use crate::{
     },
     record::{
         mailbox::{
-            Changed, DocumentId, Flags, Keywords, MAX_KEYWORDS, MAX_MAILBOX_KEYWORDS, MAX_PREFIX_OCTETS,
+            ChangeMark, DocumentId, Flags, Keywords, MAX_KEYWORDS, MAX_MAILBOX_KEYWORDS, MAX_PREFIX_OCTETS,
             MAX_SUMMARY_OCTETS, MailboxMessage, MailboxState, MessageSummary, ModSeq, Parsed, StoredFlags,
             SystemFlags, Uid, Vanished,
         },
@@ -309,7 +309,7 @@ impl ChangeFlags {
             delete_changed(key, uid, &message, tx);
             message.flags = flags;
             message.modseq = modseq;
-            tx.put(key.changed(modseq, uid), &Changed)?;
+            tx.put(key.changed(modseq, uid), &ChangeMark)?;
             tx.put(key.message(uid), &message)?;
             outcome.changed.push(uid);
         }

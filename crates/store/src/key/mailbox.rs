@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Key, KeyRange, Partition, Table, TableId, successor, tables};
 use crate::record::{
     mailbox::{
-        BlobTombstone, Changed, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
+        BlobTombstone, ChangeMark, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
         MailboxTombstone, MessageSummary, ModSeq, Named, Uid, Vanished,
     },
     properties::{Acl, Metadata, RecentMark, SharedMailboxes, Subscriptions},
@@ -36,7 +36,7 @@ tables! {
     /// The keywords of mailboxes.
     KEYWORDS: Table<MailboxId, Keywords> = (Mailbox, b'k');
     /// The index of messages whose flags have changed.
-    CHANGED: Table<(MailboxId, ModSeq, Uid), Changed> = (Mailbox, b'c');
+    CHANGED: Table<(MailboxId, ModSeq, Uid), ChangeMark> = (Mailbox, b'c');
     /// UIDs of expunged messages.
     VANISHED: Table<(MailboxId, ModSeq), Vanished> = (Mailbox, b'v');
     /// Subscriptions of accounts.

@@ -20,7 +20,7 @@ use crate::{
     record::{
         blob::BlobRow,
         mailbox::{
-            Changed, DocumentId, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
+            ChangeMark, DocumentId, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
             MessageSummary, ModSeq, Named, Parsed, StoredFlags, Uid, own_thread,
         },
         state::{AccountState, Usage},
@@ -209,7 +209,7 @@ impl Rebuild<'_> {
             found.deleted += u32::from(message.flags.system.deleted());
             found.newest = found.newest.max(message.modseq);
             if message.modseq != message.appended {
-                self.put(&keys.changed(message.modseq, uid), &Changed)?;
+                self.put(&keys.changed(message.modseq, uid), &ChangeMark)?;
             }
         }
         if lost_keywords > 0 {

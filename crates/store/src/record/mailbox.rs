@@ -148,7 +148,7 @@ pub enum Parsed {
 
 /// An entry of the index of changed messages; its key has all the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Changed;
+pub struct ChangeMark;
 
 /// The UIDs that were expunged at one MODSEQ.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
