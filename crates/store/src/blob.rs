@@ -6,6 +6,7 @@
 
 mod bucket;
 pub(crate) mod chunk;
+mod pending;
 mod reader;
 mod writer;
 
@@ -16,8 +17,9 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     bucket::{Bucket, BucketError, LoadedObject, OBJECTS_AT_ONCE},
     chunk::decode as decode_chunk,
+    pending::PendingBlob,
     reader::BlobReader,
-    writer::{BlobWriter, PendingBlob},
+    writer::BlobWriter,
 };
 pub use crate::record::blob::BlobRef;
 use crate::{engine::StoreError, record::trail::Headline};

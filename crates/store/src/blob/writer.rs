@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
-use serde::{Deserialize, Serialize};
 
-use super::{BlobError, BlobRef, SealedBlob, chunk};
+use super::{
+    BlobError, BlobRef, SealedBlob, chunk,
+    pending::{DiscardChunks, PendingBlob},
+};
 use crate::{
     engine::StoreError,
     key::blob,
@@ -109,7 +111,7 @@ impl BlobWriter {
     /// Completes the blob, which deletes its chunks by itself if it is not used.
     #[must_use]
     pub fn seal_pending(self) -> PendingBlob {
-        let store = (self.chunks > 0).then(|| (Arc::clone(&self.core), self.tenant));
+        let store = (self.chunks > 0).then(|| (Arc::clone(&self.core) as _, self.tenant));
         let sealed = self.seal();
         PendingBlob { sealed, store }
     }
@@ -146,27 +148,8 @@ impl Drop for BlobWriter {
     }
 }
 
-/// A complete blob. When this is dropped, its chunks are deleted unless a command that refers to it was applied.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct PendingBlob {
-    /// The blob.
-    pub sealed: SealedBlob,
-    #[serde(skip)]
-    store: Option<(Arc<Core>, TenantId)>,
-}
-
-impl From<SealedBlob> for PendingBlob {
-    /// The chunks still belong to the caller.
-    fn from(sealed: SealedBlob) -> Self {
-        Self { sealed, store: None }
-    }
-}
-
-impl Drop for PendingBlob {
-    fn drop(&mut self) {
-        if let Some((core, tenant)) = &self.store {
-            let blob = &self.sealed.blob;
-            core.discard(*tenant, blob.id, blob.chunks.saturating_sub(1));
-        }
+impl DiscardChunks for Core {
+    fn discard_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32) {
+        self.discard(tenant, id, chunks);
     }
 }
