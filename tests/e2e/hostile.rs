@@ -149,7 +149,7 @@ fn every_destination_gets_its_mail_or_has_a_reason() -> Result<()> {
         let dns = DnsServer::start(&(zone + &mx("hangs.test", 22)), "").await;
         let mut authorities = RootCertStore::empty();
         authorities.add(known.certificate().clone())?;
-        let trust = Trust {
+        let trust = TrustRoots {
             dns_keys: dns.trust_anchors.clone(),
             authorities,
         };

@@ -11,10 +11,11 @@ use tokio::sync::watch;
 
 use super::network::{self, ROUTER};
 use crate::{
+    accounts::address,
     disk::SmallDisk,
     load::{Environment, Load, Tolerance},
     message::{History, TestMessage},
-    run::{address, send},
+    run::send,
 };
 
 pub(super) const ACCOUNTS: usize = 4;
