@@ -11,6 +11,10 @@ use std::{
 use anyhow::{Context, anyhow};
 use auth::Secret;
 use bucket::S3Bucket;
+use cluster::{
+    member::ClusterNode,
+    stop::{StopReason, StopRequest},
+};
 use config::{Config, Sourced};
 use connection::{
     listener::{connection_limit::ConnectionLimit, socket, table::ListenerTable},
@@ -41,7 +45,7 @@ use store::{
     store::Store,
 };
 use supervision::{Address, Running, Settings};
-use tokio::time::Instant;
+use tokio::{task::JoinSet, time::Instant};
 use tree::{ServerParts, tree};
 
 use crate::{certificate, limits, log, systemd};
@@ -100,6 +104,10 @@ pub struct Server {
     admin: AdminContext,
     shell: LocalSocket,
     sendmail: Option<LocalSocket>,
+    cluster: Option<ClusterNode>,
+    stop: StopRequest,
+    /// Turns failures of replication into requests to stop.
+    _watching: JoinSet<()>,
     /// Stops its thread when it is dropped.
     _shell_runtime: ShellRuntime,
 }
@@ -128,12 +136,9 @@ impl Server {
     pub async fn start_with(setup: Setup, store: Store) -> anyhow::Result<Self> {
         let clock = setup.clock;
         let config = Arc::new(setup.loaded.sourced.config.clone());
-        let node = Node::new(store.clone(), clock, &config);
-        let admin = AdminContext::new(node.clone(), Arc::clone(&config));
-        tenants::prepare(&admin)
-            .await
-            .map_err(|why| anyhow!(why.message))?;
-        unfinished::end(&node).await?;
+        let stop = StopRequest::default();
+        let (admin, cluster) = prepare(Node::new(store.clone(), clock, &config), &config, &stop).await?;
+        let node = admin.node.clone();
         let ports = bind(&config).await?;
         let connections = ConnectionLimit::new(limits::connections(&config.server));
         let data = &config.server.data;
@@ -168,6 +173,8 @@ impl Server {
             sendmail: sendmail.clone(),
             shell_runtime: shell_runtime.handle.clone(),
             http: http.clone(),
+            cluster: cluster.clone(),
+            stop: stop.clone(),
         };
         let planned = tree(&parts);
         let tree = supervision::start(planned.root, Settings::shared(config))
@@ -186,6 +193,9 @@ impl Server {
             admin: planned.admin,
             shell,
             sendmail,
+            _watching: cluster.clone().map(ClusterNode::watch).into_iter().collect(),
+            cluster,
+            stop,
             _shell_runtime: shell_runtime,
         })
     }
@@ -238,17 +248,29 @@ impl Server {
         }
     }
 
+    /// Waits until the cluster needs the server to stop.
+    pub fn stop_requested(&self) -> impl Future<Output = StopReason> + use<> {
+        let stop = self.stop.clone();
+        async move { stop.made().await }
+    }
+
     /// Stops the server: closes the listeners, ends sessions and deliveries, and closes the store.
     ///
     /// # Errors
     /// When something did not end in time, or the last writes failed.
     pub async fn stop(self) -> anyhow::Result<()> {
         self.ports().close();
+        if let Some(cluster) = &self.cluster {
+            cluster.begin_shutdown().await;
+        }
         let deadline = self.tree.settings().of::<Config>().server.drain_deadline;
         let drained = self.tree.drain(Instant::now() + deadline).await;
         self.shell.remove();
         self.sendmail.iter().for_each(LocalSocket::remove);
         self.admin.detach();
+        if let Some(cluster) = &self.cluster {
+            cluster.shutdown().await;
+        }
         let store = self.store.clone();
         let closed = tokio::task::spawn_blocking(move || store.close()).await?;
         drained.context("cannot stop the supervision tree")?;
@@ -290,6 +312,27 @@ impl Reloads {
         words.extend(all.map(|(name, addresses)| format!("{name}={}", socket::join_addresses(addresses))));
         words.join(" ")
     }
+}
+
+/// Starts replication on a member of a cluster. A node alone makes its first writes instead.
+async fn prepare(
+    node: Node,
+    config: &Arc<Config>,
+    stop: &StopRequest,
+) -> anyhow::Result<(AdminContext, Option<ClusterNode>)> {
+    if node.store.is_replica() {
+        let cluster = cluster::start::start(node, config, stop.clone()).await?;
+        return Ok((
+            AdminContext::new(cluster.node(), Arc::clone(config)),
+            Some(cluster),
+        ));
+    }
+    let admin = AdminContext::new(node, Arc::clone(config));
+    tenants::prepare(&admin)
+        .await
+        .map_err(|why| anyhow!(why.message))?;
+    unfinished::end(&admin).await?;
+    Ok((admin, None))
 }
 
 /// Binds the listeners, or uses the sockets that systemd has opened.

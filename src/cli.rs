@@ -5,6 +5,7 @@ mod arguments;
 mod bench;
 mod check;
 mod client;
+mod cluster;
 mod commands;
 mod filter;
 mod help;

@@ -12,5 +12,6 @@ pub mod client;
 pub mod limits;
 pub mod log;
 pub mod privileges;
+mod restart;
 pub mod sources;
 pub mod systemd;

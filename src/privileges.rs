@@ -8,8 +8,8 @@ use nix::unistd::{User, getgrouplist};
 use rustix::{
     process::{Gid, Uid, getegid, geteuid},
     thread::{
-        CapabilitySet, CapabilitySets, capabilities, set_capabilities, set_keep_capabilities,
-        set_no_new_privs, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
+        CapabilitySet, CapabilitySets, capabilities, configure_capability_in_ambient_set, set_capabilities,
+        set_keep_capabilities, set_no_new_privs, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
     },
 };
 
@@ -66,6 +66,22 @@ pub fn as_owner<T: Send>(data: &Path, work: impl FnOnce() -> anyhow::Result<T> +
         work()
     };
     thread::scope(|scope| scope.spawn(unprivileged).join()).unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// Lets the capability that [`become_user`] has kept survive execve(2).
+pub(crate) fn keep_over_exec() -> rustix::io::Result<()> {
+    let held = capabilities(None)?;
+    if !held.permitted.contains(KEPT) || held.inheritable.contains(KEPT) {
+        return Ok(());
+    }
+    set_capabilities(
+        None,
+        CapabilitySets {
+            inheritable: KEPT,
+            ..held
+        },
+    )?;
+    configure_capability_in_ambient_set(KEPT, true)
 }
 
 fn change(uid: Uid, gid: Gid, groups: &[Gid]) -> anyhow::Result<()> {

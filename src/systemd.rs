@@ -43,6 +43,22 @@ pub fn stopping() {
     notify(&[NotifyState::Stopping]);
 }
 
+/// Keeps systemd from ending a server that copies the store of another node, which can take hours.
+#[must_use]
+pub fn extend_start() -> Watchdog {
+    const EXTENSION_MICROS: u32 = 180_000_000;
+    let task = tokio::spawn(async {
+        loop {
+            notify(&[
+                NotifyState::ExtendTimeoutUsec(EXTENSION_MICROS),
+                NotifyState::Watchdog,
+            ]);
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
+    Watchdog(task.abort_handle())
+}
+
 fn notify(states: &[NotifyState<'_>]) {
     if let Err(why) = sd_notify::notify(states) {
         tracing::warn!(target: "angarium", %why, "cannot notify systemd");

@@ -20,7 +20,7 @@ use shell::table;
 use super::{
     arguments::{self, Invocation},
     client::{Client, Unreachable},
-    filter, input, offline, password,
+    cluster, filter, input, offline, password,
     printer::Printer,
     runtime,
 };
@@ -57,6 +57,13 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
         "filter score" => perform_once(target, &filter::score(invocation)?, None),
         "filter learn" => learn(target, invocation),
+        "cluster init" | "cluster join" if Client::connect(&target.data).is_ok() => {
+            let exit = perform_once(target, invocation, None)?;
+            if exit == Exit::DONE && !invocation.request.dry_run {
+                cluster::await_restart(&target.data);
+            }
+            Ok(exit)
+        }
         _ => perform_once(target, invocation, None),
     }
 }
@@ -145,8 +152,13 @@ fn without_server(
 ) -> anyhow::Result<End> {
     let sourced = target.sources.read()?;
     let spec = invocation.operation.spec;
+    if let Some(refusal) = cluster::refuse_offline_change(&target.data, spec, &request) {
+        return Ok(refusal.into());
+    }
     // Only commands that add something create a store: a wrong directory must not look like an empty store.
-    let creates = spec.name.ends_with("add") || spec.server == Server::Stopped;
+    let creates = spec.name.ends_with("add")
+        || matches!(spec.name, "cluster init" | "cluster join")
+        || spec.server == Server::Stopped;
     if !creates && !has_store(&sourced.config) {
         let data = target.data.display();
         return Ok(Problem::failed(format!("there is no store in {data}")).into());

@@ -21,6 +21,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "ban" => "Manage bans of IP addresses and networks",
         "certificate" => "List and renew TLS certificates",
         "check" => "Check the configuration, the store, or DNS and the queue",
+        "cluster" => "Run several nodes as one server that survives a failure",
         "crash" => "Show the crashes of actors",
         "dmarc" => "Show the DMARC reports of other servers",
         "domain" => "Manage domains, their DNS records and their DKIM keys",

@@ -26,6 +26,7 @@ use store::{
     store::Store,
 };
 
+use super::cluster;
 use crate::boot;
 
 /// Create the store from a backup; the data directory must be empty
@@ -61,10 +62,16 @@ static SALVAGE: Spec = Spec::harmless("salvage").on(Server::Stopped);
 pub(super) static COMMANDS: &[CommandSchema] = &[
     CommandSchema::of::<Restore, Changed<NewDataDirectory>>(&RESTORE),
     CommandSchema::of::<Salvage, Changed<NewDataDirectory>>(&SALVAGE),
+    cluster::RECOVER,
 ];
 
 /// Runs one of these operations, and records it in the audit log of the new store.
 pub(super) async fn run(mut config: Config, call: Call, request: Request) -> anyhow::Result<End<JsonAnswer>> {
+    if request.operation == cluster::RECOVER.spec.name {
+        return Ok(cluster::recover(config, call, request)
+            .await
+            .unwrap_or_else(End::from));
+    }
     let is_restored = request.operation == RESTORE.name;
     let written = tokio::task::spawn_blocking(move || {
         let arguments = Value::Object(request.request);

@@ -2,14 +2,19 @@
 
 use std::{
     io::{self, Write as _},
+    pin::pin,
     process::ExitCode,
     sync::Arc,
 };
 
 use clap::Args;
+use cluster::{
+    start::{is_member, prepare_store, replace_if_damaged},
+    stop::StopReason,
+};
 use config::{Config, Profile, Protocol};
 use message::address::EmailAddress;
-use store::store::Store;
+use store::{open::OpenReport, store::Store};
 use tokio::{
     signal::unix::{Signal, SignalKind, signal},
     task::JoinSet,
@@ -17,8 +22,9 @@ use tokio::{
 
 use super::check;
 use crate::{
-    boot::{Clock, Reloads, Server, Setup, add_account, open_store},
+    boot::{Clock, Reloads, Server, Setup, add_account, open_store, options},
     limits, log, privileges,
+    restart::Launch,
     sources::Sources,
     systemd,
 };
@@ -37,6 +43,7 @@ pub(super) struct Serve {
 
 impl Serve {
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
+        let launch = Launch::current();
         let loaded = self.sources.initial()?;
         let config = &loaded.sourced.config;
         if self.validate_only {
@@ -45,41 +52,64 @@ impl Serve {
         if let Some(user) = &self.user {
             privileges::become_user(user, &config.server.data)?;
         }
-        let (_logging, log) = log::start(&config.log)?;
+        let (logging, log) = log::start(&config.log)?;
         let descriptors = limits::raise_descriptors();
         tracing::info!(target: "angarium", descriptors, profile = %config.server.profile, "starting");
-        let (store, report) = open_store(config, false)?;
-        tracing::info!(
-            target: "angarium",
-            sequence = report.sequence,
-            took = ?report.took,
-            swept_uploads = report.swept_uploads,
-            torn_octets = report.torn_octets,
-            "store opened",
-        );
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-        // An earlier start may have been killed before it printed the password.
-        let is_new = report.sequence == 0;
         let setup = Setup {
             loaded,
             loader: Arc::new(self.sources.clone()),
             subscribers: vec![log],
             clock: Clock::system(),
         };
-        let served = runtime.block_on(serve(setup, store, is_new));
+        let served = runtime.block_on(serve(setup));
         // Do not wait for blocking reads whose results are not needed any more.
         runtime.shutdown_background();
-        if let Err(why) = &served {
-            // It is also printed on standard error, which may not be kept.
-            tracing::error!(target: "angarium", why = format!("{why:#}"), "the server has failed");
+        let Err(why) = &served else { return served };
+        if let Some(StopReason::Restart(why)) = why.downcast_ref() {
+            tracing::warn!(target: "angarium", why, "restarting");
+            drop(logging);
+            return launch.repeat(self.user.is_some());
         }
+        // It is also printed on standard error, which may not be kept.
+        tracing::error!(target: "angarium", why = format!("{why:#}"), "the server has failed");
         served
     }
 }
 
-async fn serve(setup: Setup, store: Store, is_new: bool) -> anyhow::Result<ExitCode> {
+/// Opens the store. A member of a cluster may first have to copy that of another node.
+async fn open(config: &Config, clock: Clock) -> anyhow::Result<(Store, OpenReport)> {
+    let data = &config.server.data;
+    if !is_member(data) {
+        return open_store(config, false);
+    }
+    let _extension = systemd::extend_start();
+    prepare_store(data, options(config, false), clock).await?;
+    open_store(config, false).map_err(|error| {
+        let replaced = error
+            .downcast_ref()
+            .and_then(|error| replace_if_damaged(data, error));
+        replaced.map_or(error, Into::into)
+    })
+}
+
+async fn serve(setup: Setup) -> anyhow::Result<ExitCode> {
     let mut signals = Signals::listen()?;
     let config = &setup.loaded.sourced.config;
+    let (store, report) = tokio::select! {
+        opened = open(config, setup.clock) => opened?,
+        () = signals.stop() => return Ok(ExitCode::SUCCESS),
+    };
+    tracing::info!(
+        target: "angarium",
+        sequence = report.sequence,
+        took = ?report.took,
+        swept_uploads = report.swept_uploads,
+        torn_octets = report.torn_octets,
+        "store opened",
+    );
+    // An earlier start may have been killed before it printed the password.
+    let is_new = report.sequence == 0;
     let is_first_start = is_new && config.server.profile == Profile::Development;
     if is_first_start {
         // Before anything can fail, because the password is printed only once.
@@ -96,6 +126,11 @@ async fn serve(setup: Setup, store: Store, is_new: bool) -> anyhow::Result<ExitC
         tracing::warn!(target: "angarium", %error, "cannot write to standard output");
     }
     systemd::ready(&ready);
+    run_until_stopped(server, signals).await
+}
+
+async fn run_until_stopped(server: Server, mut signals: Signals) -> anyhow::Result<ExitCode> {
+    let mut requested = pin!(server.stop_requested());
     let watchdog = systemd::watchdog(&server.tree);
     // One reload at a time; signals that come meanwhile lead to one further reload.
     let (mut reloads, mut again) = (JoinSet::new(), false);
@@ -115,6 +150,14 @@ async fn serve(setup: Setup, store: Store, is_new: bool) -> anyhow::Result<ExitC
                 }
             }
             why = server.failed() => return Err(why),
+            reason = &mut requested => match reason {
+                StopReason::Failed(_) => return Err(reason.into()),
+                StopReason::Restart(_) => return stop_for_restart(server, signals, reason).await,
+                StopReason::Removed => {
+                    tracing::warn!(target: "angarium", why = %reason, "stopping");
+                    break;
+                }
+            },
         }
     }
     drop(reloads);
@@ -123,6 +166,22 @@ async fn serve(setup: Setup, store: Store, is_new: bool) -> anyhow::Result<ExitC
     server.stop().await?;
     tracing::info!(target: "angarium", "stopped");
     Ok(ExitCode::SUCCESS)
+}
+
+/// Stops without telling systemd. Returns the reason as an error, unless a signal has asked for a real stop meanwhile.
+async fn stop_for_restart(
+    server: Server,
+    mut signals: Signals,
+    reason: StopReason,
+) -> anyhow::Result<ExitCode> {
+    if let Err(why) = server.stop().await {
+        tracing::warn!(target: "angarium", why = format!("{why:#}"), "cannot stop gracefully");
+    }
+    tokio::select! {
+        biased;
+        () = signals.stop() => Ok(ExitCode::SUCCESS),
+        () = async {} => Err(reason.into()),
+    }
 }
 
 /// The signals that the server handles.
@@ -139,6 +198,14 @@ impl Signals {
             interrupt: signal(SignalKind::interrupt())?,
             hangup: signal(SignalKind::hangup())?,
         })
+    }
+
+    /// Waits for SIGTERM or SIGINT.
+    async fn stop(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+        }
     }
 
     async fn next(&mut self) -> &'static str {

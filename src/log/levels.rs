@@ -110,6 +110,8 @@ impl State {
             .with_default(LevelFilter::WARN.min(level))
             // Its warnings are dumps of whole DNS packets. The queue reports what a failed validation means for mail.
             .with_target("hickory_net::dnssec", LevelFilter::ERROR)
+            // It logs each failed heartbeat as an error. The cluster reports elections and failures itself.
+            .with_target("openraft", LevelFilter::OFF)
             .with_targets(LogTarget::OWN.map(|target| (target, level)))
             .with_targets(all.into_iter().map(|(target, level)| (target, filter(level))))
     }

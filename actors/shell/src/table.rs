@@ -2,6 +2,7 @@
 
 use access::{link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
 use bucket::BucketStatus;
+use cluster::operations::*;
 use connection::trace::operations::{TraceImap, TraceManageSieve, TracePop3, TraceSmtp};
 use directory::{
     Directory,
@@ -228,6 +229,16 @@ pub static OPERATIONS: &[Registered] = &[
     of::<BucketStatus>().get("/store/bucket", ServerRead, Level::Server),
     of::<MaintenanceShow>().get("/store/maintenance", ServerRead, Level::Server),
     of::<MaintenanceEnd>().delete("/store/maintenance", ServerWrite, Level::Server),
+    // Cluster. Whoever can add a node can read all mail, so the members cannot be changed with a token of the API.
+    of::<ClusterStatus>().get("/cluster", ServerRead, Level::Server),
+    of::<ClusterHandover>().post("/cluster/handover", ServerWrite, Level::Server),
+    of::<ClusterDrain>().post("/cluster/drain", ServerWrite, Level::Server),
+    of::<ClusterResume>().post("/cluster/resume", ServerWrite, Level::Server),
+    of::<ClusterInit>(),
+    of::<ClusterToken>(),
+    of::<ClusterJoin>(),
+    of::<ClusterRemove>(),
+    of::<ClusterLeave>(),
     // Actors
     of::<Tree>().get("/actors", ServerRead, Level::Server),
     of::<ActorShow>().get("/actors/{path}", ServerRead, Level::Server),

@@ -75,6 +75,7 @@ enum Severity {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum AttentionKind {
+    Cluster,
     Disk,
     Store,
     Parked,

@@ -2,6 +2,12 @@
 //!
 //! ```text
 //! /                                     one for one; too many restarts end the process
+//! ├── cluster                           one for one; only on a member of a cluster
+//! │   ├── acceptor                      takes connections from other nodes
+//! │   ├── gateway                       the only actor that other nodes can call
+//! │   ├── peers/<number>                heartbeats and remote calls to one node
+//! │   ├── monitor                       publishes whether this node is ready, and whether it leads
+//! │   └── keeper                        renews the certificate; on the leader, changes the members
 //! ├── directory                         in-memory index of domains, accounts and aliases
 //! ├── authenticator                     verifies passwords, slows down guessing
 //! ├── store                             one for one
@@ -55,6 +61,7 @@ use std::{
 
 use acme::{CertificateKeeper, Renewals};
 use bucket::Offloader;
+use cluster::{member::ClusterNode, stop::StopRequest};
 use config::Config;
 use connection::{
     listener::{connection_limit::ConnectionLimit, table::ListenerTable},
@@ -133,6 +140,10 @@ pub struct ServerParts {
     pub shell_runtime: Handle,
     /// The listening sockets for HTTP.
     pub http: http_server::HttpSockets,
+    /// This node in its cluster, unless it is alone.
+    pub cluster: Option<ClusterNode>,
+    /// Lets operations restart the process.
+    pub stop: StopRequest,
 }
 
 /// The tree before it is started.
@@ -203,7 +214,13 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .with(reloader_address.clone())
         .with(parts.ports.clone())
         .with(Renewals::default())
+        .with(parts.stop.clone())
         .with(maintenance_address);
+    let services = parts
+        .cluster
+        .iter()
+        .cloned()
+        .fold(services, RunningServices::with);
     let admin = parts.admin.clone().with(match &parts.log {
         Some(log) => services.with(Arc::clone(log)),
         None => services,
@@ -226,8 +243,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         context: admin.clone(),
         directory: directory.clone(),
     };
-    let root = Supervisor::root(Strategy::OneForOne)
-        .intensity(5, Duration::from_secs(30))
+    let root = root(parts)
         .child(directory_keeper)
         .child(authenticator)
         .child(store)
@@ -277,6 +293,15 @@ fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {
     remote::serve(admin, |context, call, name, request| {
         Box::pin(shell::table::execute_forwarded(context, call, name, request))
     });
+}
+
+/// The cluster is the first child, because every write of the others may need it.
+fn root(parts: &ServerParts) -> Supervisor {
+    let root = Supervisor::root(Strategy::OneForOne).intensity(5, Duration::from_secs(30));
+    match &parts.cluster {
+        Some(cluster) => root.child(cluster::start::branch(cluster)),
+        None => root,
+    }
 }
 
 /// What the sessions of all protocols use.

@@ -1,8 +1,9 @@
-//! The part of `today` that only operators see: disk, backups, certificates, scanners and actors.
+//! The part of `today` that only operators see: cluster, disk, backups, certificates, scanners and actors.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use bucket::BucketReport;
+use cluster::{member::ClusterNode, operations::concerns};
 use config::OnScanFailure;
 use operations::{
     Problem,
@@ -27,12 +28,26 @@ const OLD_BACKUP: Duration = DAY.saturating_mul(8);
 const RESERVES_AHEAD: u64 = 4;
 
 pub(super) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
+    add_cluster(report, context);
     add_disk(report, context);
     add_bucket(report, context).await?;
     add_backup(report, context).await?;
     add_certificates(report, context).await?;
     add_scanners(report, context).await?;
     add_actors(report, context.running()?).await
+}
+
+fn add_cluster(report: &mut DailyReport, context: &AdminContext) {
+    let Ok(cluster) = context.service::<ClusterNode>() else {
+        return;
+    };
+    let kind = AttentionKind::Cluster;
+    for concern in concerns(cluster) {
+        let problem = kind.problem(concern.what, &concern.advice, "cluster status");
+        report.found.add(problem.error_if(concern.is_error));
+    }
+    let members = counted(context.others().len() + 1, "node", "nodes");
+    report.check("Cluster", members, Some(report.at.0), &[kind]);
 }
 
 fn add_disk(report: &mut DailyReport, context: &AdminContext) {

@@ -1,0 +1,190 @@
+//! Follows the roster. On every node it renews the certificate and cleans up after earlier processes. On the leader it
+//! adds, promotes and removes members, raises the format level, and hands over when the node is not fit to lead.
+//!
+//! Supervised by `/cluster` (permanent). Nothing is lost when it dies: each step follows from the current state.
+
+use std::time::Duration;
+
+use message::id::BlobId;
+use operations::Problem;
+use store::record::cluster::MemberMode;
+use supervision::{Actor, ActorError, Context, Inspection, Timer};
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    LOG,
+    files::IdentityFile,
+    member::{ClusterNode, HANDOVER_LIMIT},
+    roster::{self, FORMAT_LEVEL},
+    stop::StopReason,
+    survey::Step,
+};
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// The wait after a failure. A handover that fails interrupts deliveries, so it must not be repeated at once.
+const RETRY: Duration = Duration::from_secs(5);
+
+pub(crate) struct Tick;
+
+pub(crate) struct Keeper;
+
+pub(crate) struct State {
+    cluster: ClusterNode,
+    /// As it is on disk.
+    file: IdentityFile,
+    /// How many nodes had been removed at the last clean-up.
+    cleaned: Option<usize>,
+    failure: Option<(Instant, String)>,
+    timer: Timer,
+}
+
+impl Actor for Keeper {
+    const CLASS: &'static str = "cluster_keeper";
+    type Msg = Tick;
+    type Args = ClusterNode;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Tick>, cluster: ClusterNode) -> Result<State, ActorError> {
+        let dir = cluster.dir.clone();
+        Ok(State {
+            file: cluster
+                .node
+                .read(move |_| dir.identity())
+                .await?
+                .map_err(ActorError::because)?,
+            cluster,
+            cleaned: None,
+            failure: None,
+            timer: ctx.after(Duration::ZERO, Tick),
+        })
+    }
+
+    async fn handle(ctx: &Context<Tick>, _: Tick, state: &mut State) -> Result<(), ActorError> {
+        let cluster = state.cluster.clone();
+        if let Err(why) = cluster.refresh().await {
+            cluster.request_rebuild(why.message);
+            return Ok(());
+        }
+        if let Err(why) = roster::check_level(&cluster.roster(), FORMAT_LEVEL) {
+            cluster.stop.make(StopReason::failed(why));
+            return Ok(());
+        }
+        if state.failure.as_ref().is_none_or(|(at, _)| at.elapsed() >= RETRY) {
+            state.failure = None;
+            for (what, result) in [
+                ("update the identity file", state.update_identity().await),
+                ("change the members or the leader", lead(&cluster).await),
+                ("clean up after earlier processes", state.clean_up().await),
+            ] {
+                if let Err(why) = result {
+                    tracing::warn!(target: LOG, %why, "cannot {what}");
+                    state.failure = Some((Instant::now(), format!("cannot {what}: {why}")));
+                }
+            }
+        }
+        state.timer = ctx.after(INTERVAL, Tick);
+        Ok(())
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        Inspection::default().with("failure", state.failure.as_ref().map(|(_, why)| why.clone()))
+    }
+}
+
+impl State {
+    /// Every node has the key of the authority in its store, so it renews its certificate without a leader, and even after
+    /// that has expired.
+    async fn update_identity(&mut self) -> Result<(), Problem> {
+        let (cluster, now) = (&self.cluster, self.cluster.node.clock.timestamp());
+        let (is_due, others) = (self.file.identity.needs_renewal(now)?, cluster.peers.addresses());
+        if !is_due && others == self.file.others {
+            return Ok(());
+        }
+        let mut file = IdentityFile {
+            others,
+            ..self.file.clone()
+        };
+        if is_due {
+            file.identity = roster::authority(&cluster.roster()).issue(cluster.number, now)?;
+            cluster.peers.set_identity(&file.identity)?;
+            tracing::info!(target: LOG, "certificate of this node renewed");
+        }
+        let dir = cluster.dir.clone();
+        self.file = cluster
+            .node
+            .try_read(move |_| dir.write_identity(&file).map(|()| file))
+            .await?;
+        Ok(())
+    }
+
+    /// Does what a node alone does at its start, as soon as there is a leader, and again when a node was removed.
+    async fn clean_up(&mut self) -> Result<(), Problem> {
+        let (node, roster, first) = (self.cluster.node(), self.cluster.roster(), self.cluster.first_id);
+        let removed = usize::from(roster.last_number).saturating_sub(roster.members.len());
+        if self.cleaned == Some(removed) || !self.cluster.consensus.status().is_current {
+            return Ok(());
+        }
+        self.cluster.consensus.catch_up().await?;
+        let is_abandoned = move |upload: BlobId| match upload.id().node() {
+            writer if writer == first.node() => upload.id() < first,
+            writer => roster.is_removed(writer),
+        };
+        let uploads = node
+            .try_read(move |store| store.discard_uploads(is_abandoned))
+            .await?;
+        if uploads > 0 {
+            tracing::info!(target: LOG, uploads, "discarding unfinished uploads");
+        }
+        runtime::unfinished::end(&node).await?;
+        self.cleaned = Some(removed);
+        Ok(())
+    }
+}
+
+/// Takes the leader's next step, if there is one.
+async fn lead(cluster: &ClusterNode) -> Result<(), Problem> {
+    if cluster.survey().next_step().is_none() {
+        return Ok(());
+    }
+    match cluster.fresh_survey().await.next_step() {
+        Some(step) => timeout(HANDOVER_LIMIT, take(cluster, step)).await?,
+        None => Ok(()),
+    }
+}
+
+async fn take(cluster: &ClusterNode, step: Step) -> Result<(), Problem> {
+    let (consensus, survey) = (&cluster.consensus, cluster.survey());
+    match step {
+        Step::HandOver => cluster.hand_over(None).await?,
+        Step::AddLearner(node) => consensus.add_learner(node).await?,
+        Step::SetVoters(voters) => consensus.set_voters(voters).await?,
+        Step::Remove(node) => {
+            if survey.raft.learners.contains(&node) {
+                consensus.remove_learner(node).await?;
+            }
+            // This revokes its certificate.
+            let removal = cluster.update(|roster| {
+                roster
+                    .members
+                    .retain(|it| (it.number, it.mode) != (node, MemberMode::Leaving));
+                Ok(())
+            });
+            removal.await?;
+            tracing::info!(target: LOG, node = survey.name(node), "node removed");
+        }
+        Step::RaiseFormat(level) => {
+            let raise = cluster.update(|roster| {
+                if survey.supported_level(roster) < Some(level) {
+                    return Err(Problem::failed(
+                        "the members changed while the format level was raised",
+                    ));
+                }
+                roster.format_level = roster.format_level.max(level);
+                Ok(())
+            });
+            raise.await?;
+            tracing::info!(target: LOG, level, "format level raised");
+        }
+    }
+    Ok(())
+}

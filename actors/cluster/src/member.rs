@@ -1,0 +1,327 @@
+//! This node as a member of its cluster. The handle belongs to the process, like the store, so a crash of an actor never
+//! costs a vote.
+
+use std::{
+    io,
+    ops::Deref,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
+    time::Duration,
+};
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use consensus::{Consensus, RaftFailure, RaftStatus, log::Log};
+use message::id::{Id, NodeId};
+use operations::Problem;
+use peers::PeerNetwork;
+use runtime::{
+    cluster::{Cluster, NodeState, RemoteAnswer, RemoteService},
+    node::Node,
+};
+use store::{record::cluster::Roster, space::Space};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{
+    LOG,
+    files::{ClusterDir, Marker},
+    roster::{self, FORMAT_LEVEL},
+    stop::{StopReason, StopRequest},
+    survey::{Report, Survey},
+};
+
+/// The service by which other nodes ask the leader for a handover.
+pub(crate) const HANDOVER_SERVICE: &str = "handover";
+/// The time limit of a handover, including the end of the leader's work.
+pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(20);
+/// A node that takes longer to send its next report does not count for a change of the voters.
+const REPORT_LIMIT: Duration = Duration::from_secs(3);
+/// How often a condition is tested while something waits for it.
+const POLL: Duration = Duration::from_millis(20);
+
+/// This node in its cluster. Copies share everything.
+#[derive(Clone)]
+pub struct ClusterNode(pub(crate) Arc<MemberParts>);
+
+/// What a [`ClusterNode`] consists of.
+pub struct MemberParts {
+    /// Its `cluster` is not set, which would be a cycle of references.
+    pub(crate) node: Node,
+    pub(crate) number: NodeId,
+    pub(crate) consensus: Consensus,
+    pub(crate) peers: PeerNetwork,
+    pub(crate) log: Log,
+    pub(crate) dir: ClusterDir,
+    pub(crate) stop: StopRequest,
+    /// Older ids with the number of this node were made by earlier processes.
+    pub(crate) first_id: Id,
+    pub(crate) changing: Changing,
+}
+
+#[derive(Default)]
+pub(crate) struct Changing {
+    state: watch::Sender<NodeState>,
+    roster: ArcSwap<Roster>,
+    /// Held while the roster is read, so that an older one never replaces a newer one.
+    reading: Mutex<()>,
+    /// Held during a handover.
+    handover: tokio::sync::Mutex<()>,
+    is_stopping: AtomicBool,
+}
+
+impl Deref for ClusterNode {
+    type Target = MemberParts;
+
+    fn deref(&self) -> &MemberParts {
+        &self.0
+    }
+}
+
+impl ClusterNode {
+    /// The shared parts of the process, with this cluster and with ids that have the number of this node.
+    pub fn node(&self) -> Node {
+        let mut node = self.node.clone();
+        node.cluster = Some(Arc::new(self.clone()));
+        node
+    }
+
+    /// The roster as it was last read.
+    pub(crate) fn roster(&self) -> Arc<Roster> {
+        self.changing.roster.load_full()
+    }
+
+    /// Reads the roster from the local store, and passes a change on to the connections.
+    pub(crate) async fn refresh(&self) -> Result<(), Problem> {
+        let this = self.clone();
+        // Not on the pool for reads, where sessions could delay it.
+        let read = tokio::task::spawn_blocking(move || {
+            let _reading = this
+                .changing
+                .reading
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            let roster = roster::read(&this.node.store)?;
+            if roster != *this.roster() {
+                let numbers = (0..=roster.last_number).map(NodeId::new);
+                let removed = numbers.filter(|&number| roster.is_removed(number)).collect();
+                let members = roster.members.iter().map(|it| (it.number, it.address)).collect();
+                this.peers.set_members(members, removed);
+                this.changing.roster.store(Arc::new(roster));
+            }
+            Ok(())
+        });
+        read.await?
+    }
+
+    /// Reads the newest roster of the cluster.
+    pub(crate) async fn require_leader(&self) -> Result<(), Problem> {
+        self.node().catch_up().await?;
+        self.refresh().await
+    }
+
+    /// Changes the roster for all nodes. `change` may be called several times.
+    pub(crate) async fn update<T>(
+        &self,
+        change: impl Fn(&mut Roster) -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        self.require_leader().await?;
+        let result = roster::update(&self.node, change).await?;
+        self.refresh().await?;
+        self.publish();
+        Ok(result)
+    }
+
+    pub(crate) fn report(&self, raft: &RaftStatus) -> Report {
+        let sessions = [
+            &telemetry::SMTP_CONNECTIONS_OPEN,
+            &telemetry::IMAP_CONNECTIONS_OPEN,
+            &telemetry::POP3_CONNECTIONS_OPEN,
+            &telemetry::MANAGESIEVE_CONNECTIONS_OPEN,
+        ];
+        Report {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            format_level: FORMAT_LEVEL,
+            has_leader: raft.leader.is_some(),
+            is_current: raft.is_current,
+            is_stopping: self.changing.is_stopping.load(SeqCst),
+            is_space_low: self.node.store.space(0) == Space::Low,
+            applied: raft.applied,
+            behind: raft.committed.saturating_sub(raft.applied),
+            disk_free: self.node.store.statistics().free_octets,
+            sync_p99: self.log.sync_p99(),
+            sessions: sessions.iter().map(|open| open.value()).sum(),
+            settings: None,
+            clock_offset_millis: 0,
+        }
+    }
+
+    pub(crate) fn survey(&self) -> Survey {
+        let (own, roster, raft) = (self.number, self.roster(), self.consensus.status());
+        let heard = roster.members.iter().filter_map(|member| {
+            let heard = self.peers.heard(member.number)?;
+            let mut report: Report = serde_json::from_slice(&heard.report).ok()?;
+            report.clock_offset_millis = heard.clock_offset_millis;
+            Some((member.number, report))
+        });
+        let reports = heard.chain([(own, self.report(&raft))]).collect();
+        Survey {
+            own,
+            roster,
+            raft,
+            reports,
+        }
+    }
+
+    /// A survey with only the reports that arrive after this call, so that a node that has just failed does not count.
+    pub(crate) async fn fresh_survey(&self) -> Survey {
+        let start = Instant::now();
+        let is_stale = |node| self.peers.heard(node).is_some_and(|heard| heard.at < start);
+        wait_until(REPORT_LIMIT, || {
+            !self.roster().members.iter().any(|it| is_stale(it.number))
+        })
+        .await;
+        let mut survey = self.survey();
+        survey.reports.retain(|&node, _| !is_stale(node));
+        survey
+    }
+
+    /// Tells the rest of the server the state of this node.
+    pub(crate) fn publish(&self) {
+        self.changing.state.send_if_modified(|state| {
+            let survey = self.survey();
+            let is_leading = survey.raft.is_leading && self.changing.handover.try_lock().is_ok();
+            let new = NodeState {
+                leader: survey.raft.leader,
+                leading: is_leading.then_some(survey.raft.term),
+                unready: survey.unready().map(|why| why.word().to_owned()),
+                is_space_low: survey.is_space_low(),
+                members: survey
+                    .roster
+                    .members
+                    .iter()
+                    .map(|it| (it.number, it.name.clone()))
+                    .collect(),
+            };
+            std::mem::replace(state, new) != *state
+        });
+    }
+
+    /// If this node leads, ends the leader's work and passes leadership on. Mail is accepted until the election itself.
+    pub(crate) async fn hand_over(&self, to: Option<NodeId>) -> io::Result<()> {
+        let handover = async {
+            let _handover = self.changing.handover.lock().await;
+            if !self.consensus.status().is_leading {
+                return Ok(());
+            }
+            self.publish();
+            self.node.finish_sending().await;
+            // The work's last commands come before this entry, and a voter that has just failed does not get it.
+            self.node.store.barrier().await.map_err(io::Error::other)?;
+            let survey = self.survey();
+            let to = to.or_else(|| survey.successor());
+            let to = to.ok_or_else(|| io::Error::other("no other voter is ready"))?;
+            tracing::info!(target: LOG, to = survey.name(to), "handing over leadership");
+            self.consensus.transfer(to).await
+        };
+        timeout(HANDOVER_LIMIT, handover).await?
+    }
+
+    /// Has the process restart, and replace its store with a copy of that of another node. Blocks for one sync.
+    pub(crate) fn request_rebuild(&self, why: String) {
+        self.stop.make(prepare_rebuild(&self.dir, why));
+    }
+
+    /// Waits until this node cannot remain a member as it is, and then asks the process to stop.
+    pub async fn watch(self) {
+        tokio::select! {
+            failure = self.consensus.failed() => match failure {
+                RaftFailure::NeedsSnapshot(why) => self.request_rebuild(why),
+                RaftFailure::Fatal(why) => self.stop.make(StopReason::Failed(why)),
+            },
+            () = self.peers.removed() => {
+                let marked = self.dir.mark(Marker::Removed);
+                self.stop.make(marked.map_or_else(StopReason::failed, |()| StopReason::Removed));
+            }
+        }
+    }
+
+    /// The first step of a graceful shutdown: passes leadership on, if another node can take it.
+    pub async fn begin_shutdown(&self) {
+        self.changing.is_stopping.store(true, SeqCst);
+        if self.survey().successor().is_some()
+            && let Err(why) = self.hand_over(None).await
+        {
+            tracing::warn!(target: LOG, %why, "cannot hand over leadership before stopping");
+        }
+    }
+
+    /// The last step, after the actors have ended and before the store is closed.
+    pub async fn shutdown(&self) {
+        self.consensus.shutdown().await;
+        self.peers.close();
+    }
+}
+
+impl Cluster for ClusterNode {
+    fn number(&self) -> NodeId {
+        self.number
+    }
+
+    fn state(&self) -> watch::Receiver<NodeState> {
+        self.changing.state.subscribe()
+    }
+
+    fn has_lease(&self) -> bool {
+        self.consensus.has_lease()
+    }
+
+    fn catch_up(&self) -> RemoteAnswer<()> {
+        let consensus = self.consensus.clone();
+        Box::pin(async move { consensus.catch_up().await })
+    }
+
+    fn call(
+        &self,
+        to: NodeId,
+        service: &'static str,
+        request: Bytes,
+        limit: Duration,
+    ) -> RemoteAnswer<Bytes> {
+        self.peers.call_service(to, service, request, limit)
+    }
+
+    fn serve(&self, service: &'static str, handler: RemoteService) {
+        self.peers.serve(service, handler);
+    }
+}
+
+/// Marks the store to be replaced at the next start, if there is a node to copy it from. Blocks.
+pub(crate) fn prepare_rebuild(dir: &ClusterDir, why: String) -> StopReason {
+    let marked = dir.identity().and_then(|file| match file.others.is_empty() {
+        true => Err(io::Error::other("the cluster has no other member")),
+        false => dir.mark(Marker::Rebuild),
+    });
+    match marked {
+        Ok(()) => StopReason::Restart(format!("the store will be copied from another node: {why}")),
+        Err(error) => StopReason::Failed(format!(
+            "{why}; the store cannot be copied from another node: {error}"
+        )),
+    }
+}
+
+/// Whether the condition became true in time.
+pub(crate) async fn wait_until(limit: Duration, condition: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + limit;
+    while !condition() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        sleep(POLL).await;
+    }
+    true
+}

@@ -1,0 +1,22 @@
+//! The commands `cluster …`. `cluster recover` is in the program, with the others that need a stopped server.
+
+mod enter;
+mod members;
+mod status;
+
+use operations::Problem;
+use runtime::admin::AdminContext;
+
+pub use self::{
+    enter::{ClusterInit, ClusterJoin, ClusterToken},
+    members::{ClusterDrain, ClusterHandover, ClusterLeave, ClusterRemove, ClusterResume},
+    status::{ClusterConcern, ClusterStatus, concerns},
+};
+use crate::member::ClusterNode;
+
+/// The cluster of a running server.
+pub(crate) fn cluster_of(context: &AdminContext) -> Result<ClusterNode, Problem> {
+    let cluster = context.service::<ClusterNode>().cloned();
+    cluster
+        .map_err(|_| Problem::failed("this node is not in a cluster: see `cluster init` and `cluster join`"))
+}

@@ -1,0 +1,210 @@
+//! `cluster status`, from what this node has heard. It asks no other node, so it works without a majority.
+
+use operations::{Milliseconds, Octets, Problem, Server, Spec, text::duration};
+use runtime::admin::{AdminContext, Call, Operation};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use store::record::cluster::ClusterMember;
+
+use super::cluster_of;
+use crate::{
+    member::ClusterNode,
+    roster,
+    survey::{CLOCK_WARNING, Condition, Survey},
+};
+
+/// Show the nodes of the cluster, and what needs attention
+#[derive(Deserialize, JsonSchema)]
+pub struct ClusterStatus {}
+
+/// The cluster as this node sees it.
+#[derive(Serialize, JsonSchema)]
+pub struct ClusterOverview {
+    cluster: String,
+    /// The node that has answered.
+    node: String,
+    term: u64,
+    leader: Option<String>,
+    /// How many more voters can fail.
+    tolerates: usize,
+    /// The index of the newest committed log entry.
+    commit: u64,
+    format_level: u32,
+    /// What is wrong, and what to do.
+    problems: Vec<String>,
+    nodes: Vec<MemberRow>,
+}
+
+/// A member. What it reports itself is null while it is unreachable.
+#[derive(Serialize, JsonSchema)]
+struct MemberRow {
+    name: String,
+    role: &'static str,
+    state: &'static str,
+    version: Option<String>,
+    /// Committed log entries that it has not applied.
+    behind: Option<u64>,
+    disk_free: Option<Octets>,
+    sync_p99: Option<Milliseconds>,
+    /// Its clock minus that of the node that has answered.
+    clock_offset_ms: Option<i64>,
+    sessions: Option<u64>,
+    address: String,
+    number: u16,
+    applied: Option<u64>,
+}
+
+/// Something about the cluster that needs attention.
+pub struct ClusterConcern {
+    /// What is wrong, without a full stop.
+    pub what: String,
+    /// What to do about it.
+    pub advice: String,
+    /// Whether mail is refused because of it.
+    pub is_error: bool,
+}
+
+impl Operation for ClusterStatus {
+    const SPEC: Spec = Spec::read("cluster status").on(Server::Running);
+    type Answer = ClusterOverview;
+
+    async fn run(self, context: &AdminContext, _: &Call) -> Result<ClusterOverview, Problem> {
+        let survey = cluster_of(context)?.survey();
+        let (raft, roster) = (&survey.raft, &survey.roster);
+        Ok(ClusterOverview {
+            cluster: roster::cluster_id(roster)?,
+            node: survey.name(survey.own),
+            term: raft.term,
+            leader: raft.leader.map(|leader| survey.name(leader)),
+            tolerates: survey.spare(&raft.voters).unwrap_or(0),
+            commit: raft.committed,
+            format_level: roster.format_level,
+            problems: all_concerns(&survey)
+                .iter()
+                .map(|it| format!("{}. {}", it.what, it.advice))
+                .collect(),
+            nodes: roster.members.iter().map(|member| row(&survey, member)).collect(),
+        })
+    }
+}
+
+fn row(survey: &Survey, member: &ClusterMember) -> MemberRow {
+    let report = survey.reports.get(&member.number);
+    MemberRow {
+        name: member.name.clone(),
+        role: match member.number {
+            node if survey.raft.leader == Some(node) => "leader",
+            node if survey.raft.voters.contains(&node) => "follower",
+            _ => "learner",
+        },
+        state: survey.condition(member.number).word(),
+        version: report.map(|it| it.version.clone()),
+        behind: report.map(|it| it.behind),
+        disk_free: report.and_then(|it| it.disk_free).map(Octets),
+        sync_p99: report.map(|it| it.sync_p99.into()),
+        clock_offset_ms: report.map(|it| it.clock_offset_millis),
+        sessions: report.map(|it| it.sessions),
+        address: member.address.to_string(),
+        number: member.number.get(),
+        applied: report.map(|it| it.applied),
+    }
+}
+
+/// What needs attention, the most urgent first.
+pub fn concerns(cluster: &ClusterNode) -> Vec<ClusterConcern> {
+    all_concerns(&cluster.survey())
+}
+
+fn all_concerns(survey: &Survey) -> Vec<ClusterConcern> {
+    let voters = survey.raft.voters.len();
+    let of_cluster = [
+        (
+            survey.raft.leader.is_none(),
+            "This node has no leader, and refuses mail",
+            "Start the other nodes, or repair the network. If a majority is lost for good, see `cluster recover --help`.",
+            true,
+        ),
+        (
+            survey.is_space_low(),
+            "Too few voters have disk space for new mail",
+            "Free some, or enlarge the disks.",
+            true,
+        ),
+        (
+            voters < 3,
+            "The cluster has fewer than three voters, and stops if one fails",
+            "Add nodes with `cluster token` and `cluster join`.",
+            false,
+        ),
+    ];
+    let of_cluster = of_cluster.into_iter().filter(|(applies, ..)| *applies);
+    let of_cluster =
+        of_cluster.map(|(_, what, advice, is_error)| (what.to_owned(), advice.to_owned(), is_error));
+    let of_members = survey
+        .roster
+        .members
+        .iter()
+        .flat_map(|member| of_member(survey, member));
+    let all = of_cluster.chain(of_members.map(|(what, advice)| (what, advice, false)));
+    all.map(|(what, advice, is_error)| ClusterConcern {
+        what,
+        advice,
+        is_error,
+    })
+    .collect()
+}
+
+/// What is wrong with a member, and what to do.
+fn of_member(survey: &Survey, member: &ClusterMember) -> Vec<(String, String)> {
+    let ClusterMember {
+        number,
+        name,
+        address,
+        ..
+    } = member;
+    let mut found = Vec::new();
+    let mut add =
+        |what: &str, advice: &str| found.push((format!("The node {name} {what}"), advice.to_owned()));
+    match survey.condition(*number) {
+        Condition::Unreachable => add(
+            &format!("does not answer at {address}"),
+            &format!(
+                "Its log shows whether it is copying the store. If it is lost, run `cluster remove {name}`."
+            ),
+        ),
+        Condition::Leaving => add(
+            "is being removed",
+            &format!("`cluster resume {name}` cancels that."),
+        ),
+        Condition::Draining => add(
+            "takes no new sessions",
+            &format!("Unless it is stopping, run `cluster resume {name}`."),
+        ),
+        Condition::NoLeader if survey.raft.leader.is_some() => {
+            add("has no contact with the leader", "Check the network.")
+        }
+        Condition::CatchingUp => add(
+            "is behind the leader",
+            "If that lasts, check its disk and the network.",
+        ),
+        Condition::DiskLow => add(
+            "is short of disk space",
+            "Free some: it stops when its disk is full.",
+        ),
+        Condition::Ready | Condition::NoLeader | Condition::ClockWrong => {}
+    }
+    let error = survey.clock_error(*number);
+    if error >= CLOCK_WARNING {
+        add(
+            &format!("has a clock that is {} off", duration(error)),
+            "Check its time synchronisation.",
+        );
+    }
+    if let Some(settings) = survey.reports.get(number).and_then(|it| it.settings.as_ref()) {
+        add(
+            &format!("has other settings: {settings}"),
+            "Correct its file, and run `reload`.",
+        );
+    }
+    found
+}

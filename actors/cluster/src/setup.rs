@@ -1,0 +1,126 @@
+//! Makes a store that of a new cluster: at `cluster init`, and after the loss of a majority.
+
+use std::{collections::BTreeMap, net::SocketAddr, path::Path, time::Duration};
+
+use consensus::{log::Log, make_sole_voter, snapshot_position};
+use operations::Problem;
+use peers::ClusterAuthority;
+use runtime::admin::AdminContext;
+use store::{
+    options::Options,
+    read::{
+        directory::{DirectoryRecord, everything},
+        spool,
+    },
+    record::cluster::{ClusterMember, Roster},
+    store::Store,
+};
+
+use crate::{
+    files::{ClusterDir, IdentityFile, Marker},
+    roster::{self, FORMAT_LEVEL},
+};
+
+/// Makes a node alone the only member of a new cluster, from its next start on. Returns the id of the cluster.
+///
+/// # Errors
+/// When the store or the data directory cannot be written. The node is still alone then.
+pub async fn init(context: &AdminContext, name: &str, address: SocketAddr) -> Result<String, Problem> {
+    // Members do not write at their start, because they may have no leader.
+    directory::tenants::prepare(context).await?;
+    let (config, authority) = (context.config(), ClusterAuthority::generate()?);
+    // A restored or recovered store has ids with the numbers of earlier members.
+    let earlier = context.read(roster::find).await?.unwrap_or_default();
+    let mut roster = Roster {
+        authority: authority.certificate.clone(),
+        authority_key: authority.key.clone(),
+        format_level: FORMAT_LEVEL,
+        last_number: earlier.last_number.max(config.server.node.get()),
+        ..Roster::default()
+    };
+    let number = roster::add(&mut roster, name, address)?;
+    let file = IdentityFile {
+        identity: authority.issue(number, context.clock.timestamp())?,
+        address,
+        others: BTreeMap::new(),
+    };
+    roster::replace(context, &roster).await?;
+    context
+        .read(move |_| ClusterDir::of(&config.server.data).create(&file, Marker::Init))
+        .await?;
+    roster::cluster_id(&roster)
+}
+
+/// Refuses to replace a store that has been used. Blocks.
+pub(crate) fn require_unused(store: &Store) -> Result<(), Problem> {
+    let (view, mut is_used) = (store.snapshot(), false);
+    let unreadable = everything(&view, |record| {
+        is_used |= !matches!(record, DirectoryRecord::Tenant(..))
+    });
+    if is_used || unreadable > 0 || !spool::tenants(&view)?.is_empty() {
+        return Err(Problem::failed(
+            "this store has domains, accounts or mail, which joining would delete: use an empty data directory",
+        ));
+    }
+    Ok(())
+}
+
+/// A node that was taken out of its cluster without the consent of a majority.
+pub struct Survivor {
+    /// What it was there.
+    pub member: ClusterMember,
+    /// The names of the other members.
+    pub others: Vec<String>,
+    /// The last log entry that it had.
+    pub last_index: u64,
+}
+
+/// Applies all that the log of a stopped member has, committed or not, and makes it a node alone. UIDs are skipped as after
+/// a restore, because clients may have seen later ones on the lost nodes. Blocks.
+///
+/// # Errors
+/// When it is not a member, or its store or log cannot be used. It can be repeated then.
+pub fn detach(data: &Path, options: Options, is_dry_run: bool) -> Result<Survivor, Problem> {
+    let dir = ClusterDir::of(data);
+    if !dir.exists() {
+        return Err(Problem::failed("this node is not in a cluster"));
+    }
+    let number = dir.identity()?.identity.node()?;
+    let (store, _) = Store::open(data, options.clone())?;
+    let roster = roster::read(&store)?;
+    roster::check_level(&roster, FORMAT_LEVEL)?;
+    let member = roster.member(number).cloned();
+    let member = member.ok_or_else(|| Problem::failed("this node was removed from its cluster"))?;
+    let others = roster.members.into_iter().filter(|it| it.number != number);
+    let log = Log::open(&dir.log()).map_err(|why| {
+        let log = dir.log();
+        Problem::failed(format!(
+            "cannot open {}: {why}; move it away to recover from the store alone",
+            log.display()
+        ))
+    })?;
+    let (applied, _) = snapshot_position(&store.snapshot())?;
+    let survivor = Survivor {
+        member,
+        others: others.map(|it| it.name).collect(),
+        last_index: log.last().map_or(applied, |last| last.index.max(applied)),
+    };
+    if is_dry_run {
+        return Ok(survivor);
+    }
+    // From here on it must never meet the old members again: it would be a second leader.
+    dir.mark(Marker::Recover)?;
+    make_sole_voter(number, &store, &log)?;
+    store.close()?;
+    drop((store, log));
+    let (store, _) = Store::open(
+        data,
+        Options {
+            backup_age: Some(Duration::ZERO),
+            ..options
+        },
+    )?;
+    dir.remove()?;
+    store.close()?;
+    Ok(survivor)
+}

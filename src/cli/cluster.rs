@@ -1,0 +1,129 @@
+//! What the command line does for a cluster beyond the table of operations: `cluster recover`, and waiting for a restart.
+
+use std::{
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
+
+use cluster::setup::{self, Survivor};
+use config::Config;
+use operations::{
+    CommandSchema, Effect, Exit, Problem, Server, Spec,
+    protocol::{self, End, JsonAnswer, Request},
+};
+use runtime::admin::{AdminContext, Call, Changed};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use store::store::Store;
+use tokio::task::block_in_place;
+
+use super::client::Client;
+use crate::boot;
+
+/// How long `cluster init` and `cluster join` wait for the server to be back.
+const RESTART_LIMIT: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(100);
+
+/// Make this stopped node a new cluster, after a majority is lost for good; what only the lost nodes had is lost with them
+#[derive(Deserialize, JsonSchema)]
+struct Recover {
+    /// Confirm that the other nodes will never run with their old data directories again
+    #[serde(default)]
+    force: bool,
+}
+
+/// A recovered cluster.
+#[derive(Serialize, JsonSchema)]
+struct Recovered {
+    /// The new id; null in a dry run.
+    cluster: Option<String>,
+    /// What may be lost.
+    lost: String,
+    /// The nodes that must join again, with empty data directories.
+    must_join_again: Vec<String>,
+}
+
+static SPEC: Spec =
+    Spec::permanent("cluster recover", "the old members are refused from now on").on(Server::Stopped);
+
+pub(super) const RECOVER: CommandSchema = CommandSchema::of::<Recover, Changed<Recovered>>(&SPEC);
+
+pub(super) async fn recover(
+    config: Config,
+    call: Call,
+    request: Request,
+) -> Result<End<JsonAnswer>, Problem> {
+    let Recover { force } = serde_json::from_value(Value::Object(request.request))?;
+    if !force && !call.is_dry_run {
+        return Err(Problem::usage(
+            "this can lose accepted mail: add --force if the other nodes are lost for good, and keep them stopped",
+        ));
+    }
+    let (data, options) = (config.server.data.clone(), boot::options(&config, false));
+    let Survivor {
+        member,
+        others,
+        last_index,
+    } = block_in_place(|| setup::detach(&data, options.clone(), call.is_dry_run))?;
+    let lost = format!("whatever the other nodes have committed after log entry {last_index}");
+    let change = call.change(format!(
+        "recover the cluster on {} from log entry {last_index}",
+        member.name
+    ));
+    let mut answer = Recovered {
+        cluster: None,
+        lost,
+        must_join_again: others,
+    };
+    let mut receipt = None;
+    if !call.is_dry_run {
+        let (store, _) = block_in_place(|| Store::open(&data, options))?;
+        let context = AdminContext::stopped(store.clone(), config.into());
+        let shared = context.clone();
+        let init = async move { setup::init(&shared, &member.name, member.address).await };
+        let changed = change.make(&context, init).await?;
+        (receipt, answer.cluster) = (changed.receipt, changed.answer);
+        block_in_place(|| store.close())?;
+    }
+    let answer = Some(answer);
+    Ok(End::of(
+        Exit::DONE,
+        protocol::answer(&Changed { receipt, answer })?,
+    ))
+}
+
+/// Refuses an operation that would write to the store of a stopped member, which would then differ from the others.
+pub(super) fn refuse_offline_change(data: &Path, spec: &Spec, request: &Request) -> Option<Problem> {
+    // Reading the mail of an account is recorded in the audit log.
+    let writes = spec.effect != Effect::Reads
+        || spec.name.starts_with("mail ")
+        || request.request.contains_key("accept_truncation");
+    let is_exempt = spec.server == Server::Stopped || spec.name.starts_with("cluster ");
+    (writes && !is_exempt && cluster::start::is_member(data)).then(|| {
+        Problem::failed("this node is in a cluster, so its store cannot be changed while it is stopped: start it, or use another node")
+    })
+}
+
+/// Waits until a server that restarts as a member has a leader, so that the next command of a script finds it.
+pub(super) fn await_restart(data: &Path) {
+    let status = || {
+        let mut client = Client::connect(data).ok()?;
+        client.limit(RESTART_LIMIT);
+        client
+            .ask(&Request::new("cluster status", Map::new()), &mut |_| Ok(()))
+            .ok()?
+            .answer
+    };
+    let start = Instant::now();
+    while !status().is_some_and(|status| status.get("leader").is_some_and(Value::is_string)) {
+        if start.elapsed() > RESTART_LIMIT {
+            eprintln!(
+                "angarium: the server is not back yet; its log shows whether it is still copying the store"
+            );
+            return;
+        }
+        thread::sleep(POLL);
+    }
+}
