@@ -9,6 +9,7 @@
 //! | becoming a member | [`setup`] creates and recovers a cluster, `join` admits nodes, [`start`] runs at every start |
 //! | a running node | [`member`] is its handle, `monitor` and `keeper` are its actors, [`stop`] ends the process |
 //! | decisions, without I/O | `survey`: who is ready, who votes, who leads next |
+//! | copies of the store | `snapshot` sends and receives them, `replica_check` hashes them, `comparison` judges the hashes |
 //! | administration | [`operations`] |
 
 pub mod member;
@@ -17,10 +18,12 @@ pub mod setup;
 pub mod start;
 pub mod stop;
 
+mod comparison;
 mod files;
 mod join;
 mod keeper;
 mod monitor;
+mod replica_check;
 mod roster;
 mod snapshot;
 mod survey;

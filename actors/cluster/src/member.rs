@@ -29,6 +29,7 @@ use tokio::{
 
 use crate::{
     LOG,
+    comparison::ReplicaScan,
     files::{ClusterDir, Marker},
     roster::{self, FORMAT_LEVEL},
     stop::{StopReason, StopRequest},
@@ -72,6 +73,8 @@ pub(crate) struct Changing {
     /// Held during a handover.
     handover: tokio::sync::Mutex<()>,
     is_stopping: AtomicBool,
+    /// The part of this node in the latest comparison of the replicas.
+    pub(crate) scan: watch::Sender<Option<ReplicaScan>>,
 }
 
 impl Deref for ClusterNode {
@@ -156,6 +159,7 @@ impl ClusterNode {
             sync_p99: self.log.sync_p99(),
             sessions: sessions.iter().map(|open| open.value()).sum(),
             settings: None,
+            scan: self.changing.scan.borrow().clone(),
             clock_offset_millis: 0,
         }
     }

@@ -2,6 +2,7 @@
 
 mod enter;
 mod members;
+mod replicas;
 mod status;
 
 use operations::Problem;
@@ -10,6 +11,7 @@ use runtime::admin::AdminContext;
 pub use self::{
     enter::{ClusterInit, ClusterJoin, ClusterToken},
     members::{ClusterDrain, ClusterHandover, ClusterLeave, ClusterRemove, ClusterResume},
+    replicas::{ClusterRebuild, ClusterVerify},
     status::{ClusterConcern, ClusterStatus, concerns},
 };
 use crate::member::ClusterNode;

@@ -1,11 +1,15 @@
 //! Sends a snapshot of the store to a node that is new, too far behind or damaged, and rebuilds such a node.
 //!
-//! The source sends a header and then the name of each segment. The receiver answers each name with whether it needs
-//! the segment. Neither side holds more than one segment in memory, and the source writes nothing to its disk.
+//! The receiver says what it requires of the source. The source sends a header and then the name of each segment, and the
+//! receiver answers each name with whether it needs the segment. Neither side holds more than one segment in memory, and
+//! the source writes nothing to its disk.
 
-use std::{io, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
-use consensus::log::Log;
+use consensus::{
+    Consensus,
+    log::{Log, MAX_RECORD_OCTETS},
+};
 use message::id::NodeId;
 use peers::{PeerNetwork, PeerStream};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -16,8 +20,16 @@ use store::{
     disk,
     store::Store,
 };
-use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
+use tokio::{
+    sync::Semaphore,
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
 
+use crate::{LOG, files::ClusterDir};
+
+/// The wait before all nodes are asked again.
+const RETRY: Duration = Duration::from_secs(2);
 /// How long the source may take to answer and to commit its barrier.
 const START_LIMIT: Duration = Duration::from_secs(15);
 /// How long the other side may take for one segment. The receiver may have to wait for a compaction.
@@ -29,6 +41,17 @@ const MAX_FRAME_OCTETS: usize = 1 << 20;
 /// Progress is logged after so many segments, about 1 GiB.
 const LOG_EVERY: u64 = 1024;
 
+/// What the receiver requires of a source, in the order in which it asks.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+enum SourceRequirement {
+    /// It can commit, and is not the leader, which has the most work.
+    Follower,
+    /// It can commit.
+    Quorum,
+    /// It has this entry, after which the receiver's log begins. The cluster may need the receiver to have a quorum.
+    Entry(u64),
+}
+
 /// What the source sends. A segment that is needed follows its name in a frame of its own.
 #[derive(Serialize, Deserialize)]
 enum Frame {
@@ -39,32 +62,53 @@ enum Frame {
 }
 
 /// Lets other members fetch snapshots of `store`.
-pub(crate) fn serve(peers: &PeerNetwork, store: &Store) {
-    let (store, transfers) = (store.clone(), Arc::new(Semaphore::new(MAX_TRANSFERS)));
+pub(crate) fn serve(peers: &PeerNetwork, store: &Store, consensus: &Consensus) {
+    let (store, consensus) = (store.clone(), consensus.clone());
+    let transfers = Arc::new(Semaphore::new(MAX_TRANSFERS));
     peers.on_snapshot(move |node, mut stream| {
         let (store, transfers) = (store.clone(), Arc::clone(&transfers));
+        let is_leading = consensus.status().is_leading;
         Box::pin(async move {
+            let required = receive(&mut stream).await?;
+            if is_leading && required == SourceRequirement::Follower {
+                return send(&mut stream, &Frame::Failed("it is the leader".to_owned())).await;
+            }
             let sent = match transfers.try_acquire() {
-                Ok(_permit) => send_snapshot(&mut stream, &store).await,
+                Ok(_permit) => send_snapshot(&mut stream, &store, required).await,
                 Err(_) => Err(io::Error::other("it is busy sending other snapshots")),
             };
             let Err(error) = sent else { return Ok(()) };
-            tracing::warn!(target: "angarium::cluster", node = node.get(), %error, "cannot send a snapshot");
+            tracing::warn!(target: LOG, node = node.get(), %error, "cannot send a snapshot");
             send(&mut stream, &Frame::Failed(error.to_string())).await
         })
     });
 }
 
-async fn send_snapshot(stream: &mut PeerStream, store: &Store) -> io::Result<()> {
-    // The receiver deletes its log. Whatever it has acknowledged is either committed before this entry, or never.
-    timeout(START_LIMIT, store.barrier())
-        .await?
-        .map_err(|why| io::Error::other(format!("it has no quorum ({why})")))?;
+async fn send_snapshot(
+    stream: &mut PeerStream,
+    store: &Store,
+    required: SourceRequirement,
+) -> io::Result<()> {
+    if !matches!(required, SourceRequirement::Entry(_)) {
+        // The receiver may have lost its log. Whatever it has acknowledged is committed before this entry, or never.
+        let committed = timeout(START_LIMIT, store.barrier()).await?;
+        committed.map_err(|_| io::Error::other("it has no quorum"))?;
+    }
     let view = store.snapshot();
     let (header, mut segments) = spawn_blocking(move || {
-        let (_, meta) = consensus::snapshot_position(&view)?;
+        let meta = match required {
+            SourceRequirement::Entry(needed) => match consensus::checkpoint_position(&view)? {
+                (index, meta) if index >= needed => meta,
+                (index, _) => {
+                    return Err(io::Error::other(format!(
+                        "it is at entry {index}, before {needed}"
+                    )));
+                }
+            },
+            _ => consensus::snapshot_position(&view)?.1,
+        };
         let header = SnapshotHeader::new(&view, meta).map_err(io::Error::other)?;
-        io::Result::Ok((header, SnapshotSegments::from(view)))
+        Ok((header, SnapshotSegments::from(view)))
     })
     .await??;
     send(stream, &Frame::Header(header)).await?;
@@ -83,34 +127,78 @@ async fn send_snapshot(stream: &mut PeerStream, store: &Store) -> io::Result<()>
     }
 }
 
-/// Replaces the store in `data` by a snapshot from the first of `sources` that provides one. Store and log must be closed.
-/// The log and the search index are deleted; the vote is kept. After an interruption it must be called again.
-pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork, sources: &[NodeId]) -> io::Result<()> {
+/// Replaces the store in `data` by a snapshot, however long it has to wait for one. Store and log must be closed. The
+/// search index and a damaged log are deleted; the vote is kept. After an interruption it must be called again.
+pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork) -> io::Result<()> {
     let replacement = Arc::new(StoreReplacement::lock(data).map_err(io::Error::other)?);
-    let mut failures = String::new();
-    let mut sources = sources.iter();
-    while !replacement.is_built() {
-        let Some(&source) = sources.next() else {
-            return Err(io::Error::other(format!(
-                "no other node provides a snapshot{failures}"
-            )));
-        };
-        if let Err(error) = fetch(&replacement, peers, source).await {
-            failures += &format!("; node {}: {error}", source.get());
-            let replacement = Arc::clone(&replacement);
+    let install = || {
+        let (replacement, search_index) = (Arc::clone(&replacement), data.join("search"));
+        spawn_blocking(move || replacement.install(|| disk::remove_dir_all(&search_index)))
+    };
+    if replacement.is_built() {
+        // It only serves as the old store, because the log may have been damaged since it was requested.
+        install().await??;
+    }
+    let log = ClusterDir::of(data).log();
+    let (start, log) = spawn_blocking(move || (start_of_log(&log), log)).await?;
+    let start = match start {
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
+        start => start?,
+    };
+    while let Err(why) = fetch_from_any(&replacement, peers, start).await {
+        tracing::warn!(target: LOG, %why, "cannot copy the store; trying again");
+        sleep(RETRY).await;
+    }
+    install().await??;
+    if start.is_none() {
+        spawn_blocking(move || Log::discard(&log)).await??;
+    }
+    Ok(())
+}
+
+/// Verifies a log, and returns the index after which it begins; `None` if it was never used. Blocks.
+fn start_of_log(directory: &Path) -> io::Result<Option<u64>> {
+    let log = Log::open(directory)?;
+    let mut next = 0;
+    while let Some(record) = log.read(next..u64::MAX, MAX_RECORD_OCTETS)?.pop() {
+        next = record.position.index + 1;
+    }
+    Ok(log.purged().map(|purged| purged.index))
+}
+
+async fn fetch_from_any(
+    replacement: &Arc<StoreReplacement>,
+    peers: &PeerNetwork,
+    log_start: Option<u64>,
+) -> io::Result<()> {
+    let with_quorum = [SourceRequirement::Follower, SourceRequirement::Quorum];
+    let without_quorum = log_start.map(SourceRequirement::Entry);
+    let mut failures = BTreeMap::new();
+    for required in with_quorum.into_iter().chain(without_quorum) {
+        for source in peers.addresses().into_keys() {
+            let Err(error) = fetch(replacement, peers, source, required).await else {
+                return Ok(());
+            };
+            failures.insert(source, format!("; node {}: {error}", source.get()));
+            let replacement = Arc::clone(replacement);
             spawn_blocking(move || replacement.discard_unfinished())
                 .await?
                 .map_err(io::Error::other)?;
         }
     }
-    let (log, search_index) = (data.join("cluster/log"), data.join("search"));
-    let discard = move || Log::discard(&log).and_then(|()| disk::remove_dir_all(&search_index));
-    spawn_blocking(move || replacement.install(discard)).await?
+    let failures: String = failures.into_values().collect();
+    Err(io::Error::other(format!("no snapshot was received{failures}")))
 }
 
 /// Builds the new store beside the old one.
-async fn fetch(replacement: &Arc<StoreReplacement>, peers: &PeerNetwork, source: NodeId) -> io::Result<()> {
+async fn fetch(
+    replacement: &Arc<StoreReplacement>,
+    peers: &PeerNetwork,
+    source: NodeId,
+    required: SourceRequirement,
+) -> io::Result<()> {
     let mut stream = timeout(START_LIMIT, peers.open_snapshot(source)).await??;
+    send(&mut stream, &required).await?;
     let header = match timeout(START_LIMIT, receive(&mut stream)).await?? {
         Frame::Header(header) => header,
         other => return Err(unexpected(other)),
@@ -122,7 +210,7 @@ async fn fetch(replacement: &Arc<StoreReplacement>, peers: &PeerNetwork, source:
     let (source, mut segments, mut fetched_octets) = (source.get(), 0_u64, 0);
     loop {
         if segments.is_multiple_of(LOG_EVERY) {
-            tracing::info!(target: "angarium::cluster", source, segments, fetched_octets, "receiving a snapshot");
+            tracing::info!(target: LOG, source, segments, fetched_octets, "receiving a snapshot");
         }
         let octets;
         (builder, octets) = match receive(&mut stream).await? {
@@ -136,7 +224,7 @@ async fn fetch(replacement: &Arc<StoreReplacement>, peers: &PeerNetwork, source:
     spawn_blocking(move || builder.finish())
         .await?
         .map_err(io::Error::other)?;
-    tracing::info!(target: "angarium::cluster", source, segments, fetched_octets, "received a snapshot");
+    tracing::info!(target: LOG, source, segments, fetched_octets, "received a snapshot");
     Ok(())
 }
 

@@ -20,14 +20,12 @@ use crate::{
     keeper::Keeper,
     member::{Changing, ClusterNode, HANDOVER_SERVICE, MemberParts, prepare_rebuild},
     monitor::Monitor,
+    replica_check::ReplicaCheck,
     roster::{self, FORMAT_LEVEL},
     setup::require_unused,
     snapshot,
     stop::{StopReason, StopRequest},
 };
-
-/// The wait before the next attempt to copy the store.
-const REBUILD_RETRY: Duration = Duration::from_secs(2);
 
 /// Whether a data directory belongs to a member of a cluster.
 pub fn is_member(data: &Path) -> bool {
@@ -76,18 +74,10 @@ pub fn replace_if_damaged(data: &Path, error: &OpenError) -> Option<StopReason> 
 async fn rebuild(data: &Path, dir: &ClusterDir, clock: Clock) -> Result<(), StopReason> {
     let file = dir.identity()?;
     let peers = PeerNetwork::new(&file.identity, file.address, clock)?;
-    // The newest member first, because the oldest leads until the first handover or failure.
-    let sources: Vec<_> = file.others.keys().rev().copied().collect();
     peers.set_members(file.others, BTreeSet::new());
     tracing::info!(target: LOG, "copying the store from another node");
-    let attempts = async {
-        while let Err(why) = snapshot::rebuild(data, &peers, &sources).await {
-            tracing::warn!(target: LOG, %why, "cannot copy the store; trying again");
-            tokio::time::sleep(REBUILD_RETRY).await;
-        }
-    };
     let result = tokio::select! {
-        () = attempts => Ok(()),
+        rebuilt = snapshot::rebuild(data, &peers) => rebuilt.map_err(StopReason::failed),
         () = peers.removed() => Err(StopReason::Removed),
     };
     peers.close();
@@ -164,7 +154,7 @@ fn answer_peers(cluster: &ClusterNode) {
         let consensus = consensus.clone();
         Box::pin(async move { consensus.handle(from, request).await })
     }));
-    snapshot::serve(peers, &cluster.node.store);
+    snapshot::serve(peers, &cluster.node.store, &cluster.consensus);
     let this = cluster.clone();
     peers.on_heartbeat(move || {
         let report = this.report(&this.consensus.status());
@@ -194,4 +184,5 @@ pub fn branch(cluster: &ClusterNode) -> Supervisor {
         .supervise(branch)
         .child(permanent::<Monitor>("monitor", cluster.clone()))
         .child(permanent::<Keeper>("keeper", cluster.clone()))
+        .child(permanent::<ReplicaCheck>("replica_check", cluster.clone()))
 }

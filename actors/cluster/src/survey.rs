@@ -11,6 +11,8 @@ use message::id::NodeId;
 use serde::{Deserialize, Serialize};
 use store::record::cluster::{MemberMode, Roster};
 
+use crate::comparison::{ReplicaScan, ReplicaScans};
+
 /// A clock that is this far off is reported.
 pub(crate) const CLOCK_WARNING: Duration = Duration::from_secs(2);
 /// A node whose clock is this far off is not ready.
@@ -35,6 +37,7 @@ pub(crate) struct Report {
     pub(crate) sessions: u64,
     /// What is wrong with its shared settings.
     pub(crate) settings: Option<String>,
+    pub(crate) scan: Option<ReplicaScan>,
     /// Its clock minus that of the receiver, which measures it.
     #[serde(skip)]
     pub(crate) clock_offset_millis: i64,
@@ -95,6 +98,17 @@ impl Survey {
         self.roster
             .member(node)
             .map_or_else(|| format!("node {}", node.get()), |it| it.name.clone())
+    }
+
+    pub(crate) fn scans(&self) -> ReplicaScans {
+        let scans = self
+            .reports
+            .iter()
+            .filter_map(|(node, it)| Some((*node, it.scan.clone()?)));
+        ReplicaScans {
+            voters: self.raft.voters.clone(),
+            scans: scans.collect(),
+        }
     }
 
     fn is(&self, node: NodeId, mode: MemberMode) -> bool {

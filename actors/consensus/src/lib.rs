@@ -30,5 +30,5 @@ pub use self::{
     handle::Consensus,
     network::{Lane, MAX_MESSAGE_OCTETS, Transport},
     shared::{RaftFailure, RaftSettings, RaftStatus},
-    state_machine::{make_sole_voter, snapshot_position},
+    state_machine::{checkpoint_position, make_sole_voter, snapshot_position},
 };

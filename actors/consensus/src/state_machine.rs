@@ -128,6 +128,17 @@ pub fn snapshot_position(view: &View) -> io::Result<(u64, Vec<Write>)> {
     Ok((position.last.index, position.start()?))
 }
 
+/// Like [`snapshot_position`], but without a barrier, for a receiver that still has its log. The store may not have
+/// recovered from a power cut yet, so its copy starts at its checkpoint too.
+pub fn checkpoint_position(view: &View) -> io::Result<(u64, Vec<Write>)> {
+    let applied = StorePosition::read(view, &applied_key())?.write(applied_key())?;
+    let checkpoint = StorePosition::read(view, &checkpoint_key())?;
+    Ok((
+        checkpoint.last.index,
+        vec![applied, checkpoint.write(checkpoint_key())?],
+    ))
+}
+
 /// Makes a stopped node the only voter of its cluster. Returns the last index that it had. Blocks.
 ///
 /// All entries of its log are applied first, because a lost leader may have acknowledged them.

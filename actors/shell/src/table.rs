@@ -231,6 +231,8 @@ pub static OPERATIONS: &[Registered] = &[
     of::<MaintenanceEnd>().delete("/store/maintenance", ServerWrite, Level::Server),
     // Cluster. Whoever can add a node can read all mail, so the members cannot be changed with a token of the API.
     of::<ClusterStatus>().get("/cluster", ServerRead, Level::Server),
+    of::<ClusterVerify>().post("/cluster/verify", ServerWrite, Level::Server),
+    of::<ClusterRebuild>().post("/cluster/rebuild", ServerWrite, Level::Server),
     of::<ClusterHandover>().post("/cluster/handover", ServerWrite, Level::Server),
     of::<ClusterDrain>().post("/cluster/drain", ServerWrite, Level::Server),
     of::<ClusterResume>().post("/cluster/resume", ServerWrite, Level::Server),

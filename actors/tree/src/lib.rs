@@ -7,7 +7,8 @@
 //! │   ├── gateway                       the only actor that other nodes can call
 //! │   ├── peers/<number>                heartbeats and remote calls to one node
 //! │   ├── monitor                       publishes whether this node is ready, and whether it leads
-//! │   └── keeper                        renews the certificate; on the leader, changes the members
+//! │   ├── keeper                        renews the certificate; on the leader, changes the members
+//! │   └── replica_check                 compares the store with those of the other nodes
 //! ├── directory                         in-memory index of domains, accounts and aliases
 //! ├── authenticator                     verifies passwords, slows down guessing
 //! ├── store                             one for one

@@ -8,6 +8,7 @@ use store::record::cluster::ClusterMember;
 
 use super::cluster_of;
 use crate::{
+    comparison::ReplicaVerdict,
     member::ClusterNode,
     roster,
     survey::{CLOCK_WARNING, Condition, Survey},
@@ -192,6 +193,17 @@ fn of_member(survey: &Survey, member: &ClusterMember) -> Vec<(String, String)> {
             "Free some: it stops when its disk is full.",
         ),
         Condition::Ready | Condition::NoLeader | Condition::ClockWrong => {}
+    }
+    match survey.scans().verdict(*number) {
+        ReplicaVerdict::Damaged => add(
+            "has a damaged store",
+            "If it does not restart by itself, run `cluster rebuild` on it.",
+        ),
+        ReplicaVerdict::Differs => add(
+            "has other records than another node",
+            "Take a backup on it, and run `cluster verify`.",
+        ),
+        ReplicaVerdict::Equal | ReplicaVerdict::Unconfirmed => {}
     }
     let error = survey.clock_error(*number);
     if error >= CLOCK_WARNING {
