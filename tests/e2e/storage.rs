@@ -123,10 +123,7 @@ async fn a_backup_of_a_running_server_can_be_restored() -> Result<()> {
     assert!(output.contains(" 0 findings"), "{output}");
     let server = program.serve().await?;
     let log = program.run("audit list").await?;
-    let backups = log
-        .lines()
-        .filter(|line| line.contains("backup ") && !line.contains("restore"));
-    assert_eq!(backups.filter(|line| line.contains("\tdone")).count(), 2, "{log}");
+    assert_eq!(log.matches("\tdone\t1\tback up the store").count(), 2, "{log}");
     server.messages(ALICE, "secret", 5).await?;
     server.stop().await.map(drop)
 }
