@@ -13,6 +13,7 @@ use auth::Secret;
 use bucket::S3Bucket;
 use cluster::{
     member::ClusterNode,
+    settings::MemberSettings,
     stop::{StopReason, StopRequest},
 };
 use config::{Config, Sourced};
@@ -133,12 +134,11 @@ impl Server {
     ///
     /// # Errors
     /// When an address or a certificate cannot be used, or an actor does not start.
-    pub async fn start_with(setup: Setup, store: Store) -> anyhow::Result<Self> {
-        let clock = setup.clock;
-        let config = Arc::new(setup.loaded.sourced.config.clone());
+    pub async fn start_with(mut setup: Setup, store: Store) -> anyhow::Result<Self> {
         let stop = StopRequest::default();
-        let (admin, cluster) = prepare(Node::new(store.clone(), clock, &config), &config, &stop).await?;
-        let node = admin.node.clone();
+        let (admin, member) = prepare(&mut setup, store.clone(), &stop).await?;
+        let (cluster, settings) = member.unzip();
+        let (node, config) = (admin.node.clone(), admin.config());
         let ports = bind(&config).await?;
         let connections = ConnectionLimit::new(limits::connections(&config.server));
         let data = &config.server.data;
@@ -174,6 +174,7 @@ impl Server {
             shell_runtime: shell_runtime.handle.clone(),
             http: http.clone(),
             cluster: cluster.clone(),
+            settings,
             stop: stop.clone(),
         };
         let planned = tree(&parts);
@@ -314,20 +315,23 @@ impl Reloads {
     }
 }
 
-/// Starts replication on a member of a cluster. A node alone makes its first writes instead.
+/// On a member of a cluster, starts replication and puts the shared settings into `setup`. A node alone makes its first writes
+/// instead.
 async fn prepare(
-    node: Node,
-    config: &Arc<Config>,
+    setup: &mut Setup,
+    store: Store,
     stop: &StopRequest,
-) -> anyhow::Result<(AdminContext, Option<ClusterNode>)> {
+) -> anyhow::Result<(AdminContext, Option<(ClusterNode, Arc<MemberSettings>)>)> {
+    let config = &setup.loaded.sourced.config;
+    let node = Node::new(store, setup.clock, config);
     if node.store.is_replica() {
         let cluster = cluster::start::start(node, config, stop.clone()).await?;
-        return Ok((
-            AdminContext::new(cluster.node(), Arc::clone(config)),
-            Some(cluster),
-        ));
+        let settings = MemberSettings::start(cluster.clone(), Arc::clone(&setup.loader), &mut setup.loaded);
+        setup.loader = settings.clone();
+        let admin = AdminContext::new(cluster.node(), Arc::new(setup.loaded.sourced.config.clone()));
+        return Ok((admin, Some((cluster, settings))));
     }
-    let admin = AdminContext::new(node, Arc::clone(config));
+    let admin = AdminContext::new(node, Arc::new(config.clone()));
     tenants::prepare(&admin)
         .await
         .map_err(|why| anyhow!(why.message))?;

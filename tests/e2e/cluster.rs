@@ -1,5 +1,7 @@
 //! Clusters of real processes on loopback. `chaos cluster` adds load, and faults of networks, disks and clocks.
 
+mod settings;
+
 use anyhow::Result;
 use message::id::MessageId;
 use testkit::{TestCluster, retry, without_trace};

@@ -10,10 +10,12 @@
 //! | a running node | [`member`] is its handle, `monitor` and `keeper` are its actors, [`stop`] ends the process |
 //! | decisions, without I/O | `survey`: who is ready, who votes, who leads next |
 //! | copies of the store | `snapshot` sends and receives them, `replica_check` hashes them, `comparison` judges the hashes |
+//! | configuration | [`settings`] that all nodes share |
 //! | administration | [`operations`] |
 
 pub mod member;
 pub mod operations;
+pub mod settings;
 pub mod setup;
 pub mod start;
 pub mod stop;

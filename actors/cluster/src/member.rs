@@ -75,6 +75,8 @@ pub(crate) struct Changing {
     is_stopping: AtomicBool,
     /// The part of this node in the latest comparison of the replicas.
     pub(crate) scan: watch::Sender<Option<ReplicaScan>>,
+    /// What is wrong with the shared settings on this node.
+    pub(crate) settings_problem: watch::Sender<Option<String>>,
 }
 
 impl Deref for ClusterNode {
@@ -158,8 +160,8 @@ impl ClusterNode {
             disk_free: self.node.store.statistics().free_octets,
             sync_p99: self.log.sync_p99(),
             sessions: sessions.iter().map(|open| open.value()).sum(),
-            settings: None,
             scan: self.changing.scan.borrow().clone(),
+            settings: self.changing.settings_problem.borrow().clone(),
             clock_offset_millis: 0,
         }
     }

@@ -3,9 +3,10 @@
 //! ```text
 //! /                                     one for one; too many restarts end the process
 //! ├── cluster                           one for one; only on a member of a cluster
-//! │   ├── acceptor                      takes connections from other nodes
-//! │   ├── gateway                       the only actor that other nodes can call
-//! │   ├── peers/<number>                heartbeats and remote calls to one node
+//! │   ├── peers/<number>                sends heartbeats to one node
+//! │   ├── acceptor                      answers requests to join, starts the actors of peers
+//! │   ├── gateway                       runs the requests of other nodes to services
+//! │   ├── settings                      applies the shared settings
 //! │   ├── monitor                       publishes whether this node is ready, and whether it leads
 //! │   ├── keeper                        renews the certificate; on the leader, changes the members
 //! │   └── replica_check                 compares the store with those of the other nodes
@@ -62,7 +63,11 @@ use std::{
 
 use acme::{CertificateKeeper, Renewals};
 use bucket::Offloader;
-use cluster::{member::ClusterNode, stop::StopRequest};
+use cluster::{
+    member::ClusterNode,
+    settings::{MemberSettings, SettingsFollower},
+    stop::StopRequest,
+};
 use config::Config;
 use connection::{
     listener::{connection_limit::ConnectionLimit, table::ListenerTable},
@@ -143,6 +148,8 @@ pub struct ServerParts {
     pub http: http_server::HttpSockets,
     /// This node in its cluster, unless it is alone.
     pub cluster: Option<ClusterNode>,
+    /// Its shared settings.
+    pub settings: Option<Arc<MemberSettings>>,
     /// Lets operations restart the process.
     pub stop: StopRequest,
 }
@@ -244,7 +251,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         context: admin.clone(),
         directory: directory.clone(),
     };
-    let root = root(parts)
+    let root = root(parts, &reloader_address)
         .child(directory_keeper)
         .child(authenticator)
         .child(store)
@@ -297,12 +304,17 @@ fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {
 }
 
 /// The cluster is the first child, because every write of the others may need it.
-fn root(parts: &ServerParts) -> Supervisor {
+fn root(parts: &ServerParts, reloader: &Address<reloader::Msg>) -> Supervisor {
     let root = Supervisor::root(Strategy::OneForOne).intensity(5, Duration::from_secs(30));
-    match &parts.cluster {
-        Some(cluster) => root.child(cluster::start::branch(cluster)),
-        None => root,
-    }
+    let (Some(cluster), Some(settings)) = (&parts.cluster, parts.settings.clone()) else {
+        return root;
+    };
+    let follower = SettingsFollower {
+        settings,
+        reloader: reloader.clone(),
+        context: parts.admin.clone(),
+    };
+    root.child(cluster::start::branch(cluster).child(permanent::<SettingsFollower>("settings", follower)))
 }
 
 /// What the sessions of all protocols use.

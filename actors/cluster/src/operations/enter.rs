@@ -62,6 +62,7 @@ impl Operation for ClusterInit {
         let (shared, name) = (context.clone(), name_or_default(self.name, context));
         let what = format!("create a cluster with the node {name} at {address}");
         enter(context, call, what, address, async move {
+            crate::settings::forget(&shared).await?;
             setup::init(&shared, &name, address).await.map(drop)
         })
         .await

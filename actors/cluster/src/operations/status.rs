@@ -214,8 +214,8 @@ fn of_member(survey: &Survey, member: &ClusterMember) -> Vec<(String, String)> {
     }
     if let Some(settings) = survey.reports.get(number).and_then(|it| it.settings.as_ref()) {
         add(
-            &format!("has other settings: {settings}"),
-            "Correct its file, and run `reload`.",
+            settings,
+            "Correct it before you reload there: a reload gives its shared settings to all nodes.",
         );
     }
     found
