@@ -1,5 +1,6 @@
 //! Clusters of real processes on loopback. `chaos cluster` adds load, and faults of networks, disks and clocks.
 
+mod clients;
 mod settings;
 
 use anyhow::Result;

@@ -1,0 +1,171 @@
+//! What clients and administrators see when they change nodes. An election may cause temporary errors, after which a step is
+//! repeated; wrong answers fail an assertion.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use testkit::{MailServer, PASSWORD, TestCluster, TestMember, message_id, retry};
+
+use super::PROGRAM;
+use crate::api::text;
+
+const ALICE: &str = "alice@example.org";
+
+async fn run(node: &TestMember, line: &str) -> Result<serde_json::Value> {
+    retry(line, async || node.run(line).await).await
+}
+
+async fn reply_to_recipient(node: &TestMember, address: &str) -> Result<String> {
+    let mut client = node.smtp().await?;
+    client.ask("MAIL FROM:<a@client.example>", "250").await?;
+    client.command(&format!("RCPT TO:<{address}>")).await
+}
+
+#[tokio::test]
+async fn a_node_that_is_behind_defers_recipients_and_logins() -> Result<()> {
+    let cluster = TestCluster::start(PROGRAM, &[]).await?;
+    let (one, two) = (&cluster.nodes[0], &cluster.nodes[1]);
+    run(one, "actor suspend /directory --node two").await?;
+    retry("the alias exists", async || {
+        drop(one.run(&format!("alias add new@example.org {ALICE}")).await);
+        one.run("alias show new@example.org").await
+    })
+    .await?;
+    let ask = async || {
+        tokio::try_join!(
+            reply_to_recipient(two, "new@example.org"),
+            two.pop3_login(ALICE, PASSWORD)
+        )
+    };
+    let (recipient, login) = retry("replies", ask).await?;
+    assert!(recipient.starts_with('4'), "{recipient}");
+    assert!(login.starts_with("-ERR [SYS/TEMP]"), "{login}");
+
+    run(two, "actor resume /directory").await?;
+    for (address, code) in [("new@example.org", "250"), ("nobody@example.org", "550")] {
+        retry(address, async || {
+            let reply = reply_to_recipient(two, address).await?;
+            ensure!(!reply.starts_with('4'), "{reply}");
+            assert!(reply.starts_with(code), "{reply}");
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn clients_can_change_nodes() -> Result<()> {
+    let cluster = TestCluster::start(PROGRAM, &[]).await?;
+    let (two, three) = (&cluster.nodes[1], &cluster.nodes[2]);
+    retry("IMAP shows what another node has stored", async || {
+        let (mut writer, mut reader) = (two.imap("alice").await?, three.imap("alice").await?);
+        for _ in 0..10 {
+            ensure!(writer.append("INBOX", "Subject: x\r\n\r\n").await?.is_ok());
+            let seen = reader.ok("STATUS INBOX (UIDNEXT)").await?;
+            assert_eq!(seen.data, writer.ok("STATUS INBOX (UIDNEXT)").await?.data);
+        }
+        Ok(())
+    })
+    .await?;
+
+    retry("POP3 locks the mailbox on all nodes until QUIT", async || {
+        let mut first = two.mailbox(ALICE, PASSWORD).await?;
+        let refusal = three.pop3_login(ALICE, PASSWORD).await?;
+        ensure!(refusal.starts_with("-ERR [IN-USE]"), "{refusal}");
+        first.ask("QUIT", "+OK").await?;
+        three.mailbox(ALICE, PASSWORD).await
+    })
+    .await?;
+
+    let mut attempt = 0;
+    retry("two nodes give one response to a repeated request", async || {
+        attempt += 1;
+        let name = format!("name{attempt}");
+        let token = text(&two.run(&format!("token add {name}")).await?, "/token")?;
+        let add = async |node: &TestMember| {
+            let api = node.web()?.bearer(&token).header("idempotency-key", &name);
+            let path = format!("/api/v1/accounts/{ALICE}/app-passwords");
+            api.post(&path, json!({"name": name})).await?.expect(201)
+        };
+        let (first, second) = tokio::try_join!(add(two), add(three))?;
+        assert_eq!(first, second);
+        Ok(())
+    })
+    .await?;
+
+    retry("a suspension ends idle sessions on other nodes", async || {
+        drop(two.run("account resume bob@example.org").await);
+        let _idle = three.imap("bob").await?;
+        let answer = two.run("account suspend bob@example.org").await?;
+        ensure!(answer.to_string().contains("told to end"), "{answer}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_draining_node_sends_clients_away() -> Result<()> {
+    let cluster = TestCluster::start(PROGRAM, &[]).await?;
+    let (one, two) = (&cluster.nodes[0], &cluster.nodes[1]);
+    let mut idle = retry("a session", async || two.smtp().await).await?;
+    retry("it is draining", async || {
+        drop(one.run("cluster drain two").await);
+        let ready = two.http("http")?.get("/readyz").await?;
+        ensure!(ready.status == 503 && ready.text().contains("draining"));
+        Ok(())
+    })
+    .await?;
+    idle.expect("421 4.3.2").await?;
+    for (listener, reply) in [
+        ("mx", "421 4.3.2"),
+        ("imap", "* BYE"),
+        ("pop3", "-ERR"),
+        ("sieve", "BYE"),
+    ] {
+        two.connect(listener).await?.expect(reply).await?;
+    }
+    two.web()?.get("/api/v1/status").await?.expect(503)?;
+    retry("it takes sessions again", async || {
+        drop(two.run("cluster resume").await);
+        two.smtp().await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn the_queue_moves_with_the_leader() -> Result<()> {
+    let mut other = MailServer::start(0, |_| None).await?;
+    let settings = MailServer::settings(other.port);
+    let cluster = TestCluster::start(PROGRAM, &settings.each_ref().map(String::as_str)).await?;
+    let mail = format!("From: <{ALICE}>\r\n\r\n");
+    for leader in [1, 2] {
+        cluster.hand_over(leader).await?;
+        for node in &cluster.nodes {
+            let id = retry("a submission", async || {
+                let mut client = node.submission(ALICE, PASSWORD).await?;
+                message_id(
+                    &client
+                        .send_message(ALICE, &["friend@elsewhere.test"], &mail)
+                        .await?,
+                )
+            })
+            .await?;
+            while !other.next().await?.text.contains(&id.to_string()) {}
+            crate::has(
+                run(node, &format!("trace {id}")).await?.to_string(),
+                &["friend@elsewhere.test"],
+            );
+        }
+    }
+    retry("only the leader has queues and a sweeper", async || {
+        let leader = cluster.settle().await?;
+        for (index, node) in cluster.nodes.iter().enumerate() {
+            let tree = node.run("tree").await?.to_string();
+            ensure!(index == leader || !tree.contains("scheduler"), "{tree}");
+            let sweeper = node.run("tree /store/sweeper").await?.to_string();
+            ensure!(sweeper.contains("idle") == (index != leader), "{sweeper}");
+        }
+        Ok(())
+    })
+    .await
+}
