@@ -80,6 +80,8 @@ pub(crate) enum Request {
         previous: Option<LogPosition>,
         committed: Option<LogPosition>,
         records: Vec<LogRecord>,
+        /// Its answer only confirms the leader, not that anything is durable.
+        is_heartbeat: bool,
     },
     /// Answered with [`VoteAnswer`].
     Vote {
@@ -98,7 +100,7 @@ pub(crate) enum Request {
     Purged { vote: Ballot, index: u64 },
     /// Answered with the index that a read must wait for.
     ReadIndex,
-    /// Tasks that may be committed in this term only. Their answers come through the log.
+    /// Tasks that may be committed in this term only. Answered with whether they could be decoded.
     Propose {
         term: u64,
         origin: BatchOrigin,
@@ -108,7 +110,8 @@ pub(crate) enum Request {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum AppendAnswer {
-    Appended,
+    /// With the last index that the store has.
+    Appended(u64),
     Conflict,
     Outvoted(Ballot),
 }

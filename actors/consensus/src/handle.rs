@@ -85,7 +85,10 @@ impl Consensus {
                 .validate()
                 .map_err(|error| local.failure(error))?,
         );
-        let network = Network(transport);
+        let network = Network {
+            transport,
+            local: Arc::clone(&local),
+        };
         let raft = Raft::new(node, config, network.clone(), storage, Arc::clone(&local)).await;
         let shared = Arc::new(Shared {
             raft: raft.map_err(|error| local.failure(error))?,

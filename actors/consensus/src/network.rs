@@ -18,8 +18,9 @@ use openraft::{
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use crate::encoding::{
-    AppendAnswer, Request, Types, VoteAnswer, decode, encode, log_id, position, to_record,
+use crate::{
+    encoding::{AppendAnswer, Request, Types, VoteAnswer, decode, encode, log_id, position, to_record},
+    state_machine::{ReplicatedStore, lock},
 };
 
 /// The largest request or answer.
@@ -46,13 +47,18 @@ pub trait Transport: Send + Sync + 'static {
 }
 
 #[derive(Clone)]
-pub(crate) struct Network(pub(crate) Arc<dyn Transport>);
+pub(crate) struct Network {
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) local: Arc<ReplicatedStore>,
+}
 
 /// One lane to one node.
 pub(crate) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
+    /// The last index that the store of the node is known to have.
+    applied: u64,
 }
 
 impl Network {
@@ -64,7 +70,7 @@ impl Network {
     ) -> io::Result<T> {
         let request = encode(request)?;
         let limit = CALL_LIMIT + Duration::from_secs(request.len() as u64 >> 20);
-        decode(&timeout(limit, self.0.call(to, lane, request)).await??)
+        decode(&timeout(limit, self.transport.call(to, lane, request)).await??)
     }
 
     fn link(&self, to: NodeId, lane: Lane) -> Link {
@@ -72,6 +78,7 @@ impl Network {
             network: self.clone(),
             to,
             lane,
+            applied: 0,
         }
     }
 }
@@ -86,6 +93,10 @@ impl RaftNetworkFactory<Types> for Network {
     async fn new_heartbeat_client(&mut self, to: NodeId, _: &EmptyNode) -> Link {
         self.link(to, Lane::Control)
     }
+}
+
+fn failed(why: &str) -> RPCError<Types> {
+    Unreachable::new(&io::Error::other(why)).into()
 }
 
 impl Link {
@@ -119,18 +130,44 @@ impl RaftNetworkV2<Types> for Link {
 
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<Types>,
+        mut request: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let purging = lock(&self.network.local.purging).map(|position| position.index);
+        if request
+            .entries
+            .first()
+            .is_some_and(|first| Some(first.log_id.index) <= purging)
+        {
+            // openraft would postpone the purge for as long as a slow node still reads these entries.
+            return Err(failed("the node is further behind than the log is kept"));
+        }
+        // After a rebuild, openraft begins at the start of the log. The node only has to confirm what it has.
+        let known = request
+            .entries
+            .last()
+            .map(|last| last.log_id)
+            .filter(|last| last.index <= self.applied);
+        if known.is_some() {
+            (request.prev_log_id, request.entries) = (known, Vec::new());
+        }
         let records: io::Result<_> = request.entries.into_iter().map(to_record).collect();
         let request = Request::Append {
             vote: request.vote.into(),
             previous: request.prev_log_id.map(position),
             committed: request.leader_commit.map(position),
             records: records.map_err(|error| Unreachable::new(&error))?,
+            is_heartbeat: self.lane == Lane::Control,
         };
         Ok(match self.call(self.lane, request).await? {
-            AppendAnswer::Appended => AppendEntriesResponse::Success,
+            AppendAnswer::Appended(applied) => {
+                self.applied = applied;
+                AppendEntriesResponse::Success
+            }
+            AppendAnswer::Conflict if known.is_some() => {
+                self.applied = 0;
+                return Err(failed("the node has lost entries"));
+            }
             AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
             AppendAnswer::Outvoted(vote) => AppendEntriesResponse::HigherVote(vote.vote()),
         })

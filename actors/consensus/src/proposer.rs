@@ -67,13 +67,14 @@ async fn propose(
     tokio::select! {
         biased;
         _ = applied.wait_for(|applied| decided(applied).is_some()) => {}
-        failed = send_repeatedly(shared, leader, origin, Arc::new(tasks)) => failed?,
+        refused = send_repeatedly(shared, leader, origin, Arc::new(tasks)) => refused?,
         () = leaderless => {}
         () = sleep(ANSWER_LIMIT) => {}
     }
     Ok(decided(&applied.borrow()))
 }
 
+/// Returns only if the leader will never take the batch.
 async fn send_repeatedly(
     shared: &Shared,
     leader: Ballot,
@@ -89,10 +90,14 @@ async fn send_repeatedly(
         let tasks = Arc::clone(&tasks);
         let sent = match &request {
             Some(request) => shared.network.call(leader.node, Lane::Proposals, request).await,
-            None => shared.submit(Submitted { term, origin, tasks }),
+            None => shared.submit(Submitted { term, origin, tasks }).map(|()| true),
         };
         match sent {
-            Ok(()) => sleep(REPEAT).await,
+            Ok(true) => sleep(REPEAT).await,
+            Ok(false) => {
+                tracing::error!(target: "angarium::cluster", "the leader cannot decode changes of this node; compare their versions");
+                return Ok(());
+            }
             Err(error) => {
                 tracing::debug!(target: "angarium::cluster", %error, "cannot send changes to the leader");
                 shared.changed().await;

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use message::id::NodeId;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     encoding::{
@@ -34,6 +34,7 @@ pub(crate) async fn answer(shared: &Shared, from: NodeId, request: &[u8]) -> io:
             previous,
             committed,
             records,
+            is_heartbeat,
         } => {
             let request = AppendEntriesRequest {
                 vote: vote.vote(),
@@ -41,7 +42,11 @@ pub(crate) async fn answer(shared: &Shared, from: NodeId, request: &[u8]) -> io:
                 leader_commit: committed.map(log_id),
                 entries: records.into_iter().map(to_entry).collect::<Result<_, _>>()?,
             };
-            encode(&append(shared, request).await?)
+            encode(&tokio::select! {
+                biased;
+                answer = append(shared, request) => answer?,
+                Some(answer) = confirm_leader(shared, vote), if is_heartbeat => answer,
+            })
         }
         Request::Vote {
             vote,
@@ -66,8 +71,11 @@ pub(crate) async fn answer(shared: &Shared, from: NodeId, request: &[u8]) -> io:
                 .store
                 .replica()
                 .decode(&tasks, (shared.settings.now)());
-            let tasks = Arc::new(tasks.map_err(io::Error::other)?);
-            encode(&shared.submit(Submitted { term, origin, tasks })?)
+            let Ok(tasks) = tasks.map(Arc::new) else {
+                return encode(&false);
+            };
+            shared.submit(Submitted { term, origin, tasks })?;
+            encode(&true)
         }
     }
 }
@@ -79,6 +87,7 @@ fn check(shared: &Shared, from: NodeId, request: &Request) -> io::Result<()> {
             previous,
             committed,
             records,
+            ..
         } => {
             check_records(*vote, *previous, records)?;
             (vote, true, [*previous, *committed])
@@ -140,11 +149,23 @@ async fn append(shared: &Shared, request: AppendEntriesRequest<Types>) -> io::Re
         .await
         .map_err(io::Error::other)?
     {
-        AppendEntriesResponse::Success => Ok(AppendAnswer::Appended),
+        AppendEntriesResponse::Success => Ok(AppendAnswer::Appended(shared.local.last().index)),
         AppendEntriesResponse::Conflict => Ok(AppendAnswer::Conflict),
         AppendEntriesResponse::HigherVote(vote) => Ok(AppendAnswer::Outvoted(vote.into())),
         AppendEntriesResponse::PartialSuccess(_) => Err(io::Error::other("not all entries were appended")),
     }
+}
+
+/// Answers a heartbeat while the log is being synced. openraft would wait for that, and a slow disk would end the lease.
+async fn confirm_leader(shared: &Shared, leader: Ballot) -> Option<AppendAnswer> {
+    sleep(shared.settings.heartbeat / 10).await;
+    // This is queued after the heartbeat, so that has renewed the lease.
+    let vote = shared
+        .raft
+        .with_raft_state(|state| *state.vote_ref())
+        .await
+        .ok()?;
+    (vote == leader.vote()).then(|| AppendAnswer::Appended(shared.local.last().index))
 }
 
 fn note_contact(shared: &Shared, leader: Ballot, committed: u64) {

@@ -180,6 +180,20 @@ async fn a_node_behind_the_retention_is_rebuilt_without_an_election() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_slow_node_does_not_keep_the_log_from_being_purged() {
+    let cluster = Simulation::new(7, 1 << 20).await;
+    lock(&cluster.0).slow = Some(NODES[2]);
+    for n in 0..400 {
+        accept(&cluster.store(NODES[0]), n, 100 << 10).await.unwrap();
+        sleep(Duration::from_millis(40)).await;
+        if let Some(failure) = cluster.consensus(NODES[2]).failed().now_or_never() {
+            return assert!(matches!(failure, RaftFailure::NeedsSnapshot(_)), "{failure}");
+        }
+    }
+    panic!("the leader has kept 40 times the retention");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_last_node_recovers_what_only_its_log_has() {
     let cluster = Simulation::new(5, u64::MAX).await;
     cluster.cut_power(NODES[2]).await;
@@ -225,6 +239,7 @@ async fn forged_terms_and_oversized_entries_are_refused() {
             },
             previous: Some(LogPosition { term: now, index }),
             committed: None,
+            is_heartbeat: false,
             records: vec![LogRecord {
                 position,
                 kind: 1,

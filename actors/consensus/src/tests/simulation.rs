@@ -76,6 +76,8 @@ pub(super) struct World {
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
     /// The probability with which a message is lost, and with which it arrives again seconds later.
     pub(super) unreliability: f64,
+    /// A node that receives only 750 kB a second.
+    pub(super) slow: Option<NodeId>,
     pub(super) running: BTreeMap<NodeId, (Store, Consensus)>,
     disks: BTreeMap<NodeId, (VolatileEngine, SimulatedDisk)>,
     log_retention: u64,
@@ -94,6 +96,7 @@ impl Simulation {
             rng: StdRng::seed_from_u64(seed),
             cut: BTreeSet::new(),
             unreliability: 0.0,
+            slow: None,
             running: BTreeMap::new(),
             disks: disks.into(),
             log_retention,
@@ -218,6 +221,9 @@ impl Simulation {
 
     async fn deliver(self, from: NodeId, to: NodeId, request: Bytes) -> io::Result<Bytes> {
         self.travel(from, to).await;
+        if lock(&self.0).slow == Some(to) {
+            sleep(Duration::from_millis(request.len() as u64 / 750)).await;
+        }
         let receiver = lock(&self.0).running.get(&to).cloned();
         let answer = receiver
             .ok_or(io::ErrorKind::ConnectionRefused)?
