@@ -8,9 +8,10 @@ use runtime::{clock::Clock, node::Node};
 use store::{
     engine::StoreError,
     key::Partition,
-    read::spool::{DueCursor, DuePage, due_from, due_rows, due_without_index},
+    read::spool::{DueCursor, DuePage, DueRow, due_from, due_rows, due_without_index, recipient},
     record::spool::{Destination, RecipientState, SpoolMessage, SpoolRecipient},
     store::Store,
+    view::View,
 };
 use supervision::{Context, Timer};
 
@@ -23,6 +24,12 @@ pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How far the clock of another node may be ahead. One that is further ahead takes no mail.
 const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
+
+/// How many later recipients of a queue are examined for a wrong time of arrival.
+const MAX_EXAMINED: usize = 10_000;
+
+/// Only those of messages that began in this time or in the future: the clock may have jumped while a message was arriving.
+const EXAMINED_AGE: Duration = Duration::from_secs(10 * 60);
 
 /// The due index of a domain from a time on, for the mail that any member of the cluster has accepted. That of former members is
 /// found when the scheduler reads the index.
@@ -79,12 +86,38 @@ pub(crate) fn read_due(
         // Held back by the sender, or deferred while the clock was wrong: the delivery decides.
         page.rows
             .extend(due_from(&snapshot, tenant, queue, now + LONGEST_RETRY, limit)?);
+        if store.is_replica() && page.next.is_some() {
+            add_misdated(&snapshot, tenant, queue, now, limit, &mut page)?;
+        }
         Ok(page)
     });
     indexed.or_else(|why| {
         tracing::error!(target: "angarium::queue", %why, "cannot read the due index; reading the whole spool instead");
         due_without_index(&snapshot, tenant, queue, now, limit)
     })
+}
+
+/// Fills a page with new mail that seems due later only because it was accepted by a node whose clock had jumped ahead. Blocks.
+pub(crate) fn add_misdated(
+    view: &View,
+    tenant: TenantId,
+    queue: &Destination,
+    now: Timestamp,
+    limit: usize,
+    page: &mut DuePage,
+) -> Result<(), StoreError> {
+    if page.rows.len() >= limit {
+        return Ok(());
+    }
+    let is_due = |row: &DueRow| {
+        row.message.id().timestamp() + EXAMINED_AGE > now
+            && matches!(recipient(view, tenant, row.message, row.recipient), Ok(Some(it)) if !must_wait(&it.message, &it.recipient, now))
+    };
+    let later = due_from(view, tenant, queue, now + MAX_CLOCK_OFFSET, MAX_EXAMINED)?;
+    let mut misdated = later.into_iter().filter(is_due);
+    page.rows.extend(misdated.by_ref().take(limit - page.rows.len()));
+    page.more |= misdated.next().is_some();
+    Ok(())
 }
 
 /// Tells an actor when to read the due index: at the earliest time that was asked for.

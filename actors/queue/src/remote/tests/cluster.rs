@@ -3,7 +3,7 @@
 use runtime::clock::Clock;
 
 use super::*;
-use crate::schedule::is_waiting;
+use crate::schedule::{add_misdated, is_waiting};
 
 #[tokio::test]
 async fn a_leader_without_a_lease_does_not_send_the_final_dot() {
@@ -31,6 +31,23 @@ async fn a_leader_without_a_lease_does_not_send_the_final_dot() {
 }
 
 #[tokio::test]
+async fn a_handover_waits_for_the_reply_to_the_final_dot() {
+    let mut test = Test::new(|_, line| if line == "." { Some("") } else { usual(line) }).await;
+    let [(node, cluster)] = test.fixture.members();
+    test.fixture.node = node;
+    test.accept(&["a"]).await;
+    cluster.set_leading(Some(1));
+    let _queue = test.queue();
+    while test.line().await != "0 ." {}
+    cluster.set_leading(None);
+    assert!(
+        timeout(Duration::ZERO, test.fixture.finish_sending())
+            .await
+            .is_err()
+    );
+}
+
+#[tokio::test]
 async fn the_mail_of_all_members_is_read_in_turn() {
     let mut test = Test::new(|_, line| usual(line)).await;
     for (node, _) in test.fixture.members::<3>() {
@@ -47,6 +64,18 @@ async fn the_mail_of_all_members_is_read_in_turn() {
     };
     assert_eq!([read(2), read(2), read(2)], [[3, 3], [1, 1], [2, 2]]);
     assert_eq!(read(WINDOW), [3, 1, 2]);
+}
+
+#[tokio::test]
+async fn mail_from_a_node_whose_clock_has_jumped_is_due() {
+    let fixture = Fixture::new().await;
+    let now = fixture.clock.timestamp();
+    let later = now + Duration::from_secs(3600);
+    fixture.accept(fixture.account, now, later).await;
+    let misdated = fixture.accept(fixture.account, later, later).await;
+    let (view, mut page) = (fixture.store.snapshot(), Default::default());
+    add_misdated(&view, DEFAULT_TENANT, &Destination::Local, now, 1, &mut page).unwrap();
+    assert_eq!((page.rows[0].message, page.more), (misdated.message, false));
 }
 
 #[test]
