@@ -130,12 +130,19 @@ def mail_is_read_again_after_the_bucket_was_frozen(site):
     until("the mail can be read", site.has_all_mail)
 
 
+def a_salvaged_store_reads_the_objects(site):
+    site.server.end()
+    assert site.server.shell("salvage", "--to", os.path.abspath("salvaged/data"))["lost"] == []
+    site.restart("salvaged")
+    assert site.status()["objects"] == OBJECTS and site.has_all_mail()
+
+
 def a_restored_copy_has_objects_of_its_own(site):
     site.restart()
     original = site.objects()
     site.server.shell("backup", os.path.abspath("backups"))
     settings = [f"--set={setting}" for setting in site.settings()]
-    subprocess.run([site.program, "restore", "backups", "--yes", "--data", "copy/data", *settings], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([site.program, "restore", "backups", "--data", "copy/data", *settings], check=True, stdout=subprocess.DEVNULL)
     site.restart("copy")
     assert len(site.objects() - original) == OBJECTS and site.has_all_mail()
     site.delete_all_mail()
@@ -146,7 +153,7 @@ def the_backup_outlives_the_objects(site):
     site.restart()
     site.delete_all_mail()
     assert len(site.objects()) <= site.status()["unfinished"]
-    subprocess.run([site.program, "restore", "backups", "--yes", "--data", "local/data"], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([site.program, "restore", "backups", "--data", "local/data"], check=True, stdout=subprocess.DEVNULL)
     site.restart("local", url=None)
     assert site.has_all_mail()
 
@@ -155,6 +162,7 @@ CHECKS = [
     mail_is_moved_although_the_server_is_killed,
     wrong_settings_are_reported,
     mail_is_read_again_after_the_bucket_was_frozen,
+    a_salvaged_store_reads_the_objects,
     a_restored_copy_has_objects_of_its_own,
     the_backup_outlives_the_objects,
 ]
