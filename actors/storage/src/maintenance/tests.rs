@@ -3,7 +3,6 @@ mod window;
 use std::{fs, path::Path};
 
 use fixture::Fixture;
-use message::NodeId;
 use message::id::{BlobId, Id, NodeId};
 use runtime::{admin::DEFAULT_TENANT, clock::Clock};
 use store::{
