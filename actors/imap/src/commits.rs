@@ -91,7 +91,9 @@ impl Commits {
         let store = &self.node.store;
         if let Some(lost) = &mut self.lost {
             let outcome = store.outcome(lost.pop_front().ok_or(ImapError::Crashed)?).await;
-            return outcome.map_err(not_committed)?.ok_or(ImapError::Crashed);
+            return outcome
+                .map_err(|why| self.unconfirmed(not_committed(why)))?
+                .ok_or(ImapError::Crashed);
         }
         let proposal = Proposal::new(self.node.ids.id(), self.node.clock.timestamp(), command);
         if messages > READ_AHEAD_ABOVE {
@@ -103,6 +105,14 @@ impl Commits {
             store.propose(proposal)
         };
         answer.await.map_err(not_committed)
+    }
+
+    /// Without a leader, a node can neither look up nor undo what it has proposed.
+    fn unconfirmed(&self, why: ImapError) -> ImapError {
+        match self.node.cluster {
+            Some(_) => ImapError::Unconfirmed,
+            None => why,
+        }
     }
 
     pub(crate) fn begin_upload(
@@ -185,7 +195,9 @@ impl Commits {
         let result = self.copy_batches(&copy, &uids, &mut copied).await;
         if result.is_err() && !copy.remove {
             self.lost = None;
-            self.expunge(copy.to, &copied.copies, false).await?;
+            self.expunge(copy.to, &copied.copies, false)
+                .await
+                .map_err(|why| self.unconfirmed(why))?;
         }
         result.map(|()| copied)
     }

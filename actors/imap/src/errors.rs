@@ -26,7 +26,8 @@ pub(crate) fn not_committed(error: ProposeError) -> ImapError {
     let rejected = match error {
         ProposeError::Rejected(rejected) => rejected,
         ProposeError::Overloaded => return ImapError::No("[UNAVAILABLE] too busy, try again later".into()),
-        ProposeError::Poisoned | ProposeError::Unknown => return unavailable(error),
+        ProposeError::Poisoned => return unavailable(error),
+        ProposeError::Unknown => return ImapError::Unconfirmed,
     };
     let text = match rejected {
         Rejected::NoSuchMailbox | Rejected::NoSuchAccount => return ImapError::NoSuchMailbox,

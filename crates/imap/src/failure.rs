@@ -26,6 +26,9 @@ pub enum ImapError {
     /// The session crashed during the command.
     #[error("NO [SERVERBUG] internal error, try again")]
     Crashed,
+    /// The change may have been made. NO would promise that it was not (RFC 9051 §6.3.12), so the session ends without a tagged reply.
+    #[error("[UNAVAILABLE] cannot confirm the change")]
+    Unconfirmed,
 }
 
 impl ImapError {

@@ -193,6 +193,9 @@ async fn line(cx: &mut CommandContext<'_>, text: &[u8]) -> Completion {
 /// Queues the end of a command: the changes of the selected mailbox, then the tagged reply.
 fn complete(cx: &mut CommandContext<'_>, completion: Completion) {
     cx.backend.discard_uploads();
+    if let Err(why @ ImapError::Unconfirmed) = completion {
+        return cx.bye(&why.to_string());
+    }
     let session = &mut *cx.session;
     session.errors = if matches!(completion, Err(ImapError::Bad(_))) {
         session.errors.saturating_add(1)
