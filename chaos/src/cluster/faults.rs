@@ -56,6 +56,7 @@ impl Fault {
         machines::failed_sync: 5,
         machines::full_disk: 5,
         members::fall_behind: 1,
+        members::fall_behind_of_two: 1,
         members::lose_store: 1,
         members::replace: 1,
         members::recover: 1,

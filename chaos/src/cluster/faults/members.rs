@@ -14,14 +14,34 @@ const REBUILT: &str = "received a snapshot";
 const PURGE: Duration = Duration::from_secs(5);
 
 /// The node misses more than the others keep of their logs.
-pub(super) async fn fall_behind(testbed: &mut Testbed, [target, second, _]: [usize; 3]) -> Result<()> {
+pub(super) async fn fall_behind(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    miss_log(testbed, nodes, false).await
+}
+
+/// The same, and another node fails. So the snapshot must come from a node that has no majority.
+pub(super) async fn fall_behind_of_two(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    miss_log(testbed, nodes, true).await
+}
+
+async fn miss_log(
+    testbed: &mut Testbed,
+    [target, second, third]: [usize; 3],
+    third_fails: bool,
+) -> Result<()> {
     for attempt in 1..=4 {
         testbed.node(target).kill().await?;
         for _ in 0..2 * RETENTION {
             testbed.deliver(second, 1 << 20).await?;
         }
         pause(PURGE * attempt).await;
-        if starts_with_rebuild(testbed, target).await? {
+        if third_fails {
+            testbed.node(third).kill().await?;
+        }
+        let is_rebuilt = starts_with_rebuild(testbed, target).await?;
+        if third_fails {
+            testbed.node(third).start().await?;
+        }
+        if is_rebuilt {
             return Ok(());
         }
     }
