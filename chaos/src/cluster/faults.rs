@@ -53,6 +53,7 @@ impl Fault {
         links::stranger: 1,
         machines::clock_offset: 1,
         machines::slow_syncs: 5,
+        machines::slow_syncs_of_two: 2,
         machines::failed_sync: 5,
         machines::full_disk: 5,
         members::fall_behind: 1,

@@ -1,32 +1,37 @@
 //! The checks at the end of a round: all nodes have the same mail and the same records.
 
-use angarium::client::pop3::Stored;
+use angarium::client::pop3::{Pop3, Stored};
 use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::try_join_all;
 use store::{
     key::{Key, KeyRange, Keyspace},
     view::View,
 };
-use testkit::{TestMember, retry};
+use testkit::{PASSWORD, TestMember, retry};
 
 use super::{
     network,
     testbed::{ACCOUNTS, Testbed},
 };
-use crate::checks::{SeenUids, UniqueId, check_mailbox, check_mailboxes};
+use crate::{
+    accounts::address,
+    checks::{SeenUids, UniqueId, check_mailbox},
+};
 
 /// Every node shows every accepted message once, over POP3 and IMAP, and all with the same UID.
 pub(super) async fn check_mail(testbed: &Testbed) -> Result<()> {
     wait_for_deliveries(&testbed.cluster.nodes[0]).await?;
     let mut seen_uids: [SeenUids; ACCOUNTS] = Default::default();
     for node in &testbed.cluster.nodes {
-        let checked = check_mailboxes(node, &testbed.history, &mut seen_uids).await;
-        checked.with_context(|| format!("POP3 on {}", node.name))?;
         for (account, seen_uids) in seen_uids.iter_mut().enumerate() {
-            let what = format!("IMAP on {}", node.name);
-            let mailbox = retry(&what, async || fetch_inbox(node, account).await).await?;
-            let found = check_mailbox(&testbed.history.of(account), &mailbox);
-            found.and_then(|found| seen_uids.check(&found)).context(what)?;
+            let pop3 = retry("POP3", async || retrieve_inbox(node, account).await).await?;
+            let imap = retry("IMAP", async || fetch_inbox(node, account).await).await?;
+            for (protocol, mailbox) in [("POP3", pop3), ("IMAP", imap)] {
+                let found = check_mailbox(&testbed.history.of(account), &mailbox);
+                found
+                    .and_then(|found| seen_uids.check(&found))
+                    .with_context(|| format!("{protocol} on {}", node.name))?;
+            }
         }
     }
     Ok(())
@@ -43,6 +48,13 @@ pub(super) async fn wait_for_deliveries(node: &TestMember) -> Result<()> {
         Ok(())
     })
     .await
+}
+
+async fn retrieve_inbox(node: &TestMember, account: usize) -> Result<Vec<Stored<UniqueId>>> {
+    let mut pop3 = Pop3::login(node.of("pop3")?, &address(account), PASSWORD).await?;
+    let mailbox = pop3.all().await?;
+    pop3.quit().await?;
+    Ok(mailbox)
 }
 
 async fn fetch_inbox(node: &TestMember, account: usize) -> Result<Vec<Stored<UniqueId>>> {

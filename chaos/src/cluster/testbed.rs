@@ -21,7 +21,7 @@ use crate::{
 pub(super) const ACCOUNTS: usize = 4;
 
 /// How much log the nodes keep, in MiB.
-pub(super) const RETENTION: usize = 4;
+pub(super) const RETENTION: usize = 3;
 
 /// The size of each disk, in MiB. Only what is used takes memory.
 pub(super) const DISK: u32 = 2048;

@@ -30,7 +30,7 @@ async fn miss_log(
 ) -> Result<()> {
     for attempt in 1..=4 {
         testbed.node(target).kill().await?;
-        for _ in 0..2 * RETENTION {
+        for _ in 0..RETENTION + 2 {
             testbed.deliver(second, 1 << 20).await?;
         }
         pause(PURGE * attempt).await;
