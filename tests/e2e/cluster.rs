@@ -1,6 +1,7 @@
 //! Clusters of real processes on loopback. `chaos cluster` adds load, and faults of networks, disks and clocks.
 
 mod clients;
+mod replicas;
 mod settings;
 
 use anyhow::Result;

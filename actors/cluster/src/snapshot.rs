@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
 use consensus::{
     Consensus,
-    log::{Log, MAX_RECORD_OCTETS},
+    log::{Log, LogPosition, MAX_RECORD_OCTETS},
 };
 use message::id::NodeId;
 use peers::{PeerNetwork, PeerStream};
@@ -18,6 +18,7 @@ use store::{
         MAX_SEGMENT_OCTETS, SegmentName, SnapshotBuilder, SnapshotHeader, SnapshotSegments, StoreReplacement,
     },
     disk,
+    options::Options,
     store::Store,
 };
 use tokio::{
@@ -98,8 +99,8 @@ async fn send_snapshot(
     let (header, mut segments) = spawn_blocking(move || {
         let meta = match required {
             SourceRequirement::Entry(needed) => match consensus::checkpoint_position(&view)? {
-                (index, meta) if index >= needed => meta,
-                (index, _) => {
+                (position, meta) if position.index >= needed => meta,
+                (LogPosition { index, .. }, _) => {
                     return Err(io::Error::other(format!(
                         "it is at entry {index}, before {needed}"
                     )));
@@ -154,6 +155,30 @@ pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork) -> io::Result<()> 
         spawn_blocking(move || Log::discard(&log)).await??;
     }
     Ok(())
+}
+
+/// If the log is damaged only in entries that the store has, purges those. Returns whether it did, which makes a rebuild
+/// unnecessary. Blocks.
+pub(crate) fn repair_log(data: &Path, options: Options) -> bool {
+    // The store also locks the directory.
+    let Ok((store, _)) = Store::open(data, options) else {
+        return false;
+    };
+    let log = ClusterDir::of(data).log();
+    let damage = start_of_log(&log)
+        .err()
+        .filter(|error| error.kind() == io::ErrorKind::InvalidData);
+    let Some(damage) = damage else { return false };
+    let repaired = consensus::checkpoint_position(&store.snapshot())
+        .and_then(|(checkpoint, _)| Log::purge_damaged(&log, checkpoint))
+        .and_then(|()| start_of_log(&log));
+    match &repaired {
+        Ok(_) => {
+            tracing::warn!(target: LOG, %damage, "purged the damaged part of the log; the store is kept")
+        }
+        Err(why) => tracing::warn!(target: LOG, %damage, %why, "cannot repair the log"),
+    }
+    repaired.is_ok()
 }
 
 /// Verifies a log, and returns the index after which it begins; `None` if it was never used. Blocks.

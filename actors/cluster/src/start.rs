@@ -49,12 +49,21 @@ pub async fn prepare_store(data: &Path, options: Options, clock: Clock) -> Resul
     }
     if dir.has(Marker::Join) {
         // The server may have run on after `cluster join`.
-        block_in_place(|| require_unused(&Store::open(data, options)?.0))?;
+        block_in_place(|| require_unused(&Store::open(data, options.clone())?.0))?;
+        Log::open(&dir.log())?;
         dir.mark(Marker::Rebuild)?;
         dir.unmark(Marker::Join)?;
     }
+    if !dir.has(Marker::Init) && !Log::exists(&dir.log())? {
+        // With a new log it would vote as if it had never voted, nor confirmed an entry.
+        return Err(StopReason::failed(
+            "the file cluster/log/vote is missing; if it is lost, remove this node from the cluster and join it again",
+        ));
+    }
     if dir.has(Marker::Rebuild) {
-        rebuild(data, &dir, clock).await?;
+        if !block_in_place(|| snapshot::repair_log(data, options)) {
+            rebuild(data, &dir, clock).await?;
+        }
         dir.unmark(Marker::Rebuild)?;
     }
     Ok(())

@@ -2,7 +2,7 @@
 //!
 //! A change is visible to readers when its call returns. One thread then writes the changes in the order of the calls,
 //! with one sync for all appends that are waiting. After a failed write or sync every further change fails, because the
-//! kernel may have dropped the pages. Only [`Log::open`], [`Log::read`] and [`Log::discard`] wait for the disk.
+//! kernel may have dropped the pages. Of the methods of an open log, only [`Log::read`] waits for the disk.
 
 mod files;
 mod format;
@@ -86,6 +86,16 @@ impl Log {
     #[expect(clippy::expect_used, reason = "a simulated disk fails only on request")]
     pub fn memory() -> Self {
         Self::simulated(&SimulatedDisk::new(0)).expect("an empty disk without faults")
+    }
+
+    /// Whether a log was created in `directory`, and still has the file of its vote.
+    pub fn exists(directory: &Path) -> io::Result<bool> {
+        directory.join(format::VOTE).try_exists()
+    }
+
+    /// Purges a log that is not open, and so removes damage before `up_to`. Fails unless that record itself is intact.
+    pub fn purge_damaged(directory: &Path, up_to: LogPosition) -> io::Result<()> {
+        recovery::purge_damaged(&LogDirectory::open(directory)?, up_to)
     }
 
     /// Deletes all records of a log that is not open, and keeps the vote. Must be repeated if it is interrupted.

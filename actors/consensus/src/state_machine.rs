@@ -130,11 +130,11 @@ pub fn snapshot_position(view: &View) -> io::Result<(u64, Vec<Write>)> {
 
 /// Like [`snapshot_position`], but without a barrier, for a receiver that still has its log. The store may not have
 /// recovered from a power cut yet, so its copy starts at its checkpoint too.
-pub fn checkpoint_position(view: &View) -> io::Result<(u64, Vec<Write>)> {
+pub fn checkpoint_position(view: &View) -> io::Result<(LogPosition, Vec<Write>)> {
     let applied = StorePosition::read(view, &applied_key())?.write(applied_key())?;
     let checkpoint = StorePosition::read(view, &checkpoint_key())?;
     Ok((
-        checkpoint.last.index,
+        checkpoint.last,
         vec![applied, checkpoint.write(checkpoint_key())?],
     ))
 }

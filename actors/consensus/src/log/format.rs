@@ -113,6 +113,13 @@ pub(super) fn take_record(octets: &mut Bytes, salt: Salt) -> Option<LogRecord> {
     })
 }
 
+/// The offset of the intact record with this index, even if records before it are damaged.
+pub(super) fn find_record(octets: &Bytes, salt: Salt, index: u64) -> Option<(usize, LogRecord)> {
+    memchr::memmem::find_iter(octets, &salt)
+        .filter_map(|at| Some((at, take_record(&mut octets.slice(at..), salt)?)))
+        .find(|(_, record)| record.position.index == index)
+}
+
 /// The contents of the manifest's or the vote's file.
 pub(super) fn encode_file(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut octets = postcard::to_extend(value, vec![VERSION]).map_err(io::Error::other)?;

@@ -161,14 +161,18 @@ impl Extent {
             }
             octets => Bytes::from(octets?),
         };
+        let indexes = self.first_index.max(wanted.start)..wanted.end.min(self.last.index + 1);
+        let damaged = |index| format::damaged(&name, &format!("is damaged at entry {index}"));
+        let first = format::find_record(&octets, self.start.salt, indexes.start);
+        octets = octets.slice(first.ok_or_else(|| damaged(indexes.start))?.0..);
         let mut records = Vec::new();
-        for index in self.first_index..wanted.end.min(self.last.index + 1) {
-            let record = format::take_record(&mut octets, self.start.salt)
-                .filter(|record| record.position.index == index)
-                .ok_or_else(|| format::damaged(&name, &format!("is damaged at entry {index}")))?;
-            if index >= wanted.start {
-                records.push(record);
-            }
+        for index in indexes {
+            let record = format::take_record(&mut octets, self.start.salt);
+            records.push(
+                record
+                    .filter(|record| record.position.index == index)
+                    .ok_or_else(|| damaged(index))?,
+            );
         }
         Ok(records)
     }

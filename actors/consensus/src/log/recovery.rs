@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::{
     files::LogFiles,
-    format::{self, MANIFEST, VOTE, damaged, file_name, file_number},
+    format::{self, LogPosition, MANIFEST, VOTE, damaged, file_name, file_number},
     manifest::{LogManifest, Sizes},
 };
 
@@ -82,6 +82,33 @@ fn read_tail(files: &dyn LogFiles, manifest: &mut LogManifest, sizes: Sizes) -> 
         return Err(damaged(&name, &format!("is damaged at offset {end}")));
     }
     Ok(())
+}
+
+/// Purges up to a record that is intact, whatever the state of those before it.
+pub(super) fn purge_damaged(files: &dyn LogFiles, up_to: LogPosition) -> io::Result<()> {
+    let mut manifest: LogManifest = load(files, MANIFEST)?;
+    let (wanted, tail) = (up_to.index..up_to.index + 1, manifest.tail);
+    let record = match manifest.extents_of(&wanted).first() {
+        Some(extent) => extent.read(files, &wanted)?.pop(),
+        None => {
+            let name = file_name(tail.file);
+            files.make_durable(&name)?;
+            let octets = Bytes::from(files.read(&name, tail.offset, MAX_FILE_OCTETS)?);
+            format::find_record(&octets, tail.salt, up_to.index).map(|(at, record)| {
+                manifest.tail.offset += at as u64 + format::stored_octets(&record);
+                record
+            })
+        }
+    };
+    // With another term, the records after it would not continue the caller's store.
+    if record.map(|record| record.position) != Some(up_to) || up_to.index < manifest.indexes().start {
+        return Err(io::Error::other(format!(
+            "the log does not have entry {}",
+            up_to.index
+        )));
+    }
+    manifest.purge(up_to);
+    files.replace(MANIFEST, &format::encode_file(&manifest)?)
 }
 
 /// Deletes the manifest and all records.

@@ -221,6 +221,26 @@ fn a_flipped_bit_in_any_octet_of_a_record_or_the_manifest_is_reported() {
 }
 
 #[test]
+fn damage_before_an_intact_record_can_be_purged() {
+    // After the second start the manifest lists the records, all in one extent.
+    for is_listed in [false, true] {
+        let disk = SimulatedDisk::new(0);
+        let records = [0, 1, 2, 3].map(|index| record(index, 5));
+        append(&open(&disk).unwrap(), &records).unwrap();
+        if is_listed {
+            open(&disk).unwrap();
+        }
+        disk.flip_bit(&file_name(0), 90).unwrap();
+        recovery::purge_damaged(&disk, records[1].position).unwrap_err();
+        recovery::purge_damaged(&disk, LogPosition { term: 2, index: 2 }).unwrap_err();
+        recovery::purge_damaged(&disk, records[0].position).unwrap();
+        open(&disk).and_then(|log| Model::of(&log)).unwrap_err();
+        recovery::purge_damaged(&disk, records[2].position).unwrap();
+        assert_eq!(Model::of(&open(&disk).unwrap()).unwrap().records, records[3..]);
+    }
+}
+
+#[test]
 fn a_missing_file_is_damage_and_discarding_keeps_the_vote() {
     for name in [&file_name(0), &file_name(1), MANIFEST] {
         let (disk, Model { vote, .. }) = written();
