@@ -239,7 +239,8 @@ fn a_delivery_reads_and_writes_few_records() {
         (accept(2, 2, 1), "accept for two recipients", 3, 9),
         (append(2, 0), "append", 6, 10),
         (accept(3, 1, 1), "accept", 3, 7),
-        (settle(3, 1, delivered()), "settle for the last recipient", 3, 6),
+        // One read looks for an object of the blob in the bucket.
+        (settle(3, 1, delivered()), "settle for the last recipient", 4, 6),
     ] {
         map.reads.set(0);
         let written = map.must(command).writes;
