@@ -3,6 +3,7 @@
 mod clients;
 mod replicas;
 mod settings;
+mod members;
 
 use anyhow::Result;
 use message::id::MessageId;
