@@ -61,10 +61,7 @@ impl Actor for Keeper {
 
     async fn handle(ctx: &Context<Tick>, _: Tick, state: &mut State) -> Result<(), ActorError> {
         let cluster = state.cluster.clone();
-        if let Err(why) = cluster.refresh().await {
-            cluster.request_rebuild(why.message);
-            return Ok(());
-        }
+        let refreshed = cluster.refresh().await;
         if let Err(why) = roster::check_level(&cluster.roster(), FORMAT_LEVEL) {
             cluster.stop.make(StopReason::failed(why));
             return Ok(());
@@ -72,6 +69,7 @@ impl Actor for Keeper {
         if state.failure.as_ref().is_none_or(|(at, _)| at.elapsed() >= RETRY) {
             state.failure = None;
             for (what, result) in [
+                ("read the members", refreshed),
                 ("update the identity file", state.update_identity().await),
                 ("change the members or the leader", lead(&cluster).await),
                 ("clean up after earlier processes", state.clean_up().await),

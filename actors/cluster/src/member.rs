@@ -21,7 +21,7 @@ use runtime::{
     cluster::{Cluster, NodeState, RemoteAnswer, RemoteService},
     node::Node,
 };
-use store::{record::cluster::Roster, space::Space};
+use store::{read::ReadError, record::cluster::Roster, space::Space};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -110,7 +110,16 @@ impl ClusterNode {
                 .reading
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            let roster = roster::read(&this.node.store)?;
+            let roster = match roster::find(&this.node.store) {
+                Ok(Some(roster)) => roster,
+                // This may pass, as a lack of file descriptors does.
+                Err(ReadError::Store(why)) => return Err(why.into()),
+                Ok(None) | Err(ReadError::Damaged(_)) => {
+                    let why = "the record of the members is damaged";
+                    this.request_rebuild(why.to_owned());
+                    return Err(Problem::failed(why));
+                }
+            };
             if roster != *this.roster() {
                 let numbers = (0..=roster.last_number).map(NodeId::new);
                 let removed = numbers.filter(|&number| roster.is_removed(number)).collect();
@@ -192,7 +201,10 @@ impl ClusterNode {
         })
         .await;
         let mut survey = self.survey();
-        survey.reports.retain(|&node, _| !is_stale(node));
+        let is_fresh = |node| self.peers.heard(node).is_some_and(|heard| heard.at >= start);
+        survey
+            .reports
+            .retain(|&node, _| node == self.number || is_fresh(node));
         survey
     }
 

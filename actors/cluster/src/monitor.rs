@@ -63,7 +63,10 @@ fn log_changes(old: &Survey, new: &Survey) {
         Some(leader) if (before.leader, before.term) != (raft.leader, raft.term) => {
             tracing::info!(target: LOG, leader = new.name(leader), term = raft.term, "new leader");
         }
-        None if before.leader.is_some() => tracing::warn!(target: LOG, term = raft.term, "no leader"),
+        // In a new term an election is under way, as in every handover.
+        None if before.leader.is_some() && before.term == raft.term => {
+            tracing::warn!(target: LOG, term = raft.term, "no leader")
+        }
         _ => {}
     }
     if (&before.voters, &before.learners) != (&raft.voters, &raft.learners) {
@@ -75,7 +78,7 @@ fn log_changes(old: &Survey, new: &Survey) {
         let (node, condition) = (&member.name, new.condition(member.number));
         match condition {
             _ if condition == old.condition(member.number) => {}
-            Condition::Unreachable | Condition::ClockWrong | Condition::DiskLow => {
+            Condition::ClockWrong | Condition::DiskLow => {
                 tracing::warn!(target: LOG, node, state = condition.word(), "state changed");
             }
             _ => tracing::info!(target: LOG, node, state = condition.word(), "state changed"),

@@ -49,7 +49,12 @@ pub async fn prepare_store(data: &Path, options: Options, clock: Clock) -> Resul
     }
     if dir.has(Marker::Join) {
         // The server may have run on after `cluster join`.
-        block_in_place(|| require_unused(&Store::open(data, options.clone())?.0))?;
+        block_in_place(|| require_unused(&Store::open(data, options.clone())?.0)).map_err(|why| {
+            StopReason::Failed(format!(
+                "cannot finish joining: {why}; to run alone again, delete {}/cluster",
+                data.display()
+            ))
+        })?;
         Log::open(&dir.log())?;
         dir.mark(Marker::Rebuild)?;
         dir.unmark(Marker::Join)?;

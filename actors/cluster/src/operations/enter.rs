@@ -83,7 +83,7 @@ pub struct ClusterJoin {
 }
 
 impl Operation for ClusterJoin {
-    const SPEC: Spec = Spec::change("cluster join", "cluster leave");
+    const SPEC: Spec = Spec::permanent("cluster join", "cluster leave removes the node again");
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {

@@ -70,7 +70,10 @@ impl Operation for ClusterStatus {
     type Answer = ClusterOverview;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<ClusterOverview, Problem> {
-        let survey = cluster_of(context)?.survey();
+        let cluster = cluster_of(context)?;
+        let survey = cluster.survey();
+        // A node that calls itself ready must take the next session.
+        cluster.publish();
         let (raft, roster) = (&survey.raft, &survey.roster);
         Ok(ClusterOverview {
             cluster: roster::cluster_id(roster)?,
@@ -179,7 +182,7 @@ fn of_member(survey: &Survey, member: &ClusterMember) -> Vec<(String, String)> {
         ),
         Condition::Draining => add(
             "takes no new sessions",
-            &format!("Unless it is stopping, run `cluster resume {name}`."),
+            &format!("`cluster resume {name}` ends that."),
         ),
         Condition::NoLeader if survey.raft.leader.is_some() => {
             add("has no contact with the leader", "Check the network.")
@@ -192,7 +195,7 @@ fn of_member(survey: &Survey, member: &ClusterMember) -> Vec<(String, String)> {
             "is short of disk space",
             "Free some: it stops when its disk is full.",
         ),
-        Condition::Ready | Condition::NoLeader | Condition::ClockWrong => {}
+        Condition::Ready | Condition::Stopping | Condition::NoLeader | Condition::ClockWrong => {}
     }
     match survey.scans().verdict(*number) {
         ReplicaVerdict::Damaged => add(
