@@ -321,7 +321,7 @@ impl Cluster for ClusterNode {
 /// Marks the store to be replaced at the next start, if there is a node to copy it from. Blocks.
 pub(crate) fn prepare_rebuild(dir: &ClusterDir, why: String) -> StopReason {
     let marked = dir.identity().and_then(|file| match file.others.is_empty() {
-        true => Err(io::Error::other("the cluster has no other member")),
+        true => Err(io::Error::other("there is none; restore a backup, or use `angarium salvage`")),
         false => dir.mark(Marker::Rebuild),
     });
     match marked {
