@@ -1,9 +1,9 @@
 //! Clusters of real processes on loopback. `chaos cluster` adds load, and faults of networks, disks and clocks.
 
 mod clients;
+mod members;
 mod replicas;
 mod settings;
-mod members;
 
 use anyhow::Result;
 use message::id::MessageId;

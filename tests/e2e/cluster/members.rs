@@ -90,6 +90,8 @@ async fn a_used_store_does_not_join_and_a_stopped_member_is_not_changed() -> Res
 async fn a_running_server_joins_and_takes_over_from_a_leader_that_leaves() -> Result<()> {
     let mut cluster = one_and_another().await?;
     let accepted = send_to_all(&cluster).await?;
+    // Any change keeps the development profile from creating an account at the start.
+    cluster.nodes[1].program.run("ban add 192.0.2.1").await?;
     cluster.nodes[1].start().await?;
     let (one, two) = (&cluster.nodes[0], &cluster.nodes[1]);
     let line = join_line(one, two).await?;
