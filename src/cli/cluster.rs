@@ -1,6 +1,7 @@
 //! What the command line does for a cluster beyond the table of operations: `cluster recover`, and waiting for a restart.
 
 use std::{
+    ops::ControlFlow,
     path::Path,
     thread,
     time::{Duration, Instant},
@@ -16,7 +17,10 @@ use runtime::admin::{AdminContext, Call, Changed};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use store::store::Store;
+use store::{
+    store::Store,
+    verify::{Finding, verify_records},
+};
 use tokio::task::block_in_place;
 
 use super::client::Client;
@@ -25,6 +29,8 @@ use crate::boot;
 /// How long `cluster init` and `cluster join` wait for the server to be back.
 const RESTART_LIMIT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
+/// Findings that `cluster recover` prints.
+const MAX_FINDINGS: usize = 20;
 
 /// Make this stopped node a new cluster, after a majority is lost for good; what only the lost nodes had is lost with them
 #[derive(Deserialize, JsonSchema)]
@@ -43,6 +49,8 @@ struct Recovered {
     lost: String,
     /// The nodes that must join again, with empty data directories.
     must_join_again: Vec<String>,
+    /// The first inconsistencies in the records; check store lists more.
+    findings: Vec<String>,
 }
 
 static SPEC: Spec =
@@ -76,6 +84,7 @@ pub(super) async fn recover(
         cluster: None,
         lost,
         must_join_again: others,
+        findings: Vec::new(),
     };
     let mut receipt = None;
     if !call.is_dry_run {
@@ -85,13 +94,29 @@ pub(super) async fn recover(
         let init = async move { setup::init(&shared, &member.name, member.address).await };
         let changed = change.make(&context, init).await?;
         (receipt, answer.cluster) = (changed.receipt, changed.answer);
+        answer.findings = block_in_place(|| check_records(&store));
         block_in_place(|| store.close())?;
     }
+    let exit = if answer.findings.is_empty() {
+        Exit::DONE
+    } else {
+        Exit::FAILED
+    };
     let answer = Some(answer);
-    Ok(End::of(
-        Exit::DONE,
-        protocol::answer(&Changed { receipt, answer })?,
-    ))
+    Ok(End::of(exit, protocol::answer(&Changed { receipt, answer })?))
+}
+
+/// After a power cut the store can have parts of entries that only the lost nodes had in their logs. Blocks.
+fn check_records(store: &Store) -> Vec<String> {
+    let mut findings = Vec::new();
+    let mut found = |finding: Finding| {
+        if findings.len() < MAX_FINDINGS {
+            findings.push(finding.to_string());
+        }
+    };
+    let checked = verify_records(&store.snapshot(), &mut found, &mut |_| ControlFlow::Continue(()));
+    findings.extend(checked.err().map(|why| why.to_string()));
+    findings
 }
 
 /// Refuses an operation that would write to the store of a stopped member, which would then differ from the others.
