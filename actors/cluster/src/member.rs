@@ -40,6 +40,8 @@ use crate::{
 pub(crate) const HANDOVER_SERVICE: &str = "handover";
 /// The time limit of a handover, including the end of the leader's work.
 pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(20);
+/// How long a handover waits for the commands that were proposed before it.
+const BARRIER_LIMIT: Duration = Duration::from_secs(1);
 /// A node that takes longer to send its next report does not count for a change of the voters.
 const REPORT_LIMIT: Duration = Duration::from_secs(3);
 /// How often a condition is tested while something waits for it.
@@ -239,7 +241,8 @@ impl ClusterNode {
             self.publish();
             self.node.finish_sending().await;
             // The work's last commands come before this entry, and a voter that has just failed does not get it.
-            self.node.store.barrier().await.map_err(io::Error::other)?;
+            // A leader that cannot apply it must hand over all the more.
+            drop(timeout(BARRIER_LIMIT, self.node.store.barrier()).await);
             let survey = self.survey();
             let to = to.or_else(|| survey.successor());
             let to = to.ok_or_else(|| io::Error::other("no other voter is ready"))?;
@@ -321,7 +324,9 @@ impl Cluster for ClusterNode {
 /// Marks the store to be replaced at the next start, if there is a node to copy it from. Blocks.
 pub(crate) fn prepare_rebuild(dir: &ClusterDir, why: String) -> StopReason {
     let marked = dir.identity().and_then(|file| match file.others.is_empty() {
-        true => Err(io::Error::other("there is none; restore a backup, or use `angarium salvage`")),
+        true => Err(io::Error::other(
+            "there is none; restore a backup, or use `angarium salvage`",
+        )),
         false => dir.mark(Marker::Rebuild),
     });
     match marked {

@@ -209,8 +209,8 @@ impl Survey {
         if !raft.is_leading {
             return None;
         }
-        let is_fit = matches!(self.condition(self.own), Condition::Ready | Condition::CatchingUp);
-        if !is_fit && self.successor().is_some() {
+        // A leader whose store is stalled still sends heartbeats, so nothing else would replace it.
+        if self.condition(self.own) != Condition::Ready && self.successor().is_some() {
             return Some(Step::HandOver);
         }
         for node in self

@@ -57,6 +57,7 @@ fn the_leader_takes_only_safe_steps() {
         ("voter leaving, learner", voters(&[1, 2])),
         ("voter leaving, voter", Some(Step::HandOver)),
         ("voter full, voter, voter", Some(Step::HandOver)),
+        ("voter behind, voter, voter", Some(Step::HandOver)),
         ("voter late, voter, voter", Some(Step::HandOver)),
         ("voter draining, voter full, voter behind", None),
         ("voter upgraded, voter upgraded, voter", None),
