@@ -6,7 +6,7 @@ use anyhow::{Context, bail, ensure};
 use futures_util::future::try_join_all;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde_json::Value;
-use testkit::{Addresses, TestCluster, TestMember, message_id, pause, retry};
+use testkit::{Addresses, TestCluster, TestMember, pause, retry};
 use tokio::sync::watch;
 
 use super::network::{self, ROUTER};
@@ -14,7 +14,7 @@ use crate::{
     accounts::address,
     disk::SmallDisk,
     load::{Environment, Load, Tolerance},
-    message::{History, TestMessage},
+    message::{History, Outcome, TestMessage},
     run::send,
 };
 
@@ -160,7 +160,11 @@ impl Testbed {
         let make = |number| TestMessage::of_length(number, length, &mut StdRng::seed_from_u64(number));
         let (account, node) = (ACCOUNTS - 1, &self.cluster.nodes[node]);
         let message = self.history.add(account, make);
-        message_id(&send(node, &self.history, account, &message).await?).map(drop)
+        let reply = send(node, &self.history, account, &message).await;
+        // A 250 counts even if the session has failed after it.
+        let outcome = self.history.get(message.number).map(|entry| entry.outcome);
+        ensure!(outcome == Some(Outcome::Accepted), "{}", reply?);
+        Ok(())
     }
 
     /// Sends a node new messages until it accepts one.

@@ -113,16 +113,16 @@ impl TestCluster {
     }
 
     /// Waits until all running nodes are ready and agree on one of them as the leader, whose index is returned. If three nodes run,
-    /// they must all be voters.
+    /// they must all be voters, and any of them may be killed next.
     pub async fn settle(&self) -> anyhow::Result<usize> {
         retry("the nodes are ready and have one leader", async || {
             let mut leaders = Vec::new();
             for node in self.running() {
                 let status = node.run("cluster status").await.context(node.name.clone())?;
                 let row = Self::row(&status, &node.name).unwrap_or(&Value::Null);
-                let must_vote = self.running().count() == 3;
+                let is_redundant = row["role"] != "learner" && status["tolerates"] != 0;
                 ensure!(row["state"] == "ready", "{status}");
-                ensure!(!must_vote || row["role"] != "learner", "{status}");
+                ensure!(is_redundant || self.running().count() != 3, "{status}");
                 leaders.push(status["leader"].clone());
             }
             let leads =
