@@ -37,22 +37,23 @@ pub(super) async fn clock_offset(testbed: &mut Testbed, nodes: [usize; 3]) -> Re
 
 /// Every sync takes up to a second.
 pub(super) async fn slow_syncs(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
-    delay_syncs(testbed, &nodes).await
+    delay_syncs(testbed, 1000, &nodes).await
 }
 
-/// Another node has failed, so every commit and every vote waits for the slow disk.
+/// Another node has failed, so every commit and every vote waits for the slow disk. The two syncs of a vote must fit into
+/// the election timeout, or an election can take many attempts.
 pub(super) async fn slow_syncs_of_two(
     testbed: &mut Testbed,
     [target, second, third]: [usize; 3],
 ) -> Result<()> {
     testbed.node(third).kill().await?;
-    delay_syncs(testbed, &[target, second]).await?;
+    delay_syncs(testbed, 300, &[target, second]).await?;
     testbed.node(third).start().await
 }
 
 /// Delays the syncs of the first of these nodes, all of which must accept mail meanwhile.
-async fn delay_syncs(testbed: &mut Testbed, nodes: &[usize]) -> Result<()> {
-    let delay = format!("delay_enter={}ms", testbed.rng.random_range(100..1000));
+async fn delay_syncs(testbed: &mut Testbed, max_millis: u32, nodes: &[usize]) -> Result<()> {
+    let delay = format!("delay_enter={}ms", testbed.rng.random_range(100..max_millis));
     let mut strace = change_syncs(testbed.node(nodes[0]), &delay, "(DELAYED)").await?;
     testbed.accept(nodes).await?;
     pause(testbed.duration()).await;
