@@ -80,7 +80,8 @@ impl Operation for ClusterStatus {
             node: survey.name(survey.own),
             term: raft.term,
             leader: raft.leader.map(|leader| survey.name(leader)),
-            tolerates: survey.spare(&raft.voters).unwrap_or(0),
+            // Until a change of the voters has ended, it also takes a majority of the old ones.
+            tolerates: survey.spare(&raft.voters).filter(|_| !raft.is_joint).unwrap_or(0),
             commit: raft.committed,
             format_level: roster.format_level,
             problems: all_concerns(&survey)
