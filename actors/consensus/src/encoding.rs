@@ -8,6 +8,7 @@ use openraft::{
     EmptyNode, EntryPayload, LogId,
     type_config::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, VoteOf},
 };
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use store::replica::{EvaluatedGroup, TaskAnswers};
 
@@ -124,8 +125,11 @@ pub(crate) struct VoteAnswer {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> io::Result<Bytes> {
-    let octets = postcard::to_io(value, vec![VERSION]);
-    Ok(octets.map_err(io::Error::other)?.into())
+    // Counting first costs less than copying megabytes each time that the buffer grows.
+    let size = postcard::serialize_with_flavor(value, Size::default()).map_err(io::Error::other)?;
+    let mut octets = Vec::with_capacity(1 + size);
+    octets.push(VERSION);
+    Ok(postcard::to_io(value, octets).map_err(io::Error::other)?.into())
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(octets: &[u8]) -> io::Result<T> {
