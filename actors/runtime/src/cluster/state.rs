@@ -1,0 +1,67 @@
+//! The state of a node, whether it is alone or in a cluster.
+
+use std::time::Duration;
+
+use message::id::NodeId;
+use operations::Problem;
+use store::space::Space;
+use tokio::time::timeout;
+
+use super::NodeState;
+use crate::node::Node;
+
+/// How long a read index may take. That is enough for an election.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(5);
+
+impl Node {
+    /// Its number in the cluster; 0 for a node alone.
+    pub fn number(&self) -> NodeId {
+        self.cluster
+            .as_ref()
+            .map_or(NodeId::new(0), |cluster| cluster.number())
+    }
+
+    /// Reads its state in the cluster; `None` for a node alone.
+    pub fn cluster_state<T>(&self, read: impl FnOnce(&NodeState) -> T) -> Option<T> {
+        Some(read(&self.cluster.as_ref()?.state().borrow()))
+    }
+
+    /// The other members of the cluster.
+    pub fn others(&self) -> Vec<NodeId> {
+        let members =
+            self.cluster_state(|state| Vec::from_iter(state.members.iter().map(|(number, _)| *number)));
+        members
+            .into_iter()
+            .flatten()
+            .filter(|number| *number != self.number())
+            .collect()
+    }
+
+    /// Why it takes no new sessions.
+    pub fn unready(&self) -> Option<String> {
+        self.cluster_state(|state| state.unready.clone())?
+    }
+
+    /// Whether there is room for a new message of this size, here and on a majority of the cluster.
+    pub fn space(&self, octets: u64) -> Space {
+        match self.cluster_state(|state| state.is_space_low) {
+            Some(true) => Space::Low,
+            _ => self.store.space(octets),
+        }
+    }
+
+    /// Waits until the store has everything that any node has acknowledged so far.
+    ///
+    /// # Errors
+    /// When there is no leader, or this node is far behind.
+    pub async fn catch_up(&self) -> Result<(), Problem> {
+        let Some(cluster) = &self.cluster else {
+            return Ok(());
+        };
+        // Boxed, so that it does not enlarge the futures of a node alone.
+        let caught_up = Box::pin(timeout(CATCH_UP_LIMIT, cluster.catch_up())).await;
+        caught_up
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|why| Problem::unavailable(format!("this node cannot catch up with the cluster: {why}")))
+    }
+}
