@@ -21,7 +21,7 @@ use connection::{
 use limits::Offence;
 use mailbox::{FindMailbox, Lease};
 use pop3::{Pop3Counters, Pop3Event, Pop3Login, Pop3Server, Pop3Settings};
-use runtime::{cluster::NamedLock, node::Node};
+use runtime::node::{NamedLock, Node};
 use store::{key::mailbox::MailboxKey, record::directory::Protocol};
 use supervision::{ActorError, Inspection};
 

@@ -1,17 +1,10 @@
 //! What the rest of the server knows of a cluster. Writes need none of it: the store forwards them to the leader.
 
-mod leader;
-mod locks;
-mod services;
-mod state;
-
 use std::{io, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use message::id::NodeId;
 use tokio::sync::watch;
-
-pub use self::{leader::SendPermit, locks::NamedLock};
 
 /// An answer that depends on other nodes.
 pub type RemoteAnswer<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;

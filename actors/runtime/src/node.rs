@@ -1,5 +1,10 @@
 //! What every part of a running server needs: the store, the clock, ids, and threads for work that blocks.
 
+mod cluster_state;
+mod leader;
+mod locks;
+mod services;
+
 use std::{
     collections::HashSet,
     sync::{Arc, Mutex},
@@ -20,6 +25,7 @@ use store::{
 use supervision::ActorError;
 use tokio::sync::watch;
 
+pub use self::{leader::SendPermit, locks::NamedLock};
 use crate::{
     blocking_pool::BlockingPool, clock::Clock, cluster::Cluster, id_generator::IdGenerator,
     keyed_semaphore::KeyedSemaphore,
@@ -46,7 +52,7 @@ pub struct Node {
     pub account_threads: Arc<KeyedSemaphore<AccountId, THREADS_PER_ACCOUNT>>,
     /// The cluster, unless this node is alone.
     pub cluster: Option<Arc<dyn Cluster>>,
-    /// Has a receiver for each confirmed [`crate::cluster::SendPermit`].
+    /// Has a receiver for each confirmed [`SendPermit`].
     pub(crate) sending: watch::Sender<()>,
     /// The names of the locks that this node holds.
     pub(crate) locks: Arc<Mutex<HashSet<String>>>,

@@ -18,7 +18,7 @@ use message::{
 use operations::{Problem, Spec};
 use runtime::{
     admin::{AdminContext, Call, Changed, Output},
-    cluster::NamedLock,
+    node::NamedLock,
     node::Node,
 };
 use store::{

@@ -14,7 +14,10 @@ use outbound::{
     ConnectAttempt, Connector, HostError, ServerChoice, ServerName, Socket, TlsFailure, TlsPolicy,
     TlsRequirement, dial,
 };
-use runtime::{clock::Clock, cluster::SendPermit, node::Node};
+use runtime::{
+    clock::Clock,
+    node::{Node, SendPermit},
+};
 use smtp::{
     Mail,
     client::{

@@ -18,7 +18,7 @@ use message::{
     DomainName,
     id::{MessageId, TenantId},
 };
-use runtime::{cluster::SendPermit, node::Node};
+use runtime::node::{Node, SendPermit};
 use store::record::{spool::Pause, trail::Settlement, webhook::webhook_of};
 use supervision::{ActorError, Address, catching};
 use telemetry::QUEUE_ATTEMPTS_TIME;

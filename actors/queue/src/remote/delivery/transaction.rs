@@ -8,7 +8,7 @@ use message::{
     conversion::{ConversionTarget, EncodingConverter},
     dsn::EnhancedCode,
 };
-use runtime::cluster::SendPermit;
+use runtime::node::SendPermit;
 use smtp::{
     Mail,
     client::{ClientPhase, DeliveryFailure, RecipientResult},

@@ -13,7 +13,7 @@ use std::{
 use operations::Problem;
 use tokio::time::{Instant, sleep};
 
-use crate::node::Node;
+use super::Node;
 
 const SERVICE: &str = "lock";
 

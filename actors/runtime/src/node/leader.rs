@@ -8,8 +8,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Cluster;
-use crate::node::Node;
+use super::Node;
+use crate::cluster::Cluster;
 
 /// How long a node that stops leading waits for other servers to confirm the messages that they have received completely.
 const FINISH_LIMIT: Duration = Duration::from_secs(10);

@@ -7,8 +7,8 @@ use operations::Problem;
 use store::space::Space;
 use tokio::time::timeout;
 
-use super::NodeState;
-use crate::node::Node;
+use super::Node;
+use crate::cluster::NodeState;
 
 /// How long a read index may take. That is enough for an election.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(5);

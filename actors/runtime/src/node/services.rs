@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 use message::id::NodeId;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::RemoteService;
-use crate::node::Node;
+use super::Node;
+use crate::cluster::RemoteService;
 
 impl Node {
     /// Offers a service to the cluster, if there is one.
