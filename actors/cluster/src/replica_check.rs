@@ -33,6 +33,8 @@ const NIGHTLY_AT: Duration = Duration::from_hours(3);
 const DAY: Duration = Duration::from_hours(24);
 /// The least time between two comparisons that this node begins by itself.
 const MIN_INTERVAL: Duration = Duration::from_hours(1);
+/// A small store is scanned before the other nodes have reported that they take part. They get this long for it.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 /// The description of damage travels with every heartbeat.
 const MAX_DAMAGE_CHARACTERS: usize = 300;
 
@@ -136,6 +138,10 @@ impl State {
         else {
             return;
         };
+        let is_recent = self.cluster.node.clock.timestamp() < *began + REPORT_DELAY;
+        if is_recent && all.verdict(survey.own) == ReplicaVerdict::Unconfirmed {
+            return;
+        }
         if self.logged.replace(*began) != Some(*began) {
             let (verdict, detail) = (all.verdict(survey.own), outcome.detail());
             let result = verdict.word();
