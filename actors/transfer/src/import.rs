@@ -18,8 +18,7 @@ use message::{
 use operations::{Problem, Spec};
 use runtime::{
     admin::{AdminContext, Call, Changed, Output},
-    node::NamedLock,
-    node::Node,
+    node::{NamedLock, Node},
 };
 use store::{
     apply::Rejected,

@@ -50,7 +50,7 @@ impl SealedBlob {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
     /// Too many chunks and commands are waiting.
-    #[error("the store is overloaded")]
+    #[error("the store is overloaded, or its cluster has no leader")]
     Overloaded,
     /// The disk is nearly full.
     #[error("not enough free space")]

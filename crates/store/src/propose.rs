@@ -11,7 +11,7 @@ pub type Answer = Result<Outcome, ProposeError>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ProposeError {
     /// Too many commands are waiting, the disk is too slow, or the cluster has no leader. Nothing was changed.
-    #[error("the store is overloaded")]
+    #[error("the store is overloaded, or its cluster has no leader")]
     Overloaded,
     /// The command was rejected. Nothing was changed.
     #[error(transparent)]
