@@ -19,6 +19,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "alias" => "Manage addresses that forward mail",
         "audit" => "Show the changes that administrators have made",
         "ban" => "Manage bans of IP addresses and networks",
+        "bucket" => "Show the state of object storage",
         "certificate" => "List and renew TLS certificates",
         "check" => "Check the configuration, the store, or DNS and the queue",
         "cluster" => "Run several nodes as one server that survives a failure",
