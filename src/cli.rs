@@ -84,7 +84,7 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     })
 }
 
-/// Whether the reader of standard output has left, as `head` does. Errors of connections have a context.
+/// Whether standard output is a broken pipe, as after `| head`. Socket errors do not match: they are wrapped in a context.
 fn is_output_closed(why: &anyhow::Error) -> bool {
     let outermost = why.chain().next().and_then(|why| why.downcast_ref::<io::Error>());
     outermost.is_some_and(|why| why.kind() == io::ErrorKind::BrokenPipe)

@@ -1,7 +1,7 @@
 //! The settings and certificates that all nodes share.
 //!
 //! They are one record in the store. A reload on any node prepares the new configuration, saves the record and only then switches.
-//! The `follower` of each other node gives the record to its own reloader. Both ways, and a start, end in `combine`.
+//! The `follower` of each other node gives the record to its own reloader. Every reload and start calls `combine`.
 
 mod certificates;
 mod follower;

@@ -69,7 +69,7 @@ pub(super) async fn freeze(testbed: &mut Testbed, [target, others @ ..]: [usize;
     testbed.node(target).process()?.signal(Signal::CONT)
 }
 
-/// Another node leads, and then the target.
+/// Hands leadership over to another node, and then to the target.
 pub(super) async fn handover(testbed: &mut Testbed, [target, second, _]: [usize; 3]) -> Result<()> {
     testbed.cluster.hand_over(second).await?;
     testbed.cluster.hand_over(target).await
