@@ -306,8 +306,14 @@ impl Node {
 
     /// Waits until every actor of the tree is up or idle.
     pub async fn complete(&self) -> anyhow::Result<()> {
-        until(RECOVERY, async || Ok(self.missing().is_none().then_some(()))).await?;
-        match self.missing() {
+        // The last look decides: another one could find a connection that is just closing.
+        let mut missing = None;
+        until(RECOVERY, async || {
+            missing = self.missing();
+            Ok(missing.is_none().then_some(()))
+        })
+        .await?;
+        match missing {
             None => Ok(()),
             Some(row) => bail!(
                 "{} is {:?}; its last crash: {:?}",
