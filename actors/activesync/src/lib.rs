@@ -1,0 +1,1 @@
+//! Exchange ActiveSync on the web listener.

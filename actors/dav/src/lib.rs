@@ -1,0 +1,1 @@
+//! WebDAV, CalDAV and CardDAV on the web listener.

@@ -1,0 +1,1 @@
+//! Calendars, contacts, tasks, notes and files of an account, for all protocols.

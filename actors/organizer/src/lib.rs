@@ -1,0 +1,1 @@
+//! Calendars, contacts and tasks as operations, with import and export.

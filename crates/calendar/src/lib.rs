@@ -1,0 +1,1 @@
+//! iCalendar and vCard: editing, time zones, recurrence and invitations.

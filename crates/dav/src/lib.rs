@@ -1,0 +1,1 @@
+//! The XML and header fields of WebDAV, CalDAV and CardDAV.
