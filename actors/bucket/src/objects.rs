@@ -33,6 +33,8 @@ use crate::{
 
 /// An empty object that is written before all others. Without it the URL is wrong, and "not found" means nothing.
 const MARKER: &str = "angarium";
+/// An empty object that is written and deleted as a test.
+const PROBE: &str = "angarium-test";
 
 /// How often the bucket is tried during an outage.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -191,6 +193,12 @@ pub(crate) async fn check_marker(client: Arc<S3Client>, is_new: bool) -> Result<
             "it has no empty object \"{MARKER}\"; check bucket.url"
         ))),
     }
+}
+
+/// Finds a wrong key or a missing bucket long before the first mail is old enough to be moved.
+pub(crate) async fn check_writable(client: Arc<S3Client>) -> Result<(), BucketError> {
+    client.put(PROBE, Bytes::new(), now()).await?;
+    client.delete(PROBE).await
 }
 
 async fn download(client: Arc<S3Client>, object: StoredObject) -> Result<LoadedObject, BucketError> {

@@ -34,19 +34,18 @@ pub(crate) async fn step(
 ) -> Result<Option<u64>, Problem> {
     let bucket = S3Bucket::of(&node.store)?;
     let is_new = node.try_read(measure).await?;
-    let is_leading = node.is_leading();
-    // Only the leader writes the marker, so that a node with another URL does not find one.
-    if is_leading || !is_new {
-        bucket.run(|client| objects::check_marker(client, is_new)).await?;
+    match is_new {
+        true => bucket.run(objects::check_writable).await?,
+        false => bucket.run(|client| objects::check_marker(client, false)).await?,
     }
-    if !is_leading {
+    if !node.is_leading() {
         *search = None;
         return Ok(None);
     }
     let now = node.clock.timestamp();
     // A full bucket must not stop deletions, nor the reverse.
     let deleted = delete_unused(node, now, config.bucket.delete_after).await;
-    let moved = move_old(node, now, config.store.tier_after, search).await?;
+    let moved = move_old(node, now, config.store.tier_after, is_new, search).await?;
     let is_searching = search.as_ref().is_some_and(|search| !search.is_done());
     Ok((is_searching || deleted? > 0).then_some(moved))
 }
@@ -89,6 +88,7 @@ async fn move_old(
     node: &Node,
     now: Timestamp,
     age: Duration,
+    is_new: bool,
     search: &mut Option<MovableSearch>,
 ) -> Result<u64, Problem> {
     let (bucket, copy, begun) = (S3Bucket::of(&node.store)?, node.clone(), search.take());
@@ -98,6 +98,10 @@ async fn move_old(
     });
     let objects;
     (objects, *search) = read.await?;
+    // Not earlier, or each node that leads until then would mark its own URL, even a mistyped one.
+    if is_new && !objects.is_empty() {
+        bucket.run(|client| objects::check_marker(client, true)).await?;
+    }
     let moves = objects.into_iter().map(|object| async move {
         let record = *object.record();
         propose(node, Offload::Begin(record.name)).await?;

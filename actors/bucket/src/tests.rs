@@ -233,6 +233,19 @@ async fn mail_stays_local_unless_the_bucket_returns_it() {
 }
 
 #[tokio::test]
+async fn a_bucket_is_tested_at_once_but_marked_only_for_its_first_upload() {
+    let test = Test::new().await;
+    test.add(100).await;
+    test.s3.set_fault(Some(S3Fault::Full));
+    assert!(test.work(0).await.is_err());
+    test.s3.set_fault(None);
+    test.work(0).await.unwrap();
+    assert!(test.s3.contents().objects.is_empty());
+    test.work(31).await.unwrap();
+    assert!(test.s3.contents().objects.contains_key("/mail/angarium"));
+}
+
+#[tokio::test]
 async fn a_request_without_an_answer_ends() {
     let test = Test::over(Store::memory().unwrap(), |config| {
         config.bucket.timeout = Duration::from_millis(50)
