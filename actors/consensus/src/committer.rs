@@ -9,6 +9,7 @@ use bytes::Bytes;
 use message::id::NodeId;
 use openraft::{impls::ProgressResponder, type_config::alias::CommittedLeaderIdOf};
 use store::replica::EvaluatedGroup;
+use tokio::time::Instant;
 
 use crate::{
     encoding::{Content, Encoded, Types, encode},
@@ -40,7 +41,10 @@ pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {
             shared.local.storage.flush().await?;
         }
         let (this, before) = (Arc::clone(&shared), committed.clone());
-        if let Some((entry, after)) = blocking(move || evaluate(&this, term, before)).await?
+        *lock(&shared.evaluating_since) = Some(Instant::now());
+        let evaluated = blocking(move || evaluate(&this, term, before)).await?;
+        *lock(&shared.evaluating_since) = None;
+        if let Some((entry, after)) = evaluated
             && commit(&shared, term, entry).await?
         {
             committed = after;

@@ -100,6 +100,7 @@ impl Consensus {
             contact: Mutex::default(),
             led_at: Mutex::new(Instant::now()),
             current_at: Mutex::default(),
+            evaluating_since: Mutex::default(),
             handed_over: AtomicU64::default(),
             failure: watch::Sender::default(),
         });

@@ -56,7 +56,7 @@ pub struct RaftStatus {
     pub applied: u64,
     /// The last index that the leader is known to have committed.
     pub committed: u64,
-    /// Whether the store has everything that a leader had committed five seconds ago.
+    /// Whether the store has everything that a leader had committed five seconds ago, and no command has taken that long.
     pub is_current: bool,
     /// The nodes that vote.
     pub voters: BTreeSet<NodeId>,
@@ -107,6 +107,8 @@ pub(crate) struct Shared {
     pub(crate) led_at: Mutex<Instant>,
     /// The store has everything that was committed at this time.
     pub(crate) current_at: Mutex<Option<Instant>>,
+    /// Since when the committer evaluates a group, if it does.
+    pub(crate) evaluating_since: Mutex<Option<Instant>>,
     /// The last term whose leadership this node has offered to another.
     pub(crate) handed_over: AtomicU64,
     pub(crate) failure: watch::Sender<Option<RaftFailure>>,
@@ -177,7 +179,9 @@ impl Shared {
     pub(crate) fn status(&self) -> RaftStatus {
         let (leader, last) = (self.leader(), self.local.last());
         let told = lock(&self.contact).map_or(0, |contact| contact.committed);
-        let is_current = lock(&self.current_at).is_some_and(|at| at.elapsed() < GRACE);
+        // A leader whose reads hang commits nothing, so it never falls behind.
+        let is_stalled = lock(&self.evaluating_since).is_some_and(|at| at.elapsed() >= GRACE);
+        let is_current = !is_stalled && lock(&self.current_at).is_some_and(|at| at.elapsed() < GRACE);
         self.metrics(|it| {
             let members = it.membership_config.membership();
             let matched = it.replication.iter().flatten();

@@ -193,6 +193,22 @@ async fn a_slow_node_does_not_keep_the_log_from_being_purged() {
     panic!("the leader has kept 40 times the retention");
 }
 
+/// In real time, because the read blocks a thread.
+#[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::await_holding_lock, reason = "the lock is the fault")]
+async fn a_leader_whose_reads_hang_is_not_current() {
+    let cluster = Simulation::new(8, u64::MAX).await;
+    let leader = cluster.leader().await;
+    let is_current = || cluster.consensus(leader).status().is_current;
+    until(|| is_current().then_some(())).await;
+    let (reads, store) = (cluster.reads(leader), cluster.store(leader));
+    let hanging = lock(&reads);
+    tokio::spawn(async move { accept(&store, 0, 100).await });
+    until(|| (!is_current()).then_some(())).await;
+    drop(hanging);
+    until(|| is_current().then_some(())).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_last_node_recovers_what_only_its_log_has() {
     let cluster = Simulation::new(5, u64::MAX).await;

@@ -29,9 +29,9 @@ use crate::{
 
 pub(super) const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 
-/// An engine that remembers how to undo the groups since its last sync.
+/// An engine that remembers how to undo the groups since its last sync. Its reads wait for the second lock.
 #[derive(Clone, Default)]
-struct VolatileEngine(Arc<(MemoryEngine, Mutex<Vec<Vec<Write>>>)>);
+struct VolatileEngine(Arc<(MemoryEngine, Mutex<Vec<Vec<Write>>>)>, Arc<Mutex<()>>);
 
 impl VolatileEngine {
     /// Each keyspace loses another number of groups, as if fjall had flushed them at different times.
@@ -50,6 +50,7 @@ impl VolatileEngine {
 
 impl Engine for VolatileEngine {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        drop(lock(&self.1));
         self.0.0.get(key)
     }
 
@@ -163,6 +164,11 @@ impl Simulation {
         let world = &mut *lock(&self.0);
         world.disks[&node].0.cut_power(&mut world.rng);
         world.disks[&node].1.cut_power();
+    }
+
+    /// The reads of a node hang while this is locked.
+    pub(super) fn reads(&self, node: NodeId) -> Arc<Mutex<()>> {
+        Arc::clone(&lock(&self.0).disks[&node].0.1)
     }
 
     pub(super) fn isolate(&self, node: NodeId) {
