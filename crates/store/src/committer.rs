@@ -76,7 +76,7 @@ impl Committer {
         let tasks = self.core.queue.take();
         let mut batch = Batch::new(&self.core, self.sequence);
         batch.writes = std::mem::take(&mut self.deferred);
-        batch.writes.reserve(tasks.len() * USUAL_WRITES);
+        batch.reserve(tasks.len());
         let mut replies = Vec::with_capacity(tasks.len());
         for Queued { task, reply, .. } in tasks {
             let answer = match task {
@@ -123,6 +123,11 @@ impl<'c> Batch<'c> {
             sequence,
             octets: 0,
         }
+    }
+
+    /// Allocates for the writes of so many tasks.
+    pub(crate) fn reserve(&mut self, tasks: usize) {
+        self.writes.reserve(tasks * USUAL_WRITES);
     }
 
     /// Adds the writes of a task to the batch, and returns the answer to give once they are written.

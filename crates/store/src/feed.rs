@@ -36,11 +36,21 @@ pub struct Committed {
     pub changes: Vec<Change>,
 }
 
+impl Feed {
+    /// An empty group stands for changes that this node cannot decode.
+    fn of(group: Arc<Vec<Committed>>) -> Self {
+        match group.is_empty() {
+            true => Self::Lagged(1),
+            false => Self::Committed(group),
+        }
+    }
+}
+
 impl Changes {
     /// Waits for the next changes; `None` when the store was closed. Cancel safe.
     pub async fn next(&mut self) -> Option<Feed> {
         match self.0.recv().await {
-            Ok(group) => Some(Feed::Committed(group)),
+            Ok(group) => Some(Feed::of(group)),
             Err(RecvError::Lagged(missed)) => Some(Feed::Lagged(missed)),
             Err(RecvError::Closed) => None,
         }
@@ -49,7 +59,7 @@ impl Changes {
     /// The next changes that are committed already. Those of a command are, once it was answered.
     pub fn ready(&mut self) -> Option<Feed> {
         match self.0.try_recv() {
-            Ok(group) => Some(Feed::Committed(group)),
+            Ok(group) => Some(Feed::of(group)),
             Err(TryRecvError::Lagged(missed)) => Some(Feed::Lagged(missed)),
             Err(TryRecvError::Empty | TryRecvError::Closed) => None,
         }

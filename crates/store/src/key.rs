@@ -134,7 +134,17 @@ pub struct Key {
     /// The keyspace.
     pub space: Keyspace,
     /// The octets.
+    #[serde(serialize_with = "serialize_octets", deserialize_with = "deserialize_octets")]
     pub bytes: Vec<u8>,
+}
+
+/// At once: serde would handle each octet as an element of a list.
+fn serialize_octets<S: serde::Serializer>(octets: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(octets)
+}
+
+fn deserialize_octets<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+    bytes::Bytes::deserialize(deserializer).map(Vec::from)
 }
 
 impl Key {

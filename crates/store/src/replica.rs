@@ -3,6 +3,9 @@
 //! Each node [takes](Replica::take) the tasks that wait. The leader [evaluates](Evaluation) those of all nodes, which gives
 //! writes and answers. When a majority has these, each node [writes](Replica::write) them and
 //! [answers](PendingTasks::answer) its own callers. Only the leader runs commands, so versions of them may differ.
+//!
+//! Answers and changes are encoded apart from the writes. A node that cannot decode them, because the leader has a newer version,
+//! still applies the entry; otherwise it would stop there at every start.
 
 use std::{
     collections::VecDeque,
@@ -54,7 +57,11 @@ pub struct TaskList(Vec<Arc<Task>>);
 
 /// The answers to the first tasks of a list.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct TaskAnswers(Vec<Reply>);
+pub struct TaskAnswers {
+    count: usize,
+    /// A list of [`Reply`].
+    replies: Bytes,
+}
 
 /// Tasks whose callers wait on this node.
 #[derive(Debug, Default)]
@@ -64,7 +71,8 @@ pub struct PendingTasks(VecDeque<(Arc<Task>, oneshot::Sender<Reply>)>);
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct EvaluatedGroup {
     writes: Vec<Write>,
-    changes: Vec<Committed>,
+    /// Lists of [`Committed`].
+    changes: Vec<Bytes>,
     commands: u64,
     sequence: u64,
 }
@@ -132,8 +140,10 @@ impl Replica {
         let written = core.engine.write(Group::new(group.writes, false));
         written.inspect_err(|why| core.poison(why.to_string()))?;
         core.count_write(group.commands, octets, start, group.sequence);
-        if !group.changes.is_empty() {
-            drop(core.feed.send(Arc::new(group.changes)));
+        for changes in group.changes {
+            // An empty list makes subscribers read again.
+            let changes: Vec<Committed> = postcard::from_bytes(&changes).unwrap_or_default();
+            drop(core.feed.send(Arc::new(changes)));
         }
         Ok(())
     }
@@ -173,9 +183,16 @@ impl TaskList {
 }
 
 impl TaskAnswers {
+    fn new(replies: &[Reply]) -> Self {
+        Self {
+            count: replies.len(),
+            replies: encode(replies),
+        }
+    }
+
     /// Replaces the answers, because their writes are not made.
     pub fn refuse(&mut self) {
-        self.0.fill(Err(ProposeError::Overloaded));
+        *self = Self::new(&vec![Err(ProposeError::Overloaded); self.count]);
     }
 }
 
@@ -194,9 +211,10 @@ impl PendingTasks {
 
     /// Answers the first tasks of the last list.
     pub fn answer(&mut self, answers: TaskAnswers) {
-        let answered = self.0.drain(..answers.0.len().min(self.0.len()));
-        for ((_, reply), answer) in answered.zip(answers.0) {
-            drop(reply.send(answer));
+        let replies: Vec<Reply> = postcard::from_bytes(&answers.replies).unwrap_or_default();
+        let mut replies = replies.into_iter();
+        for (_, reply) in self.0.drain(..answers.count.min(self.0.len())) {
+            drop(reply.send(replies.next().unwrap_or(Err(ProposeError::Unknown))));
         }
     }
 
@@ -230,8 +248,9 @@ impl Evaluation<'_> {
 
     /// Evaluates tasks until the group is full. Blocks.
     pub fn add(&mut self, tasks: &TaskList) -> TaskAnswers {
+        self.0.reserve(tasks.0.len());
         let perform = |task: &Arc<Task>| (!self.is_full()).then(|| self.0.perform(task));
-        TaskAnswers(tasks.0.iter().map_while(perform).collect())
+        TaskAnswers::new(&tasks.0.iter().map_while(perform).collect::<Vec<_>>())
     }
 
     /// The group. Its writes are sorted, so that the same tasks always give the same octets.
@@ -239,11 +258,40 @@ impl Evaluation<'_> {
     pub fn finish(mut self) -> EvaluatedGroup {
         let mut writes = self.0.take_writes();
         writes.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        let changes = Some(&self.0.changes).filter(|changes| !changes.is_empty());
         EvaluatedGroup {
             writes,
-            changes: self.0.changes,
+            changes: changes.into_iter().map(|changes| encode(changes)).collect(),
             commands: self.0.commands,
             sequence: self.0.sequence,
         }
+    }
+}
+
+/// A list that cannot be encoded is treated like one that cannot be decoded.
+fn encode<T: Serialize>(list: &[T]) -> Bytes {
+    postcard::to_stdvec(list).unwrap_or_default().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{engine::memory::MemoryEngine, feed::Feed, options::Options, store::Store};
+
+    /// A list with one value of a variant that this version lacks.
+    const UNKNOWN: Bytes = Bytes::from_static(&[1, 1, 1, 127]);
+
+    #[test]
+    fn changes_of_a_newer_version_are_applied_and_subscribers_read_again() {
+        let store = Store::replica_over(MemoryEngine::default(), Options::default()).unwrap();
+        let (key, mut changes) = (Key::new(Keyspace::Meta, b"new".to_vec()), store.changes());
+        let group = EvaluatedGroup {
+            writes: vec![(key.clone(), Some(UNKNOWN))],
+            changes: vec![UNKNOWN],
+            ..EvaluatedGroup::default()
+        };
+        store.replica().write(group, (applied_key(), None)).unwrap();
+        assert_eq!(store.snapshot().get(&key).unwrap(), Some(UNKNOWN));
+        assert!(matches!(changes.ready(), Some(Feed::Lagged(_))));
     }
 }
