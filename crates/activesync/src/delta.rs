@@ -1,0 +1,321 @@
+//! What a client must be sent so that it has what a folder has: first changes and removals of what it knows, then new items, then
+//! the older ones that have entered or left its date filter, the newest first. The first pass is a filter that grows from nothing.
+
+use std::ops::Range;
+
+use crate::key::SyncState;
+
+/// UIDs that are read at once.
+const STEP: u32 = 256;
+
+/// An item as of its last change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ItemVersion {
+    /// Its UID.
+    pub uid: u32,
+    /// The MODSEQ of the change.
+    pub modseq: u64,
+    /// The day that the filter compares; `None` if it was removed.
+    pub day: Option<u16>,
+    /// The lowest day that it has had; `None` if that cannot change.
+    pub lowest_day: Option<u16>,
+}
+
+/// The day of a time in seconds since 1970.
+pub fn day_of(seconds: i64) -> u16 {
+    (seconds / 86_400).clamp(0, i64::from(SyncState::NOTHING - 1)) as u16
+}
+
+/// A folder at one moment.
+pub trait FolderContent {
+    /// Why it cannot be read.
+    type Error;
+
+    /// Its highest MODSEQ, and the UID of its next item.
+    fn counters(&self) -> (u64, u32);
+
+    /// The next changes and removals after a MODSEQ, in any order: all up to some MODSEQ, and none only at the end.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn changes(&self, after: u64) -> Result<Vec<ItemVersion>, Self::Error>;
+
+    /// The items with these UIDs, in order.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn items(&self, uids: Range<u32>) -> Result<Vec<ItemVersion>, Self::Error>;
+}
+
+/// What the client is told of an item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncStep {
+    /// It does not have the item.
+    Add,
+    /// It has an older version.
+    Change,
+    /// It may or may not have the item, and must not get it twice: Delete, then Add.
+    Replace,
+    /// The item was removed.
+    Delete,
+    /// The item is outside of the filter.
+    SoftDelete,
+}
+
+impl SyncState {
+    /// Begins to move the start of the filter to this day, unless it is still being moved to another.
+    pub const fn aim_at(&mut self, since: u16) {
+        if self.position == 0 && self.since != since {
+            (self.previous, self.since, self.position) = (self.since, since, self.uid_next);
+        }
+    }
+
+    /// Whether nothing is to be sent of a folder with this highest MODSEQ.
+    pub const fn is_at(&self, modseq: u64) -> bool {
+        self.modseq == modseq && self.after == u32::MAX && self.position == 0
+    }
+
+    /// Offers `send` one step after the other, and records those that it takes. Returns whether it has taken all.
+    ///
+    /// `own` has the UIDs and MODSEQs of what the client has just written itself, which is left out.
+    ///
+    /// # Errors
+    /// Those of the folder and of `send`.
+    pub fn advance<F: FolderContent>(
+        &mut self,
+        folder: &F,
+        own: &[(u32, u64)],
+        mut send: impl FnMut(SyncStep, u32) -> Result<bool, F::Error>,
+    ) -> Result<bool, F::Error> {
+        let (modseq, uid_next) = folder.counters();
+        let mut offer = |step: Option<SyncStep>, item: &ItemVersion| {
+            let is_own = own.iter().any(|(uid, at)| *uid == item.uid && item.modseq <= *at);
+            step.filter(|_| !is_own)
+                .map_or(Ok(true), |step| send(step, item.uid))
+        };
+        loop {
+            let mut changes = folder.changes(self.modseq.saturating_sub((self.after != u32::MAX).into()))?;
+            if changes.is_empty() {
+                break;
+            }
+            changes.sort_unstable_by_key(|item| (item.modseq, item.uid));
+            for item in changes {
+                if (item.modseq, item.uid) <= (self.modseq, self.after) {
+                    continue;
+                }
+                if !offer(self.step_for_change(&item), &item)? {
+                    return Ok(false);
+                }
+                (self.modseq, self.after) = (item.modseq, item.uid);
+            }
+            self.after = u32::MAX;
+        }
+        // Until the new items are sent, so that `is_at` is false.
+        (self.modseq, self.after) = (modseq, u32::MAX - 1);
+        while self.uid_next < uid_next {
+            let end = uid_next.min(self.uid_next.saturating_add(STEP));
+            for item in folder.items(self.uid_next..end)? {
+                let step = if item.uid <= self.added {
+                    SyncStep::Replace
+                } else {
+                    SyncStep::Add
+                };
+                let left = (item.uid <= self.added).then_some(SyncStep::SoftDelete);
+                if !offer(
+                    if item.day >= Some(self.since) {
+                        Some(step)
+                    } else {
+                        left
+                    },
+                    &item,
+                )? {
+                    return Ok(false);
+                }
+                self.uid_next = item.uid + 1;
+            }
+            self.uid_next = end;
+        }
+        self.after = u32::MAX;
+        while self.position > 0 {
+            let start = self.position.saturating_sub(STEP);
+            for item in folder.items(start..self.position)?.iter().rev() {
+                let step = match (item.day >= Some(self.previous), item.day >= Some(self.since)) {
+                    (false, true) => Some(SyncStep::Add),
+                    (true, false) => Some(SyncStep::SoftDelete),
+                    _ => None,
+                };
+                if !offer(step, item)? {
+                    return Ok(false);
+                }
+                self.position = item.uid;
+            }
+            self.position = start;
+        }
+        Ok(true)
+    }
+
+    fn step_for_change(&self, item: &ItemVersion) -> Option<SyncStep> {
+        let start = self.start_for(item.uid);
+        if item.uid >= self.uid_next {
+            return (item.day.is_none() && item.uid <= self.added).then_some(SyncStep::Delete);
+        }
+        match (item.day, item.lowest_day) {
+            _ if start == Self::NOTHING => None,
+            (None, _) => Some(SyncStep::Delete),
+            (Some(day), lowest) if day < start => lowest.map(|_| SyncStep::SoftDelete),
+            (_, Some(lowest)) if lowest < start => Some(SyncStep::Replace),
+            _ => Some(SyncStep::Change),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{collections::BTreeMap, convert::Infallible};
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Removed items stay in it.
+    #[derive(Default)]
+    struct ModelFolder {
+        modseq: u64,
+        items: BTreeMap<u32, ItemVersion>,
+    }
+
+    impl FolderContent for ModelFolder {
+        type Error = Infallible;
+
+        fn counters(&self) -> (u64, u32) {
+            (self.modseq, self.items.keys().last().map_or(1, |last| last + 100))
+        }
+
+        fn changes(&self, after: u64) -> Result<Vec<ItemVersion>, Infallible> {
+            let next = self
+                .items
+                .values()
+                .map(|item| item.modseq)
+                .filter(|at| *at > after)
+                .min();
+            Ok(self
+                .items
+                .values()
+                .filter(|item| Some(item.modseq) == next)
+                .copied()
+                .collect())
+        }
+
+        fn items(&self, uids: Range<u32>) -> Result<Vec<ItemVersion>, Infallible> {
+            Ok(self
+                .items
+                .range(uids)
+                .map(|(_, item)| *item)
+                .filter(|item| item.day.is_some())
+                .collect())
+        }
+    }
+
+    impl ModelFolder {
+        fn add(&mut self, day: u16) -> u32 {
+            let uid = self.counters().1;
+            self.modseq += 1;
+            self.items.insert(
+                uid,
+                ItemVersion {
+                    uid,
+                    modseq: self.modseq,
+                    day: Some(day),
+                    lowest_day: Some(day),
+                },
+            );
+            uid
+        }
+
+        /// Changes or removes three items with one MODSEQ.
+        fn change(&mut self, first: usize, day: Option<u16>) {
+            self.modseq += 1;
+            for item in self
+                .items
+                .values_mut()
+                .filter(|item| item.day.is_some())
+                .skip(first)
+                .take(3)
+            {
+                *item = ItemVersion {
+                    modseq: self.modseq,
+                    day,
+                    lowest_day: item.lowest_day.min(day),
+                    ..*item
+                };
+            }
+        }
+    }
+
+    /// The client has a MODSEQ for each UID.
+    fn sync(
+        state: &mut SyncState,
+        folder: &ModelFolder,
+        client: &mut BTreeMap<u32, u64>,
+        own: &[(u32, u64)],
+        mut window: usize,
+    ) -> bool {
+        let send = |step, uid| {
+            if window == 0 {
+                return Ok(false);
+            }
+            window -= 1;
+            let had = match step {
+                SyncStep::Delete | SyncStep::SoftDelete => client.remove(&uid),
+                _ => client.insert(uid, folder.items[&uid].modseq),
+            };
+            assert!(step != SyncStep::Add || had.is_none(), "{uid} is added twice");
+            assert!(step != SyncStep::Change || had.is_some(), "{uid} is unknown");
+            assert!(own.iter().all(|(own, _)| *own != uid), "{uid} is echoed");
+            Ok(true)
+        };
+        let Ok(is_complete) = state.advance(folder, own, send);
+        assert_eq!(is_complete, state.is_at(folder.modseq));
+        is_complete
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(2000))]
+
+        #[test]
+        fn a_client_ends_with_what_passes_its_filter(
+            before in prop::collection::vec(0..6_u16, 0..8),
+            actions in prop::collection::vec((0..7, 0..6_u16, 0..4_usize), 0..40),
+        ) {
+            let (mut folder, mut client) = (ModelFolder::default(), BTreeMap::new());
+            for day in before {
+                folder.add(day);
+            }
+            let mut state = SyncState::first(folder.modseq, folder.counters().1);
+            for (action, day, number) in actions {
+                match action {
+                    0 | 1 => drop(folder.add(day)),
+                    2 => folder.change(number, Some(day)),
+                    3 => folder.change(number, None),
+                    4 => {
+                        state.aim_at(day);
+                        let uid = folder.add(5);
+                        client.insert(uid, folder.modseq);
+                        sync(&mut state, &folder, &mut client, &[(uid, folder.modseq)], number);
+                        state.added = uid;
+                    }
+                    _ => {
+                        state.aim_at(day);
+                        sync(&mut state, &folder, &mut client, &[], number);
+                    }
+                }
+            }
+            for _ in 0..2 {
+                state.aim_at(3);
+                while !sync(&mut state, &folder, &mut client, &[], 2) {}
+            }
+            let wanted = folder.items.values().filter(|item| item.day >= Some(3));
+            prop_assert_eq!(client, wanted.map(|item| (item.uid, item.modseq)).collect::<BTreeMap<_, _>>());
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! What the URI of a request says, as text or in base64 (MS-ASHTTP §2.2.1.1.1).
+
+use std::fmt;
+
+use base64ct::{Base64Unpadded, Encoding as _};
+
+/// Characters of the id or the type of a device.
+const MAX_NAME: usize = 64;
+
+/// A version of the protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Version {
+    /// 14.0
+    V14_0 = 140,
+    /// 14.1
+    V14_1 = 141,
+    /// 16.0
+    V16_0 = 160,
+    /// 16.1
+    V16_1 = 161,
+}
+
+impl Version {
+    /// Those that are offered.
+    pub const ALL: [Self; 4] = [Self::V14_0, Self::V14_1, Self::V16_0, Self::V16_1];
+
+    /// The version in the header field `MS-ASProtocolVersion`.
+    pub fn parse(text: &str) -> Option<Self> {
+        Self::ALL
+            .into_iter()
+            .find(|known| known.to_string() == text.trim())
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", *self as u8 / 10, *self as u8 % 10)
+    }
+}
+
+/// The commands that are offered, with their codes in base64 queries.
+pub const COMMANDS: [(u8, &str); 18] = [
+    (0, "Sync"),
+    (1, "SendMail"),
+    (2, "SmartForward"),
+    (3, "SmartReply"),
+    (9, "FolderSync"),
+    (10, "FolderCreate"),
+    (11, "FolderDelete"),
+    (12, "FolderUpdate"),
+    (13, "MoveItems"),
+    (14, "GetItemEstimate"),
+    (15, "MeetingResponse"),
+    (16, "Search"),
+    (17, "Settings"),
+    (18, "Ping"),
+    (19, "ItemOperations"),
+    (20, "Provision"),
+    (21, "ResolveRecipients"),
+    (23, "Find"),
+];
+
+/// The query of a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CommandQuery {
+    /// One of [`COMMANDS`], or empty.
+    pub command: &'static str,
+    /// The id of the device.
+    pub device: String,
+    /// The type of the device.
+    pub device_type: String,
+    /// In base64 only, as are the following; otherwise they are in header fields.
+    pub version: Option<Version>,
+    /// The key of the policy that the device has accepted.
+    pub policy_key: Option<u32>,
+    /// Whether attachments are wanted as parts of the response.
+    pub multipart: bool,
+}
+
+impl CommandQuery {
+    /// Reads a query from its names and values, which were decoded as those of a form. `None` if it names no valid device.
+    pub fn parse<T: AsRef<str>>(pairs: &[(T, T)]) -> Option<Self> {
+        let value = |wanted: &str| {
+            let found = pairs
+                .iter()
+                .find(|(name, _)| name.as_ref().eq_ignore_ascii_case(wanted));
+            found.map_or("", |(_, value)| value.as_ref())
+        };
+        let query = match pairs {
+            // The padding was taken for the start of a value, and a plus for a space.
+            [(text, _)] => Self::of_base64(text.as_ref().replace(' ', "+").trim_end_matches('='))?,
+            _ => Self {
+                command: command(|_, name| name.eq_ignore_ascii_case(value("Cmd"))),
+                device: value("DeviceId").to_owned(),
+                device_type: value("DeviceType").to_owned(),
+                ..Self::default()
+            },
+        };
+        let is_id = query
+            .device
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it));
+        let is_type = query.device_type.len() <= MAX_NAME && !query.device_type.contains(char::is_control);
+        (is_id && is_type && (1..=MAX_NAME).contains(&query.device.len())).then_some(query)
+    }
+
+    fn of_base64(text: &str) -> Option<Self> {
+        fn field<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+            let length = *rest.split_off_first()?;
+            rest.split_off(..usize::from(length))
+        }
+        let octets = Base64Unpadded::decode_vec(text).ok()?;
+        let (&[version, code, _, _], mut rest) = octets.split_first_chunk()?;
+        let (device, policy_key, device_type) = (field(&mut rest)?, field(&mut rest)?, field(&mut rest)?);
+        let mut query = Self {
+            command: command(|known, _| known == code),
+            // As the same device writes it in a query of text.
+            device: match device.iter().all(u8::is_ascii_alphanumeric) {
+                true => String::from_utf8_lossy(device).into_owned(),
+                false => device.iter().map(|octet| format!("{octet:02X}")).collect(),
+            },
+            device_type: String::from_utf8_lossy(device_type).into_owned(),
+            version: Version::ALL.into_iter().find(|known| *known as u8 == version),
+            policy_key: policy_key.try_into().ok().map(u32::from_le_bytes),
+            ..Self::default()
+        };
+        while let Some(parameter) = rest.split_off_first() {
+            if let (7, [options, ..]) = (parameter, field(&mut rest)?) {
+                query.multipart = options & 2 != 0;
+            }
+        }
+        Some(query)
+    }
+}
+
+fn command(is_wanted: impl Fn(u8, &str) -> bool) -> &'static str {
+    let found = COMMANDS.into_iter().find(|(code, name)| is_wanted(*code, name));
+    found.map_or("", |(_, name)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_example_of_the_specification() {
+        let query = CommandQuery::parse(&[("jAAJBAp2MTQwRGV2aWNlAApTbWFydFBob25l", "")]).unwrap();
+        assert_eq!((query.command, query.version), ("Sync", Some(Version::V14_0)));
+        assert_eq!(
+            (&*query.device, &*query.device_type),
+            ("v140Device", "SmartPhone")
+        );
+    }
+
+    #[test]
+    fn a_binary_id_is_its_hex_form() {
+        let octets = b"\xa1\x13\x09\x04\x03\x00\xfb\xef\x04\x01\x02\x00\x00\x02WP\x07\x01\x02";
+        let text = Base64Unpadded::encode_string(octets).replace('+', " ");
+        let query = CommandQuery::parse(&[(&*text, "=")]).unwrap();
+        assert_eq!(
+            (&*query.device, query.policy_key, query.multipart),
+            ("00FBEF", Some(513), true)
+        );
+        let cut = Base64Unpadded::encode_string(&octets[..octets.len() - 1]);
+        assert_eq!(CommandQuery::parse(&[(&*cut, "")]), None);
+        assert_eq!(CommandQuery::parse(&[("Cmd", "Sync"), ("DeviceId", "a/b")]), None);
+    }
+}
