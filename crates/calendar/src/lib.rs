@@ -1,1 +1,38 @@
 //! iCalendar and vCard: editing, time zones, recurrence and invitations.
+//!
+//! An object is a tree of [`Component`]s that keeps the octets of each line until that line is changed. Nothing here
+//! reads a clock or a file: instants are Unix seconds, and the time zone database is part of the program. All work
+//! that a rule or a filter can multiply is taken from a [`Budget`].
+
+mod busy;
+mod check;
+mod component;
+mod error;
+mod file;
+mod filter;
+
+mod property;
+mod recurrence;
+mod rrule;
+mod series;
+mod time;
+mod view;
+mod vtimezone;
+mod zone;
+
+pub use busy::{BusyPeriod, BusyType, busy_periods, merge_periods, vfreebusy};
+pub use check::{
+    EntryKind, MAX_ATTENDEES, MAX_INSTANCES, MAX_OBJECT_SIZE, Outline, card_name, check_calendar, check_card,
+};
+pub use component::Component;
+pub use error::{Budget, CalendarError, Result};
+pub use file::{Export, split};
+pub use filter::{Collation, CompFilter, MatchType, ParamFilter, PropFilter, TextMatch};
+pub use jiff;
+pub use property::Property;
+pub use rrule::{Frequency, Rrule};
+pub use series::{Instance, exclude_instance, instance, instances, override_instance};
+pub use time::{Length, TimeRange, When};
+pub use view::{Selection, expand, hide_private, limit_free_busy_set, limit_recurrence_set};
+pub use vtimezone::{Zones, vtimezone};
+pub use zone::{Daylight, Onset, YearlyZone, named_zone, windows_name};

@@ -1,0 +1,69 @@
+//! Why an object is refused, and the bound on the work that one object can cause.
+
+/// Why an object cannot be read or stored. The text is fit for clients.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CalendarError {
+    /// It is not iCalendar or vCard, or a time or rule in it is malformed.
+    #[error("{0}")]
+    Syntax(String),
+    /// It is iCalendar, but not one calendar object resource (RFC 4791 §4.1).
+    #[error("{0}")]
+    Resource(String),
+    /// The name of a component that cannot be stored.
+    #[error("the component {0} is not supported")]
+    Unsupported(String),
+    /// Too many octets, lines or levels.
+    #[error("the object is too large")]
+    TooLarge,
+    /// More than [`MAX_INSTANCES`](crate::MAX_INSTANCES) in a year, or the [`Budget`] is spent.
+    #[error("the recurrence has too many instances or takes too long to compute")]
+    TooManyInstances,
+    /// More than [`MAX_ATTENDEES`](crate::MAX_ATTENDEES).
+    #[error("the event has too many attendees")]
+    TooManyAttendees,
+}
+
+/// The result of this crate's functions.
+pub type Result<T, E = CalendarError> = std::result::Result<T, E>;
+
+impl CalendarError {
+    /// The precondition of RFC 4791 §5.3.2.1, or for a card of RFC 6352 §6.3.2.1.
+    pub fn precondition(&self, card: bool) -> &'static str {
+        match self {
+            Self::TooLarge => "max-resource-size",
+            _ if card => "valid-address-data",
+            Self::Syntax(_) => "valid-calendar-data",
+            Self::Resource(_) => "valid-calendar-object-resource",
+            Self::Unsupported(_) => "supported-calendar-component",
+            Self::TooManyInstances => "max-instances",
+            Self::TooManyAttendees => "max-attendees-per-instance",
+        }
+    }
+
+    /// A syntax error that quotes the beginning of the input.
+    pub(crate) fn malformed(what: &str, input: &str) -> Self {
+        let input: String = input.chars().take(60).collect();
+        Self::Syntax(format!("{what}: {input:?}"))
+    }
+}
+
+/// The steps that are left for expanding and matching one object. A step is about the work of testing one day
+/// against a rule; all of them take some tens of milliseconds.
+#[derive(Clone, Debug)]
+pub struct Budget(usize);
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self(1_000_000)
+    }
+}
+
+impl Budget {
+    pub(crate) fn spend(&mut self, steps: usize) -> Result<()> {
+        self.0 = self.0.saturating_sub(steps);
+        match self.0 {
+            0 => Err(CalendarError::TooManyInstances),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,479 @@
+//! The instances of one calendar object: its rules, dates, exceptions and overrides (RFC 5545 §3.8.4.4, §3.8.5).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::recurrence::Recurrence;
+use crate::time::DAY;
+use crate::{Budget, CalendarError, Component, Length, Property, Result, Rrule, TimeRange, When, Zones};
+
+/// The steps of a [`Budget`] for making an instance.
+const INSTANCE_COST: usize = 10;
+/// The properties that make a component recur.
+pub(crate) const RECURRENCE_PROPERTIES: [&str; 4] = ["RRULE", "RDATE", "EXRULE", "EXDATE"];
+
+/// One occurrence of an event, task or journal entry. A task that has only DUE starts then.
+#[derive(Clone, Debug)]
+pub struct Instance<'a> {
+    /// The master or the override that describes it.
+    pub component: &'a Component,
+    /// The instant of its start.
+    pub start: i64,
+    /// The instant of its end.
+    pub end: i64,
+    /// Its start as it would be written.
+    pub start_when: When,
+    /// Its end as it would be written.
+    pub end_when: When,
+    /// Its original start, in the form of the master's; `None` if the object does not recur.
+    pub recurrence_id: Option<When>,
+    /// Whether its length is that of a PERIOD in RDATE.
+    is_period: bool,
+}
+
+impl Instance<'_> {
+    /// An override that describes just this instance.
+    pub fn to_component(&self) -> Component {
+        let mut component = self.component.clone();
+        let Some(id) = &self.recurrence_id else {
+            return component;
+        };
+        component
+            .properties
+            .retain(|property| !RECURRENCE_PROPERTIES.contains(&property.name()));
+        component.set(Property::from_when("RECURRENCE-ID", id));
+        let end = end_name(&component);
+        if component.get("DTSTART").is_some() || end != "DUE" {
+            component.set(Property::from_when("DTSTART", &self.start_when));
+        }
+        if self.is_period || component.get(end).is_some() {
+            component.remove("DURATION");
+            component.set(Property::from_when(end, &self.end_when));
+        }
+        component
+    }
+}
+
+fn end_name(component: &Component) -> &'static str {
+    if component.name() == "VTODO" {
+        "DUE"
+    } else {
+        "DTEND"
+    }
+}
+
+/// The instances that overlap a range (RFC 4791 §9.9), also cancelled ones, in the order of their starts.
+pub fn instances<'a>(
+    calendar: &'a Component,
+    zones: &Zones,
+    range: TimeRange,
+    budget: &mut Budget,
+) -> Result<Vec<Instance<'a>>> {
+    let (series, mut found) = (Series::new(calendar, zones, budget)?, Vec::new());
+    for entry in series.entries() {
+        series.any(entry, range, budget, &mut |instance, _| {
+            found.push(instance);
+            Ok(false)
+        })?;
+    }
+    found.sort_by_key(|instance| instance.start);
+    Ok(found)
+}
+
+/// The instance whose original start is the instant `recurrence_id`.
+pub fn instance<'a>(
+    calendar: &'a Component,
+    zones: &Zones,
+    recurrence_id: i64,
+    budget: &mut Budget,
+) -> Result<Option<Instance<'a>>> {
+    let series = Series::new(calendar, zones, budget)?;
+    if let Some(entry) = series.overrides.get(&recurrence_id) {
+        return Ok(Some(series.own_instance(entry)));
+    }
+    let mut found = None;
+    if let Some(entry) = series.entries().find(|entry| entry.ids.contains(recurrence_id)) {
+        let ids = TimeRange {
+            start: recurrence_id,
+            end: recurrence_id.saturating_add(1),
+        };
+        series.any_generated(entry, ids, budget, &mut |instance, _| {
+            found = Some(instance).filter(|instance| {
+                zones.instant(instance.recurrence_id.as_ref().unwrap_or(&instance.start_when))
+                    == recurrence_id
+            });
+            Ok(found.is_some())
+        })?;
+    }
+    Ok(found)
+}
+
+/// The override of an instance, which is added if there is none. `None` if there is no such instance.
+pub fn override_instance<'a>(
+    calendar: &'a mut Component,
+    zones: &Zones,
+    recurrence_id: i64,
+) -> Result<Option<&'a mut Component>> {
+    let Some(found) = instance(calendar, zones, recurrence_id, &mut Budget::default())? else {
+        return Ok(None);
+    };
+    let is_own =
+        found.recurrence_id.is_none() || id_of(found.component, calendar, zones) == Some(recurrence_id);
+    let index = calendar
+        .components
+        .iter()
+        .position(|entry| is_own && std::ptr::eq(entry, found.component));
+    if let Some(index) = index {
+        return Ok(calendar.components.get_mut(index));
+    }
+    let component = found.to_component();
+    calendar.components.push(component);
+    Ok(calendar.components.last_mut())
+}
+
+/// Removes an instance: adds an EXDATE, and removes its override.
+pub fn exclude_instance(calendar: &mut Component, zones: &Zones, recurrence_id: i64) {
+    let start = calendar.master().and_then(start_of);
+    calendar.components.retain(|entry| {
+        let id = entry.when("RECURRENCE-ID");
+        id.is_none_or(|id| zones.instant(&align(id, start.as_ref(), zones)) != recurrence_id)
+    });
+    if let (Some(start), Some(master)) = (start, calendar.master_mut()) {
+        let exception = Property::from_when("EXDATE", &zones.at(recurrence_id, &start));
+        if !master.properties.contains(&exception) {
+            master.push(exception);
+        }
+    }
+}
+
+fn id_of(entry: &Component, calendar: &Component, zones: &Zones) -> Option<i64> {
+    let start = calendar.master().and_then(start_of);
+    Some(zones.instant(&align(entry.when("RECURRENCE-ID")?, start.as_ref(), zones)))
+}
+
+fn start_of(entry: &Component) -> Option<When> {
+    entry
+        .when("DTSTART")
+        .or_else(|| entry.when("DUE"))
+        .or_else(|| entry.when("RECURRENCE-ID"))
+}
+
+/// A RECURRENCE-ID, RDATE or EXDATE in the form of the master's start, which clients do not always use.
+fn align(when: When, start: Option<&When>, zones: &Zones) -> When {
+    let Some(start) = start else { return when };
+    match (&when, start) {
+        // Midnight in some zone, converted to UTC.
+        (When::Utc(_), When::Date(_)) => start.with_local(when.local() + DAY / 2 - 1),
+        (When::Date(date), _) => start.with_civil(date.to_datetime(start.civil().time())),
+        (When::Floating(time), _)
+        | (When::Zoned(time, _) | When::Utc(time), When::Date(_) | When::Floating(_)) => {
+            start.with_civil(*time)
+        }
+        _ if when.tzid() == start.tzid() => when,
+        _ => zones.at(zones.instant(&when), start),
+    }
+}
+
+/// The times of the master or of an override.
+pub(crate) struct SeriesEntry<'a> {
+    pub component: &'a Component,
+    pub start: When,
+    pub length: Length,
+    /// DTEND or DUE.
+    end: Option<When>,
+    /// RECURRENCE-ID.
+    pub id: Option<When>,
+    /// The original starts of the generated instances that it describes: for an override, none unless it has
+    /// RANGE=THISANDFUTURE.
+    pub ids: TimeRange,
+    /// Whether an instance also matches a range that begins at its end, and one that ends at its start. RFC 4791
+    /// §9.9 has this for some tasks.
+    touches: (bool, bool),
+    sequence: i64,
+}
+
+impl<'a> SeriesEntry<'a> {
+    fn new(component: &'a Component, zones: &Zones) -> Option<Self> {
+        let start = start_of(component)?;
+        let is_task = component.name() == "VTODO";
+        let end = component.when(end_name(component));
+        let duration = component.value("DURATION").and_then(Length::parse);
+        let mut length = match &end {
+            Some(end) if start.is_date() => Length {
+                days: (end.local() - start.local() + DAY - 1) / DAY,
+                seconds: 0,
+            },
+            Some(end) => Length::from_seconds(zones.instant(end) - zones.instant(&start)),
+            None => duration.unwrap_or_default(),
+        };
+        let is_empty = length.total_seconds() <= 0;
+        if is_empty {
+            length = Length {
+                days: (start.is_date() && !is_task).into(),
+                seconds: 0,
+            };
+        }
+        let has_start = component.get("DTSTART").is_some();
+        Some(Self {
+            component,
+            length,
+            touches: (
+                if is_task {
+                    has_start && (is_empty || end.is_none())
+                } else {
+                    length.total_seconds() == 0
+                },
+                is_task && is_empty && (end.is_some() || duration.is_some()),
+            ),
+            id: component.when("RECURRENCE-ID"),
+            ids: TimeRange { start: 0, end: 0 },
+            sequence: component
+                .value("SEQUENCE")
+                .and_then(|value| value.trim().parse().ok())
+                .unwrap_or(0),
+            start,
+            end,
+        })
+    }
+
+    fn overlaps(&self, start: i64, end: i64, range: TimeRange) -> bool {
+        range.start < end + i64::from(self.touches.0) && range.end > start - i64::from(self.touches.1)
+    }
+}
+
+type Visit<'v, 'a> = &'v mut dyn FnMut(Instance<'a>, &mut Budget) -> Result<bool>;
+
+/// The entries of one UID that have a time.
+pub(crate) struct Series<'a, 'z> {
+    zones: &'z Zones,
+    pub master: Option<SeriesEntry<'a>>,
+    /// By the instant of their RECURRENCE-ID. An override counts even if no rule generates it, or EXDATE names it.
+    pub overrides: BTreeMap<i64, SeriesEntry<'a>>,
+    pub rules: Vec<Recurrence>,
+    excluding_rules: Vec<Recurrence>,
+    /// The master's start and its RDATEs by their instants, with the end of a PERIOD.
+    pub dates: BTreeMap<i64, (When, Option<i64>)>,
+    excluded: BTreeSet<i64>,
+}
+
+impl<'a, 'z> Series<'a, 'z> {
+    pub(crate) fn new(calendar: &'a Component, zones: &'z Zones, budget: &mut Budget) -> Result<Self> {
+        let mut series = Self {
+            zones,
+            master: None,
+            overrides: BTreeMap::new(),
+            rules: Vec::new(),
+            excluding_rules: Vec::new(),
+            dates: BTreeMap::new(),
+            excluded: BTreeSet::new(),
+        };
+        let master = calendar
+            .master()
+            .and_then(|master| SeriesEntry::new(master, zones));
+        for mut entry in calendar
+            .entries()
+            .filter_map(|entry| SeriesEntry::new(entry, zones))
+        {
+            let Some(id) = entry.id.take() else { continue };
+            let id = align(id, master.as_ref().map(|master| &master.start), zones);
+            let instant = zones.instant(&id);
+            entry.id = Some(id);
+            if series
+                .overrides
+                .get(&instant)
+                .is_none_or(|other| other.sequence <= entry.sequence)
+            {
+                series.overrides.insert(instant, entry);
+            }
+        }
+        let Some(mut master) = master else {
+            return Ok(series);
+        };
+        master.ids = TimeRange::ALL;
+        for (instant, entry) in series.overrides.iter_mut().rev() {
+            if entry
+                .component
+                .get("RECURRENCE-ID")
+                .is_some_and(|id| id.has_param("RANGE", "THISANDFUTURE"))
+            {
+                entry.ids = TimeRange {
+                    start: *instant,
+                    end: master.ids.end,
+                };
+                master.ids.end = *instant;
+            }
+        }
+        series.read_master(&master, budget)?;
+        series.master = Some(master);
+        Ok(series)
+    }
+
+    fn read_master(&mut self, master: &SeriesEntry<'a>, budget: &mut Budget) -> Result<()> {
+        let (zones, start) = (self.zones, &master.start);
+        self.dates.insert(zones.instant(start), (start.clone(), None));
+        for property in master
+            .component
+            .properties
+            .iter()
+            .filter(|property| !property.value().is_empty())
+        {
+            let mut recurrence = || {
+                let rule = Rrule::parse(property.value())?;
+                Recurrence::new(rule, start, |instant| zones.local(instant, start), budget)
+            };
+            match property.name() {
+                "RRULE" => self.rules.push(recurrence()?),
+                "EXRULE" => self.excluding_rules.push(recurrence()?),
+                name @ ("RDATE" | "EXDATE") => {
+                    for period in property.periods() {
+                        let (when, end) =
+                            period.ok_or_else(|| CalendarError::malformed(name, property.value()))?;
+                        let end = end.map(|end| zones.period_end(&when, &end));
+                        let when = align(when, Some(start), zones);
+                        if name == "RDATE" {
+                            self.dates.insert(zones.instant(&when), (when, end));
+                        } else {
+                            self.excluded.insert(zones.instant(&when));
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &SeriesEntry<'a>> {
+        self.master.iter().chain(self.overrides.values())
+    }
+
+    pub(crate) fn is_recurring(&self) -> bool {
+        !self.rules.is_empty() || !self.overrides.is_empty() || self.dates.len() > 1
+    }
+
+    /// Visits the instances of an entry that overlap a range, until `visit` returns true.
+    pub(crate) fn any(
+        &self,
+        entry: &SeriesEntry<'a>,
+        range: TimeRange,
+        budget: &mut Budget,
+        visit: Visit<'_, 'a>,
+    ) -> Result<bool> {
+        let mut visit = |instance: Instance<'a>, budget: &mut Budget| {
+            Ok(entry.overlaps(instance.start, instance.end, range) && visit(instance, budget)?)
+        };
+        budget.spend(INSTANCE_COST)?;
+        if entry.id.is_some() && visit(self.own_instance(entry), budget)? {
+            return Ok(true);
+        }
+        // Days differ in length, and so do shifts by the wall clock.
+        let shift = self.shift(entry);
+        let ids = range.moved(-shift - entry.length.total_seconds() - 2 * DAY, -shift + 2 * DAY);
+        self.any_generated(entry, ids, budget, &mut visit)
+    }
+
+    /// How much later than their original starts the instances of an entry begin, on the wall clock.
+    pub(crate) fn shift(&self, entry: &SeriesEntry<'a>) -> i64 {
+        let Some(id) = &entry.id else { return 0 };
+        entry.start.local() - align(id.clone(), Some(&entry.start), self.zones).local()
+    }
+
+    /// Visits the instances of an entry that have no override of their own, and whose original start is in `ids`
+    /// or which are periods.
+    fn any_generated(
+        &self,
+        entry: &SeriesEntry<'a>,
+        ids: TimeRange,
+        budget: &mut Budget,
+        visit: Visit<'_, 'a>,
+    ) -> Result<bool> {
+        let Some(master) = self.master.as_ref().filter(|_| entry.ids.start < entry.ids.end) else {
+            return Ok(false);
+        };
+        let (shift, mut seen) = (self.shift(entry), BTreeSet::new());
+        let mut offer = |id: When, end: Option<i64>, budget: &mut Budget| {
+            budget.spend(INSTANCE_COST)?;
+            let instant = self.zones.instant(&id);
+            let is_wanted = entry.ids.contains(instant) && ids.overlaps(instant, end.unwrap_or(instant));
+            if !is_wanted || !seen.insert(instant) || self.is_replaced(&id, instant, budget)? {
+                return Ok(false);
+            }
+            let start = match entry.id {
+                None => id.clone(),
+                Some(_) => entry
+                    .start
+                    .with_local(align(id.clone(), Some(&entry.start), self.zones).local() + shift),
+            };
+            visit(
+                self.instance(entry, start, end.filter(|_| entry.id.is_none()), Some(id)),
+                budget,
+            )
+        };
+        for (instant, (id, end)) in self.dates.range(..ids.end) {
+            budget.spend(1)?;
+            if ids.overlaps(*instant, end.unwrap_or(*instant)) && offer(id.clone(), *end, budget)? {
+                return Ok(true);
+            }
+        }
+        let locals = TimeRange {
+            start: ids.start.max(entry.ids.start),
+            end: ids.end.min(entry.ids.end),
+        };
+        for rule in &self.rules {
+            let mut offer = |local, budget: &mut Budget| offer(master.start.with_local(local), None, budget);
+            if rule.any(locals.moved(-DAY, DAY), budget, &mut offer)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn is_replaced(&self, id: &When, instant: i64, budget: &mut Budget) -> Result<bool> {
+        for rule in &self.excluding_rules {
+            budget.spend(1)?;
+            if rule.any(
+                TimeRange {
+                    start: id.local(),
+                    end: id.local() + 1,
+                },
+                budget,
+                &mut |_, _| Ok(true),
+            )? {
+                return Ok(true);
+            }
+        }
+        Ok(self.excluded.contains(&instant) || self.overrides.contains_key(&instant))
+    }
+
+    /// The instance at the times that an entry states.
+    pub(crate) fn own_instance(&self, entry: &SeriesEntry<'a>) -> Instance<'a> {
+        self.instance(entry, entry.start.clone(), None, entry.id.clone())
+    }
+
+    fn instance(
+        &self,
+        entry: &SeriesEntry<'a>,
+        when: When,
+        end: Option<i64>,
+        id: Option<When>,
+    ) -> Instance<'a> {
+        let start = self.zones.instant(&when);
+        let is_period = end.is_some();
+        let end = end
+            .unwrap_or_else(|| self.zones.after(&when, entry.length))
+            .max(start);
+        let like = entry
+            .end
+            .as_ref()
+            .filter(|end| end.is_date() == when.is_date())
+            .unwrap_or(&when);
+        Instance {
+            component: entry.component,
+            start,
+            end,
+            end_when: self.zones.at(end, like),
+            start_when: when,
+            recurrence_id: id.filter(|_| self.is_recurring()),
+            is_period,
+        }
+    }
+}
