@@ -10,6 +10,7 @@ mod component;
 mod error;
 mod file;
 mod filter;
+pub mod itip;
 
 mod property;
 mod recurrence;

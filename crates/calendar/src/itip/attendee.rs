@@ -1,0 +1,239 @@
+//! Changes by an attendee: what is allowed, and the replies. RFC 6638 §3.2.2
+
+use std::collections::BTreeMap;
+
+use super::{
+    COMMENT_PARAMETER, CalendarUser, ItipError, ItipMessage, Method, Participation, REPLIED_PARAMETER,
+    Result,
+    comparison::{ComparedEvent, InstanceKey, key, replace_entries},
+    is_server_scheduled, organizer, parameter_address, set_sequence, set_stamp,
+};
+use crate::{CalendarError, Component, Property, When, Zones};
+
+/// Messages that one change may cause: one for each of the owner's addresses in the event, and for each delegate.
+const MAX_MESSAGES: usize = 10;
+
+pub(super) fn schedule(
+    old: Option<&Component>,
+    new: Option<&mut Component>,
+    user: CalendarUser<'_>,
+) -> Result<Vec<ItipMessage>> {
+    let versions = || [old, new.as_deref()].into_iter().flatten().filter_map(organizer);
+    let to = versions().next().and_then(Property::address);
+    let Some(to) = to.filter(|_| versions().all(is_server_scheduled)) else {
+        return Ok(Vec::new());
+    };
+    let is_forced = versions().any(|it| it.has_param("SCHEDULE-FORCE-SEND", "REPLY"));
+    let last = old.and_then(organizer).and_then(|it| it.param(REPLIED_PARAMETER));
+    let last = last.and_then(|it| When::parse(it, None));
+    let old = ComparedEvent::of(old);
+    let stamp = last.map_or(user.now, |last| user.now.max(old.zones.instant(&last) + 1));
+    let Some(new) = new else {
+        return replies(&old, &ComparedEvent::of(None), &to, is_forced, stamp, user);
+    };
+    let mut is_update = false;
+    if old.calendar.is_some() {
+        if organizer(new).and_then(Property::address).as_ref() != Some(&to) {
+            return Err(ItipError::OrganizerOnly("the organizer"));
+        }
+        is_update = check(&old, &ComparedEvent::of(Some(new)), &to, user)?;
+    }
+    // Clients raise them with every change, after which the organizer's next update would be taken for an old one.
+    let zones = Zones::of(new);
+    for entry in new.entries_mut().filter(|_| !is_update) {
+        if let Some(before) = old.get(key(entry, &zones)) {
+            set_sequence(entry, before.version.0);
+            set_stamp(entry, before.version.1);
+        }
+    }
+    let old = if is_update { ComparedEvent::of(None) } else { old };
+    let messages = replies(&old, &ComparedEvent::of(Some(new)), &to, is_forced, stamp, user)?;
+    for entry in new.entries_mut().filter(|_| !messages.is_empty()) {
+        for organizer in entry.all_mut("ORGANIZER") {
+            organizer.set_param(REPLIED_PARAMETER, When::utc(stamp).to_string());
+        }
+    }
+    Ok(messages)
+}
+
+/// Refuses what only the organizer may change, unless SEQUENCE is higher: then the client has applied an update that came by
+/// mail, and the result is `true`.
+fn check(
+    old: &ComparedEvent<'_>,
+    new: &ComparedEvent<'_>,
+    organizer: &str,
+    user: CalendarUser<'_>,
+) -> Result<bool> {
+    let mut is_update = false;
+    for (key, entry) in &new.entries {
+        let before = old.get(*key);
+        let is_added = |(address, attendee): (&String, &&Property)| {
+            before.is_none_or(|before| !before.attendees.contains_key(address))
+                && address != organizer
+                && !(user.owns)(address)
+                && attendee.param("DELEGATED-FROM").is_none()
+        };
+        let what = match before {
+            _ if !new.has_times_of(old, *key) => "the time",
+            Some(before) if before.text != entry.text => "the title, the place and the description",
+            _ if entry.attendees.iter().any(is_added) => "the attendees",
+            _ => continue,
+        };
+        if before.is_some_and(|before| entry.version.0 <= before.version.0) {
+            return Err(ItipError::OrganizerOnly(what));
+        }
+        is_update = true;
+    }
+    Ok(is_update)
+}
+
+/// A REPLY for all instances whose answer has changed, and a REQUEST for each delegate. RFC 5546 §3.2.2.3
+fn replies(
+    old: &ComparedEvent<'_>,
+    new: &ComparedEvent<'_>,
+    to: &str,
+    is_forced: bool,
+    stamp: i64,
+    user: CalendarUser<'_>,
+) -> Result<Vec<ItipMessage>> {
+    let mut answers: BTreeMap<&str, Vec<Component>> = BTreeMap::new();
+    let mut forwards: BTreeMap<(&str, String), Vec<Component>> = BTreeMap::new();
+    for key in new.keys_with(old) {
+        let (was, is) = (old.active(key), new.active(key));
+        if was.is_none() && old.get(key).is_some() {
+            // The organizer has cancelled it.
+            continue;
+        }
+        let (was, is) = (was.and_then(|it| it.own(user)), is.and_then(|it| it.own(user)));
+        let Some((from, attendee)) = is.or(was) else {
+            continue;
+        };
+        let mut attendee = attendee.clone();
+        if is.is_none() {
+            attendee.set_param("PARTSTAT", Participation::Declined.name());
+            attendee.remove_param("DELEGATED-TO");
+        }
+        let unanswered = Property::new("ATTENDEE", "");
+        if !is_forced && state(was.map_or(&unanswered, |(_, was)| was)) == state(&attendee) {
+            continue;
+        }
+        let Some(mut entry) = if is.is_some() { new } else { old }.copy(key)? else {
+            continue;
+        };
+        let delegate = parameter_address(&attendee, "DELEGATED-TO");
+        if let Some(delegate) = delegate.filter(|_| Participation::of(&attendee) == Participation::Delegated)
+        {
+            let mut forwarded = entry.clone();
+            add_delegate(&mut forwarded, from, &delegate);
+            forwards.entry((from, delegate)).or_default().push(forwarded);
+        }
+        let before = old.get(key).and_then(|it| it.component.text("COMMENT"));
+        let comment = entry
+            .text("COMMENT")
+            .filter(|it| was.is_some() && Some(it) != before.as_ref());
+        let comment = comment.or_else(|| attendee.param(COMMENT_PARAMETER).map(str::to_owned));
+        entry.remove("COMMENT");
+        entry.set_text("COMMENT", comment.unwrap_or_default());
+        entry.remove("CATEGORIES");
+        attendee.remove_param("RSVP");
+        user.sign(&mut attendee);
+        entry.set(attendee);
+        set_stamp(&mut entry, stamp);
+        answers.entry(from).or_default().push(entry);
+    }
+    if answers.len() + forwards.len() > MAX_MESSAGES {
+        return Err(CalendarError::TooManyAttendees.into());
+    }
+    let Some(source) = new.calendar.or(old.calendar) else {
+        return Ok(Vec::new());
+    };
+    let answers = answers
+        .into_iter()
+        .map(|(from, it)| (Method::Reply, from, to.to_owned(), it));
+    let forwards = forwards
+        .into_iter()
+        .map(|((from, to), it)| (Method::Request, from, to, it));
+    let messages = answers.chain(forwards);
+    Ok(messages
+        .map(|(method, from, to, entries)| ItipMessage::new(method, from, vec![to], source, entries))
+        .collect())
+}
+
+/// What the organizer is told of an attendee.
+fn state(attendee: &Property) -> (Participation, Option<&str>, Option<&str>) {
+    let [delegate, comment] = ["DELEGATED-TO", COMMENT_PARAMETER].map(|name| attendee.param(name));
+    (Participation::of(attendee), delegate, comment)
+}
+
+/// Lists the delegate of an attendee, in place of an earlier one.
+pub(super) fn add_delegate(entry: &mut Component, delegator: &str, delegate: &str) {
+    let is_delegate = |it: &Property| it.address().as_deref() == Some(delegate);
+    if entry.all("ATTENDEE").any(is_delegate) {
+        return;
+    }
+    let is_earlier = |it: &Property| parameter_address(it, "DELEGATED-FROM").as_deref() == Some(delegator);
+    entry.properties.retain(|it| !is_earlier(it));
+    let attendee = Property::new("ATTENDEE", format!("mailto:{delegate}"));
+    let attendee = attendee.with_param("DELEGATED-FROM", format!("mailto:{delegator}"));
+    entry.push(attendee.with_param("RSVP", "TRUE"));
+}
+
+/// Makes the owner an attendee of an invitation that came through a list, or was forwarded.
+pub fn join(message: &mut Component, address: &str, user: CalendarUser<'_>) {
+    if !message
+        .entries()
+        .flat_map(|it| it.all("ATTENDEE"))
+        .any(|it| user.is(it))
+    {
+        let attendee = Property::new("ATTENDEE", format!("mailto:{address}"));
+        message
+            .entries_mut()
+            .for_each(|entry| entry.push(attendee.clone()));
+    }
+}
+
+/// Sets the owner's answer for one instance, or for all; `choose` gets the instant of each RECURRENCE-ID.
+///
+/// # Errors
+/// The owner is not invited to it.
+pub fn answer(
+    calendar: &mut Component,
+    instance: Option<i64>,
+    comment: Option<&str>,
+    user: CalendarUser<'_>,
+    choose: impl Fn(Option<i64>) -> Participation,
+) -> Result<()> {
+    if organizer(calendar).is_none_or(|it| user.is(it)) {
+        return Err(ItipError::NotApplicable(
+            "the event is not an invitation from somebody else",
+        ));
+    }
+    let (series, mut answered) = (ComparedEvent::of(Some(calendar)), BTreeMap::new());
+    let keys: Vec<InstanceKey> = match instance {
+        Some(_) => vec![instance],
+        None => series.entries.keys().copied().collect(),
+    };
+    for key in keys {
+        let is_invited = series.active(key).is_some_and(|it| it.own(user).is_some());
+        let Some(mut entry) = series.copy(key)?.filter(|_| is_invited) else {
+            continue;
+        };
+        for attendee in entry.all_mut("ATTENDEE").filter(|it| user.is(it)) {
+            for name in ["RSVP", "DELEGATED-TO", COMMENT_PARAMETER] {
+                attendee.remove_param(name);
+            }
+            attendee.set_param("PARTSTAT", choose(key).name());
+            if let Some(comment) = comment.filter(|it| !it.is_empty()) {
+                attendee.set_param(COMMENT_PARAMETER, comment);
+            }
+        }
+        answered.insert(key, entry);
+    }
+    if answered.is_empty() {
+        return Err(ItipError::NotApplicable(
+            "the event is cancelled, or you are not invited to it",
+        ));
+    }
+    replace_entries(calendar, answered);
+    Ok(())
+}

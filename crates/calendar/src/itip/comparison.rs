@@ -1,0 +1,270 @@
+//! An object's entries by instance, with what scheduling compares in them.
+
+use std::{
+    cell::{Cell, OnceCell},
+    collections::{BTreeMap, BTreeSet},
+};
+
+use super::{CalendarUser, Participation, Result};
+use crate::{Budget, CalendarError, Component, Length, Property, Rrule, Zones, instance};
+
+/// Octets of the copies that one operation may make of an object's entries.
+const MAX_COPIED_OCTETS: usize = 4 << 20;
+
+/// A stamp that is further ahead of the clock comes from a client with a wrong one, in seconds.
+const MAX_STAMP_LEAD: i64 = 3600;
+
+/// The instant of RECURRENCE-ID; `None` for the master.
+pub(super) type InstanceKey = Option<i64>;
+
+/// The master or an override.
+pub(super) struct ComparedEntry<'a> {
+    pub(super) component: &'a Component,
+    pub(super) attendees: BTreeMap<String, &'a Property>,
+    /// SEQUENCE and DTSTAMP: the greater pair is newer. RFC 5546 §2.1.5
+    pub(super) version: (u32, i64),
+    /// What attendees read, without white space, which clients rewrite.
+    pub(super) text: [String; 3],
+    /// Other values whose change attendees are told.
+    details: Vec<String>,
+    start: Option<i64>,
+    length: i64,
+    octets: usize,
+    is_cancelled: bool,
+    /// The owner's address. It is looked up once, because the master stands for many instances.
+    own: OnceCell<Option<String>>,
+}
+
+impl<'a> ComparedEntry<'a> {
+    fn new(component: &'a Component, zones: &Zones) -> Self {
+        let instant = |name| component.when(name).map(|when| zones.instant(&when));
+        let end = instant("DTEND").or_else(|| instant("DUE"));
+        let start = instant("DTSTART").or(end);
+        let duration = component.value("DURATION").and_then(Length::parse);
+        let text = |name| {
+            component
+                .text(name)
+                .unwrap_or_default()
+                .split_whitespace()
+                .collect()
+        };
+        let details = ["URL", "ATTACH", "CONFERENCE", "GEO"].into_iter();
+        let details = details.flat_map(|name| component.all(name)).map(Property::text);
+        let attendees = component.all("ATTENDEE");
+        Self {
+            component,
+            attendees: attendees.filter_map(|it| Some((it.address()?, it))).collect(),
+            version: (sequence(component), instant("DTSTAMP").unwrap_or(0)),
+            text: ["SUMMARY", "LOCATION", "DESCRIPTION"].map(text),
+            details: details
+                .chain(component.is("STATUS", "TENTATIVE").then(String::new))
+                .collect(),
+            start,
+            length: match start.zip(end) {
+                Some((start, end)) => end.saturating_sub(start),
+                None => duration.map_or(0, |length| length.total_seconds()),
+            },
+            octets: component.to_bytes().len(),
+            is_cancelled: component.is("STATUS", "CANCELLED"),
+            own: OnceCell::new(),
+        }
+    }
+
+    /// Whether attendees would see no difference, apart from times and attendees.
+    pub(super) fn reads_as(&self, other: &Self) -> bool {
+        self.text == other.text && self.details == other.details
+    }
+
+    /// The owner's address and ATTENDEE; of several, one with an answer.
+    pub(super) fn own(&self, user: CalendarUser<'_>) -> Option<(&str, &'a Property)> {
+        let address = self.own.get_or_init(|| {
+            let own = self.attendees.iter().filter(|(address, _)| (user.owns)(address));
+            let first = own.min_by_key(|(_, it)| Participation::of(it) == Participation::NeedsAction);
+            first.map(|(address, _)| address.clone())
+        });
+        let address = address.as_deref()?;
+        Some((address, *self.attendees.get(address)?))
+    }
+}
+
+/// The entries of an object, which may be absent.
+pub(super) struct ComparedEvent<'a> {
+    pub(super) calendar: Option<&'a Component>,
+    pub(super) entries: BTreeMap<InstanceKey, ComparedEntry<'a>>,
+    /// The instants of EXDATE.
+    pub(super) excluded: BTreeSet<i64>,
+    pub(super) zones: Zones,
+    budget: Cell<Budget>,
+    copied: Cell<usize>,
+}
+
+impl<'a> ComparedEvent<'a> {
+    pub(super) fn of(calendar: Option<&'a Component>) -> Self {
+        let zones = Zones::of(calendar.unwrap_or(&Component::calendar()));
+        let entries = calendar.into_iter().flat_map(Component::entries);
+        let master = calendar.and_then(Component::master);
+        Self {
+            calendar,
+            entries: entries
+                .map(|entry| (key(entry, &zones), ComparedEntry::new(entry, &zones)))
+                .collect(),
+            excluded: master
+                .map(|it| instants(it, "EXDATE", &zones))
+                .unwrap_or_default(),
+            zones,
+            budget: Cell::default(),
+            copied: Cell::new(0),
+        }
+    }
+
+    /// The entry that describes an instance.
+    pub(super) fn get(&self, key: InstanceKey) -> Option<&ComparedEntry<'a>> {
+        let is_excluded = key.is_some_and(|at| self.excluded.contains(&at));
+        let master = self.entries.get(&None).filter(|_| !is_excluded);
+        self.entries.get(&key).or(master)
+    }
+
+    /// The same, unless it is cancelled.
+    pub(super) fn active(&self, key: InstanceKey) -> Option<&ComparedEntry<'a>> {
+        self.get(key).filter(|entry| !entry.is_cancelled)
+    }
+
+    /// The master, if it is cancelled.
+    pub(super) fn cancellation(&self) -> Option<&ComparedEntry<'a>> {
+        self.get(None).filter(|master| master.is_cancelled)
+    }
+
+    /// The master and the instances for which two versions may differ, in order.
+    pub(super) fn keys_with(&self, other: &Self) -> BTreeSet<InstanceKey> {
+        let excluded = self.excluded.symmetric_difference(&other.excluded);
+        let keys = self.entries.keys().chain(other.entries.keys()).copied();
+        keys.chain(excluded.map(|at| Some(*at))).collect()
+    }
+
+    /// Start and length of an instance.
+    fn time(&self, key: InstanceKey) -> Option<(Option<i64>, i64)> {
+        let entry = self.get(key)?;
+        let has_own = self.entries.contains_key(&key);
+        Some((if has_own { entry.start } else { key }, entry.length))
+    }
+
+    /// Whether an answer to the older version says nothing about this one: it is at another time, or has more instances.
+    /// RFC 6638 §3.2.8
+    pub(super) fn is_rescheduled(&self, old: &Self, key: InstanceKey) -> bool {
+        match (key, self.get(key), old.get(key)) {
+            _ if self.time(key) != old.time(key) => true,
+            (None, Some(new_master), Some(old_master)) => {
+                let (new_master, old_master) = (new_master.component, old_master.component);
+                !instants(new_master, "RDATE", &self.zones)
+                    .is_subset(&instants(old_master, "RDATE", &old.zones))
+                    || !is_within(self.rule(), old.rule())
+            }
+            _ => false,
+        }
+    }
+
+    /// Whether the instance is at the same time; for the master, whether the rule and RDATE are the same, too.
+    pub(super) fn has_times_of(&self, old: &Self, key: InstanceKey) -> bool {
+        !self.is_rescheduled(old, key) && !old.is_rescheduled(self, key)
+    }
+
+    /// RRULE without its end, then COUNT and UNTIL.
+    fn rule(&self) -> Option<(String, Option<u32>, Option<i64>)> {
+        let mut rule = Rrule::parse(self.get(None)?.component.value("RRULE")?).ok()?;
+        let until = rule.until.take().map(|until| self.zones.instant(&until));
+        let count = rule.count.take();
+        Some((rule.to_string(), count, until))
+    }
+
+    /// Whether an override differs from the master only by answers.
+    pub(super) fn is_only_answer(&self, key: InstanceKey) -> bool {
+        let (Some(entry), Some(master)) = (self.active(key), self.active(None)) else {
+            return false;
+        };
+        key.is_some()
+            && (entry.start, entry.length) == (key, master.length)
+            && entry.reads_as(master)
+            && entry.attendees.keys().eq(master.attendees.keys())
+    }
+
+    /// A copy of the entry for an instance; one without an override is made from the master. `None` if there is no such instance.
+    pub(super) fn copy(&self, key: InstanceKey) -> Result<Option<Component>> {
+        let (Some(calendar), Some(entry)) = (self.calendar, self.get(key)) else {
+            return Ok(None);
+        };
+        self.copied.set(self.copied.get() + entry.octets);
+        if self.copied.get() > MAX_COPIED_OCTETS {
+            return Err(CalendarError::TooLarge.into());
+        }
+        let Some(at) = key.filter(|_| !self.entries.contains_key(&key)) else {
+            return Ok(Some(entry.component.clone()));
+        };
+        let mut budget = self.budget.take();
+        let found = instance(calendar, &self.zones, at, &mut budget)?;
+        self.budget.set(budget);
+        Ok(found
+            .filter(|it| it.recurrence_id.is_some())
+            .map(|it| it.to_component()))
+    }
+
+    /// DTSTAMP of the next message. It is later than that of the last one, even within a second.
+    pub(super) fn next_stamp(&self, now: i64) -> i64 {
+        let stamps = self
+            .entries
+            .values()
+            .map(|entry| entry.version.1.saturating_add(1));
+        stamps.filter(|at| *at < now + MAX_STAMP_LEAD).fold(now, i64::max)
+    }
+}
+
+/// Whether a rule is another one, or only ends earlier.
+fn is_within(
+    new: Option<(String, Option<u32>, Option<i64>)>,
+    old: Option<(String, Option<u32>, Option<i64>)>,
+) -> bool {
+    match (new, old) {
+        (None, _) => true,
+        (Some(_), None) => false,
+        (Some((rule, count, until)), Some((old_rule, old_count, old_until))) => {
+            rule == old_rule
+                && old_count.is_none_or(|old| count.is_some_and(|count| count <= old))
+                && old_until.is_none_or(|old| until.is_some_and(|until| until <= old))
+        }
+    }
+}
+
+fn instants(entry: &Component, name: &'static str, zones: &Zones) -> BTreeSet<i64> {
+    let whens = entry.all(name).flat_map(Property::whens);
+    whens.map(|when| zones.instant(&when)).collect()
+}
+
+pub(super) fn key(entry: &Component, zones: &Zones) -> InstanceKey {
+    entry.when("RECURRENCE-ID").map(|when| zones.instant(&when))
+}
+
+pub(super) fn sequence(entry: &Component) -> u32 {
+    let value = entry.value("SEQUENCE");
+    value.and_then(|value| value.trim().parse().ok()).unwrap_or(0)
+}
+
+/// Replaces the entries of an object that have these keys, and adds the others.
+pub(super) fn replace_entries(calendar: &mut Component, mut entries: BTreeMap<InstanceKey, Component>) {
+    let zones = Zones::of(calendar);
+    for entry in calendar.entries_mut() {
+        if let Some(new) = entries.remove(&key(entry, &zones)) {
+            *entry = new;
+        }
+    }
+    calendar.components.extend(entries.into_values());
+}
+
+/// Copies parameters, or their absence. A line that has them already keeps its octets.
+pub(super) fn copy_parameters(from: &Property, to: &mut Property, names: &[&str]) {
+    for name in names {
+        match from.param(name) {
+            same if same == to.param(name) => {}
+            Some(value) => to.set_param(name, value),
+            None => to.remove_param(name),
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! Applies a message to the recipient's copy of an event.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    COMMENT_PARAMETER, CalendarUser, ItipError, Method, Participation, REPLIED_PARAMETER, Result,
+    attendee::add_delegate,
+    check_organizers,
+    comparison::{ComparedEntry, ComparedEvent, InstanceKey, copy_parameters, replace_entries},
+    organizer, parameter_address, remove_private, set_sequence, set_stamp,
+};
+use crate::{CalendarError, Component, MAX_OBJECT_SIZE, Property, When};
+
+/// Octets of a reply's comment that are kept.
+const MAX_COMMENT_OCTETS: usize = 500;
+
+fn refuse<T>(why: &'static str) -> Result<T> {
+    Err(ItipError::NotApplicable(why))
+}
+
+/// The object after a message from `from`, whom the caller has proven. `stored` is the object with the same UID.
+///
+/// # Errors
+/// Why the message changes nothing.
+pub fn receive(
+    stored: Option<&Component>,
+    message: &Component,
+    from: &str,
+    user: CalendarUser<'_>,
+) -> Result<Component> {
+    let method = Method::of(message);
+    if !matches!(method, Method::Request | Method::Cancel | Method::Reply) {
+        return refuse("it is not an invitation, a cancellation or a reply");
+    }
+    let first = message.entries().next().map(|entry| (entry.name(), entry.uid()));
+    let mut entries = message
+        .entries()
+        .chain(stored.into_iter().flat_map(Component::entries));
+    if !matches!(first, Some(("VEVENT" | "VTODO", Some(_))))
+        || !entries.all(|entry| Some((entry.name(), entry.uid())) == first)
+    {
+        return refuse("it is not about exactly one event or task");
+    }
+    check_organizers(message)?;
+    if stored.is_none() && method != Method::Request {
+        return refuse("the event is not in the calendar");
+    }
+    let Some(known) = organizer(stored.unwrap_or(message)) else {
+        return refuse("the event has no organizer");
+    };
+    let (old, new) = (ComparedEvent::of(stored), ComparedEvent::of(Some(message)));
+    let is_organizer =
+        [known.address(), parameter_address(known, "SENT-BY")].contains(&Some(from.to_owned()));
+    let is_invited = new.entries.values().any(|entry| entry.own(user).is_some());
+    let changed = match method {
+        Method::Reply if user.is(known) => reply(&old, &new, from)?,
+        Method::Reply => return refuse("the recipient is not the organizer"),
+        _ if user.is(known) => return refuse("the recipient is the organizer"),
+        _ if !is_organizer => return refuse("the sender is not the organizer"),
+        _ if organizer(message).map(Property::address) != Some(known.address()) => {
+            return refuse("it names another organizer");
+        }
+        Method::Cancel => cancel(&old, &new, user)?,
+        _ if !is_invited => return refuse("the recipient is not an attendee"),
+        _ => request(&old, &new, user)?,
+    };
+    if changed.is_empty() {
+        return Err(ItipError::Outdated);
+    }
+    let is_whole = method == Method::Request && changed.contains_key(&None);
+    let mut result = stored.cloned().unwrap_or_else(Component::calendar);
+    result
+        .components
+        .retain(|it| !is_whole || it.name() == "VTIMEZONE");
+    // The zones of a REQUEST replace those of the same name.
+    let zones = message
+        .children("VTIMEZONE")
+        .filter(|_| method == Method::Request);
+    let zones: BTreeMap<_, _> = zones.map(|zone| (zone.value("TZID"), zone)).collect();
+    result
+        .components
+        .retain(|it| it.name() != "VTIMEZONE" || !zones.contains_key(&it.value("TZID")));
+    result.components.splice(..0, zones.into_values().cloned());
+    replace_entries(&mut result, changed);
+    result.add_missing_zones();
+    Ok(result)
+}
+
+type Entries = BTreeMap<InstanceKey, Component>;
+
+/// With a master, all entries of the new object; else the overrides that are newer.
+fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'_>) -> Result<Entries> {
+    let is_newer = |key, entry: &ComparedEntry<'_>| {
+        let known = old.get(key).or_else(|| old.get(None));
+        known.is_none_or(|known| entry.version > known.version)
+            && (key.is_none() || old.cancellation().is_none_or(|it| entry.version.1 > it.version.1))
+    };
+    let (master, mut entries, mut octets) = (new.get(None), Entries::new(), 0);
+    if master.is_some_and(|master| !is_newer(None, master)) {
+        return Ok(entries);
+    }
+    let stored = old.entries.keys().filter(|_| master.is_some());
+    for key in new.entries.keys().chain(stored).copied().collect::<BTreeSet<_>>() {
+        let Some(entry) = new.get(key) else {
+            continue;
+        };
+        let has_overtaken = |it: &ComparedEntry<'_>| key.is_some() && it.version.1 > entry.version.1;
+        let is_taken = match new.entries.contains_key(&key) {
+            true => master.is_some() || is_newer(key, entry),
+            false => old.is_only_answer(key),
+        };
+        let taken = if master.is_some() && old.entries.get(&key).is_some_and(has_overtaken) {
+            old.copy(key)?
+        } else if is_taken {
+            let keeps_answer = !new.is_rescheduled(old, key);
+            new.copy(key)?
+                .map(|it| personalize(it, old.active(key), keeps_answer, user))
+        } else {
+            None
+        };
+        octets += taken.as_ref().map_or(0, |it| it.to_bytes().len());
+        if octets > MAX_OBJECT_SIZE {
+            return Err(CalendarError::TooLarge.into());
+        }
+        entries.extend(taken.map(|it| (key, it)));
+    }
+    Ok(entries)
+}
+
+/// An entry of the organizer with the recipient's own alarms and answer. Nobody else can set these.
+fn personalize(
+    mut entry: Component,
+    before: Option<&ComparedEntry<'_>>,
+    keeps_answer: bool,
+    user: CalendarUser<'_>,
+) -> Component {
+    remove_private(&mut entry);
+    let answer = before.and_then(|it| it.own(user)).filter(|_| keeps_answer);
+    for attendee in entry.all_mut("ATTENDEE").filter(|it| user.is(it)) {
+        // An instance that the recipient has deleted comes back as declined.
+        if Participation::of(attendee) != Participation::Declined {
+            attendee.set_param("PARTSTAT", Participation::NeedsAction.name());
+        }
+        attendee.remove_param("DELEGATED-TO");
+        if let Some((_, answer)) = answer {
+            copy_parameters(
+                answer,
+                attendee,
+                &["PARTSTAT", "RSVP", "DELEGATED-TO", COMMENT_PARAMETER],
+            );
+        }
+    }
+    let Some(ComparedEntry {
+        component: before, ..
+    }) = before
+    else {
+        return entry;
+    };
+    entry.components.extend(before.children("VALARM").cloned());
+    for own in ["TRANSP", "CATEGORIES", "COLOR"]
+        .into_iter()
+        .filter_map(|name| before.get(name))
+    {
+        entry.set(own.clone());
+    }
+    if let Some((known, organizer)) = before.get("ORGANIZER").zip(entry.get_mut("ORGANIZER")) {
+        copy_parameters(known, organizer, &["SCHEDULE-AGENT", REPLIED_PARAMETER]);
+    }
+    entry
+}
+
+/// Cancelled entries stay: the user sees what has happened, and an older invitation cannot bring them back.
+fn cancel(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'_>) -> Result<Entries> {
+    let mut entries = Entries::new();
+    let is_invited = old.entries.values().any(|it| it.own(user).is_some());
+    for (key, entry) in &new.entries {
+        let id = entry.component.get("RECURRENCE-ID");
+        if id.is_some_and(|id| id.param("RANGE").is_some()) {
+            return refuse("it cancels a range of instances");
+        }
+        // Without attendees it is for all.
+        if !is_invited || (!entry.attendees.is_empty() && entry.own(user).is_none()) {
+            return refuse("the recipient is not an attendee");
+        }
+        if old.get(*key).is_some_and(|known| entry.version <= known.version) {
+            continue;
+        }
+        // An override that was sent later is an invitation to that instance alone.
+        let earlier = old
+            .entries
+            .iter()
+            .filter(|(_, it)| key.is_none() && it.version.1 <= entry.version.1);
+        for instance in earlier.map(|(key, _)| *key).chain([*key]) {
+            if let Some(mut cancelled) = old.copy(instance)? {
+                cancelled.set_value("STATUS", "CANCELLED");
+                cancelled.components.retain(|it| it.name() != "VALARM");
+                if instance == *key {
+                    set_sequence(&mut cancelled, entry.version.0);
+                    set_stamp(&mut cancelled, entry.version.1);
+                }
+                entries.insert(instance, cancelled);
+            }
+        }
+    }
+    Ok(entries)
+}
+
+/// Takes the sender's own answer, with its comment and delegate, and nothing else.
+fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str) -> Result<Entries> {
+    let (mut entries, mut why) = (Entries::new(), "it has no answer of its sender");
+    for (key, entry) in &new.entries {
+        let Some(answer) = entry.attendees.get(from) else {
+            continue;
+        };
+        let known = old
+            .active(*key)
+            .and_then(|it| Some((it, it.attendees.get(from)?)));
+        let Some((known, attendee)) = known else {
+            why = "the sender is not an attendee";
+            continue;
+        };
+        let last = attendee
+            .param(REPLIED_PARAMETER)
+            .and_then(|it| When::parse(it, None));
+        if entry.version.0 < known.version.0
+            || last.is_some_and(|it| entry.version.1 < old.zones.instant(&it))
+        {
+            why = "it answers an earlier version, or a later reply has arrived";
+            continue;
+        }
+        let Some(mut changed) = old.copy(*key)? else {
+            why = "the event has no such instance";
+            continue;
+        };
+        let comment = entry.component.text("COMMENT");
+        let comment = comment.as_deref().or_else(|| answer.param(COMMENT_PARAMETER));
+        let participation = Participation::of(answer);
+        let delegate =
+            parameter_address(answer, "DELEGATED-TO").filter(|_| participation == Participation::Delegated);
+        for attendee in changed.all_mut("ATTENDEE") {
+            if attendee.address().as_deref() != Some(from) {
+                continue;
+            }
+            for name in ["RSVP", "DELEGATED-TO", COMMENT_PARAMETER] {
+                attendee.remove_param(name);
+            }
+            attendee.set_param("PARTSTAT", participation.name());
+            attendee.set_param("SCHEDULE-STATUS", "2.0");
+            attendee.set_param(REPLIED_PARAMETER, When::utc(entry.version.1).to_string());
+            if let Some(comment) = comment.map(str::trim).filter(|it| !it.is_empty()) {
+                let (kept, _) = comment.split_at(comment.floor_char_boundary(MAX_COMMENT_OCTETS));
+                attendee.set_param(COMMENT_PARAMETER, kept);
+            }
+            if let Some(delegate) = &delegate {
+                attendee.set_param("DELEGATED-TO", format!("mailto:{delegate}"));
+            }
+        }
+        if let Some(delegate) = &delegate {
+            add_delegate(&mut changed, from, delegate);
+        }
+        entries.insert(*key, changed);
+    }
+    if entries.is_empty() {
+        refuse(why)
+    } else {
+        Ok(entries)
+    }
+}
