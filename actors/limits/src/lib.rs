@@ -191,6 +191,26 @@ impl Limits {
             .map_err(|wait| self.refuse(Exceeded::Recipients(wait)))
     }
 
+    /// Counts a message that the server writes for an account, and its recipients, as if the account had submitted it.
+    ///
+    /// # Errors
+    /// [`Exceeded::Messages`], [`Exceeded::Recipients`].
+    pub fn composed(&self, account: AccountId, tenant: TenantId, recipients: usize) -> Result<(), Exceeded> {
+        let policy = self.shared.policy.load();
+        let (limits, accounts) = (&policy.limits, &policy.tables.accounts);
+        let now = policy.times(self.shared.clock.tick());
+        let counted = [(accounts, account_key(account), limits.messages_per_account)];
+        count(counted, now, now.messages, 1, |counters| &mut counters.messages)
+            .map_err(|wait| self.refuse(Exceeded::Messages(wait)))?;
+        let counted = [
+            (accounts, account_key(account), limits.recipients_per_account),
+            (accounts, tenant_key(tenant), limits.recipients_per_tenant),
+        ];
+        (0..recipients)
+            .try_for_each(|_| count(counted, now, now.messages, 1, |counters| &mut counters.recipients))
+            .map_err(|wait| self.refuse(Exceeded::Recipients(wait)))
+    }
+
     /// Counts something for address, network, account, tenant and sender domain.
     fn count_source(
         &self,

@@ -31,7 +31,7 @@ use telemetry::{QUEUE_DELIVERIES_DIED, QUEUE_WINDOW_ASSIGNED, QUEUE_WINDOW_WAITI
 use tokio::task::JoinSet;
 
 use self::{
-    delivery::{CompiledScripts, LocalDelivery, RecentAccounts},
+    delivery::{CalendarTurns, CompiledScripts, LocalDelivery, RecentAccounts},
     window::ActiveWindow,
 };
 use crate::{
@@ -111,6 +111,7 @@ pub struct State {
     reader: JoinSet<()>,
     recent: RecentAccounts,
     scripts: CompiledScripts,
+    calendars: CalendarTurns,
     waiting: GaugeShare,
     assigned: GaugeShare,
 }
@@ -135,6 +136,7 @@ impl Actor for LocalQueue {
             reader: JoinSet::new(),
             recent: RecentAccounts::default(),
             scripts: CompiledScripts::default(),
+            calendars: CalendarTurns::default(),
             waiting: QUEUE_WINDOW_WAITING.share(0),
             assigned: QUEUE_WINDOW_ASSIGNED.share(0),
             args,
@@ -290,6 +292,7 @@ impl State {
                 spam_filter: self.args.spam_filter.clone(),
                 recent: self.recent.clone(),
                 scripts: self.scripts.clone(),
+                calendars: self.calendars.clone(),
                 limits: self.args.limits.clone(),
             };
             // One of this number may still be ending. The next message to this actor tries again.

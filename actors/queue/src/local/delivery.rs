@@ -4,10 +4,12 @@
 //! message is never appended twice: the store returns the first result.
 //!
 //! An attempt makes one command, which `record` proposes: `Append` for ordinary mail, `Deliver` for junk and for accounts with Sieve
-//! scripts (`filter`), or `Settle` for a copy to another tenant (`other_tenant`) and for failures.
+//! scripts (`filter`), a `Batch` if a calendar changes, too (`invitation`),
+//! or `Settle` for a copy to another tenant (`other_tenant`) and for failures.
 
 mod feedback;
 mod filter;
+mod invitation;
 mod other_tenant;
 mod outgoing;
 mod record;
@@ -44,7 +46,10 @@ use store::{
     store::Store,
 };
 use supervision::{Actor, ActorError, Address, Context, Timer};
-use tokio::time::Instant;
+use tokio::{
+    sync::{OnceCell, OwnedSemaphorePermit},
+    time::Instant,
+};
 
 use crate::{
     attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded},
@@ -52,6 +57,7 @@ use crate::{
     schedule::must_wait,
 };
 
+pub use invitation::CalendarTurns;
 pub use scripts::CompiledScripts;
 
 /// After this many crashes on a message it is appended without its summary and without scripts: they may be the reason.
@@ -104,7 +110,9 @@ pub struct Args {
     pub recent: RecentAccounts,
     /// Shared by all deliveries of the queue.
     pub scripts: CompiledScripts,
-    /// Counts the mail that scripts send.
+    /// Shared by all deliveries of the queue.
+    pub calendars: CalendarTurns,
+    /// Counts the mail that scripts and rooms send.
     pub limits: Limits,
 }
 
@@ -189,6 +197,8 @@ struct DeliveryAttempt {
     /// The envelope.
     spool: SpoolView,
     restrictions: Restrictions,
+    /// Held from reading the account's calendar until the attempt ends.
+    calendar_turn: OnceCell<Option<OwnedSemaphorePermit>>,
 }
 
 /// What the filters say about a message for one account.
@@ -208,6 +218,10 @@ struct Restrictions {
     no_sending: Option<String>,
     /// Why scripts are not run.
     no_scripts: Option<String>,
+    /// How often a change of the calendar was rejected.
+    races: u32,
+    /// Why the calendar is not changed.
+    no_calendar: Option<String>,
 }
 
 /// Why an attempt has made no command.
@@ -304,6 +318,7 @@ impl State {
             text,
             spool: view,
             restrictions: Restrictions::default(),
+            calendar_turn: OnceCell::new(),
         })))
     }
 
@@ -343,6 +358,9 @@ impl State {
         }
         let prefix = Bytes::from(prefix);
         let scanned = self.scan(attempt, &prefix, 0).await?;
+        if scanned.may_have_calendar {
+            return Box::pin(self.filter(attempt, account, findings)).await;
+        }
         let accept = self.success_report(attempt).await.map(Box::new);
         Ok(Command::Append(Append {
             tenant: self.args.tenant,

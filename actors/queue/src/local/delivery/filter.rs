@@ -1,5 +1,5 @@
-//! A delivery that is more than an append to the INBOX: junk, and mail for accounts with Sieve scripts. All its effects are one
-//! command, so after a crash the scripts simply run again.
+//! A delivery that is more than an append to the INBOX: junk, invitations, and mail for accounts with Sieve scripts. All its effects
+//! are one command, so after a crash the scripts simply run again.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use message::id::{AccountId, BlobId, MailboxId};
 use sieve::StoredCopy;
 use store::{
     blob::{PendingBlob, SealedBlob},
-    command::{Accept, Command, Deliver, Filing},
+    command::{Accept, Batch, Command, Deliver, Filing},
     record::{
         mailbox::{MAX_PREFIX_OCTETS, MessageSummary},
         reason::{Reason, ReasonKind},
@@ -50,16 +50,18 @@ impl State {
     }
 
     async fn run_scripts(&self, attempt: &DeliveryAttempt, job: ScriptJob) -> AttemptResult {
-        let account = job.account;
+        let (account, is_junk) = (job.account, job.findings.junk.is_some());
         let decided = self.args.node.read_for(account, move |store| job.decide(store));
         let decision = decided.await?.map_err(Failure::local_error)?;
         let mut notes = decision.plan.notes.clone();
-        let (mut filings, mut sent) = (Vec::new(), Vec::new());
+        let (mut filings, mut sent, mut has_calendar) = (Vec::new(), Vec::new(), false);
         for copies in decision
             .copies
             .chunk_by(|(_, one), (_, other)| one.header == other.header)
         {
-            filings.push(self.filing(attempt, &decision, copies).await?);
+            let (filing, may_have_calendar) = self.filing(attempt, &decision, copies).await?;
+            filings.push(filing);
+            has_calendar |= may_have_calendar;
         }
         for mail in &decision.plan.sent {
             let (accept, blob) = self.outgoing(attempt, &decision, mail).await?;
@@ -72,8 +74,6 @@ impl State {
         if !decision.plan.is_rejected {
             sent.extend(self.success_report(attempt).await.map(with_data));
         }
-        let mut note = notes.join("; ");
-        note.truncate(note.floor_char_boundary(MAX_NOTE_OCTETS));
         let unfiled = match decision.plan.is_rejected {
             true => Settlement::Bounced {
                 why: Reason::new(ReasonKind::Refused, "rejected by a Sieve script of the recipient"),
@@ -82,7 +82,7 @@ impl State {
                 reply: "a Sieve script of the recipient has kept no copy".to_owned(),
             },
         };
-        Ok(Command::Deliver(Box::new(Deliver {
+        let mut deliver = Box::new(Deliver {
             tenant: self.args.tenant,
             message: attempt.recipient.message,
             recipient: attempt.recipient.number,
@@ -93,17 +93,32 @@ impl State {
             unfiled,
             sent,
             tracked: decision.tracked,
-            note,
-        })))
+            note: String::new(),
+        });
+        let (mut commands, entered) = match has_calendar {
+            true => self.enter(attempt, &mut deliver, is_junk).await,
+            false => Default::default(),
+        };
+        let note = entered.into_iter().chain(notes).collect::<Vec<_>>().join("; ");
+        deliver.note = note
+            .split_at(note.floor_char_boundary(MAX_NOTE_OCTETS))
+            .0
+            .to_owned();
+        if commands.is_empty() {
+            return Ok(Command::Deliver(deliver));
+        }
+        commands.insert(0, Command::Deliver(deliver));
+        Ok(Command::Batch(Batch(commands)))
     }
 
     /// Prepares copies with the same header. They share the data in the spool, unless the header was edited or too much was added.
+    /// Also says whether the message may have a calendar part.
     async fn filing(
         &self,
         attempt: &DeliveryAttempt,
         decision: &Decision,
         copies: &[(MailboxId, StoredCopy)],
-    ) -> AttemptResult<Filing> {
+    ) -> AttemptResult<(Filing, bool)> {
         let (private, added) = (
             decision.private_fields.as_bytes(),
             &*attempt.spool.message.screening.fields,
@@ -126,7 +141,7 @@ impl State {
             }
             None => (None, all),
         };
-        Ok(Filing {
+        let filing = Filing {
             edited,
             summary: MessageSummary {
                 prefix,
@@ -139,7 +154,8 @@ impl State {
                 .iter()
                 .map(|(id, copy)| (*id, copy.flags.clone()))
                 .collect(),
-        })
+        };
+        Ok((filing, scanned.may_have_calendar))
     }
 
     /// Writes the message anew, with other header fields in place of its first octets, and shows each piece to a function.

@@ -3,7 +3,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use bytes::Bytes;
-use dkim::MessageSigner;
+use groupware::outgoing::AuthorSigner;
 use message::{BodyKind, EmailAddress, MessageId, RecipientOptions, ReversePath};
 use sieve::{Outgoing, OutgoingContent};
 use store::{
@@ -39,30 +39,26 @@ impl State {
             route,
             options: RecipientOptions::default(),
         });
-        let mut signing = None;
-        if let Some(address) = signing_address(&attempt.spool.message, content)
-            && let Some(domain) = address.domain().name()
-        {
-            let keys = directory.dkim_keys(node, domain).await.map_err(cannot_sign)?;
-            signing = keys.map(|keys| (keys, MessageSigner::new()));
-        }
-        let mut sign = |piece: &[u8]| signing.iter_mut().for_each(|(_, signer)| signer.feed(piece));
+        let author = signing_address(&attempt.spool.message, content);
+        let mut signer = AuthorSigner::new(node, directory, author)
+            .await
+            .map_err(cannot_sign)?;
         let blob = match content {
             OutgoingContent::Redirect { header, .. } => {
                 let fields = [self.trace_field(attempt, id, to).as_bytes(), header].concat();
+                let sign = |piece: &[u8]| signer.feed(piece);
                 self.rewrite(attempt, id.id().into(), &fields, decision.header_octets, sign)
                     .await?
             }
             OutgoingContent::Composed { text, .. } => {
-                let text = format!("Message-ID: <{id}@{}>\r\n{text}", attempt.config.server.hostname);
-                sign(text.as_bytes());
-                let mut writer = node.store.blob_writer(self.args.tenant, id.id().into());
-                writer.push(text.as_bytes()).await?;
-                Arc::new(writer.seal_pending())
+                let host = attempt.config.server.hostname.as_str();
+                signer
+                    .write(node, self.args.tenant, (id, host), text.as_bytes())
+                    .await?
             }
         };
-        if let Some((keys, signer)) = signing {
-            spooled.signatures = keys.sign(signer, at).map_err(cannot_sign)?.into();
+        if let Some(signatures) = signer.finish(at).map_err(cannot_sign)? {
+            spooled.signatures = signatures;
         }
         Ok((Accept::generated(spooled, blob.sealed.clone(), &self.path), blob))
     }

@@ -4,7 +4,7 @@ use message::dsn::{DeliveryAction, EnhancedCode};
 use runtime::node::OVERLOAD_PAUSE;
 use store::{
     apply::Rejected,
-    command::{Accept, Append, Command, Proposal, Settle},
+    command::{Accept, Append, Batch, Command, Proposal, Settle},
     propose::ProposeError,
     record::{
         reason::{Reason, ReasonKind},
@@ -29,6 +29,14 @@ const MAILBOX_FULL: EnhancedCode = EnhancedCode::new(4, 2, 2);
 
 /// How often the scripts run again in one attempt, after the store has rejected what they decided.
 const MAX_RERUNS: u32 = 4;
+
+/// The command itself, or the delivery with which a batch begins.
+fn delivery(command: &Command) -> &Command {
+    match command {
+        Command::Batch(Batch(commands)) => commands.first().unwrap_or(command),
+        _ => command,
+    }
+}
 
 impl State {
     fn settler<'a>(&'a self, attempt: &'a DeliveryAttempt) -> Settler<'a> {
@@ -83,7 +91,7 @@ impl State {
     /// Reads the counters of an account that got no mail lately: the committer must not wait for the disk.
     pub(super) async fn read_ahead(&self, command: &Command) -> Result<(), ActorError> {
         let node = &self.args.node;
-        let account = match command {
+        let account = match delivery(command) {
             Command::Append(append) => append.account,
             Command::Deliver(deliver) => deliver.account,
             _ => return Ok(()),
@@ -124,6 +132,11 @@ impl State {
                 break false;
             };
             let result = match (&*command, why) {
+                (Command::Batch(_), why)
+                    if !matches!(why, Rejected::NoSuchMessage | Rejected::NoSuchRecipient) =>
+                {
+                    Box::pin(self.batch_rejected(&mut attempt, why)).await
+                }
                 // An earlier attempt has ended, but its answer was lost; or an administrator released or deleted the message.
                 (_, Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient) => break true,
                 (Command::Append(_), why) => self.append_rejected(&attempt, why),
@@ -188,7 +201,7 @@ impl State {
             self.args.node.clock.timestamp(),
         );
         let (message, recipient) = (attempt.recipient.message, attempt.recipient.number.get());
-        match command {
+        match delivery(command) {
             Command::Append(Append { account, mailbox, .. }) => {
                 count_delivered(begun, now);
                 tracing::info!(

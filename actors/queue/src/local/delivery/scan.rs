@@ -1,6 +1,7 @@
 //! Parses a message for the summary by which IMAP lists it.
 
 use bytes::Bytes;
+use groupware::invitations::has_calendar_part;
 use imap::SummaryScanner;
 use message::{complaint::Complaint, id::ThreadId};
 use senders::report::ReceivedReport;
@@ -16,6 +17,7 @@ pub(super) struct Scanned {
     pub(super) parsed: Parsed,
     pub(super) summary: Option<Bytes>,
     pub(super) thread: ThreadId,
+    pub(super) may_have_calendar: bool,
     /// Whether it may be a complaint about a message of this server.
     may_be_complaint: bool,
     may_be_dmarc_report: bool,
@@ -36,6 +38,7 @@ impl State {
             summary: None,
             // Without a Message-ID it is a conversation of its own.
             thread: ThreadId::new(message.id().tail()),
+            may_have_calendar: false,
             may_be_complaint: false,
             may_be_dmarc_report: false,
         };
@@ -83,6 +86,7 @@ impl Scanned {
             true => Parsed::Partly,
             false => Parsed::Whole,
         };
+        self.may_have_calendar = has_calendar_part(&found.summary);
         // A larger one is made on request.
         self.summary = (found.summary.len() <= MAX_SUMMARY_OCTETS).then(|| found.summary.into());
         self.thread = found.thread.unwrap_or(self.thread);

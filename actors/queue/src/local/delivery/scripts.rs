@@ -6,7 +6,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use directory::{Directory, Resolution};
+use directory::Directory;
+use groupware::outgoing;
 use message::{
     EmailAddress, ReversePath, Timestamp,
     field::append_header,
@@ -18,7 +19,7 @@ use sieve::{Delivery, MAX_SCRIPT_OCTETS, Plan, Script, StoredCopy};
 use store::{
     blob::BlobReader,
     command::{NewMailbox, TrackedName},
-    key::{outbound::SUPPRESSIONS, trail::TRACKED},
+    key::trail::TRACKED,
     read::{
         mailbox,
         outbound::saved,
@@ -288,8 +289,7 @@ impl sieve::AccountAccess for StoredAccount<'_> {
         if args.directory.is_suspended(*account) {
             return Err("the account is suspended".to_owned());
         }
-        let suppression = self.checked(saved(self.view, &SUPPRESSIONS, args.tenant, &to.lookup_key()));
-        if suppression.is_some_and(|entry| entry.holds(self.now)) {
+        if self.checked(outgoing::is_suppressed(self.view, args.tenant, to, self.now)) {
             return Err("the address is on the suppression list".to_owned());
         }
         match route(&args.directory, to)? {
@@ -302,15 +302,7 @@ impl sieve::AccountAccess for StoredAccount<'_> {
     }
 }
 
-/// How mail gets to an address, and how many recipients on other servers that means.
+/// [`outgoing::route`], with the reason why there is none.
 pub(super) fn route(directory: &Directory, to: &EmailAddress) -> Result<(Route, u32), String> {
-    match (directory.resolve(to), to.domain().name()) {
-        (Resolution::Local(tenant, routes), _) => {
-            let leaving = routes.iter().filter(|(_, route)| route.remote_domain().is_some());
-            Ok((Route::Tenant(tenant), leaving.count() as u32))
-        }
-        (Resolution::Foreign | Resolution::Relay, Some(domain)) => Ok((Route::Remote(domain.clone()), 1)),
-        (Resolution::Discard, _) => Ok((Route::Discard, 0)),
-        _ => Err("the address receives no mail".to_owned()),
-    }
+    outgoing::route(directory, to).ok_or_else(|| "the address receives no mail".to_owned())
 }

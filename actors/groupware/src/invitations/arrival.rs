@@ -1,0 +1,162 @@
+//! What a mail with a calendar part changes in the calendar of its recipient. The commands are committed with the delivery.
+
+use calendar::{
+    Component,
+    itip::{self, Method},
+};
+use message::{EmailAddress, id::MailboxId, mailbox::SpecialUse};
+use store::{
+    command::Command,
+    key::{collection::RESOURCES, mailbox::MailboxKey},
+    read::{mailbox, outbound::saved, spool::SpoolView},
+    record::{collection::Bookable, spool::SpoolMessage},
+};
+
+use super::{part, stored::StoredEvent};
+use crate::{
+    GroupwareError, Reader, Result, User,
+    scheduling::{MailDraft, Mailing, Scheduling},
+};
+
+/// Octets at the beginning of a mail in which the calendar part is found.
+const MAX_SEARCHED_OCTETS: usize = 16 << 20;
+
+/// A mail that is being delivered.
+pub struct DeliveredMail {
+    /// Its envelope and its data.
+    pub spool: SpoolView,
+    /// Whether the filters take it for spam.
+    pub is_junk: bool,
+    /// Where it is stored.
+    pub mailboxes: Vec<MailboxId>,
+}
+
+/// A change of a calendar.
+pub struct CalendarEffect {
+    /// Its commands. They are rejected as stale if the calendar was changed meanwhile.
+    pub commands: Vec<Command>,
+    /// The answer of a room.
+    pub mailing: Mailing,
+    /// What it is, for the history of the mail.
+    pub note: &'static str,
+}
+
+/// The result of the rules.
+struct Entered {
+    method: Method,
+    stored: Option<StoredEvent>,
+    calendar: Component,
+    /// The record of a room, and whether it was free.
+    booking: Option<(Bookable, bool)>,
+    drafts: Vec<MailDraft>,
+}
+
+impl User {
+    /// What a mail changes; `None` if it has no calendar part of its own.
+    ///
+    /// # Errors
+    /// Why it changes nothing.
+    pub async fn calendar_effect(&self, mail: DeliveredMail) -> Result<Option<CalendarEffect>> {
+        let user = self.clone();
+        let Some(entered) = self.read(move |reader| user.decide(reader, &mail)).await? else {
+            return Ok(None);
+        };
+        let note = match (entered.method, entered.booking, &entered.stored) {
+            (_, Some((_, true)), _) => "the room or resource is free and has accepted",
+            (_, Some((_, false)), _) => "the room or resource is not free and has declined",
+            (Method::Reply, ..) => "the attendee's answer was entered",
+            (Method::Cancel, ..) => "the cancellation was entered",
+            (.., Some(_)) => "the update was entered",
+            (.., None) => "the invitation was entered",
+        };
+        // An answer does not change the Schedule-Tag. RFC 6638 §3.2.10
+        let keeps_tag = entered.method == Method::Reply;
+        let (put, ..) = self
+            .store_event(entered.stored, &entered.calendar, keeps_tag)
+            .await?;
+        let counted = entered.booking.map(|(room, _)| self.count_booking(&room));
+        Ok(Some(CalendarEffect {
+            commands: [Ok(put)].into_iter().chain(counted).collect::<Result<_>>()?,
+            mailing: Mailing::of(self, entered.drafts).await?,
+            note,
+        }))
+    }
+
+    fn decide(&self, reader: &Reader<'_>, mail: &DeliveredMail) -> Result<Option<Entered>> {
+        let (blob, mut text) = (
+            reader.store.blob_reader(self.tenant, &mail.spool.blob),
+            Vec::new(),
+        );
+        for number in 0..mail.spool.blob.chunks {
+            if text.len() < MAX_SEARCHED_OCTETS {
+                text.extend_from_slice(&blob.chunk(number)?);
+            }
+        }
+        let Some(part) = part::find(&text).transpose()? else {
+            return Ok(None);
+        };
+        let Some(from) = part.from.filter(|from| self.is_proven(&mail.spool.message, from)) else {
+            return Err(GroupwareError::Forbidden(
+                "its sender is not proven by DMARC or a log-in",
+            ));
+        };
+        if mail.is_junk || self.is_in_junk(reader, &mail.mailboxes)? {
+            return Err(GroupwareError::Forbidden("it is spam"));
+        }
+        let (scheduling, stored) = (
+            Scheduling::new(self, self.account),
+            self.stored_event(reader, &part.calendar)?,
+        );
+        let (old, sender) = (
+            stored.as_ref().map(|it| &it.calendar),
+            from.to_string().to_lowercase(),
+        );
+        let mut calendar = scheduling.rule(|user| itip::receive(old, &part.calendar, &sender, user))?;
+
+        let room = saved(reader.view, &RESOURCES, self.tenant, &self.account.to_string())?;
+        let (mut booking, mut drafts) = (None, Vec::new());
+        if let Some(room) = room.filter(|_| part.method == Method::Request) {
+            // The answer goes to the organizer, who need not be the sender.
+            let organizer =
+                itip::organizer(&calendar).and_then(|it| EmailAddress::parse_utf8(&it.address()?).ok());
+            if !self.is_colleague(&from) || !organizer.is_some_and(|it| self.is_colleague(&it)) {
+                return Err(GroupwareError::Forbidden(
+                    "only users of its tenant can book a room or resource",
+                ));
+            }
+            let unanswered = calendar.clone();
+            booking = Some((room, self.book(reader, &mut calendar)?));
+            drafts = scheduling.drafts(reader.view, Some(&unanswered), Some(&mut calendar))?;
+        } else if stored.is_none() && !self.knows(reader, &from)? {
+            return Err(GroupwareError::Forbidden(
+                "its sender is not in the contacts and was not written to",
+            ));
+        }
+        Ok(Some(Entered {
+            method: part.method,
+            stored,
+            calendar,
+            booking,
+            drafts,
+        }))
+    }
+
+    fn is_proven(&self, message: &SpoolMessage, from: &EmailAddress) -> bool {
+        let directory = self.groupware.directory.snapshot();
+        message.screening.is_author_proven
+            || message
+                .login
+                .is_some_and(|login| directory.may_send_as(login, from))
+    }
+
+    /// Whether a rule of the user has filed it as junk.
+    fn is_in_junk(&self, reader: &Reader<'_>, mailboxes: &[MailboxId]) -> Result<bool> {
+        for id in mailboxes {
+            let entry = mailbox::entry(reader.view, MailboxKey::new(self.tenant, self.account, *id))?;
+            if entry.is_some_and(|it| it.mailbox.special_use == Some(SpecialUse::Junk)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

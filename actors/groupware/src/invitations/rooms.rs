@@ -1,0 +1,112 @@
+//! Rooms and resources: accounts that accept an invitation if they are free, and else decline it.
+
+use std::collections::BTreeSet;
+
+use calendar::{
+    Budget, CalendarError, Component, Property, TimeRange, Zones, check_calendar, instances,
+    itip::{self, Participation},
+};
+use message::{AccountId, TenantId};
+use store::{
+    command::{Command, Save},
+    key::collection::RESOURCES,
+    read::outbound::all_saved,
+    record::collection::{Bookable, BookableKind},
+};
+
+use crate::{Groupware, GroupwareError, Reader, Result, User, scheduling::Scheduling};
+
+/// How far a series is compared with other bookings, in seconds from its next instance: five years.
+const HORIZON: i64 = 5 * 366 * 24 * 3600;
+
+/// Rooms and resources that are listed.
+const MAX_LISTED: usize = 10_000;
+
+impl Groupware {
+    /// Makes an account a room or a resource, or an ordinary account again.
+    pub async fn set_bookable(
+        &self,
+        tenant: TenantId,
+        account: AccountId,
+        kind: Option<BookableKind>,
+    ) -> Result<()> {
+        if self.user(account)?.tenant != tenant {
+            return Err(GroupwareError::NotFound);
+        }
+        // A number that no booking in progress has read.
+        let bookings = self.node.clock.timestamp().as_millis() << 16;
+        let record = kind.map(|kind| Bookable { kind, bookings });
+        Ok(self
+            .node
+            .save(RESOURCES, tenant, &account.to_string(), record.as_ref())
+            .await?)
+    }
+
+    /// The rooms and resources of a tenant.
+    pub async fn bookables(&self, tenant: TenantId) -> Result<Vec<(AccountId, BookableKind)>> {
+        let read = self
+            .node
+            .read(move |store| all_saved(&store.snapshot(), &RESOURCES, tenant, None, MAX_LISTED));
+        let (rows, directory) = (read.await??.rows.into_iter(), self.directory.snapshot());
+        let all = rows.filter_map(|(name, record)| Some((name.parse().ok()?, record.kind)));
+        Ok(all
+            .filter(|(account, _)| directory.tenant(*account).is_some())
+            .collect())
+    }
+}
+
+impl User {
+    /// Answers an invitation for this room: a series is declined if one of its instances is taken. Blocks.
+    pub(super) fn book(&self, reader: &Reader<'_>, event: &mut Component) -> Result<bool> {
+        // The organizer's choice is about people.
+        for entry in event.entries_mut() {
+            entry.set(Property::new("TRANSP", "OPAQUE"));
+        }
+        let taken = match self.conflicts(reader, event) {
+            Ok(taken) => Some(taken),
+            Err(GroupwareError::Invalid(CalendarError::TooManyInstances)) => None,
+            Err(why) => return Err(why),
+        };
+        let choose = |key| match taken.as_ref().is_none_or(|taken| taken.contains(&key)) {
+            true => Participation::Declined,
+            false => Participation::Accepted,
+        };
+        Scheduling::new(self, self.account).rule(|user| itip::answer(event, None, None, user, choose))?;
+        Ok(taken.is_some_and(|taken| taken.is_empty()))
+    }
+
+    /// RECURRENCE-ID of the entries that overlap with other bookings; `None` stands for the master.
+    fn conflicts(&self, reader: &Reader<'_>, event: &Component) -> Result<BTreeSet<Option<i64>>> {
+        let (outline, zones) = (check_calendar(event)?, Zones::of(event));
+        let now = self.groupware.node.clock.timestamp().as_secs().cast_signed();
+        // What is over does not keep a running series from being changed.
+        let start = if outline.end > now {
+            outline.start.max(now)
+        } else {
+            outline.start
+        };
+        let range = TimeRange {
+            start,
+            end: outline.end.min(start.saturating_add(HORIZON)),
+        };
+        let busy = self.busy(reader, self.account, range, Some(&outline.uid))?;
+        let wanted = instances(event, &zones, range, &mut Budget::default())?.into_iter();
+        let taken = wanted.filter(|it| {
+            let next = busy.get(busy.partition_point(|period| period.end <= it.start));
+            next.is_some_and(|period| period.start < it.end) && !it.component.is("STATUS", "CANCELLED")
+        });
+        let keys = taken.map(|it| it.component.when("RECURRENCE-ID").map(|id| zones.instant(&id)));
+        Ok(keys.collect())
+    }
+
+    /// A command that fails if another booking was made since the record was read.
+    pub(super) fn count_booking(&self, read: &Bookable) -> Result<Command> {
+        let next = Bookable {
+            bookings: read.bookings.wrapping_add(1),
+            ..*read
+        };
+        let save = Save::new(&RESOURCES, self.tenant, &self.account.to_string(), &next);
+        let save = save.and_then(|save| save.replacing(Some(read)));
+        Ok(Command::Save(save.map_err(operations::Problem::from)?))
+    }
+}

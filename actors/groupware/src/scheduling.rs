@@ -1,0 +1,193 @@
+//! The mail that a change of an event causes (RFC 6638, RFC 6047). It is accepted into the spool in the same command as the
+//! change, so that it is neither lost nor sent twice, and it counts as mail of the user who makes the change.
+
+mod mail;
+
+use std::{collections::HashMap, sync::Arc};
+
+use bytes::Bytes;
+use calendar::{
+    Component,
+    itip::{self, CalendarUser, ItipError},
+};
+use directory::{DirectorySnapshot, Resolution};
+use message::{AccountId, EmailAddress, Timestamp};
+use store::{
+    record::{collection::Item, spool::Route},
+    view::View,
+};
+
+pub(crate) use self::mail::MailDraft;
+pub use self::mail::Mailing;
+use crate::{
+    error::{GroupwareError, Result},
+    outgoing,
+    target::{Precondition, Sending, Target, WriteOptions},
+    user::User,
+};
+
+impl From<ItipError> for GroupwareError {
+    fn from(error: ItipError) -> Self {
+        let precondition = match error {
+            ItipError::Invalid(why) => return why.into(),
+            ItipError::OrganizerOnly(_) => "allowed-attendee-scheduling-object-change",
+            ItipError::SeveralOrganizers => "same-organizer-in-all-components",
+            ItipError::NotApplicable(_) | ItipError::Outdated => "valid-scheduling-message",
+        };
+        let why = error.to_string();
+        Self::Scheduling { precondition, why }
+    }
+}
+
+/// The only account that gets the mail of an address, if that is its own, an alias or an identity. Catch-alls do not count.
+pub fn calendar_account(directory: &DirectorySnapshot, address: &EmailAddress) -> Option<AccountId> {
+    let Resolution::Local(_, routes) = directory.resolve(address) else {
+        return None;
+    };
+    let [(_, Route::Local(account))] = *routes.as_slice() else {
+        return None;
+    };
+    let is_named = [address, &address.base()]
+        .iter()
+        .any(|it| directory.local_user(it).is_some());
+    (is_named || directory.may_send_as(account, address)).then_some(account)
+}
+
+/// A user who changes a calendar: the owner, or a delegate.
+pub(crate) struct Scheduling<'a> {
+    user: &'a User,
+    owner: AccountId,
+    directory: Arc<DirectorySnapshot>,
+    now: Timestamp,
+}
+
+/// A change with its mail.
+#[derive(Default)]
+pub(crate) struct Scheduled {
+    /// What to store, if it is not what the client has sent.
+    pub(crate) data: Option<Bytes>,
+    pub(crate) drafts: Vec<MailDraft>,
+}
+
+impl<'a> Scheduling<'a> {
+    pub(crate) fn new(user: &'a User, owner: AccountId) -> Self {
+        Self {
+            user,
+            owner,
+            directory: user.groupware.directory.snapshot(),
+            now: user.groupware.node.clock.timestamp(),
+        }
+    }
+
+    /// Whether an address is one of the owner's.
+    pub(crate) fn owns(&self, address: &str) -> bool {
+        EmailAddress::parse_utf8(address)
+            .is_ok_and(|it| calendar_account(&self.directory, &it) == Some(self.owner))
+    }
+
+    fn delegate(&self) -> Option<&EmailAddress> {
+        let address = self.directory.address(self.user.account);
+        address.filter(|_| self.user.account != self.owner)
+    }
+
+    /// Applies a rule of [`itip`] for the owner.
+    pub(crate) fn rule<T>(&self, rule: impl FnOnce(CalendarUser<'_>) -> T) -> T {
+        rule(CalendarUser {
+            owns: &|address| self.owns(address),
+            sent_by: self.delegate().map(ToString::to_string).as_deref(),
+            now: self.now.as_secs().cast_signed(),
+        })
+    }
+
+    /// Writes the mail for a change, and records that in `new`. Blocks.
+    pub(crate) fn drafts(
+        &self,
+        view: &View,
+        old: Option<&Component>,
+        mut new: Option<&mut Component>,
+    ) -> Result<Vec<MailDraft>> {
+        let messages = self.rule(|user| itip::schedule(old, new.as_deref_mut(), user))?;
+        let (mut drafts, mut statuses) = (Vec::new(), HashMap::new());
+        for message in &messages {
+            let mut recipients = Vec::new();
+            for to in &message.to {
+                let recipient = self.recipient(view, to)?;
+                statuses.insert(
+                    to.as_str(),
+                    *recipient.as_ref().err().unwrap_or(&itip::STATUS_SENT),
+                );
+                recipients.extend(recipient.ok());
+            }
+            // One address that needs SMTPUTF8 must not keep the message from the servers of the others.
+            let (international, ascii): (Vec<_>, _) =
+                recipients.into_iter().partition(|(to, ..)| to.needs_utf8());
+            for recipients in [ascii, international].into_iter().filter(|it| !it.is_empty()) {
+                drafts.push(MailDraft::new(message, self.delegate(), recipients, self.now)?);
+            }
+        }
+        if let Some(new) = new {
+            itip::set_statuses(new, |address| statuses.get(address).copied());
+        }
+        Ok(drafts)
+    }
+
+    /// How mail gets to an attendee, or the SCHEDULE-STATUS that says why it does not.
+    fn recipient(&self, view: &View, to: &str) -> Result<std::result::Result<mail::Routed, &'static str>> {
+        let routed = EmailAddress::parse_utf8(to).ok().and_then(|to| {
+            let (route, leaving) = outgoing::route(&self.user.groupware.directory, &to)?;
+            Some((to, route, leaving))
+        });
+        let Some((to, mut route, leaving)) = routed else {
+            return Ok(Err(itip::STATUS_INVALID_USER));
+        };
+        if outgoing::is_suppressed(view, self.user.tenant, &to, self.now)? {
+            return Ok(Err(itip::STATUS_REJECTED));
+        }
+        // Colleagues share the data of one message; `Route::Tenant` would copy it for each.
+        if route == Route::Tenant(self.user.tenant) {
+            route = calendar_account(&self.directory, &to).map_or(route, Route::Local);
+        }
+        Ok(Ok((to, route, leaving)))
+    }
+}
+
+impl User {
+    /// What a client's change of an item causes. `new` is the valid item with its data; `None` removes it.
+    pub(crate) async fn schedule(
+        &self,
+        target: &Target,
+        new: Option<(&Item, &Bytes)>,
+        options: &WriteOptions,
+    ) -> Result<Scheduled> {
+        // Only items with an ORGANIZER have a Schedule-Tag.
+        let old = target.item.clone().filter(|item| item.schedule_tag.is_some());
+        let is_scheduled = old.is_some() || new.is_some_and(|(item, _)| item.schedule_tag.is_some());
+        // With this condition the client may not have seen the latest answers.
+        let merges = matches!(options.condition, Precondition::ScheduleTag(_));
+        let sends = options.sending == Sending::Send;
+        if !is_scheduled || !(sends || merges) {
+            return Ok(Scheduled::default());
+        }
+        let (user, collection) = (self.clone(), target.collection.clone());
+        let new = new.map(|(_, data)| data.clone());
+        self.read(move |reader| {
+            let scheduling = Scheduling::new(&user, collection.owner());
+            let old = old.map(|item| reader.data(&collection, &item)).transpose()?;
+            // An object that cannot be read any more can still be replaced and removed.
+            let old = old.and_then(|old| Component::parse(&old).ok());
+            let written = new.map(|new| Component::parse(&new)).transpose()?;
+            let mut new = written.clone();
+            if let (Some(old), Some(new), true) = (&old, &mut new, merges) {
+                scheduling.rule(|user| itip::merge_answers(old, new, user))?;
+            }
+            let drafts = match sends {
+                true => scheduling.drafts(reader.view, old.as_ref(), new.as_mut())?,
+                false => Vec::new(),
+            };
+            let is_changed = new != written;
+            let data = new.filter(|_| is_changed).map(|new| new.to_bytes().into());
+            Ok(Scheduled { data, drafts })
+        })
+        .await
+    }
+}

@@ -1,0 +1,154 @@
+//! Turns a scheduling message into mail, and that into commands.
+
+use std::{sync::Arc, time::Duration};
+
+use calendar::itip::{ItipMessage, MailText, Method};
+use limits::Exceeded;
+use mail_builder::{headers::content_type::ContentType, mime::MimePart};
+use message::{
+    BodyKind, EmailAddress, MessageId, RecipientOptions, ReversePath, Timestamp, compose::encoded_words,
+};
+use operations::Problem;
+use store::{
+    blob::PendingBlob,
+    command::{Accept, Addressee, Command, Spooled},
+    record::spool::Route,
+};
+
+use crate::{
+    error::{GroupwareError, Result},
+    outgoing::AuthorSigner,
+    user::User,
+};
+
+/// The protocol in the history of such a message.
+const PROTOCOL: &str = "calendar";
+
+/// A recipient, its route, and the number of recipients on other servers that it leads to.
+pub(super) type Routed = (EmailAddress, Route, u32);
+
+/// A message that is neither counted nor signed yet.
+pub(crate) struct MailDraft {
+    from: EmailAddress,
+    /// The delegate, if one has made the change. It gets the bounces.
+    sender: EmailAddress,
+    recipients: Vec<Routed>,
+    text: Vec<u8>,
+}
+
+impl MailDraft {
+    pub(super) fn new(
+        message: &ItipMessage,
+        delegate: Option<&EmailAddress>,
+        recipients: Vec<Routed>,
+        now: Timestamp,
+    ) -> Result<Self> {
+        let from = EmailAddress::parse_utf8(&message.from).map_err(failed)?;
+        let MailText { mut subject, body } = MailText::of(message);
+        if !subject.is_ascii() || subject.contains("=?") {
+            subject = encoded_words(&subject);
+        }
+        let to: Vec<_> = recipients.iter().map(|(to, ..)| format!("<{to}>")).collect();
+        let mut header = format!("Date: {}\r\nFrom: <{from}>\r\n", now.rfc5322());
+        header.extend(delegate.map(|delegate| format!("Sender: <{delegate}>\r\n")));
+        header += &format!("To: {}\r\nSubject: {subject}\r\n", to.join(",\r\n "));
+        // Nobody needs an out-of-office reply to an answer. RFC 3834 §5
+        let method = Method::of(&message.calendar);
+        if method == Method::Reply {
+            header += "Auto-Submitted: auto-replied\r\n";
+        }
+        header += "MIME-Version: 1.0\r\n";
+
+        let media = ContentType::new("text/calendar").attribute("method", method.name());
+        let calendar = MimePart::new(media.attribute("charset", "utf-8"), message.calendar.to_text());
+        let parts = vec![MimePart::new("text/plain", body), calendar];
+        let mut text = header.into_bytes();
+        MimePart::new("multipart/alternative", parts)
+            .write_part(&mut text)
+            .map_err(failed)?;
+        Ok(Self {
+            sender: delegate.unwrap_or(&from).clone(),
+            from,
+            recipients,
+            text,
+        })
+    }
+
+    /// Counts it for the limits of its user.
+    fn count(&self, user: &User) -> std::result::Result<(), Exceeded> {
+        let limits = &user.groupware.limits;
+        limits.composed(user.account, user.tenant, self.recipients.len())?;
+        (0..self.leaving()).try_for_each(|_| limits.sent(user.account, user.tenant, 1))
+    }
+
+    fn leaving(&self) -> u32 {
+        self.recipients.iter().map(|(.., leaving)| leaving).sum()
+    }
+
+    async fn accept(self, user: &User) -> Result<(Accept, Arc<PendingBlob>)> {
+        let (node, directory) = (&user.groupware.node, &user.groupware.directory);
+        let (id, at): (MessageId, _) = (node.ids.id(), node.clock.timestamp());
+        let author = Some(&self.from).filter(|_| self.leaving() > 0);
+        let mut signer = AuthorSigner::new(node, directory, author).await?;
+        let host = self.from.domain().to_string();
+        let blob = signer.write(node, user.tenant, (id, &host), &self.text).await?;
+
+        let mut spooled = Spooled::generated(user.tenant, id, &blob.sealed.blob, at);
+        spooled.signatures = signer.finish(at)?.unwrap_or_default();
+        spooled.reverse_path = ReversePath::Address(self.sender);
+        spooled.arrival.login = Some(user.account);
+        spooled.arrival.protocol = PROTOCOL.to_owned();
+        // From is an address of the calendar's owner, also if the log-in is that of a delegate.
+        spooled.screening.is_author_proven = true;
+        // The parts are encoded, so only addresses have other characters.
+        if !self.text.is_ascii() {
+            (spooled.body, spooled.options.utf8) = (BodyKind::EightBitMime, true);
+        }
+        let addressees = self.recipients.into_iter().map(|(address, route, _)| Addressee {
+            original: address.to_string(),
+            address,
+            route,
+            options: RecipientOptions::default(),
+        });
+        spooled.recipients = addressees.collect();
+        Ok((
+            Accept::generated(spooled, blob.sealed.clone(), "/groupware"),
+            blob,
+        ))
+    }
+}
+
+/// Messages for the spool. Their data is deleted when this is dropped, unless their command was applied.
+#[derive(Default)]
+pub struct Mailing(pub Vec<(Accept, Arc<PendingBlob>)>);
+
+impl Mailing {
+    /// Counts, signs and writes the drafts.
+    pub(crate) async fn of(user: &User, drafts: Vec<MailDraft>) -> Result<Self> {
+        let mut mailing = Self::default();
+        for draft in drafts {
+            if user.groupware.directory.is_suspended(user.account) {
+                return Err(GroupwareError::Forbidden("the account is suspended"));
+            }
+            draft.count(user).map_err(|why| {
+                let wait = match why {
+                    Exceeded::Messages(wait) | Exceeded::Recipients(wait) => wait,
+                    _ => Duration::ZERO,
+                };
+                Problem::too_many(format!("the attendees cannot be notified: {why}"), wait)
+            })?;
+            mailing.0.push(draft.accept(user).await?);
+        }
+        Ok(mailing)
+    }
+
+    /// A change, and then the commands that accept the messages.
+    pub(crate) fn after(&self, change: Command) -> Vec<Command> {
+        let accepts = self.0.iter().map(|(accept, _)| Command::Accept(accept.clone()));
+        [change].into_iter().chain(accepts).collect()
+    }
+}
+
+fn failed(why: impl ToString) -> Problem {
+    Problem::failed(why.to_string())
+}
