@@ -299,16 +299,19 @@ impl Component {
 
 /// The content lines: the octets of each, which add up to the input, and the line without its folding.
 pub(crate) fn lines(mut input: &[u8]) -> impl Iterator<Item = (&[u8], Cow<'_, [u8]>)> {
+    let mut is_card = None;
     std::iter::from_fn(move || {
         let mut rest = input
             .strip_prefix(BYTE_ORDER_MARK)
             .unwrap_or(input)
             .trim_ascii_start();
-        if rest.is_empty() {
+        if input.trim_ascii_start().is_empty() {
             return None;
         }
         let mut line = Cow::Borrowed(take_line(&mut rest));
-        let (mut last_octet, mut quoted_printable) = (line.last().copied(), None);
+        // In a calendar, soft line breaks would hide lines from us that clients see.
+        let is_card = *is_card.get_or_insert_with(|| line.trim_ascii().eq_ignore_ascii_case(b"BEGIN:VCARD"));
+        let (mut last_octet, mut quoted_printable) = (line.last().copied(), (!is_card).then_some(false));
         while !rest.is_empty() {
             let mut after = rest;
             let next = take_line(&mut after);

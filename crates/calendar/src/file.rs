@@ -96,7 +96,12 @@ fn resource(pieces: &[FilePiece], zones: &HashMap<String, &[u8]>) -> Result<Comp
     let mut room = MAX_OBJECT_SIZE;
     let mut parse = |octets: &[u8]| {
         room = room.checked_sub(octets.len()).ok_or(CalendarError::TooLarge)?;
-        Component::parse(octets.strip_prefix(BYTE_ORDER_MARK).unwrap_or(octets))
+        Component::parse(
+            octets
+                .strip_prefix(BYTE_ORDER_MARK)
+                .unwrap_or(octets)
+                .trim_ascii_start(),
+        )
     };
     let mut calendar = Component::calendar();
     for piece in pieces {

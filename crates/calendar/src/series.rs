@@ -61,96 +61,7 @@ fn end_name(component: &Component) -> &'static str {
     }
 }
 
-/// The instances that overlap a range (RFC 4791 §9.9), also cancelled ones, in the order of their starts.
-pub fn instances<'a>(
-    calendar: &'a Component,
-    zones: &Zones,
-    range: TimeRange,
-    budget: &mut Budget,
-) -> Result<Vec<Instance<'a>>> {
-    let (series, mut found) = (Series::new(calendar, zones, budget)?, Vec::new());
-    for entry in series.entries() {
-        series.any(entry, range, budget, &mut |instance, _| {
-            found.push(instance);
-            Ok(false)
-        })?;
-    }
-    found.sort_by_key(|instance| instance.start);
-    Ok(found)
-}
-
-/// The instance whose original start is the instant `recurrence_id`.
-pub fn instance<'a>(
-    calendar: &'a Component,
-    zones: &Zones,
-    recurrence_id: i64,
-    budget: &mut Budget,
-) -> Result<Option<Instance<'a>>> {
-    let series = Series::new(calendar, zones, budget)?;
-    if let Some(entry) = series.overrides.get(&recurrence_id) {
-        return Ok(Some(series.own_instance(entry)));
-    }
-    let mut found = None;
-    if let Some(entry) = series.entries().find(|entry| entry.ids.contains(recurrence_id)) {
-        let ids = TimeRange {
-            start: recurrence_id,
-            end: recurrence_id.saturating_add(1),
-        };
-        series.any_generated(entry, ids, budget, &mut |instance, _| {
-            found = Some(instance).filter(|instance| {
-                zones.instant(instance.recurrence_id.as_ref().unwrap_or(&instance.start_when))
-                    == recurrence_id
-            });
-            Ok(found.is_some())
-        })?;
-    }
-    Ok(found)
-}
-
-/// The override of an instance, which is added if there is none. `None` if there is no such instance.
-pub fn override_instance<'a>(
-    calendar: &'a mut Component,
-    zones: &Zones,
-    recurrence_id: i64,
-) -> Result<Option<&'a mut Component>> {
-    let Some(found) = instance(calendar, zones, recurrence_id, &mut Budget::default())? else {
-        return Ok(None);
-    };
-    let is_own =
-        found.recurrence_id.is_none() || id_of(found.component, calendar, zones) == Some(recurrence_id);
-    let index = calendar
-        .components
-        .iter()
-        .position(|entry| is_own && std::ptr::eq(entry, found.component));
-    if let Some(index) = index {
-        return Ok(calendar.components.get_mut(index));
-    }
-    let component = found.to_component();
-    calendar.components.push(component);
-    Ok(calendar.components.last_mut())
-}
-
-/// Removes an instance: adds an EXDATE, and removes its override.
-pub fn exclude_instance(calendar: &mut Component, zones: &Zones, recurrence_id: i64) {
-    let start = calendar.master().and_then(start_of);
-    calendar.components.retain(|entry| {
-        let id = entry.when("RECURRENCE-ID");
-        id.is_none_or(|id| zones.instant(&align(id, start.as_ref(), zones)) != recurrence_id)
-    });
-    if let (Some(start), Some(master)) = (start, calendar.master_mut()) {
-        let exception = Property::from_when("EXDATE", &zones.at(recurrence_id, &start));
-        if !master.properties.contains(&exception) {
-            master.push(exception);
-        }
-    }
-}
-
-fn id_of(entry: &Component, calendar: &Component, zones: &Zones) -> Option<i64> {
-    let start = calendar.master().and_then(start_of);
-    Some(zones.instant(&align(entry.when("RECURRENCE-ID")?, start.as_ref(), zones)))
-}
-
-fn start_of(entry: &Component) -> Option<When> {
+pub(crate) fn start_of(entry: &Component) -> Option<When> {
     entry
         .when("DTSTART")
         .or_else(|| entry.when("DUE"))
@@ -158,7 +69,7 @@ fn start_of(entry: &Component) -> Option<When> {
 }
 
 /// A RECURRENCE-ID, RDATE or EXDATE in the form of the master's start, which clients do not always use.
-fn align(when: When, start: Option<&When>, zones: &Zones) -> When {
+pub(crate) fn align(when: When, start: Option<&When>, zones: &Zones) -> When {
     let Some(start) = start else { return when };
     match (&when, start) {
         // Midnight in some zone, converted to UTC.
@@ -367,7 +278,12 @@ impl<'a, 'z> Series<'a, 'z> {
         }
         // Days differ in length, and so do shifts by the wall clock.
         let shift = self.shift(entry);
-        let ids = range.moved(-shift - entry.length.total_seconds() - 2 * DAY, -shift + 2 * DAY);
+        let margin = if entry.id.is_none() && entry.length.days == 0 {
+            1
+        } else {
+            DAY
+        };
+        let ids = range.moved(-shift - entry.length.total_seconds() - margin, -shift + margin);
         self.any_generated(entry, ids, budget, &mut visit)
     }
 
@@ -379,7 +295,7 @@ impl<'a, 'z> Series<'a, 'z> {
 
     /// Visits the instances of an entry that have no override of their own, and whose original start is in `ids`
     /// or which are periods.
-    fn any_generated(
+    pub(crate) fn any_generated(
         &self,
         entry: &SeriesEntry<'a>,
         ids: TimeRange,
@@ -414,13 +330,13 @@ impl<'a, 'z> Series<'a, 'z> {
                 return Ok(true);
             }
         }
-        let locals = TimeRange {
+        let ids = TimeRange {
             start: ids.start.max(entry.ids.start),
             end: ids.end.min(entry.ids.end),
         };
         for rule in &self.rules {
             let mut offer = |local, budget: &mut Budget| offer(master.start.with_local(local), None, budget);
-            if rule.any(locals.moved(-DAY, DAY), budget, &mut offer)? {
+            if rule.any(self.zones.locals(ids, &master.start), budget, &mut offer)? {
                 return Ok(true);
             }
         }

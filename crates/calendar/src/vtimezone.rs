@@ -22,7 +22,8 @@ const MAX_ADDED_ZONES: usize = 32;
 /// send. Any other follows its VTIMEZONE. If there is none, its times are floating.
 #[derive(Clone, Debug)]
 pub struct Zones {
-    by_tzid: BTreeMap<String, TimeZone>,
+    /// `None` for an unknown TZID, which is then looked up only once.
+    by_tzid: BTreeMap<String, Option<TimeZone>>,
     floating: TimeZone,
 }
 
@@ -33,12 +34,10 @@ impl Zones {
         for component in calendar.children("VTIMEZONE") {
             let tzid = component.text("TZID").unwrap_or_default();
             let zone = certain_zone(&tzid).or_else(|| read_zone(&tzid, component, &mut budget));
-            by_tzid.extend(zone.map(|zone| (tzid, zone)));
+            by_tzid.extend(zone.map(|zone| (tzid, Some(zone))));
         }
         for tzid in calendar.tzids() {
-            if !by_tzid.contains_key(tzid) {
-                by_tzid.extend(named_zone(tzid).map(|zone| (tzid.to_owned(), zone)));
-            }
+            by_tzid.entry(tzid.to_owned()).or_insert_with(|| named_zone(tzid));
         }
         Self {
             by_tzid,
@@ -54,14 +53,18 @@ impl Zones {
     /// The zone of the first VTIMEZONE, as in the property `calendar-timezone` of CalDAV.
     pub fn first(calendar: &Component) -> Option<TimeZone> {
         let tzid = calendar.children("VTIMEZONE").next()?.text("TZID")?;
-        Self::of(calendar).by_tzid.remove(&tzid)
+        Self::of(calendar).by_tzid.remove(&tzid)?
     }
 
     /// The zone of a time, unless it depends on where the user is.
     pub(crate) fn fixed_zone(&self, when: &When) -> Option<TimeZone> {
         match when {
             When::Utc(_) => Some(TimeZone::UTC),
-            When::Zoned(_, tzid) => self.by_tzid.get(tzid).cloned().or_else(|| named_zone(tzid)),
+            When::Zoned(_, tzid) => self
+                .by_tzid
+                .get(tzid)
+                .cloned()
+                .unwrap_or_else(|| named_zone(tzid)),
             When::Date(_) | When::Floating(_) => None,
         }
     }
@@ -92,6 +95,15 @@ impl Zones {
     /// The local time of an instant in the zone of another time.
     pub(crate) fn local(&self, instant: i64, like: &When) -> i64 {
         instant.saturating_add(offset_at(&self.zone(like), instant).into())
+    }
+
+    /// A range with all local times, in the zone of another time, whose instants are in a range.
+    pub(crate) fn locals(&self, range: TimeRange, like: &When) -> TimeRange {
+        let zone = self.zone(like);
+        let near =
+            |instant: i64| [-DAY, DAY].map(|away| i64::from(offset_at(&zone, instant.saturating_add(away))));
+        let ([a, b], [c, d]) = (near(range.start), near(range.end));
+        range.moved(a.min(b), c.max(d))
     }
 
     /// The instant that is some time after `start`.
