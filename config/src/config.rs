@@ -15,7 +15,7 @@ use crate::{
         log::LogConfig,
         oidc::OidcConfig,
         outbound::{MailSource, OutboundConfig, RouteConfig, RouteName},
-        protocols::{ImapConfig, Pop3Config, SmtpConfig},
+        protocols::{GroupwareConfig, ImapConfig, Pop3Config, SmtpConfig},
         scanners::Scanner,
         server::{HttpConfig, ServerConfig, ShellConfig, StatsdConfig},
         store::{BucketConfig, QueueConfig, StoreConfig},
@@ -70,6 +70,8 @@ sections! {
     pop3: Pop3Config,
     /// IMAP sessions. The timeouts and the limits of errors and failed log-ins apply to ManageSieve, too.
     imap: ImapConfig,
+    /// Calendars, contacts, files and ActiveSync.
+    groupware: GroupwareConfig,
     /// Web listeners.
     web: WebConfig,
     /// TLS on all listeners.

@@ -56,7 +56,7 @@ pub use sections::oidc::{GroupRole, OidcConfig};
 pub use sections::outbound::{
     IpVersion, MailSource, OutboundConfig, RouteConfig, RouteKind, RouteName, TlsRequired,
 };
-pub use sections::protocols::{EarlyTalkers, ImapConfig, Pop3Config, SmtpConfig};
+pub use sections::protocols::{EarlyTalkers, GroupwareConfig, ImapConfig, Pop3Config, SmtpConfig};
 pub use sections::scanners::{OnScanFailure, Scanner, ScannerAddress, ScannerProtocol};
 pub use sections::server::{HttpConfig, MetricPrefix, ServerConfig, ShellConfig, StatsdConfig};
 pub use sections::store::{BucketConfig, QueueConfig, StoreConfig};

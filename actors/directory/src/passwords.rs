@@ -59,6 +59,8 @@ enum AppPasswordProtocol {
     Smtp,
     Pop3,
     Imap,
+    Dav,
+    Activesync,
 }
 
 impl From<AppPasswordProtocol> for Protocol {
@@ -67,6 +69,8 @@ impl From<AppPasswordProtocol> for Protocol {
             AppPasswordProtocol::Smtp => Self::Smtp,
             AppPasswordProtocol::Pop3 => Self::Pop3,
             AppPasswordProtocol::Imap => Self::Imap,
+            AppPasswordProtocol::Dav => Self::Dav,
+            AppPasswordProtocol::Activesync => Self::ActiveSync,
         }
     }
 }

@@ -6,7 +6,7 @@ mod return_path;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
 };
 
 use auth::{Decoys, PasswordHash, ScramVerifier};
@@ -41,6 +41,8 @@ pub struct DirectorySnapshot {
     hostname: Option<DomainName>,
     /// Results of [`postmaster`](Self::postmaster), which looks at all domains and accounts. Every change starts a new cache.
     postmasters: Arc<Mutex<HashMap<TenantId, Resolution>>>,
+    /// The aliases in [`own_addresses`](Self::own_addresses), found at its first call after a change.
+    aliases: Arc<OnceLock<HashMap<AccountId, Vec<EmailAddress>>>>,
     /// The key for SCRAM verifiers of unknown accounts and for return paths; none before the first start has created it.
     decoy_key: Option<DecoyKey>,
     /// How many accounts have a SCRAM verifier with so many iterations.
@@ -121,6 +123,30 @@ impl DirectorySnapshot {
             },
             _ => None,
         }
+    }
+
+    /// The address of an account, then the aliases that lead to it alone.
+    pub fn own_addresses(&self, account: AccountId) -> Vec<EmailAddress> {
+        let aliases = self.aliases.get_or_init(|| {
+            let all = self
+                .addresses
+                .iter()
+                .filter(|(_, it)| matches!(it, AddressOwner::Alias(_)));
+            let sorted: BTreeMap<_, _> = all.collect();
+            let mut by_account: HashMap<_, Vec<_>> = HashMap::new();
+            for alias in sorted.keys().flat_map(|key| EmailAddress::parse(key.as_bytes())) {
+                if let Some(account) = self.local_user(&alias) {
+                    by_account.entry(account).or_default().push(alias);
+                }
+            }
+            by_account
+        });
+        let aliases = aliases.get(&account).into_iter().flatten();
+        self.address(account)
+            .into_iter()
+            .chain(aliases)
+            .cloned()
+            .collect()
     }
 
     /// The account of a normalised login name, with its passwords; none if it is suspended.

@@ -1,1 +1,36 @@
-//! Calendars, contacts, tasks, notes and files of an account, for all protocols.
+//! Calendars, contacts, tasks, notes and files of an account, for all protocols. Start at [`User`].
+//!
+//! Rights, validation, limits and locks are checked here and nowhere else. A write reads what it depends on, and commits
+//! on the condition that this has not changed; if it has, the write begins again.
+
+mod collections;
+mod devices;
+mod error;
+mod files;
+pub mod invitations;
+mod locks;
+mod moving;
+pub mod outgoing;
+mod reader;
+pub mod scheduling;
+mod sync;
+mod target;
+#[cfg(test)]
+mod tests;
+mod user;
+mod write;
+
+pub use store::record::collection::{
+    AccessLevel, CollectionKind, Device, Etag, FileLock, Item, ItemContent, ItemOutline, Properties,
+    RemovedItem, TOP, Wipe,
+};
+
+pub use self::{
+    error::{GroupwareError, Result},
+    reader::{
+        COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT, busy_type,
+    },
+    sync::{ItemChanges, SyncPoint},
+    target::{Precondition, Sending, WriteOptions, Written},
+    user::{Groupware, User},
+};

@@ -29,6 +29,7 @@ use store::{
     propose::ProposeError,
     read::{
         audit,
+        collection::removed_before,
         directory::{self, lapsed_before},
         job::{next_reap, results_before},
         mailbox::{self, ALL_UIDS, MailboxEntry},
@@ -349,8 +350,8 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
 /// A command to propose, if any, and the position at which the search continues.
 type SweepStep = (Option<Command>, Option<Vec<u8>>);
 
-/// Examines some accounts after a position. If a mailbox has expired messages or old records of expunged ones, the command removes
-/// those, and the next step examines the same accounts again.
+/// Examines some accounts after a position. If a mailbox has expired messages or old records of expunged ones, or a collection old
+/// records of removed items, the command removes those, and the next step examines the same accounts again.
 fn in_mailboxes(
     snapshot: &View,
     config: &Config,
@@ -361,6 +362,9 @@ fn in_mailboxes(
     let before = now - config.store.expunged_retention;
     let page = directory::accounts_page(snapshot, tenant, position.as_deref(), ACCOUNTS)?;
     for (account, _) in page.rows {
+        if let Some(rows) = removed_before(snapshot, tenant, account, before)? {
+            return Ok((Some(Command::Sweep(Sweep { tenant, before, rows })), position));
+        }
         for entry in mailbox::mailboxes(snapshot, tenant, account)? {
             let mailbox = MailboxKey {
                 tenant,

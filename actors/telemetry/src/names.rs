@@ -180,6 +180,15 @@ table! {
     /// Time from the header of a request to that of its response.
     WEB_REQUESTS_TIME: Histogram = "web.requests.time", Seconds;
 
+    /// Requests for CalDAV, CardDAV and WebDAV.
+    DAV_REQUESTS: Counter = "dav.requests.received", Count;
+    /// Requests for ActiveSync.
+    ACTIVESYNC_REQUESTS: Counter = "activesync.requests.received", Count;
+    /// ActiveSync requests that wait for a change.
+    ACTIVESYNC_PINGS_WAITING: Gauge = "activesync.pings.waiting", Count;
+    /// Events, tasks, contacts, notes and files that clients have stored.
+    GROUPWARE_ITEMS_WRITTEN: Counter = "groupware.items.written", Count;
+
     /// Certificates obtained by ACME.
     ACME_ORDERS_DONE: Counter = "acme.orders.done", Count;
     /// Orders of certificates that failed.

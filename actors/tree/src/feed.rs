@@ -274,7 +274,10 @@ impl State {
                     self.notify_scheduler(*tenant, scheduler::Msg::Paused(domain.clone(), *until));
                 }
                 Change::Mailbox(changed) => self.mailbox_changed(changed),
-                Change::MailboxList { account, .. } => args.watchers.wake(account.id()),
+                Change::MailboxList { account, .. } | Change::CollectionList { account, .. } => {
+                    args.watchers.wake(account.id())
+                }
+                Change::Collection(key) => args.watchers.wake(key.mailbox.id()),
                 Change::Training(model, training) => args.tenants.spam_filter.changed(*model, training),
                 Change::Tenant(_) => args.tenants.spam_filter.tiers_changed(),
                 Change::Tombstone(tenant) => {

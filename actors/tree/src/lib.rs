@@ -209,6 +209,12 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     let checks = RoutineChecks::default();
     let services = RunningServices::default()
         .with(event_streams)
+        .with(shared.watchers.clone())
+        .with(groupware::Groupware::new(
+            parts.node.clone(),
+            directory.clone(),
+            shared.limits.clone(),
+        ))
         .with(checks.clone())
         .with(directory_address)
         .with(directory.clone())

@@ -12,15 +12,18 @@ use connection::{
     },
     sasl::{Logins, OpenIdProvider},
 };
+use futures_util::future::BoxFuture;
 use imap_server::ImapSession;
 use mailbox::FindMailbox;
 use message::address::Domain;
+use operations::Problem;
 use pop3_server::Pop3Session;
 use scripts::session::ManageSieveSession;
 use smtp_server::{SmtpSession, direct::ListenerParts};
 use supervision::{Actor, Dynamic, Restart, Settings, Strategy, Supervisor, child};
 use web::{
     Site,
+    http::{Request, Response},
     listener::{Handler, WebListener},
 };
 
@@ -48,6 +51,20 @@ impl SessionServices {
     fn mailboxes(&self) -> FindMailbox {
         let tenants = self.tenants.clone();
         Arc::new(move |key| tenants.tenant(key.tenant).mailboxes.address(&mailbox::name(key)))
+    }
+}
+
+/// Passes a request of a web listener to the protocol whose path it has.
+fn route(site: &Site, request: Request) -> BoxFuture<'_, Result<Response, Problem>> {
+    let offered = &site.config.groupware;
+    if offered.dav && dav_server::handles(&request) {
+        telemetry::DAV_REQUESTS.count(1);
+        Box::pin(dav_server::respond(site, request))
+    } else if offered.activesync && activesync_server::handles(&request) {
+        telemetry::ACTIVESYNC_REQUESTS.count(1);
+        Box::pin(activesync_server::respond(site, request))
+    } else {
+        Box::pin(web::router::respond(site, request))
     }
 }
 
@@ -239,7 +256,7 @@ impl ListenerBranch {
             Protocol::Pop3 => self.sessions::<Pop3Session>(ListenerFactory::pop3),
             Protocol::Imap => self.sessions::<ImapSession>(ListenerFactory::imap),
             Protocol::ManageSieve => self.sessions::<ManageSieveSession>(ListenerFactory::managesieve),
-            Protocol::Web => self.http(|site, request| Box::pin(web::router::respond(site, request))),
+            Protocol::Web => self.http(route),
             Protocol::Acme => self.http(|site, request| Box::pin(web::discovery::challenge(site, request))),
         }
     }

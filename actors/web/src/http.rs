@@ -15,7 +15,7 @@ use operations::{Problem, ProblemKind};
 use runtime::admin::ByteStream;
 use serde_json::{Value, json};
 use store::{apply::Rejected, blob::BlobError, propose::ProposeError};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 /// The media type of JSON.
 pub const JSON: &str = "application/json";
@@ -30,12 +30,20 @@ pub struct Request {
     pub peer: SocketAddr,
     /// Whether the client uses TLS.
     pub is_secure: bool,
+    /// Becomes true when the connection is to end.
+    pub(crate) is_draining: watch::Receiver<bool>,
 }
 
 /// A response.
 pub type Response = hyper::Response<UnsyncBoxBody<Bytes, io::Error>>;
 
 impl Request {
+    /// Returns when the connection is to end, so that a request that waits can be answered first.
+    pub fn draining(&self) -> impl Future<Output = ()> + Send + use<> {
+        let mut is_draining = self.is_draining.clone();
+        async move { drop(is_draining.wait_for(|is_draining| *is_draining).await) }
+    }
+
     /// The value of a header field, if it is ASCII.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -55,17 +63,23 @@ impl Request {
     }
 
     /// The host without its port, in lower case.
-    pub(crate) fn host(&self) -> String {
+    #[must_use]
+    pub fn host(&self) -> String {
         let host = self.authority().and_then(|it| it.split(':').next());
         host.unwrap_or_default().to_ascii_lowercase()
     }
 
-    pub(crate) fn is_read(&self) -> bool {
+    /// Whether the method is GET or HEAD.
+    #[must_use]
+    pub fn is_read(&self) -> bool {
         matches!(self.head.method, Method::GET | Method::HEAD)
     }
 
     /// Checks the media type of the body.
-    pub(crate) fn require_type(&self, wanted: &str) -> Result<(), Problem> {
+    ///
+    /// # Errors
+    /// When it is another.
+    pub fn require_type(&self, wanted: &str) -> Result<(), Problem> {
         let given = self.header("content-type").and_then(|it| it.split(';').next());
         if given.is_some_and(|given| given.trim().eq_ignore_ascii_case(wanted)) {
             return Ok(());
@@ -112,6 +126,14 @@ pub fn whole(status: StatusCode, content_type: &str, body: Bytes) -> Response {
     let mut response = Response::new(Full::new(body).map_err(|never| match never {}).boxed_unsync());
     *response.status_mut() = status;
     set(&mut response, CONTENT_TYPE, content_type);
+    response
+}
+
+/// A response without a body.
+#[must_use]
+pub fn empty(status: StatusCode) -> Response {
+    let mut response = Response::default();
+    *response.status_mut() = status;
     response
 }
 

@@ -1,6 +1,7 @@
 //! Who sends a request, and the paths below `/api/v1/session`, where people log in.
 
 mod account;
+mod basic;
 mod browser;
 mod oidc;
 
@@ -12,9 +13,14 @@ use hyper::StatusCode;
 use limits::Offence;
 use operations::{Level, Problem, Scope};
 use serde_json::{Value, json};
+use store::record::directory::Protocol;
 
 use self::browser::{Cookie, redirect};
-pub use self::{browser::is_same_origin, oidc::LoginProvider};
+pub use self::{
+    basic::{app_password, basic, ready},
+    browser::is_same_origin,
+    oidc::LoginProvider,
+};
 use crate::{
     Site,
     http::{self, Request, Response},
@@ -79,7 +85,18 @@ fn is_console(site: &Site, request: &Request) -> bool {
 
 /// Logs a failed log-in, and counts it towards a ban.
 fn refuse(site: &Site, peer: SocketAddr, mechanism: &str, account: &str, reason: &str) -> Problem {
-    tracing::warn!(target: "angarium::security", %peer, protocol = "web", mechanism, account, reason, "a log-in was refused");
+    refuse_for(Protocol::Web, site, peer, mechanism, account, reason)
+}
+
+fn refuse_for(
+    protocol: Protocol,
+    site: &Site,
+    peer: SocketAddr,
+    mechanism: &str,
+    account: &str,
+    reason: &str,
+) -> Problem {
+    tracing::warn!(target: "angarium::security", %peer, protocol = protocol.word(), mechanism, account, reason, "a log-in was refused");
     site.logins.limits.offence(peer.ip(), Offence::AuthFailure);
     telemetry::AUTH_LOGINS_FAILED.count(1);
     Problem::unauthorized(reason)
@@ -179,9 +196,7 @@ async fn log_out(site: &Site, request: &Request) -> Result<Response, Problem> {
 }
 
 fn no_content() -> Response {
-    let mut response = Response::default();
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    response
+    http::empty(StatusCode::NO_CONTENT)
 }
 
 async fn follow_link(site: &Site, request: &Request) -> Result<Response, Problem> {

@@ -1,4 +1,4 @@
-//! The sections `smtp`, `pop3` and `imap`.
+//! The sections `smtp`, `pop3`, `imap` and `groupware`.
 
 use std::time::Duration;
 
@@ -140,5 +140,19 @@ section! {
 
         /// The same for Trash.
         trash_retention: Duration = Duration::ZERO, Duration::ZERO..=3_650 * DAY;
+    }
+}
+
+section! {
+    /// Calendars, contacts, files and ActiveSync.
+    pub struct GroupwareConfig: Shared {
+        /// Whether web listeners offer CalDAV, CardDAV and WebDAV, and public links to calendars.
+        dav: bool = true;
+
+        /// Whether web listeners offer Exchange ActiveSync.
+        activesync: bool = true;
+
+        /// The largest file that WebDAV accepts. Files also count for the quota of their account.
+        max_file_size: ByteSize = ByteSize::gib(1), ByteSize::kib(64)..=ByteSize::gib(64);
     }
 }

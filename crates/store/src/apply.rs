@@ -22,7 +22,7 @@ pub use change::Change;
 pub use rejected::Rejected;
 
 /// The most keys that one command may write; larger work is left to [`Reap`](crate::command::Reap).
-pub const MAX_WRITES: usize = 8192;
+pub const MAX_WRITES: usize = 9216;
 /// The most octets of keys and values that one command may write.
 pub const MAX_WRITE_OCTETS: usize = 8 << 20;
 /// Keys that most commands write.

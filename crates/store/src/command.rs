@@ -3,12 +3,15 @@
 
 pub mod account;
 pub mod cleanup;
+pub mod collection;
+pub mod correspondents;
 pub mod credential;
 pub mod deliver;
 pub mod domain;
 pub mod events;
 pub mod filter;
 pub mod import;
+pub mod items;
 pub mod mailbox;
 pub mod messages;
 pub mod offload;
@@ -29,12 +32,13 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    apply::{Applied, Outcome, Read, Rejected, Transaction},
+    apply::{Applied, Outcome, Read, Rejected, Transaction, bounded},
     key::mailbox::{MailboxKey, account_state},
     record::mailbox::MailboxState,
 };
 pub use account::{CreateAccount, DeleteAccount, FollowingAlias, LimitAccount, MAX_FOLLOWING, RenameAccount};
 pub use cleanup::{MAX_SWEEP, Reap, ReapStep, Sweep, SweepRows};
+pub use collection::{ChangeCollection, CollectionChange, CreateCollection, WakeAccount};
 pub use credential::{
     AddAppPassword, AddIdentity, KeepDecoyKey, RemoveAppPassword, RemoveIdentity, ResumeAccount, SetPassword,
     SuspendAccount,
@@ -46,6 +50,7 @@ pub use domain::{
 pub use events::{Emit, Receivers, SetWebhook};
 pub use filter::{MAX_TRAINED, Train, TrainingChange};
 pub use import::{CopyMessages, ImportMessages, MAX_COPIED, MAX_IMPORTED, MAX_IMPORTED_OCTETS, NewMessage};
+pub use items::{ItemVersion, MoveItem, PutItem, RemoveItem};
 pub use mailbox::{CreateMailbox, DeleteMailbox, MAX_MAILBOXES, NewMailbox, RenameMailbox, RenamedMailbox};
 pub use messages::{Append, ChangeFlags, Expunge, FlagChange, MAX_EXPUNGED, MAX_FLAGGED};
 pub use offload::Offload;
@@ -78,19 +83,7 @@ impl Proposal {
     /// Encodes the records of an accepted message here, in the caller's thread, so that the committer need not.
     #[must_use]
     pub fn new(id: CommandId, at: Timestamp, mut command: Command) -> Self {
-        let accept = match &mut command {
-            Command::Accept(accept) => Some(accept),
-            Command::Settle(settle) => settle.accept.as_mut(),
-            Command::Append(append) => append.accept.as_deref_mut(),
-            Command::Deliver(deliver) => {
-                deliver.sent.iter_mut().for_each(|(accept, _)| accept.encode(at));
-                None
-            }
-            _ => None,
-        };
-        if let Some(accept) = accept {
-            accept.encode(at);
-        }
+        command.encode(at);
         Self {
             id,
             at,
@@ -107,6 +100,7 @@ impl Proposal {
         // After the check: webhooks must not make a command too large.
         if self.has_events {
             events::mailboxes_changed(&mut tx)?;
+            events::collections_changed(&mut tx)?;
         }
         Ok(tx.finish(outcome))
     }
@@ -189,9 +183,56 @@ commands! {
     SetMaintenanceJob(SetMaintenanceJob),
     Save(Save),
     Offload(Offload),
+    Batch(Batch),
+    CreateCollection(CreateCollection),
+    ChangeCollection(ChangeCollection),
+    PutItem(Box<PutItem>),
+    RemoveItem(RemoveItem),
+    MoveItem(MoveItem),
+    WakeAccount(WakeAccount),
+}
+
+/// How many commands a [`Batch`] may have.
+pub const MAX_BATCH: usize = 1000;
+
+/// Commands that are applied in order, all or none. The outcome is the first that is not [`Outcome::Done`].
+/// Batches cannot be nested.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Batch(pub Vec<Command>);
+
+impl Batch {
+    fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        bounded("commands", self.0.len(), MAX_BATCH)?;
+        let mut first = Outcome::Done;
+        for command in &self.0 {
+            if matches!(command, Command::Batch(_)) {
+                return Err(Rejected::NotPermitted("batches cannot be nested"));
+            }
+            let outcome = command.apply(tx)?;
+            if first == Outcome::Done {
+                first = outcome;
+            }
+        }
+        Ok(first)
+    }
 }
 
 impl Command {
+    /// Encodes the records of the messages that it accepts.
+    fn encode(&mut self, at: Timestamp) {
+        let accept = match self {
+            Self::Accept(accept) => Some(accept),
+            Self::Settle(settle) => settle.accept.as_mut(),
+            Self::Append(append) => append.accept.as_deref_mut(),
+            Self::Deliver(deliver) => return deliver.sent.iter_mut().for_each(|(it, _)| it.encode(at)),
+            Self::Batch(Batch(commands)) => return commands.iter_mut().for_each(|it| it.encode(at)),
+            _ => None,
+        };
+        if let Some(accept) = accept {
+            accept.encode(at);
+        }
+    }
+
     /// Whether the outcome is kept under the command's id, so that a repetition returns it.
     ///
     /// `Accept`, `Append` and `Settle` recognise a repetition by the history of the message, which saves two
@@ -251,6 +292,9 @@ impl Command {
                 .flat_map(|(_, value)| value)
                 .map(bytes::Bytes::len)
                 .sum(),
+            Self::Batch(Batch(commands)) => commands.iter().map(Self::payload_octets).sum(),
+            Self::PutItem(put) => put.octets(),
+            Self::Save(save) => save.octets(),
             _ => 0,
         };
         appended + self.accepted().map_or(0, Accept::octets)

@@ -11,6 +11,7 @@ pub mod api;
 pub mod blob;
 pub mod bucket;
 pub mod cluster;
+pub mod collection;
 pub mod directory;
 pub mod dmarc;
 pub mod filter;
@@ -56,6 +57,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         api::TABLES,
         blob::TABLES,
         cluster::TABLES,
+        collection::TABLES,
         bucket::TABLES,
         directory::TABLES,
         dmarc::TABLES,

@@ -5,6 +5,7 @@
 pub mod access;
 pub mod audit;
 pub mod bucket;
+pub mod collection;
 pub mod directory;
 pub mod filter;
 pub mod job;

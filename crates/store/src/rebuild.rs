@@ -5,6 +5,7 @@
 //! then has no password, and a mailbox that lost its name is called `Recovered-` and its id.
 
 mod bucket;
+mod collections;
 mod directory;
 mod mailboxes;
 mod spool;
@@ -17,12 +18,17 @@ use crate::{
         Damaged, Key, TableId,
         blob::UPLOADS,
         bucket::BUCKET_USAGE,
+        collection::{
+            COLLECTION_LISTS, COLLECTION_STATES, ITEM_CHANGES, ITEM_NAMES, ITEM_UIDS, REMOVED_ITEMS,
+        },
         directory::{DOMAIN_NAMES, MAINTENANCE_JOBS, TENANT_NAMES},
         mailbox::{self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, MailboxKey, SHARED, STATES, VANISHED},
         spool::DUE,
     },
     record::{
-        Record, encode,
+        Record,
+        collection::CollectionState,
+        encode,
         mailbox::{DocumentId, MailboxState, ModSeq, Uid, UidValidity},
         state::AccountState,
     },
@@ -51,6 +57,11 @@ pub fn is_derived(key: &Key) -> bool {
         || DUE.has(key)
         || UPLOADS.has(key)
         || BUCKET_USAGE.has(key)
+        || COLLECTION_LISTS.has(key)
+        || ITEM_NAMES.has(key)
+        || ITEM_UIDS.has(key)
+        || ITEM_CHANGES.has(key)
+        || REMOVED_ITEMS.has(key)
 }
 
 /// Makes a consistent store of an engine's records, which must be without those that are
@@ -59,9 +70,11 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
     let rebuild = Rebuild { engine, lost };
     rebuild.remove_damaged()?;
     rebuild.find_mailboxes()?;
+    rebuild.find_collections()?;
     rebuild.find_accounts()?;
     rebuild.directory()?;
     rebuild.mailboxes()?;
+    rebuild.collections()?;
     rebuild.spool()?;
     rebuild.find_messages()?;
     rebuild.inboxes()?;
@@ -105,6 +118,17 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
             ..row
         };
         rebuild.put(&MailboxKey::new(tenant, row.owner, id).state(), &state)?;
+    }
+    for row in COLLECTION_STATES.all(&view)? {
+        let (tenant, id, row) = row?;
+        let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
+        let state = CollectionState {
+            last_id: Uid::new(row.last_id.get().saturating_add(advance)),
+            modseq,
+            floor: modseq,
+            ..row
+        };
+        rebuild.put(&MailboxKey::new(tenant, row.owner, id).collection_state(), &state)?;
     }
     Ok(())
 }

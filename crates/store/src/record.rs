@@ -10,6 +10,7 @@ pub mod ban;
 pub mod blob;
 pub mod bucket;
 pub mod cluster;
+pub mod collection;
 pub mod directory;
 pub mod dmarc;
 pub mod event;
@@ -108,6 +109,17 @@ records! {
     mailbox::Vanished: "expunged messages",
     mailbox::MailboxTombstone: "deleted mailbox",
     mailbox::BlobTombstone: "deleted blob",
+    collection::CollectionList: "list of collections",
+    collection::CollectionRow: "collection",
+    collection::CollectionState: "collection counters",
+    collection::CollectionTombstone: "deleted collection",
+    collection::Item: "item",
+    collection::IndexedItem: "entry of an index of items",
+    collection::RemovedItem: "removed item",
+    collection::FileLocks: "locks",
+    collection::Device: "device",
+    collection::Bookable: "room or resource",
+    collection::Correspondents: "correspondents",
     script::ScriptList: "list of scripts",
     script::ScriptSource: "script",
     script::MailRules: "rules",

@@ -6,6 +6,7 @@
 //! only which kind of counter or index is wrong.
 
 mod bucket;
+mod collections;
 mod data;
 mod directory;
 mod mailboxes;
@@ -141,6 +142,7 @@ impl StoreCheck<'_> {
         self.properties()?;
         self.each(&mailbox::MESSAGES, Self::message)?;
         self.message_indexes()?;
+        self.collections()?;
         self.blobs()?;
         self.objects()?;
         self.each(&AUDIT, |check, key, _, id, entry| {

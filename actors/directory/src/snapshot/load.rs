@@ -44,7 +44,7 @@ impl DirectorySnapshot {
 
     /// Uses new settings.
     pub fn configure(&mut self, config: &Config) {
-        self.postmasters = Arc::default();
+        (self.postmasters, self.aliases) = Default::default();
         let routed = config.routes.iter().filter_map(|(name, route)| {
             let is_discarded = route.kind == RouteKind::Discard;
             let domain = name.domain().filter(|_| route.relay || is_discarded)?;
@@ -57,7 +57,7 @@ impl DirectorySnapshot {
 
     /// Reads changed records again. What is known of a record that cannot be read stays. Blocks.
     pub fn update(&mut self, view: &View, changes: &[Change]) {
-        self.postmasters = Arc::default();
+        (self.postmasters, self.aliases) = Default::default();
         for change in changes {
             if let Err(why) = self.read_again(view, change) {
                 tracing::error!(target: "angarium::directory", ?change, %why, "cannot read a change of the directory");

@@ -10,6 +10,7 @@ use store::{
         Table,
         access::CREDENTIALS,
         api::IDEMPOTENT_REQUESTS,
+        collection::{DEVICES, LOCKS, RESOURCES},
         dmarc::DMARC_REPORTS,
         filter::{ModelKey, TRAININGS},
         outbound::SUPPRESSIONS,
@@ -38,16 +39,35 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     |view, search, now| first(view, search, &SUPPRESSIONS, |_, entry| entry.is_forgotten(now)),
     |view, search, now| {
         first(view, search, &TRACKED, |name, it| {
-            let account = name.split('/').next().and_then(|id| id.parse().ok());
-            it.expires < now
-                || account.is_some_and(|id| matches!(directory::account(view, search.tenant, id), Ok(None)))
+            it.expires < now || is_of_deleted_account(view, search, name)
         })
     },
     |view, search, now| first(view, search, &CREDENTIALS, |_, it| has_ended(view, it, now)),
     |view, search, now| first(view, search, &DMARC_REPORTS, |_, it| it.expires < now),
     |view, search, now| first(view, search, &IDEMPOTENT_REQUESTS, |_, it| it.expires < now),
     |view, search, now| first(view, search, &TENANT_AUDIT, |_, it| it.expires < now),
+    |view, search, now| {
+        first(view, search, &LOCKS, |_, it| {
+            it.0.iter().all(|lock| lock.expires < now)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &DEVICES, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &RESOURCES, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
 ];
+
+/// Whether the name of a record begins with the id of an account that does not exist.
+fn is_of_deleted_account(view: &View, search: &Search, name: &str) -> bool {
+    let account = name.split('/').next().and_then(|id| id.parse().ok());
+    account.is_some_and(|id| matches!(directory::account(view, search.tenant, id), Ok(None)))
+}
 
 /// Removes the first expired record after the position of a search.
 fn first<R: Record>(

@@ -114,6 +114,7 @@ pub(super) const fn may_see(scopes: Scopes, kind: EventType) -> bool {
     use EventType::*;
     match kind {
         MailboxChanged => scopes.has(Scope::MailRead) || scopes.has(Scope::AccountsRead),
+        CollectionChanged => scopes.has(Scope::MailRead),
         MessageReceived | MessageDelivered | MessageDeferred | MessageBounced => {
             scopes.has(Scope::MailRead) || scopes.has(Scope::TrailsRead)
         }

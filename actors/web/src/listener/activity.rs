@@ -26,7 +26,7 @@ const PIECE: usize = 16 << 10;
 /// The open requests of a connection, and whether it is to end.
 pub(super) struct Activity {
     requests: Mutex<Requests>,
-    is_draining: watch::Sender<bool>,
+    pub(super) is_draining: watch::Sender<bool>,
 }
 
 struct Requests {

@@ -62,6 +62,7 @@ pub(super) async fn answer(
         body: with_time_limit(body, site.config.web.timeout).into(),
         peer: state.peer,
         is_secure: state.security.tls().is_some(),
+        is_draining: state.activity.is_draining.subscribe(),
     };
     find_client(&mut request, &site.config.web.proxies);
     let (is_secure, is_head) = (request.is_secure, request.head.method == Method::HEAD);

@@ -24,7 +24,7 @@ use store::{
     record::directory::Protocol,
 };
 
-use super::{RETRY, authenticate, begin_session, browser, is_console, no_content, refuse};
+use super::{RETRY, authenticate, begin_session, browser, is_console, no_content, refuse, refuse_for};
 use crate::{
     Site,
     http::{self, Request, Response},
@@ -73,7 +73,14 @@ pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Respons
     let form = LoginForm::read(request).await?;
     let name = LoginName::new(form.text("address")?, site.logins.default_domain.as_ref());
     let before = site.logins.directory.snapshot();
-    let account = check_password(site, request, &name, form.text("password")?).await?;
+    let account = check_password(
+        site,
+        request,
+        Protocol::Web,
+        &name,
+        Secret::new(form.text("password")?),
+    )
+    .await?;
     let found =
         account.and_then(|it| Some(((before.tenant(it)?, it), SessionUser::of_account(&before, it)?)));
     let (owner, user) = found.ok_or_else(|| Problem::unauthorized("wrong address or password"))?;
@@ -89,23 +96,19 @@ pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Respons
 }
 
 /// The account, if this is its password.
-async fn check_password(
+pub(super) async fn check_password(
     site: &Site,
     request: &Request,
+    protocol: Protocol,
     name: &LoginName,
-    password: &str,
+    password: Secret,
 ) -> Result<Option<AccountId>, Problem> {
     let attempt = LoginAttempt {
         name: name.clone(),
         peer: request.peer.ip(),
-        protocol: Protocol::Web,
+        protocol,
     };
-    let (site, peer, name, password) = (
-        site.clone(),
-        request.peer,
-        name.to_string(),
-        Secret::new(password),
-    );
+    let (site, peer, name) = (site.clone(), request.peer, name.to_string());
     // In a task, so that a failure counts even if the client does not wait for the delayed answer.
     let checked = tokio::spawn(async move {
         let verify = |reply| Msg::Verify {
@@ -116,7 +119,7 @@ async fn check_password(
         match site.logins.authenticator.call(ANSWER_LIMIT, verify).await {
             Ok(PasswordResult::Correct(account)) => Ok(Some(account)),
             Ok(PasswordResult::Wrong) => {
-                refuse(&site, peer, "password", &name, "wrong name or password");
+                refuse_for(protocol, &site, peer, "password", &name, "wrong name or password");
                 Ok(None)
             }
             Ok(PasswordResult::Throttled) => Err(Problem::too_many("too many failed log-ins", RETRY)),
@@ -176,7 +179,8 @@ impl OwnRequest {
         let own = Self::of(site, request)?;
         let form = LoginForm::read(request).await?;
         let name = LoginName::new(&own.call.caller.name, None);
-        if check_password(site, request, &name, form.text(field)?).await? != Some(own.owner.1) {
+        let password = Secret::new(form.text(field)?);
+        if check_password(site, request, Protocol::Web, &name, password).await? != Some(own.owner.1) {
             return Err(Problem::not_allowed("the password is wrong").in_field(field));
         }
         Ok((own, form))

@@ -10,7 +10,7 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    key::{Key, filter::ModelKey},
+    key::{Key, filter::ModelKey, mailbox::MailboxKey},
     record::{
         ban::{Ban, Network},
         event::Event,
@@ -80,6 +80,10 @@ pub enum Change {
     Training(ModelKey, Box<Training>),
     /// A deletion left something to remove.
     Tombstone(TenantId),
+    /// A collection or its items changed, or it was deleted.
+    Collection(MailboxKey),
+    /// Collections that an account owns or has access to were created, deleted or changed; or its devices were.
+    CollectionList { tenant: TenantId, account: AccountId },
 }
 
 /// A change of the messages of a mailbox.

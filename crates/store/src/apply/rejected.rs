@@ -113,6 +113,9 @@ pub enum Rejected {
     /// Records contradict each other, or a limit of the store does not hold: a bug.
     #[error("broken: {0}")]
     Broken(String),
+    /// There is no such collection, or it belongs to another account.
+    #[error("no such collection")]
+    NoSuchCollection,
 }
 
 impl Rejected {
@@ -164,4 +167,5 @@ nouns! {
     DecoyKey: "secret of unknown accounts",
     Ban: "ban",
     AuditEntry: "audit entry",
+    Collection: "collection",
 }

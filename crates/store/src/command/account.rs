@@ -118,7 +118,7 @@ impl CreateAccount {
     }
 }
 
-/// Deletes an account and its mailboxes. Their messages are removed later, by [`Reap`](super::Reap).
+/// Deletes an account with its mailboxes and collections. Their contents are removed later, by [`Reap`](super::Reap).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAccount {
     /// The account's tenant.
@@ -170,6 +170,8 @@ impl DeleteAccount {
         tx.delete(address(self.tenant, &self.address.lookup_key()));
         tx.delete(state_key);
         super::script::delete_all(self.tenant, self.account, tx)?;
+        super::correspondents::delete_all(self.tenant, self.account, tx)?;
+        super::collection::delete_all(self.tenant, self.account, tx)?;
         tx.delete(subscriptions(self.tenant, self.account));
         tx.delete(shared(self.tenant, self.account));
         tx.delete(metadata(self.tenant, self.account, None));

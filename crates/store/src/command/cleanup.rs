@@ -9,12 +9,14 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    collection,
     messages::{MAX_EXPUNGED, remove_message},
     references::delete_chunks,
 };
 use crate::{
     apply::{Outcome, Rejected, Transaction, bounded},
     key::{
+        Key,
         directory::ban as ban_key,
         mailbox::{MailboxKey, blob_tombstone},
         once,
@@ -64,6 +66,8 @@ pub enum ReapStep {
     },
     /// At most [`MAX_SWEEP`] chunks of a deleted blob.
     Chunks(BlobId),
+    /// At most [`MAX_SWEEP`] records of a deleted collection; with none, its tombstone.
+    Collection(MailboxId, Vec<Key>),
 }
 
 impl Reap {
@@ -100,6 +104,10 @@ impl Reap {
                 })?
             }
             ReapStep::Chunks(blob) => self.reap_chunks(*blob, tx)?,
+            ReapStep::Collection(id, records) => {
+                bounded("records", records.len(), MAX_SWEEP)?;
+                collection::reap(self.tenant, *id, records, tx)?
+            }
         };
         Ok(Outcome::Reaped { finished })
     }
@@ -193,6 +201,13 @@ pub enum SweepRows {
     Bans(Vec<Network>),
     /// Entries of the audit log.
     Audit(Vec<ReceiptId>),
+    /// Records of removed items of one collection, from the oldest on.
+    RemovedItems {
+        /// The collection.
+        collection: MailboxKey,
+        /// The records.
+        modseqs: Vec<ModSeq>,
+    },
 }
 
 impl SweepRows {
@@ -203,7 +218,7 @@ impl SweepRows {
             Self::Results(rows) => rows.len(),
             Self::Trail(rows) => rows.len(),
             Self::WebhookAttempts(rows) => rows.len(),
-            Self::Vanished { modseqs, .. } => modseqs.len(),
+            Self::Vanished { modseqs, .. } | Self::RemovedItems { modseqs, .. } => modseqs.len(),
             Self::Bans(rows) => rows.len(),
             Self::Audit(rows) => rows.len(),
         }
@@ -235,6 +250,9 @@ impl Sweep {
                 }
             }
             SweepRows::Vanished { mailbox, modseqs } => self.sweep_vanished(mailbox, modseqs, tx)?,
+            SweepRows::RemovedItems { collection, modseqs } => {
+                collection::sweep(collection, modseqs, self.before, tx)?;
+            }
             SweepRows::Bans(networks) => {
                 for network in networks {
                     let ban: Option<Ban> = tx.find_undamaged(&ban_key(network))?;

@@ -25,6 +25,7 @@ use crate::{
     },
     options::Compression,
     record::{
+        collection::{AccessLevel, CollectionRow, CollectionState},
         event::{Event, EventData, EventType, MailboxFacts, MessageFacts, derived_id},
         reason::ReasonKind,
         spool::{Due, MAX_RECIPIENTS, Priority, RecipientNumber, Route, SpoolMessage, SpoolRecipient},
@@ -215,6 +216,46 @@ pub(crate) fn mailboxes_changed(tx: &mut Transaction<'_>) -> Result<(), Rejected
             tx,
         );
         publish(event, None, tx)?;
+    }
+    Ok(())
+}
+
+/// Publishes `collection.changed` once for each collection that a command has changed, to each account that may read it, and
+/// once for each list of collections.
+pub(crate) fn collections_changed(tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    let mut last = BTreeMap::new();
+    for change in tx.changes() {
+        match change {
+            Change::Collection(key) if !last.contains_key(&(key.tenant, key.account, Some(key.mailbox))) => {
+                let row: Option<CollectionRow> = tx.find_undamaged(&key.collection())?;
+                let state: Option<CollectionState> = tx.find_undamaged(&key.collection_state())?;
+                let Some((row, state)) = row.zip(state) else {
+                    continue;
+                };
+                let facts = MailboxFacts {
+                    mailbox: key.mailbox,
+                    modseq: state.modseq,
+                    messages: state.items.into(),
+                    unseen: 0,
+                };
+                let readers = row.shares.iter().filter(|(_, it)| it.access >= AccessLevel::Read);
+                for &account in readers.map(|(account, _)| account).chain([&row.owner]) {
+                    last.insert((key.tenant, account, Some(key.mailbox)), Some(facts));
+                }
+            }
+            Change::CollectionList { tenant, account } => {
+                last.insert((*tenant, *account, None), None);
+            }
+            _ => {}
+        }
+    }
+    for ((tenant, account, _), facts) in last {
+        let data = EventData::Mailbox(account, facts);
+        publish(
+            new_event(tenant, EventType::CollectionChanged, data, tx),
+            None,
+            tx,
+        )?;
     }
     Ok(())
 }

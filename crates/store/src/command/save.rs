@@ -59,13 +59,35 @@ impl Save {
         Ok(self)
     }
 
+    /// Changes nothing, but is rejected with [`Rejected::Stale`] unless the store has exactly this record, or none: a condition
+    /// for a [`Batch`](super::Batch).
+    ///
+    /// # Errors
+    /// As [`record::encode`].
+    pub fn unchanged<R: Record>(
+        table: &Table<String, R>,
+        tenant: TenantId,
+        name: &str,
+        record: Option<&R>,
+    ) -> Result<Self, RecordError> {
+        let mut save = Self::delete(table, tenant, name).replacing(record)?;
+        save.value = save.expected.clone().flatten();
+        Ok(save)
+    }
+
+    pub(super) fn octets(&self) -> usize {
+        self.value.as_ref().map_or(0, Bytes::len)
+    }
+
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        let octets = self.value.as_ref().map_or(0, Bytes::len);
-        bounded("record", octets, MAX_SAVED_OCTETS)?;
+        bounded("record", self.octets(), MAX_SAVED_OCTETS)?;
         if let Some(expected) = &self.expected
             && *expected != tx.value(&self.key)?
         {
             return Err(Rejected::Stale("the record was changed at the same time"));
+        }
+        if self.expected.as_ref() == Some(&self.value) {
+            return Ok(Outcome::Done);
         }
         if is_of_access(&self.key) {
             tx.notify(Change::Access(self.key.clone()));

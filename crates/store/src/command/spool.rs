@@ -173,6 +173,7 @@ impl Accept {
         }
         add_blob(tenant, blob, self.last_chunk.clone(), tx)?;
         super::plan::count_message(&self.spooled, tx)?;
+        super::correspondents::remember(&self.spooled, tx)?;
         for (key, value) in records {
             tx.write(key.clone(), Some(value.clone()));
         }

@@ -114,7 +114,7 @@ pub fn blob_tombstone(tenant: TenantId, blob: BlobId) -> Key {
     BLOB_TOMBSTONES.key(tenant, Partition::OF_TENANT, &[blob.as_bytes()])
 }
 
-/// A mailbox, with all that is needed to find its records.
+/// A mailbox or a collection, with all that is needed to find its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MailboxKey {
     /// The account's tenant.
@@ -137,7 +137,7 @@ impl MailboxKey {
     }
 
     /// The key of a record of this mailbox.
-    fn key(&self, table: &TableId, parts: [&[u8]; 2]) -> Key {
+    pub(crate) fn key(&self, table: &TableId, parts: [&[u8]; 2]) -> Key {
         let [first, second] = parts;
         let partition = Partition::of_account(self.account);
         table.key(self.tenant, partition, &[self.mailbox.as_bytes(), first, second])

@@ -10,6 +10,7 @@ use crate::{
     engine::StoreError,
     key::{
         SYSTEM_TENANT,
+        collection::{COLLECTION_TOMBSTONES, item_tables},
         mailbox::{BLOB_TOMBSTONES, MESSAGES, MailboxKey, TOMBSTONES, VANISHED},
         once::RESULTS,
     },
@@ -28,6 +29,15 @@ pub fn next_reap(view: &View, tenant: TenantId) -> Result<Option<Reap>, StoreErr
         if let Some(step) = mailbox_step(view, &key)? {
             return Ok(Some(Reap { tenant, step }));
         }
+    }
+    let range = COLLECTION_TOMBSTONES.of_tenant(tenant);
+    if let Some((id, rest)) = COLLECTION_TOMBSTONES.records(view, range).next().transpose()? {
+        let key = MailboxKey::new(tenant, rest.owner, id);
+        let records = item_tables()
+            .into_iter()
+            .flat_map(|table| view.keys(key.all(&table)));
+        let step = ReapStep::Collection(id, records.take(MAX_SWEEP).collect::<Result<_, _>>()?);
+        return Ok(Some(Reap { tenant, step }));
     }
     let range = BLOB_TOMBSTONES.of_tenant(tenant);
     let blobs = BLOB_TOMBSTONES.page(view, range, TOMBSTONES_READ)?.rows;

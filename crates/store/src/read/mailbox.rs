@@ -207,6 +207,17 @@ pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSe
         .collect())
 }
 
+/// The records of messages that were expunged after a MODSEQ, the oldest first.
+pub fn vanished_after(
+    view: &View,
+    key: MailboxKey,
+    modseq: ModSeq,
+) -> impl Iterator<Item = Result<(ModSeq, Vanished), StoreError>> {
+    let first = key.vanished(modseq.next().unwrap_or(modseq));
+    let records = VANISHED.records(view, key.all(&VANISHED).starting(first.bytes));
+    records.map(|row| row.map(|((_, modseq), vanished)| (modseq, vanished)))
+}
+
 /// The names that an account is subscribed to.
 pub fn subscriptions(
     view: &View,

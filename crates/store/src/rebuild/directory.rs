@@ -11,6 +11,7 @@ use crate::{
     command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME},
     engine::StoreError,
     key::{
+        collection::COLLECTIONS,
         directory::{self, ACCOUNTS, ADDRESSES, DOMAINS, TENANTS},
         mailbox::{
             self, ACCOUNT_METADATA, ACCOUNT_STATES, MAILBOXES, MailboxKey, SUBSCRIPTIONS, TENANT_STATES,
@@ -28,7 +29,7 @@ use crate::{
 };
 
 impl Rebuild<'_> {
-    /// Creates accounts of which only the address or mailboxes are left.
+    /// Creates accounts of which only the address, mailboxes or collections are left.
     pub(super) fn find_accounts(&self) -> Result<(), StoreError> {
         let view = self.view();
         for row in ADDRESSES.all(&view)? {
@@ -39,6 +40,10 @@ impl Rebuild<'_> {
             }
         }
         for row in MAILBOXES.all(&view)? {
+            let (tenant, _, row) = row?;
+            self.ensure_account(tenant, row.owner, None)?;
+        }
+        for row in COLLECTIONS.all(&view)? {
             let (tenant, _, row) = row?;
             self.ensure_account(tenant, row.owner, None)?;
         }

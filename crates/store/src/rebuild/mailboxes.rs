@@ -84,7 +84,7 @@ impl Rebuild<'_> {
     }
 
     /// The account in the partition of a key, if there is only one.
-    fn only_account(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
+    pub(super) fn only_account(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
         let accounts = ACCOUNT_STATES.sibling(key).bytes;
         let accounts = KeyRange::prefix(
             ACCOUNT_STATES.space,

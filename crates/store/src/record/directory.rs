@@ -241,11 +241,15 @@ pub enum Protocol {
     Web,
     /// ManageSieve. It accepts the application passwords for IMAP, because mail programs use one for both.
     ManageSieve,
+    /// CalDAV, CardDAV and WebDAV.
+    Dav,
+    /// Exchange ActiveSync.
+    ActiveSync,
 }
 
 impl Protocol {
     /// All protocols that accept application passwords.
-    pub const ALL: [Self; 3] = [Self::Smtp, Self::Pop3, Self::Imap];
+    pub const ALL: [Self; 5] = [Self::Smtp, Self::Pop3, Self::Imap, Self::Dav, Self::ActiveSync];
 
     /// Its name in lower case.
     #[must_use]
@@ -256,6 +260,8 @@ impl Protocol {
             Self::Imap => "imap",
             Self::Web => "web",
             Self::ManageSieve => "managesieve",
+            Self::Dav => "dav",
+            Self::ActiveSync => "activesync",
         }
     }
 }

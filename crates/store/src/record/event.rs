@@ -58,6 +58,8 @@ types! {
     AuditWritten = "audit.written";
     /// An administrator tests a webhook.
     WebhookTest = "webhook.test";
+    /// The items of a collection, or the collections or devices of an account, have changed.
+    CollectionChanged = "collection.changed";
 }
 
 /// An event.

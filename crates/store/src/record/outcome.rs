@@ -3,7 +3,10 @@
 use message::id::MailboxId;
 use serde::{Deserialize, Serialize};
 
-use super::mailbox::{ModSeq, Uid, UidValidity};
+use super::{
+    collection::Etag,
+    mailbox::{ModSeq, Uid, UidValidity},
+};
 
 /// What the caller of a committed command is told.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +37,23 @@ pub enum Outcome {
         /// The mark before: messages above it are recent for the caller alone.
         previous: Uid,
     },
+    /// The item is stored or moved.
+    ItemWritten(WrittenItem),
+}
+
+/// An item as a command has left it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenItem {
+    /// Its id.
+    pub id: Uid,
+    /// Its ETag.
+    pub etag: Etag,
+    /// Its Schedule-Tag.
+    pub schedule_tag: Option<Etag>,
+    /// The MODSEQ of the change.
+    pub modseq: ModSeq,
+    /// Whether it has replaced no other version.
+    pub is_new: bool,
 }
 
 /// The messages that were copied: COPYUID of RFC 4315 §3.

@@ -146,7 +146,7 @@ impl StoreCheck<'_> {
     }
 
     /// Checks that the id of a record has a record in another table.
-    fn belongs(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
+    pub(super) fn belongs(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
         let exists = self.view.has(&owners.sibling(key))?;
         self.expect(key, exists, "its account or mailbox does not exist");
         Ok(())

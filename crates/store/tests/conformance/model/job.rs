@@ -32,6 +32,8 @@ impl Model {
                 self.deleted_blobs.remove(blob);
                 true
             }
+            // The model has no collections: the crate `groupware` has its own.
+            ReapStep::Collection(..) => true,
         };
         Ok(Outcome::Reaped { finished })
     }
@@ -57,8 +59,8 @@ impl Model {
                         || spool.contains_key(&message)
                 });
             }
-            // The model has no webhooks.
-            SweepRows::WebhookAttempts(_) => {}
+            // The model has no webhooks and no collections.
+            SweepRows::WebhookAttempts(_) | SweepRows::RemovedItems { .. } => {}
             SweepRows::Bans(networks) => self.bans.retain(|network, ban| {
                 let lapsed = ban.until.is_some_and(|until| until < command.before);
                 !lapsed || !networks.contains(network)

@@ -1,0 +1,185 @@
+//! Creating, changing, sharing and deleting collections.
+
+use data_encoding::BASE64URL_NOPAD;
+use message::id::{AccountId, MailboxId};
+use store::{
+    command::{ChangeCollection, CollectionChange, Command, CreateCollection},
+    key::mailbox::MailboxKey,
+    read::collection as stored,
+    record::collection::{AccessLevel, CollectionKind, Properties},
+};
+
+use crate::{
+    error::{GroupwareError, Result},
+    reader::{Collection, DISPLAY_NAME, PropertyChanges, is_name, link_token},
+    user::{Groupware, User, retry},
+};
+
+/// The iCalendar components that a collection can accept.
+const COMPONENTS: [&str; 4] = ["VEVENT", "VTODO", "VJOURNAL", "VFREEBUSY"];
+
+/// The display name of the default collection of a kind, and the component that such collections usually accept.
+const fn usual(kind: CollectionKind) -> (&'static str, Option<&'static str>) {
+    match kind {
+        CollectionKind::Calendar => ("Calendar", Some("VEVENT")),
+        CollectionKind::Tasks => ("Tasks", Some("VTODO")),
+        CollectionKind::Contacts => ("Contacts", None),
+        CollectionKind::Notes => ("Notes", Some("VJOURNAL")),
+        CollectionKind::Files => ("Files", None),
+    }
+}
+
+impl Groupware {
+    /// The collection of a public link, and a guest who may read it and nothing else.
+    pub async fn by_link(&self, token: &str) -> Result<(User, Collection)> {
+        let octets = BASE64URL_NOPAD.decode(token.as_bytes()).unwrap_or_default();
+        let (&[owner, id, secret], []) = octets.as_chunks::<16>() else {
+            return Err(GroupwareError::NotFound);
+        };
+        let (owner, id) = (AccountId::from_bytes(owner), MailboxId::from_bytes(id));
+        let mut guest = self.user(owner)?;
+        if self.directory.is_suspended(owner) {
+            return Err(GroupwareError::NotFound);
+        }
+        let key = MailboxKey::new(guest.tenant, owner, id);
+        // All guests of an owner have one share of the thread pool, which is not the owner's.
+        guest.account = AccountId::from_bytes(owner.to_bytes().map(|octet| !octet));
+        guest.link = Some(key);
+        let collection = guest.read(move |reader| {
+            let link = stored::collection(reader.view, key)?.and_then(|(row, _)| row.link);
+            // Hashes are compared in constant time.
+            match link.is_some_and(|link| blake3::hash(&link) == blake3::hash(&secret)) {
+                true => reader.open(key),
+                false => Err(GroupwareError::NotFound),
+            }
+        });
+        let collection = collection.await?;
+        Ok((guest, collection))
+    }
+}
+
+impl User {
+    /// The user's own collections, then those that are shared with it. The default ones are created if they are missing.
+    pub async fn collections(&self) -> Result<Vec<Collection>> {
+        retry(|| async {
+            let all = self.read(|reader| reader.collections()).await?;
+            let is_missing = |&kind: &CollectionKind| !all.iter().any(|it| self.is_default(it, kind));
+            let missing = CollectionKind::ALL.into_iter().filter(is_missing).map(|kind| {
+                let properties = [(DISPLAY_NAME.to_owned(), usual(kind).0.to_owned())];
+                Command::CreateCollection(self.new_collection(kind, kind.default_name(), properties.into()))
+            });
+            let missing: Vec<_> = missing.collect();
+            if missing.is_empty() || self.link.is_some() {
+                return Ok(all);
+            }
+            // Whoever has created them, the next read finds them.
+            match self.commit(missing, None).await {
+                Ok(_) | Err(GroupwareError::Exists) => Err(GroupwareError::Raced),
+                Err(error) => Err(error),
+            }
+        })
+        .await
+    }
+
+    fn is_default(&self, collection: &Collection, kind: CollectionKind) -> bool {
+        let has_name = collection.name == kind.default_name() && collection.kind.shares_names_with(kind);
+        has_name && collection.owner() == self.account
+    }
+
+    /// The user's default collection of a kind.
+    pub async fn default_collection(&self, kind: CollectionKind) -> Result<Collection> {
+        let mut all = self.collections().await?.into_iter();
+        all.find(|it| self.is_default(it, kind))
+            .ok_or(GroupwareError::NotFound)
+    }
+
+    /// The collection with an id, if the user has access to it.
+    pub async fn collection(&self, id: MailboxId) -> Result<Collection> {
+        self.read(move |reader| reader.collection(id)).await
+    }
+
+    /// Creates a collection. Without `components` it accepts the one that is usual for its kind.
+    pub async fn create_collection(
+        &self,
+        kind: CollectionKind,
+        name: &str,
+        components: Option<Vec<String>>,
+        properties: Properties,
+    ) -> Result<Collection> {
+        // CalDAV has these two in the home of calendars. RFC 6638 §2
+        let is_reserved =
+            kind.shares_names_with(CollectionKind::Calendar) && matches!(name, "inbox" | "outbox");
+        if !is_name(name) || is_reserved {
+            return Err(GroupwareError::BadName);
+        }
+        let mut create = self.new_collection(kind, name, properties);
+        if let Some(wanted) = components.filter(|_| !create.components.is_empty()) {
+            let known = COMPONENTS.map(str::to_owned).into_iter();
+            create.components = known.filter(|known| wanted.contains(known)).collect();
+            if create.components.is_empty() {
+                return Err(calendar::CalendarError::Unsupported(wanted.join(", ")).into());
+            }
+        }
+        // First, so that the names of the default collections are taken.
+        self.collections().await?;
+        let id = create.collection.mailbox;
+        self.commit(vec![Command::CreateCollection(create)], None).await?;
+        self.collection(id).await
+    }
+
+    fn new_collection(&self, kind: CollectionKind, name: &str, properties: Properties) -> CreateCollection {
+        CreateCollection {
+            collection: MailboxKey::new(self.tenant, self.account, self.groupware.node.ids.id()),
+            kind,
+            name: name.to_owned(),
+            components: Vec::from_iter(usual(kind).1.map(str::to_owned)),
+            properties,
+        }
+    }
+
+    /// Sets and removes properties. Those of a grantee are seen by nobody else.
+    pub async fn change_collection(&self, collection: &Collection, changes: PropertyChanges) -> Result<()> {
+        let change = CollectionChange::Properties(self.account, changes);
+        self.change(collection.key, change).await
+    }
+
+    /// Deletes a collection. A grantee only gives up its access.
+    pub async fn delete_collection(&self, collection: &Collection) -> Result<()> {
+        let change = match collection.owner() == self.account {
+            true if collection.is_default() => {
+                return Err(GroupwareError::Forbidden(
+                    "a default collection cannot be deleted",
+                ));
+            }
+            true => CollectionChange::Delete,
+            false => CollectionChange::Share(self.account, None),
+        };
+        self.change(collection.key, change).await
+    }
+
+    /// Gives another account of the tenant access, or ends that.
+    pub async fn share(
+        &self,
+        collection: &Collection,
+        grantee: AccountId,
+        access: Option<AccessLevel>,
+    ) -> Result<()> {
+        let key = collection.require(AccessLevel::Owner)?;
+        self.change(key, CollectionChange::Share(grantee, access)).await
+    }
+
+    /// Makes a new public link and returns its token, or removes the link. An earlier one ends in both cases.
+    pub async fn publish(&self, collection: &Collection, is_public: bool) -> Result<Option<String>> {
+        let (key, secret) = (
+            collection.require(AccessLevel::Owner)?,
+            is_public.then(rand::random),
+        );
+        self.change(key, CollectionChange::Link(secret)).await?;
+        Ok(secret.map(|secret| link_token(key, &secret)))
+    }
+
+    async fn change(&self, collection: MailboxKey, change: CollectionChange) -> Result<()> {
+        let change = Command::ChangeCollection(ChangeCollection { collection, change });
+        self.commit(vec![change], None).await.map(drop)
+    }
+}

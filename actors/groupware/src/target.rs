@@ -1,0 +1,193 @@
+//! What all writes of items have in common: their options, the checks before them, and their result.
+
+use message::{
+    id::CommandId,
+    mailbox::{ModSeq, Uid},
+};
+use operations::Problem;
+use store::{
+    apply::Outcome,
+    command::{Command, PutItem, RemoveItem},
+    key::mailbox::MailboxKey,
+    read::collection as stored,
+    record::collection::{AccessLevel, Etag, Item},
+};
+
+use crate::{
+    error::{GroupwareError, Result},
+    locks::LockTable,
+    reader::{Collection, Reader},
+    user::User,
+};
+
+/// How an item is written.
+#[derive(Clone, Debug, Default)]
+pub struct WriteOptions {
+    /// What must hold for the item; for a move or copy, for its source.
+    pub condition: Precondition,
+    /// The tokens of locks that the client has submitted.
+    pub lock_tokens: Vec<String>,
+    /// Whether attendees or the organizer are told.
+    pub sending: Sending,
+    /// A `put` that is repeated with this id returns the first result. The time in it must be about now.
+    pub command: Option<CommandId>,
+}
+
+/// What must hold for an item at the moment at which it is written.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Precondition {
+    /// Nothing.
+    #[default]
+    Any,
+    /// It does not exist.
+    Absent,
+    /// It exists.
+    Present,
+    /// It has this ETag.
+    Etag(Etag),
+    /// It has this Schedule-Tag.
+    ScheduleTag(Etag),
+}
+
+impl Precondition {
+    pub(crate) fn check(self, item: Option<&Item>) -> Result<()> {
+        let holds = match self {
+            Self::Any => true,
+            Self::Absent => item.is_none(),
+            Self::Present => item.is_some(),
+            Self::Etag(etag) => item.is_some_and(|item| item.etag == etag),
+            Self::ScheduleTag(tag) => item.is_some_and(|item| item.schedule_tag == Some(tag)),
+        };
+        holds.then_some(()).ok_or(GroupwareError::ConditionFailed)
+    }
+}
+
+/// Whether a change of an event sends invitations, replies and cancellations.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Sending {
+    /// It does.
+    #[default]
+    Send,
+    /// It does not: it is imported, or the client sends them.
+    Nothing,
+}
+
+/// An item as a write has left it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Written {
+    /// Its id.
+    pub id: Uid,
+    /// Its ETag.
+    pub etag: Etag,
+    /// Its Schedule-Tag.
+    pub schedule_tag: Option<Etag>,
+    /// The MODSEQ of the change.
+    pub modseq: ModSeq,
+    /// Whether its name was unused.
+    pub is_new: bool,
+    /// Whether the client's octets were stored unchanged, so that it may be told the ETag. RFC 4791 §5.3.4
+    pub is_verbatim: bool,
+}
+
+impl Written {
+    /// The result of a command that has written an item; `given` is the ETag of the client's octets.
+    pub(crate) fn of(outcome: &Outcome, given: Etag) -> Result<Self> {
+        let Outcome::ItemWritten(item) = outcome else {
+            return Err(Problem::failed("the id was used for another command").into());
+        };
+        Ok(Self {
+            id: item.id,
+            etag: item.etag,
+            schedule_tag: item.schedule_tag,
+            modseq: item.modseq,
+            is_new: item.is_new,
+            is_verbatim: item.etag == given,
+        })
+    }
+}
+
+/// A path that the user may write to, as it was read.
+pub(crate) struct Target {
+    pub(crate) collection: Collection,
+    pub(crate) parent: Uid,
+    pub(crate) name: String,
+    /// What is there.
+    pub(crate) item: Option<Item>,
+    pub(crate) locks: LockTable,
+}
+
+impl Target {
+    /// Reads it, with the user's access of this moment.
+    pub(crate) fn read(reader: &Reader<'_>, key: MailboxKey, path: &str) -> Result<Self> {
+        let collection = reader.open(key)?;
+        collection.require(AccessLevel::Write)?;
+        let (parent, name) = reader.locate(&collection, path)?;
+        let item = stored::by_name(reader.view, key, parent, name)?;
+        if item.as_ref().is_some_and(|item| collection.hides(item)) {
+            return Err(GroupwareError::Forbidden(
+                "only its owner may change a private item",
+            ));
+        }
+        Ok(Self {
+            locks: LockTable::read(reader, &collection)?,
+            collection,
+            parent,
+            name: name.to_owned(),
+            item,
+        })
+    }
+
+    /// The command that stores an item here, whose content is in its record or in the store already.
+    pub(crate) fn put(&self, item: Item) -> PutItem {
+        PutItem {
+            collection: self.collection.key,
+            replaced: self.item.as_ref().map(Into::into),
+            item: Item {
+                parent: self.parent,
+                name: self.name.clone(),
+                ..item
+            },
+            upload: None,
+        }
+    }
+}
+
+/// The command that removes an item, unless it has changed.
+pub(crate) fn removal(collection: MailboxKey, item: &Item) -> Command {
+    let item = item.into();
+    Command::RemoveItem(RemoveItem { collection, item })
+}
+
+impl User {
+    /// Reads a path where an item is to be added or replaced, and checks precondition and locks.
+    pub(crate) async fn target(
+        &self,
+        collection: &Collection,
+        path: &str,
+        options: &WriteOptions,
+    ) -> Result<Target> {
+        let (key, owned) = (collection.key, path.to_owned());
+        let target = self.read(move |reader| Target::read(reader, key, &owned)).await?;
+        options.condition.check(target.item.as_ref())?;
+        match target.item {
+            Some(_) => target.locks.check(path, &options.lock_tokens)?,
+            None => target.locks.check_member(path, &options.lock_tokens)?,
+        }
+        Ok(target)
+    }
+
+    /// The same for an item that must exist.
+    pub(crate) async fn existing(
+        &self,
+        collection: &Collection,
+        path: &str,
+        options: &WriteOptions,
+    ) -> Result<(Target, Item)> {
+        let target = match self.target(collection, path, options).await {
+            Err(GroupwareError::NoParent | GroupwareError::BadName) => return Err(GroupwareError::NotFound),
+            target => target?,
+        };
+        let item = target.item.clone().ok_or(GroupwareError::NotFound)?;
+        Ok((target, item))
+    }
+}

@@ -1,0 +1,109 @@
+//! The handle of a user, and how its reads and writes reach the store.
+
+use directory::Directory;
+use limits::Limits;
+use message::id::{AccountId, CommandId, TenantId};
+use runtime::node::Node;
+use store::{
+    apply::Outcome,
+    command::{Batch, Command, Proposal},
+    key::mailbox::MailboxKey,
+};
+
+use crate::{
+    error::{GroupwareError, Result},
+    reader::Reader,
+};
+
+/// How often a write begins again. Of the clients that change one item at once, one succeeds in each round.
+const MAX_ATTEMPTS: usize = 100;
+
+/// What all users share.
+#[derive(Clone)]
+pub struct Groupware {
+    /// Store, clock, ids and threads.
+    pub node: Node,
+    /// The accounts.
+    pub directory: Directory,
+    /// The rate limits, for invitations.
+    pub limits: Limits,
+}
+
+impl Groupware {
+    /// The groupware of a node.
+    #[must_use]
+    pub const fn new(node: Node, directory: Directory, limits: Limits) -> Self {
+        Self {
+            node,
+            directory,
+            limits,
+        }
+    }
+
+    /// The handle of an account. It reads only memory.
+    ///
+    /// # Errors
+    /// [`GroupwareError::NotFound`]
+    pub fn user(&self, account: AccountId) -> Result<User> {
+        let tenant = self.directory.snapshot().tenant(account);
+        Ok(User {
+            groupware: self.clone(),
+            tenant: tenant.ok_or(GroupwareError::NotFound)?,
+            account,
+            link: None,
+        })
+    }
+}
+
+/// Reads and writes with the rights of one account.
+#[derive(Clone)]
+pub struct User {
+    /// What all users share.
+    pub groupware: Groupware,
+    /// The account's tenant.
+    pub tenant: TenantId,
+    /// The account. That of a guest does not exist.
+    pub account: AccountId,
+    /// The collection that a guest may read.
+    pub(crate) link: Option<MailboxKey>,
+}
+
+impl User {
+    /// Reads one snapshot, on the account's share of the thread pool.
+    pub async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Reader<'_>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (tenant, account, link) = (self.tenant, self.account, self.link);
+        let node = &self.groupware.node;
+        let now = node.clock.timestamp();
+        let read = node.read_for(account, move |store| {
+            let store = &store.of_tenant(Some(tenant));
+            let view = &store.snapshot();
+            read(&Reader {
+                link,
+                ..Reader::new(store, view, tenant, account, now)
+            })
+        });
+        read.await?
+    }
+
+    /// Commits commands, all or none. With the id of an earlier commit it returns the outcome of that.
+    pub(crate) async fn commit(&self, commands: Vec<Command>, id: Option<CommandId>) -> Result<Outcome> {
+        let node = &self.groupware.node;
+        let id = id.unwrap_or_else(|| node.ids.id());
+        let proposal = Proposal::new(id, node.clock.timestamp(), Command::Batch(Batch(commands)));
+        Ok(node.store.propose(proposal).await?)
+    }
+}
+
+/// Repeats a write until nothing that it has read was changed before its commit.
+pub(crate) async fn retry<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F) -> Result<T> {
+    for _ in 0..MAX_ATTEMPTS {
+        match attempt().await {
+            Err(GroupwareError::Raced) => {}
+            done => return done,
+        }
+    }
+    Err(GroupwareError::Raced.problem().into())
+}

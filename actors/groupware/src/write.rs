@@ -1,0 +1,239 @@
+//! Storing events, tasks, contacts and notes; changing and removing any item.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use calendar::{CalendarError, Component, MAX_OBJECT_SIZE};
+use message::{id::CommandId, mailbox::Uid};
+use store::{
+    apply::Outcome,
+    command::{Command, PutItem, collection::change_properties},
+    record::collection::{CollectionKind, Etag, Item, ItemContent, ItemOutline, MAX_INLINE_OCTETS, TOP},
+};
+
+use crate::{
+    error::{GroupwareError, Result},
+    reader::{BUSY_TYPES, Collection, PropertyChanges, Reader},
+    scheduling::Mailing,
+    target::{Target, WriteOptions, Written, removal},
+    user::{User, retry},
+};
+
+/// How many items of a folder one command removes or copies.
+pub(crate) const STEP: usize = 100;
+
+impl User {
+    /// Stores an iCalendar object or a vCard under a name.
+    pub async fn put(
+        &self,
+        collection: &Collection,
+        name: &str,
+        data: Bytes,
+        options: WriteOptions,
+    ) -> Result<Written> {
+        if data.len() > MAX_OBJECT_SIZE {
+            return Err(CalendarError::TooLarge.into());
+        }
+        let given = Etag::of(&data);
+        let outcome = retry(|| async {
+            // Before the precondition, which the first write has made false.
+            if let Some(outcome) = self.outcome(options.command).await? {
+                return Ok(outcome);
+            }
+            let target = self.target(collection, name, &options).await?;
+            let old = target.item.as_ref();
+            let prepare = |data| self.prepare(&target.collection, name, data, old, false);
+            let mut put = prepare(data.clone()).await?;
+            let scheduled = self.schedule(&target, Some((&put.item, &data)), &options).await?;
+            if let Some(data) = scheduled.data {
+                put = prepare(data).await?;
+            }
+            let mailing = Mailing::of(self, scheduled.drafts).await?;
+            self.commit(mailing.after(Command::PutItem(Box::new(put))), options.command)
+                .await
+        });
+        let written = Written::of(&outcome.await?, given)?;
+        telemetry::GROUPWARE_ITEMS_WRITTEN.count(1);
+        Ok(written)
+    }
+
+    /// The item that a [`put`](Self::put) with this id has written, if there was one.
+    pub async fn earlier(&self, command: CommandId) -> Result<Option<Uid>> {
+        Ok(match self.outcome(Some(command)).await? {
+            Some(Outcome::ItemWritten(item)) => Some(item.id),
+            _ => None,
+        })
+    }
+
+    async fn outcome(&self, command: Option<CommandId>) -> Result<Option<Outcome>> {
+        match command {
+            Some(id) => Ok(self.groupware.node.store.outcome(id).await?),
+            None => Ok(None),
+        }
+    }
+
+    /// Validates an object, and makes the command that stores it in place of exactly `old`.
+    pub(crate) async fn prepare(
+        &self,
+        collection: &Collection,
+        name: &str,
+        data: Bytes,
+        old: Option<&Item>,
+        keeps_schedule_tag: bool,
+    ) -> Result<PutItem> {
+        let (into, octets, name) = (collection.clone(), data.clone(), name.to_owned());
+        let described = self.read(move |reader| {
+            let item = describe(&into, &name, octets)?;
+            check_uid(reader, &into, &item, &[&name])?;
+            Ok(item)
+        });
+        let mut item = described.await?;
+        if let Some(old) = old {
+            // RFC 4791 §5.3.2.1, RFC 6352 §6.3.2.1
+            if old.uid.is_some() && item.uid.is_some() && old.uid != item.uid {
+                return Err(GroupwareError::UidConflict(old.name.clone()));
+            }
+            item.properties = old.properties.clone();
+            if keeps_schedule_tag {
+                item.schedule_tag = old.schedule_tag.or(item.schedule_tag);
+            }
+        }
+        let mut upload = None;
+        if data.len() > MAX_INLINE_OCTETS {
+            let node = &self.groupware.node;
+            let mut writer = node.store.blob_writer(self.tenant, node.ids.id());
+            writer.push(&data).await?;
+            let blob = upload.insert(Arc::new(writer.seal_pending()));
+            item.content = ItemContent::Blob(blob.sealed.blob.clone());
+        }
+        Ok(PutItem {
+            collection: collection.key,
+            replaced: old.map(Into::into),
+            item,
+            upload,
+        })
+    }
+
+    /// Sets and removes properties of an item.
+    pub async fn change_item(
+        &self,
+        collection: &Collection,
+        path: &str,
+        changes: PropertyChanges,
+        options: WriteOptions,
+    ) -> Result<()> {
+        retry(|| async {
+            let (target, mut item) = self.existing(collection, path, &options).await?;
+            change_properties(&mut item.properties, &changes);
+            self.commit_put(&target, target.put(item)).await.map(drop)
+        })
+        .await
+    }
+
+    /// Stores an item, unless the locks have changed.
+    pub(crate) async fn commit_put(&self, target: &Target, put: PutItem) -> Result<Outcome> {
+        let mut commands = vec![Command::PutItem(Box::new(put))];
+        commands.extend(target.locks.unchanged()?);
+        self.commit(commands, None).await
+    }
+
+    /// Removes an item. A folder is emptied first, by several commands.
+    pub async fn remove(&self, collection: &Collection, path: &str, options: WriteOptions) -> Result<()> {
+        retry(|| async {
+            let (target, item) = self.existing(collection, path, &options).await?;
+            target.locks.check_member(path, &options.lock_tokens)?;
+            self.empty(&target).await?;
+            let mailing = Mailing::of(self, self.schedule(&target, None, &options).await?.drafts).await?;
+            let mut commands = mailing.after(removal(collection.key, &item));
+            commands.extend(target.locks.ending(path)?);
+            self.commit(commands, None).await.map(drop)
+        })
+        .await
+    }
+
+    /// Removes all below a target, if that is a folder.
+    pub(crate) async fn empty(&self, target: &Target) -> Result<()> {
+        let Some(folder) = target.item.as_ref().filter(|item| item.children > 0) else {
+            return Ok(());
+        };
+        loop {
+            let (collection, folder) = (target.collection.clone(), folder.id);
+            let mut commands = self
+                .read(move |reader| next_removals(reader, &collection, folder))
+                .await?;
+            if commands.is_empty() {
+                return Ok(());
+            }
+            commands.extend(target.locks.unchanged()?);
+            self.commit(commands, None).await?;
+        }
+    }
+}
+
+/// Commands that remove some files and empty folders below a folder; none if it is empty.
+fn next_removals(reader: &Reader<'_>, collection: &Collection, mut folder: Uid) -> Result<Vec<Command>> {
+    loop {
+        let children = reader.children(collection, folder, None)?.take(STEP);
+        let children: Vec<Item> = children.collect::<Result<_>>()?;
+        let leaves = children.iter().filter(|item| item.children == 0);
+        let commands: Vec<_> = leaves.map(|item| removal(collection.key, item)).collect();
+        match children.first() {
+            Some(first) if commands.is_empty() => folder = first.id,
+            _ => return Ok(commands),
+        }
+    }
+}
+
+/// The item for an object, if that is valid in a collection.
+fn describe(collection: &Collection, name: &str, data: Bytes) -> Result<Item> {
+    if collection.kind == CollectionKind::Files {
+        return Err(GroupwareError::Forbidden("the collection is for files"));
+    }
+    let root = Component::parse(&data)?;
+    let mut item = Item::new(TOP, name, ItemContent::Inline(data));
+    if collection.kind == CollectionKind::Contacts {
+        item.uid = calendar::check_card(&root)?;
+        "text/vcard; charset=utf-8".clone_into(&mut item.media_type);
+        return Ok(item);
+    }
+    let outline = calendar::check_calendar(&root)?;
+    let busy = BUSY_TYPES.iter().position(|busy| *busy == outline.busy);
+    "text/calendar; charset=utf-8".clone_into(&mut item.media_type);
+    item.schedule_tag = outline.organizer.is_some().then_some(item.etag);
+    item.uid = Some(outline.uid);
+    item.outline = Some(ItemOutline {
+        component: outline.kind.name().to_owned(),
+        start: outline.start,
+        end: outline.end,
+        recurring: outline.recurring,
+        exact: outline.exact,
+        busy: busy.unwrap_or_default() as u8,
+        private: outline.private,
+    });
+    check_component(collection, &item)?;
+    Ok(item)
+}
+
+/// Checks that a collection accepts the component of an item, if it has one.
+pub(crate) fn check_component(collection: &Collection, item: &Item) -> Result<()> {
+    match &item.outline {
+        Some(ItemOutline { component, .. }) if !collection.components.contains(component) => {
+            Err(CalendarError::Unsupported(format!("this collection does not accept {component}")).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks that no item of a collection has the UID of this one, except those with these names.
+pub(crate) fn check_uid(
+    reader: &Reader<'_>,
+    collection: &Collection,
+    item: &Item,
+    except: &[&str],
+) -> Result<()> {
+    let other = item.uid.as_ref().map(|uid| reader.item_by_uid(collection, uid));
+    match other.transpose()?.flatten() {
+        Some(other) if !except.contains(&&*other.name) => Err(GroupwareError::UidConflict(other.name)),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! HTTP Basic authentication (RFC 7617), for DAV and ActiveSync. Their clients send the password with every request;
+//! the authenticator remembers the right ones, so that this costs no hash.
+
+use auth::{AppPassword, LoginName, Secret};
+use data_encoding::BASE64;
+use hyper::header::WWW_AUTHENTICATE;
+use message::id::AccountId;
+use operations::{Problem, ProblemKind};
+use store::record::directory::Protocol;
+
+use super::{account::check_password, is_console};
+use crate::{
+    Site,
+    http::{self, Request, Response},
+};
+
+const CHALLENGE: &str = r#"Basic realm="Angarium", charset="UTF-8""#;
+
+/// Checks that this node answers requests, and waits until it has all that other nodes have acknowledged: the previous
+/// request of the client may have gone to one of them.
+///
+/// # Errors
+/// When the node is not ready.
+pub async fn ready(site: &Site) -> Result<(), Problem> {
+    if let Some(why) = site.admin.unready() {
+        return Err(Problem::unavailable(format!("this node is not ready: {why}")));
+    }
+    site.logins.directory.catch_up().await
+}
+
+/// The account that sends a request, once this node is [`ready`].
+///
+/// # Errors
+/// The response that refuses it.
+pub async fn basic(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Response> {
+    log_in(site, request, protocol).await.map_err(|problem| {
+        let mut response = http::problem(&problem);
+        if matches!(problem.kind, ProblemKind::Unauthorized) {
+            http::set(&mut response, WWW_AUTHENTICATE, CHALLENGE);
+        }
+        response
+    })
+}
+
+async fn log_in(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Problem> {
+    // Before the challenge, so that the client does not send the password.
+    if !request.is_secure && !is_console(site, request) {
+        return Err(Problem::not_allowed("passwords are accepted only over HTTPS"));
+    }
+    let (name, password) = credentials(request).ok_or_else(|| Problem::unauthorized("log in"))?;
+    ready(site).await?;
+    // Phones that are set up for Exchange may send `domain\user`.
+    let name = match name.split_once('\\') {
+        Some((domain, user)) if domain.contains('.') && !user.contains('@') => format!("{user}@{domain}"),
+        Some((_, user)) => user.to_owned(),
+        None => name,
+    };
+    let name = LoginName::new(&name, site.logins.default_domain.as_ref());
+    let account = check_password(site, request, protocol, &name, password).await?;
+    let account = account.ok_or_else(|| Problem::unauthorized("wrong address or password"))?;
+    site.logins.limits.authenticated(request.peer.ip());
+    Ok(account)
+}
+
+/// The name of the app password with which an account has sent a request, if it is one.
+#[must_use]
+pub fn app_password(site: &Site, request: &Request, account: AccountId) -> Option<String> {
+    let given = AppPassword::parse(&credentials(request)?.1)?;
+    let directory = site.logins.directory.snapshot();
+    let (_, known) = directory.login(&directory.address(account)?.lookup_key())?;
+    let used = known.app_passwords.iter().find(|it| given.matches(&it.hash))?;
+    Some(used.name.clone())
+}
+
+fn credentials(request: &Request) -> Option<(String, Secret)> {
+    let field = request.header("authorization")?.split_once(' ');
+    let (_, encoded) = field.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))?;
+    // Older clients ignore the charset of the challenge, and send ISO 8859-1.
+    let text = String::from_utf8(BASE64.decode(encoded.trim().as_bytes()).ok()?)
+        .unwrap_or_else(|other| other.as_bytes().iter().copied().map(char::from).collect());
+    let (name, password) = text.split_once(':').filter(|(name, _)| !name.is_empty())?;
+    Some((name.to_owned(), Secret::new(password)))
+}

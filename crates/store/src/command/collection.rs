@@ -1,0 +1,300 @@
+//! Commands on collections as a whole.
+
+use message::{
+    id::{AccountId, MailboxId, TenantId},
+    time::Timestamp,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{items::OpenCollection, references::release_blob, require_account};
+use crate::{
+    apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
+    key::{
+        Key,
+        collection::{self as keys, ITEMS, item_tables},
+        mailbox::{MailboxKey, account_state},
+    },
+    record::{
+        collection::{
+            AccessLevel, CollectionKind, CollectionList, CollectionRow, CollectionState, CollectionTombstone,
+            Item, MAX_COLLECTIONS, MAX_NAME_OCTETS, Properties, RemovedItem, Share, octets_of_properties,
+        },
+        mailbox::ModSeq,
+        properties::{MAX_GRANTEES, MAX_SHARED},
+    },
+};
+
+/// Octets of the properties of a collection.
+const MAX_PROPERTY_OCTETS: usize = 64 << 10;
+/// Octets of the properties that a grantee sets for itself.
+const MAX_SHARE_PROPERTY_OCTETS: usize = 2 << 10;
+/// How many kinds of components a collection may accept.
+const MAX_COMPONENTS: usize = 8;
+
+/// Creates a collection.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CreateCollection {
+    /// Its owner and a new id.
+    pub collection: MailboxKey,
+    /// What it is for.
+    pub kind: CollectionKind,
+    /// A name that is unused, see [`CollectionKind::shares_names_with`].
+    pub name: String,
+    /// The iCalendar components that it accepts.
+    pub components: Vec<String>,
+    /// Its properties.
+    pub properties: Properties,
+}
+
+impl CreateCollection {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let (key, tenant, owner) = (&self.collection, self.collection.tenant, self.collection.account);
+        require_account(tenant, owner, tx)?;
+        bounded("name", self.name.len(), MAX_NAME_OCTETS)?;
+        bounded("components", self.components.len(), MAX_COMPONENTS)?;
+        check_properties(&self.properties, MAX_PROPERTY_OCTETS)?;
+        let mut list: CollectionList = tx.find(&keys::list(tenant, owner))?.unwrap_or_default();
+        for &id in &list.own {
+            let other = tx.find_undamaged(&MailboxKey::new(tenant, owner, id).collection())?;
+            let has_name = |it: CollectionRow| it.name == self.name && it.kind.shares_names_with(self.kind);
+            if id == key.mailbox || other.is_some_and(has_name) {
+                return Err(Rejected::Exists(Noun::Collection));
+            }
+        }
+        list.own.insert(key.mailbox);
+        bounded("collections", list.own.len(), MAX_COLLECTIONS)?;
+        let row = CollectionRow {
+            owner,
+            kind: self.kind,
+            name: self.name.clone(),
+            components: self.components.clone(),
+            properties: self.properties.clone(),
+            shares: Default::default(),
+            link: None,
+        };
+        tx.put(keys::list(tenant, owner), &list)?;
+        tx.put(key.collection(), &row)?;
+        tx.put(key.collection_state(), &CollectionState::new(owner))?;
+        notify(key, &row, tx);
+        Ok(Outcome::Done)
+    }
+}
+
+/// Changes a collection, and raises its MODSEQ.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ChangeCollection {
+    /// The collection.
+    pub collection: MailboxKey,
+    /// The change.
+    pub change: CollectionChange,
+}
+
+/// A change of a collection.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum CollectionChange {
+    /// Sets and removes properties: those of the collection for its owner, else those of this grantee.
+    Properties(AccountId, Vec<(String, Option<String>)>),
+    /// Gives another account of the tenant access, or ends that.
+    Share(AccountId, Option<AccessLevel>),
+    /// Sets or removes the secret of the public link.
+    Link(Option<[u8; 16]>),
+    /// Deletes it. Its items are removed later, by [`Reap`](super::Reap).
+    Delete,
+}
+
+impl ChangeCollection {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let key = &self.collection;
+        let mut open = OpenCollection::new(key, tx)?;
+        let mut row: CollectionRow = tx.get(&key.collection(), Rejected::NoSuchCollection)?;
+        notify(key, &row, tx);
+        match &self.change {
+            CollectionChange::Properties(user, changes) => {
+                let (properties, limit) = match row.shares.get_mut(user) {
+                    Some(share) => (&mut share.properties, MAX_SHARE_PROPERTY_OCTETS),
+                    None if *user == row.owner => (&mut row.properties, MAX_PROPERTY_OCTETS),
+                    None => return Err(Rejected::NoSuchCollection),
+                };
+                change_properties(properties, changes);
+                check_properties(properties, limit)?;
+            }
+            CollectionChange::Share(grantee, access) => share(key, &mut row, *grantee, *access, tx)?,
+            CollectionChange::Link(secret) => row.link = *secret,
+            CollectionChange::Delete => {
+                let list_key = keys::list(key.tenant, key.account);
+                let mut list: CollectionList = tx.find(&list_key)?.unwrap_or_default();
+                list.own.remove(&key.mailbox);
+                tx.put(list_key, &list)?;
+                open.state.octets = 0;
+                open.save(tx)?;
+                return delete(key, tx).map(|()| Outcome::Done);
+            }
+        }
+        tx.put(key.collection(), &row)?;
+        open.next_modseq()?;
+        open.save(tx)?;
+        Ok(Outcome::Done)
+    }
+}
+
+/// Sets and removes properties.
+pub fn change_properties(properties: &mut Properties, changes: &[(String, Option<String>)]) {
+    for (name, value) in changes {
+        match value {
+            Some(value) => properties.insert(name.clone(), value.clone()),
+            None => properties.remove(name),
+        };
+    }
+}
+
+pub(super) fn check_properties(properties: &Properties, limit: usize) -> Result<(), Rejected> {
+    bounded("octets of properties", octets_of_properties(properties), limit)
+}
+
+fn share(
+    key: &MailboxKey,
+    row: &mut CollectionRow,
+    grantee: AccountId,
+    access: Option<AccessLevel>,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let tenant = key.tenant;
+    require_account(tenant, grantee, tx)?;
+    if grantee == row.owner || access == Some(AccessLevel::Owner) {
+        return Err(Rejected::NotPermitted("a collection has one owner"));
+    }
+    let mut list: CollectionList = tx.find(&keys::list(tenant, grantee))?.unwrap_or_default();
+    for (owner, id) in std::mem::take(&mut list.shared) {
+        if id != key.mailbox && tx.exists(&MailboxKey::new(tenant, owner, id).collection_state())? {
+            list.shared.insert((owner, id));
+        }
+    }
+    for (account, share) in std::mem::take(&mut row.shares) {
+        if tx.exists(&account_state(tenant, account))? {
+            row.shares.insert(account, share);
+        }
+    }
+    let properties = row.shares.remove(&grantee).map(|old| old.properties);
+    if let Some(access) = access {
+        let properties = properties.unwrap_or_default();
+        row.shares.insert(grantee, Share { access, properties });
+        list.shared.insert((row.owner, key.mailbox));
+    }
+    bounded("accounts with access", row.shares.len(), MAX_GRANTEES)?;
+    bounded(
+        "collections shared with one account",
+        list.shared.len(),
+        MAX_SHARED,
+    )?;
+    let account = grantee;
+    tx.notify(Change::CollectionList { tenant, account });
+    tx.put(keys::list(tenant, grantee), &list)
+}
+
+/// Tells the owner and the grantees that their lists of collections have changed.
+fn notify(key: &MailboxKey, row: &CollectionRow, tx: &mut Transaction<'_>) {
+    let tenant = key.tenant;
+    for &account in row.shares.keys().chain([&row.owner]) {
+        tx.notify(Change::CollectionList { tenant, account });
+    }
+}
+
+fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    tx.delete(key.collection());
+    tx.delete(key.collection_state());
+    tx.notify(Change::Collection(*key));
+    tx.notify(Change::Tombstone(key.tenant));
+    let owner = key.account;
+    tx.put(
+        keys::tombstone(key.tenant, key.mailbox),
+        &CollectionTombstone { owner },
+    )
+}
+
+/// Deletes the collections of an account. The usage of its tenant is left to the caller.
+pub(super) fn delete_all(
+    tenant: TenantId,
+    account: AccountId,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let Some(list) = tx.find::<CollectionList>(&keys::list(tenant, account))? else {
+        return Ok(());
+    };
+    for id in list.own {
+        let key = MailboxKey::new(tenant, account, id);
+        if let Some(row) = tx.find_undamaged(&key.collection())? {
+            notify(&key, &row, tx);
+        }
+        delete(&key, tx)?;
+    }
+    tx.delete(keys::list(tenant, account));
+    tx.notify(Change::CollectionList { tenant, account });
+    Ok(())
+}
+
+/// Deletes records of a deleted collection, or its tombstone if none are listed; says whether it is gone.
+pub(super) fn reap(
+    tenant: TenantId,
+    id: MailboxId,
+    records: &[Key],
+    tx: &mut Transaction<'_>,
+) -> Result<bool, Rejected> {
+    let Some(CollectionTombstone { owner }) = tx.find(&keys::tombstone(tenant, id))? else {
+        return Ok(true);
+    };
+    let key = MailboxKey::new(tenant, owner, id);
+    let prefixes = item_tables().map(|table| key.key(&table, [&[], &[]]));
+    for record in records {
+        let is_within =
+            |prefix: &Key| prefix.space == record.space && record.bytes.starts_with(&prefix.bytes);
+        if !prefixes.iter().any(is_within) {
+            return Err(Rejected::NotPermitted("the record belongs to something else"));
+        }
+        if ITEMS.has(record)
+            && let Some(item) = tx.find_undamaged::<Item>(record)?
+            && let Some(blob) = item.content.blob()
+        {
+            release_blob(tenant, blob.id, tx)?;
+        }
+        tx.delete(record.clone());
+    }
+    if records.is_empty() {
+        tx.delete(keys::tombstone(tenant, id));
+    }
+    Ok(records.is_empty())
+}
+
+/// Deletes those of these records of removed items that are older than a time, and raises the floor.
+pub(super) fn sweep(
+    key: &MailboxKey,
+    modseqs: &[ModSeq],
+    before: Timestamp,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
+    let mut state = OpenCollection::new(key, tx)?.state;
+    for &modseq in modseqs {
+        let removed: Option<RemovedItem> = tx.find(&key.removed_item(modseq))?;
+        if removed.is_some_and(|removed| removed.at < before) {
+            tx.delete(key.removed_item(modseq));
+            state.floor = state.floor.max(modseq);
+        }
+    }
+    tx.put(key.collection_state(), &state)
+}
+
+/// Tells the sessions of an account, on all nodes, to read its collections and devices again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct WakeAccount {
+    /// The account's tenant.
+    pub tenant: TenantId,
+    /// The account.
+    pub account: AccountId,
+}
+
+impl WakeAccount {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let (tenant, account) = (self.tenant, self.account);
+        tx.notify(Change::CollectionList { tenant, account });
+        Ok(Outcome::Done)
+    }
+}

@@ -1,0 +1,97 @@
+//! Keys of collections and their items. A collection is addressed like a mailbox, but has tables of its own, so that
+//! nothing that reads mail can find it.
+
+use message::id::{AccountId, MailboxId, TenantId};
+
+use super::{Key, Partition, Table, TableId, mailbox::MailboxKey, tables};
+use crate::record::{
+    collection::{
+        Bookable, CollectionList, CollectionRow, CollectionState, CollectionTombstone, Correspondents,
+        Device, FileLocks, IndexedItem, Item, RemovedItem,
+    },
+    mailbox::{ModSeq, Uid},
+};
+
+tables! {
+    /// The collections that each account owns or has access to.
+    COLLECTION_LISTS: Table<AccountId, CollectionList> = (Mailbox, b'H');
+    /// Names, properties and shares of collections.
+    COLLECTIONS: Table<MailboxId, CollectionRow> = (Mailbox, b'C');
+    /// Counters of collections.
+    COLLECTION_STATES: Table<MailboxId, CollectionState> = (Mailbox, b'K');
+    /// Deleted collections whose items are still there.
+    COLLECTION_TOMBSTONES: Table<MailboxId, CollectionTombstone> = (Mailbox, b'Z');
+    /// Items.
+    ITEMS: Table<(MailboxId, Uid), Item> = (Summary, b'i');
+    /// Items by folder and name.
+    ITEM_NAMES: Table<(MailboxId, Uid, String), IndexedItem> = (Summary, b'n');
+    /// Items by their iCalendar or vCard UID.
+    ITEM_UIDS: Table<(MailboxId, String), IndexedItem> = (Summary, b'u');
+    /// Items by the MODSEQ of their last change.
+    ITEM_CHANGES: Table<(MailboxId, ModSeq), IndexedItem> = (Summary, b'c');
+    /// Removed items.
+    REMOVED_ITEMS: Table<(MailboxId, ModSeq), RemovedItem> = (Summary, b'r');
+    /// Locks, by the id of their collection.
+    LOCKS: Table<String, FileLocks> = (Mailbox, b'L');
+    /// ActiveSync clients, by the id of their account, `/` and their own id.
+    DEVICES: Table<String, Device> = (Mailbox, b'V');
+    /// Rooms and resources, by the id of their account.
+    RESOURCES: Table<String, Bookable> = (Mailbox, b'B');
+    /// Whom accounts have written to, by the id of the account, `/` and two hexadecimal digits of the address's digest.
+    CORRESPONDENTS: Table<String, Correspondents> = (Mailbox, b'W');
+}
+
+/// The tables with the contents of a collection.
+pub(crate) fn item_tables() -> [TableId; 5] {
+    [*ITEMS, *ITEM_NAMES, *ITEM_UIDS, *ITEM_CHANGES, *REMOVED_ITEMS]
+}
+
+pub(crate) fn list(tenant: TenantId, account: AccountId) -> Key {
+    COLLECTION_LISTS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
+}
+
+/// Tombstones of a tenant have one prefix, so that one scan finds them.
+pub(crate) fn tombstone(tenant: TenantId, collection: MailboxId) -> Key {
+    COLLECTION_TOMBSTONES.key(tenant, Partition::OF_TENANT, &[collection.as_bytes()])
+}
+
+impl MailboxKey {
+    pub(crate) fn collection(&self) -> Key {
+        self.key(&COLLECTIONS, [&[], &[]])
+    }
+
+    pub(crate) fn collection_state(&self) -> Key {
+        self.key(&COLLECTION_STATES, [&[], &[]])
+    }
+
+    pub(crate) fn item(&self, id: Uid) -> Key {
+        self.key(&ITEMS, [&id.get().to_be_bytes(), &[]])
+    }
+
+    pub(crate) fn item_name(&self, parent: Uid, name: &str) -> Key {
+        self.key(&ITEM_NAMES, [&parent.get().to_be_bytes(), name.as_bytes()])
+    }
+
+    pub(crate) fn item_uid(&self, uid: &str) -> Key {
+        self.key(&ITEM_UIDS, [uid.as_bytes(), &[]])
+    }
+
+    pub(crate) fn item_change(&self, modseq: ModSeq) -> Key {
+        self.key(&ITEM_CHANGES, [&modseq.get().to_be_bytes(), &[]])
+    }
+
+    pub(crate) fn removed_item(&self, modseq: ModSeq) -> Key {
+        self.key(&REMOVED_ITEMS, [&modseq.get().to_be_bytes(), &[]])
+    }
+
+    /// The entries that lead to an item.
+    pub(crate) fn item_indexes(&self, item: &Item) -> impl Iterator<Item = Key> + use<> {
+        let always = [
+            self.item_name(item.parent, &item.name),
+            self.item_change(item.modseq),
+        ];
+        always
+            .into_iter()
+            .chain(item.uid.as_ref().map(|uid| self.item_uid(uid)))
+    }
+}

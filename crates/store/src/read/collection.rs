@@ -1,0 +1,127 @@
+//! Reads of collections and their items. They check no rights.
+
+use message::{
+    id::{AccountId, TenantId},
+    time::Timestamp,
+};
+
+use super::{ReadError, record, undamaged};
+use crate::{
+    command::{MAX_SWEEP, SweepRows},
+    engine::StoreError,
+    key::{
+        Key,
+        collection::{self as keys, ITEM_CHANGES, ITEM_NAMES, ITEMS, REMOVED_ITEMS},
+        mailbox::MailboxKey,
+    },
+    record::{
+        collection::{CollectionList, CollectionRow, CollectionState, IndexedItem, Item, RemovedItem},
+        mailbox::{ModSeq, Uid},
+    },
+    view::View,
+};
+
+/// The collections of an account.
+pub fn list(view: &View, tenant: TenantId, account: AccountId) -> Result<CollectionList, ReadError> {
+    Ok(record(view, &keys::list(tenant, account))?.unwrap_or_default())
+}
+
+/// A collection with its counters.
+pub fn collection(
+    view: &View,
+    key: MailboxKey,
+) -> Result<Option<(CollectionRow, CollectionState)>, ReadError> {
+    let row: Option<CollectionRow> = record(view, &key.collection())?;
+    let row = row.filter(|row| row.owner == key.account);
+    Ok(row.zip(record(view, &key.collection_state())?))
+}
+
+/// The item with an id.
+pub fn item(view: &View, key: MailboxKey, id: Uid) -> Result<Option<Item>, ReadError> {
+    record(view, &key.item(id))
+}
+
+/// The item with a name in a folder.
+pub fn by_name(view: &View, key: MailboxKey, parent: Uid, name: &str) -> Result<Option<Item>, ReadError> {
+    indexed(view, key, &key.item_name(parent, name))
+}
+
+/// The item with an iCalendar or vCard UID.
+pub fn by_uid(view: &View, key: MailboxKey, uid: &str) -> Result<Option<Item>, ReadError> {
+    indexed(view, key, &key.item_uid(uid))
+}
+
+fn indexed(view: &View, key: MailboxKey, entry: &Key) -> Result<Option<Item>, ReadError> {
+    record(view, entry)?.map_or(Ok(None), |IndexedItem(id)| item(view, key, id))
+}
+
+/// The items after an id, in the order of their ids.
+pub fn items(view: &View, key: MailboxKey, after: Uid) -> impl Iterator<Item = Result<Item, StoreError>> {
+    let range = key.all(&ITEMS).after(Some(&key.item(after).bytes));
+    ITEMS.records(view, range).map(|row| Ok(row?.1))
+}
+
+/// The items of a folder after a name, in the order of their names.
+pub fn children<'v>(
+    view: &'v View,
+    key: MailboxKey,
+    parent: Uid,
+    after: Option<&str>,
+) -> impl Iterator<Item = Result<Item, StoreError>> + use<'v> {
+    let after = after.map(|name| key.item_name(parent, name).bytes);
+    let range = key.item_name(parent, "").into_range().after(after.as_deref());
+    let entries = ITEM_NAMES.records(view, range);
+    entries.filter_map(move |row| follow(view, key, row.map(|(_, entry)| entry)))
+}
+
+/// The items that were added or changed after a MODSEQ, in the order of their MODSEQs.
+pub fn changed(
+    view: &View,
+    key: MailboxKey,
+    after: ModSeq,
+) -> impl Iterator<Item = Result<Item, StoreError>> {
+    let range = key.all(&ITEM_CHANGES).after(Some(&key.item_change(after).bytes));
+    let entries = ITEM_CHANGES.records(view, range);
+    entries.filter_map(move |row| follow(view, key, row.map(|(_, entry)| entry)))
+}
+
+fn follow(
+    view: &View,
+    key: MailboxKey,
+    entry: Result<IndexedItem, StoreError>,
+) -> Option<Result<Item, StoreError>> {
+    let item = entry.and_then(|IndexedItem(id)| undamaged(view, &key.item(id)));
+    item.transpose()
+}
+
+/// The items that were removed after a MODSEQ, in order. They are complete from the collection's floor on.
+pub fn removed(
+    view: &View,
+    key: MailboxKey,
+    after: ModSeq,
+) -> impl Iterator<Item = Result<RemovedItem, StoreError>> {
+    let range = key
+        .all(&REMOVED_ITEMS)
+        .after(Some(&key.removed_item(after).bytes));
+    REMOVED_ITEMS.records(view, range).map(|row| Ok(row?.1))
+}
+
+/// Records of items that were removed from a collection of an account before a time, if there are any.
+pub fn removed_before(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    time: Timestamp,
+) -> Result<Option<SweepRows>, StoreError> {
+    let list: CollectionList = undamaged(view, &keys::list(tenant, account))?.unwrap_or_default();
+    for id in list.own {
+        let collection = MailboxKey::new(tenant, account, id);
+        let old = removed(view, collection, ModSeq::default()).take(MAX_SWEEP);
+        let old = old.take_while(|row| row.as_ref().map_or(true, |row| row.at < time));
+        let modseqs: Vec<_> = old.map(|row| row.map(|it| it.modseq)).collect::<Result<_, _>>()?;
+        if !modseqs.is_empty() {
+            return Ok(Some(SweepRows::RemovedItems { collection, modseqs }));
+        }
+    }
+    Ok(None)
+}

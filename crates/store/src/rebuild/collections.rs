@@ -1,0 +1,209 @@
+//! Rebuilds collections from their items.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use message::id::{AccountId, MailboxId, TenantId};
+
+use super::Rebuild;
+use crate::{
+    engine::StoreError,
+    key::{
+        Key,
+        blob::blob as blob_key,
+        collection::{self as keys, COLLECTION_STATES, COLLECTION_TOMBSTONES, COLLECTIONS, ITEMS},
+        mailbox::{MailboxKey, account_state},
+    },
+    read::collection::items,
+    record::{
+        blob::BlobRow,
+        collection::{
+            CollectionKind, CollectionList, CollectionRow, CollectionState, IndexedItem, Item, TOP,
+        },
+        mailbox::{ModSeq, Uid},
+        state::AccountState,
+    },
+};
+
+impl Rebuild<'_> {
+    /// Removes deleted collections, and creates those of which only items are left.
+    pub(super) fn find_collections(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in COLLECTION_TOMBSTONES.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.delete(MailboxKey::new(tenant, row.owner, id).collection())?;
+        }
+        for row in ITEMS.rows(&view)? {
+            let (key, value) = row?;
+            let Ok((tenant, (id, _), item)) = ITEMS.decode(&key, &value) else {
+                continue;
+            };
+            let key = Key::new(ITEMS.space, &*key);
+            if self.has(&COLLECTIONS.sibling(&key))? || self.has(&keys::tombstone(tenant, id))? {
+                continue;
+            }
+            let state: Option<CollectionState> = self.get(&COLLECTION_STATES.sibling(&key))?;
+            match state.map(|state| state.owner).or(self.only_account(&key)?) {
+                Some(owner) => {
+                    let shown = self.name_of(tenant, owner)?;
+                    (self.lost)(format!("the record of collection {} of {shown}", recovered(id)));
+                    self.put(&COLLECTIONS.sibling(&key), &recovered_row(owner, id, &item))?;
+                }
+                None => {
+                    (self.lost)(format!("the owner of item {}", item.name));
+                    self.delete(key)?;
+                }
+            }
+        }
+        self.remove_without(&COLLECTION_STATES, &COLLECTIONS)
+    }
+
+    /// Computes counters, lists and indexes. The references of mail to blobs must have been counted before.
+    pub(super) fn collections(&self) -> Result<(), StoreError> {
+        let view = self.view();
+        for row in COLLECTIONS.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.collection(MailboxKey::new(tenant, row.owner, id), row)?;
+        }
+        for row in COLLECTION_TOMBSTONES.all(&view)? {
+            let (tenant, id, row) = row?;
+            let key = MailboxKey::new(tenant, row.owner, id);
+            for item in items(&view, key, TOP) {
+                let item = item?;
+                if let Some(blob) = item.content.blob().map(|blob| blob_key(tenant, blob.id))
+                    && self.get(&blob)?.is_some_and(|row: BlobRow| row.refs == 0)
+                {
+                    self.delete(blob)?;
+                }
+                self.delete(key.item(item.id))?;
+            }
+            self.delete(keys::tombstone(tenant, id))?;
+        }
+        Ok(())
+    }
+
+    fn collection(&self, key: MailboxKey, mut row: CollectionRow) -> Result<(), StoreError> {
+        let (tenant, owner, id) = (key.tenant, key.account, key.mailbox);
+        let shown = format!("collection {} of {}", row.name, self.name_of(tenant, owner)?);
+        let list: CollectionList = self.get(&keys::list(tenant, owner))?.unwrap_or_default();
+        for other in list.own {
+            let other: Option<CollectionRow> =
+                self.get(&MailboxKey::new(tenant, owner, other).collection())?;
+            if other.is_some_and(|it| it.name == row.name && it.kind.shares_names_with(row.kind)) {
+                row.name = recovered(id);
+                (self.lost)(format!("which of two is {shown}: the other one is {}", row.name));
+                self.put(&key.collection(), &row)?;
+            }
+        }
+        self.change_list(tenant, owner, |list| list.own.insert(id))?;
+        for &grantee in row.shares.keys() {
+            self.change_list(tenant, grantee, |list| list.shared.insert((owner, id)))?;
+        }
+        let state = self.items(key, &shown)?;
+        self.update(&account_state(tenant, owner), |account: &mut AccountState| {
+            account.usage.octets += state.octets;
+        })?;
+        self.count(tenant, |tenant| tenant.usage.octets += state.octets)?;
+        self.put(&key.collection_state(), &state)
+    }
+
+    fn change_list(
+        &self,
+        tenant: TenantId,
+        account: AccountId,
+        change: impl FnOnce(&mut CollectionList) -> bool,
+    ) -> Result<(), StoreError> {
+        let mut list = self.get(&keys::list(tenant, account))?.unwrap_or_default();
+        if self.has(&account_state(tenant, account))? && change(&mut list) {
+            self.put(&keys::list(tenant, account), &list)?;
+        }
+        Ok(())
+    }
+
+    /// Repairs, indexes and counts the items of a collection, which reports call `shown`. Those without data are deleted.
+    fn items(&self, key: MailboxKey, shown: &str) -> Result<CollectionState, StoreError> {
+        let view = self.view();
+        let old = self.get(&key.collection_state())?;
+        let mut state = CollectionState {
+            items: 0,
+            octets: 0,
+            ..old.unwrap_or(CollectionState::new(key.account))
+        };
+        let folders = self.folders(key)?;
+        for item in items(&view, key, TOP) {
+            let item = item?;
+            (state.last_id, state.modseq) = (state.last_id.max(item.id), state.modseq.max(item.modseq));
+        }
+        let mut children: BTreeMap<Uid, u32> = BTreeMap::new();
+        for item in items(&view, key, TOP) {
+            let mut item = item?;
+            if let Some(blob) = item.content.blob()
+                && self.refer(key.tenant, blob.id, Some(blob.octets))?.is_none()
+            {
+                (self.lost)(format!("item {} in {shown}", item.name));
+                self.delete(key.item(item.id))?;
+                continue;
+            }
+            if !folders.contains(&item.parent) {
+                (self.lost)(format!("the folder of item {} in {shown}", item.name));
+                item.parent = TOP;
+            }
+            while self.has(&key.item_name(item.parent, &item.name))? {
+                item.name = format!("{}-{}", recovered(item.id), item.name);
+            }
+            if let Some(uid) = &item.uid
+                && self.has(&key.item_uid(uid))?
+            {
+                item.uid = None;
+            }
+            state.modseq = ModSeq::new(state.modseq.get().saturating_add(1));
+            (item.modseq, item.children) = (state.modseq, 0);
+            for entry in key.item_indexes(&item) {
+                self.put(&entry, &IndexedItem(item.id))?;
+            }
+            self.put(&key.item(item.id), &item)?;
+            *children.entry(item.parent).or_default() += 1;
+            state.items += 1;
+            state.octets += item.octets();
+        }
+        for (folder, children) in children {
+            self.update(&key.item(folder), |item: &mut Item| item.children = children)?;
+        }
+        Ok(state)
+    }
+
+    /// The top, and the folders that are left. Those in a cycle, which older versions of records can make, are not among them.
+    fn folders(&self, key: MailboxKey) -> Result<BTreeSet<Uid>, StoreError> {
+        let mut parents = BTreeMap::new();
+        for item in items(&self.view(), key, TOP) {
+            let item = item?;
+            parents.extend(item.is_folder.then_some((item.id, item.parent)));
+        }
+        let ends = |&id: &Uid| {
+            let mut ancestors = std::iter::successors(Some(id), |id| parents.get(id).copied());
+            ancestors.nth(parents.len() + 1).is_none()
+        };
+        Ok(parents.keys().copied().filter(ends).chain([TOP]).collect())
+    }
+}
+
+fn recovered(id: impl std::fmt::Display) -> String {
+    format!("recovered-{id}")
+}
+
+/// A collection of which only an item is known.
+fn recovered_row(owner: AccountId, id: MailboxId, item: &Item) -> CollectionRow {
+    let (kind, components): (_, &[&str]) = match item.outline {
+        Some(_) => (CollectionKind::Calendar, &["VEVENT", "VTODO", "VJOURNAL"]),
+        None if item.uid.is_some() => (CollectionKind::Contacts, &[]),
+        None => (CollectionKind::Files, &[]),
+    };
+    CollectionRow {
+        owner,
+        kind,
+        name: recovered(id),
+        components: components.iter().map(ToString::to_string).collect(),
+        properties: BTreeMap::new(),
+        shares: BTreeMap::new(),
+        link: None,
+    }
+}

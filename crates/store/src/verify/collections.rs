@@ -1,0 +1,121 @@
+//! Checks collections and their items.
+
+use message::id::{MailboxId, TenantId};
+
+use super::{Stop, StoreCheck};
+use crate::{
+    key::{
+        Key, KeyPart, Table,
+        collection::{
+            self as keys, COLLECTION_LISTS, COLLECTION_STATES, COLLECTIONS, ITEM_CHANGES, ITEM_NAMES,
+            ITEM_UIDS, ITEMS, REMOVED_ITEMS,
+        },
+        mailbox::{ACCOUNT_STATES, MailboxKey, account_state},
+    },
+    read::undamaged,
+    record::{
+        collection::{CollectionState, IndexedItem, Item, TOP},
+        mailbox::Uid,
+        state::Usage,
+    },
+};
+
+const LISTS: &str = "lists of collections";
+const STATES: &str = "counters of collections";
+const INDEXES: &str = "indexes of items";
+const CHILDREN: &str = "numbers of items in folders";
+const USAGES: &str = "usages of collections";
+
+impl StoreCheck<'_> {
+    pub(super) fn collections(&mut self) -> Result<(), Stop> {
+        self.each(&COLLECTION_LISTS, |check, key, tenant, account, row| {
+            let own = row.own.into_iter().map(|id| (account, id));
+            for (owner, id) in own.chain(row.shared) {
+                // Deleted collections may be left in the lists of grantees, and deleted grantees in shares.
+                let collection = MailboxKey::new(tenant, owner, id).collection();
+                if owner == account || check.view.has(&collection)? {
+                    check.add(LISTS, &collection, &account, -1);
+                }
+            }
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
+        self.each(&COLLECTIONS, |check, key, tenant, id, row| {
+            check.add(LISTS, key, &row.owner, 1);
+            for grantee in row.shares.into_keys() {
+                if check.view.has(&account_state(tenant, grantee))? {
+                    check.add(LISTS, key, &grantee, 1);
+                }
+            }
+            let state = MailboxKey::new(tenant, row.owner, id).collection_state();
+            check.add(STATES, &state, &row.owner, 1);
+            Ok(())
+        })?;
+        self.each(&COLLECTION_STATES, |check, key, tenant, _, row| {
+            check.add(STATES, key, &row.owner, -1);
+            let (octets, messages) = (row.octets, row.items.into());
+            check.add_usage(USAGES, key, Usage { octets, messages }, -1);
+            let (account, usage) = (account_state(tenant, row.owner), Usage { octets, messages: 0 });
+            check.add_usage("usages of accounts", &account, usage, 1);
+            Ok(())
+        })?;
+        self.each(&ITEMS, Self::item)?;
+        self.item_index(&ITEM_NAMES)?;
+        self.item_index(&ITEM_UIDS)?;
+        self.item_index(&ITEM_CHANGES)?;
+        self.each(&REMOVED_ITEMS, |check, key, _, (_, modseq), row| {
+            if let Some(state) = check.collection_of(key)? {
+                let is_behind = row.modseq == modseq && modseq <= state.modseq;
+                check.expect(key, is_behind, "MODSEQ is ahead of the collection's");
+            }
+            Ok(())
+        })
+    }
+
+    fn item(
+        &mut self,
+        key: &Key,
+        tenant: TenantId,
+        (collection, id): (MailboxId, Uid),
+        item: Item,
+    ) -> Result<(), Stop> {
+        if let Some(blob) = item.content.blob() {
+            self.refer(tenant, blob.id);
+        }
+        let Some(state) = self.collection_of(key)? else {
+            return Ok(());
+        };
+        let keys = MailboxKey::new(tenant, state.owner, collection);
+        let is_behind = item.id == id && id <= state.last_id && item.modseq <= state.modseq;
+        self.expect(key, is_behind, "id or MODSEQ is ahead of the collection's");
+        let is_same = item.content.size_and_etag() == (item.size, item.etag);
+        self.expect(key, is_same, "the content has another size or ETag");
+        for entry in keys.item_indexes(&item) {
+            self.add(INDEXES, &entry, &id, 1);
+        }
+        self.counter(CHILDREN, key, item.children);
+        self.count(CHILDREN, &keys.item(item.parent), (item.parent != TOP).into());
+        let usage = Usage::of_message(item.octets());
+        self.add_usage(USAGES, &keys.collection_state(), usage, 1);
+        Ok(())
+    }
+
+    fn item_index<I: KeyPart>(&mut self, table: &Table<I, IndexedItem>) -> Result<(), Stop> {
+        self.each(table, |check, key, _, _, IndexedItem(id)| {
+            if check.collection_of(key)?.is_some() {
+                check.add(INDEXES, key, &id, -1);
+            }
+            Ok(())
+        })
+    }
+
+    /// The counters of the collection of a record; `None` if it was deleted, so that any of its records may be gone.
+    fn collection_of(&mut self, key: &Key) -> Result<Option<CollectionState>, Stop> {
+        let state_key = COLLECTION_STATES.sibling(key);
+        let state = undamaged(self.view, &state_key)?;
+        if let (None, Some((tenant, id))) = (state, COLLECTION_STATES.parse(&state_key.bytes)) {
+            let is_deleted = self.view.has(&keys::tombstone(tenant, id))?;
+            self.expect(key, is_deleted, "the collection does not exist");
+        }
+        Ok(state)
+    }
+}
