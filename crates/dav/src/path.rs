@@ -1,0 +1,85 @@
+//! The segments of paths in URLs.
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use crate::Malformed;
+
+/// The longest name, in octets.
+pub const MAX_SEGMENT: usize = 255;
+const MAX_SEGMENTS: usize = 64;
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~')
+    .remove(b'@');
+
+/// A name as a segment.
+#[must_use]
+pub fn encode(name: &str) -> String {
+    utf8_percent_encode(name, ESCAPED).to_string()
+}
+
+/// The URL of a file, from that of its collection and the names in its path.
+#[must_use]
+pub fn join(collection: &str, path: &str) -> String {
+    collection.to_owned() + &path.split('/').map(encode).collect::<Vec<_>>().join("/")
+}
+
+/// The authority of a URL, if it is not only a path, and its path.
+#[must_use]
+pub fn split(url: &str) -> (Option<&str>, &str) {
+    let url = url.split(['?', '#']).next().unwrap_or_default();
+    match url.split_once("://").filter(|_| !url.starts_with('/')) {
+        Some((_, rest)) => {
+            let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+            (Some(authority), path)
+        }
+        None => (None, url),
+    }
+}
+
+/// The decoded names in a path or URL. A name may contain `/`, since clients derive names from UIDs.
+///
+/// # Errors
+/// When a name is `.` or `..`, too long, not UTF-8 or has control characters.
+pub fn segments(url: &str) -> Result<Vec<String>, Malformed> {
+    let mut names = Vec::new();
+    for segment in split(url).1.split('/').filter(|segment| !segment.is_empty()) {
+        let name = percent_decode_str(segment).decode_utf8();
+        let name = name.map_err(|_| Malformed("the path is not in UTF-8"))?;
+        if name == "." || name == ".." || name.contains(char::is_control) {
+            return Err(Malformed("the path has a dot segment or a control character"));
+        }
+        if name.len() > MAX_SEGMENT || names.len() == MAX_SEGMENTS {
+            return Err(Malformed("the path or a name in it is too long"));
+        }
+        names.push(name.into_owned());
+    }
+    Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_decoded_once_and_never_lead_upwards() {
+        let name = "a/b %2e+€?#@";
+        let url = format!("https://host:8443//x/{}/?query", encode(name));
+        assert_eq!(segments(&url).unwrap(), ["x", name]);
+        assert_eq!(segments("/a/http://b").unwrap(), ["a", "http:", "b"]);
+        for path in [
+            "/a/../b",
+            "/%2e%2E",
+            "/.",
+            "/a%00",
+            "/%ff",
+            &"a".repeat(256),
+            &"/a".repeat(65),
+        ] {
+            assert!(segments(path).is_err(), "{path}");
+        }
+    }
+}
