@@ -1,6 +1,7 @@
 //! The mail that a change of an event causes (RFC 6638, RFC 6047). It is accepted into the spool in the same command as the
 //! change, so that it is neither lost nor sent twice, and it counts as mail of the user who makes the change.
 
+mod copies;
 mod mail;
 
 use std::{collections::HashMap, sync::Arc};
@@ -169,10 +170,25 @@ impl User {
             return Ok(Scheduled::default());
         }
         let (user, collection) = (self.clone(), target.collection.clone());
+        let uid = new
+            .map(|(item, _)| item)
+            .or(old.as_ref())
+            .and_then(|item| item.uid.clone());
         let new = new.map(|(_, data)| data.clone());
         self.read(move |reader| {
             let scheduling = Scheduling::new(&user, collection.owner());
-            let old = old.map(|item| reader.data(&collection, &item)).transpose()?;
+            // Many clients move an event by storing it in the other calendar and then removing it.
+            let mut copies = reader
+                .copies(collection.owner(), &uid.unwrap_or_default())?
+                .into_iter();
+            let other = copies.find(|(it, item)| it.key != collection.key && item.schedule_tag.is_some());
+            if new.is_none() && other.is_some() {
+                return Ok(Scheduled::default());
+            }
+            let old = old.map(|item| (collection, item)).or(other);
+            let old = old
+                .map(|(collection, item)| reader.data(&collection, &item))
+                .transpose()?;
             // An object that cannot be read any more can still be replaced and removed.
             let old = old.and_then(|old| Component::parse(&old).ok());
             let written = new.map(|new| Component::parse(&new)).transpose()?;

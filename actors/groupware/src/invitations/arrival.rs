@@ -115,7 +115,8 @@ impl User {
 
         let room = saved(reader.view, &RESOURCES, self.tenant, &self.account.to_string())?;
         let (mut booking, mut drafts) = (None, Vec::new());
-        if let Some(room) = room.filter(|_| part.method == Method::Request) {
+        let is_cancelled = calendar.entries().all(|it| it.is("STATUS", "CANCELLED"));
+        if let Some(room) = room.filter(|_| part.method == Method::Request && !is_cancelled) {
             // The answer goes to the organizer, who need not be the sender.
             let organizer =
                 itip::organizer(&calendar).and_then(|it| EmailAddress::parse_utf8(&it.address()?).ok());

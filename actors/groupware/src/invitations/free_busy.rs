@@ -1,14 +1,14 @@
-//! When the users of a tenant are busy. RFC 6638 §5
+//! When the users of a tenant are busy. RFC 4791 §7.10, RFC 6638 §5
 
 use calendar::{Budget, BusyPeriod, CalendarError, Component, TimeRange, Zones, busy_periods, merge_periods};
 use message::{AccountId, EmailAddress};
 
 use crate::{
-    CollectionKind, Reader, Result, TIME_ZONE, TOP, TRANSPARENT, User, busy_type,
+    Collection, CollectionKind, Reader, Result, TIME_ZONE, TOP, TRANSPARENT, User, busy_type,
     scheduling::{Scheduling, calendar_account},
 };
 
-/// Busy periods of one account in one answer, before they are merged.
+/// Busy periods in one answer, before they are merged.
 const MAX_PERIODS: usize = 200_000;
 
 impl User {
@@ -27,7 +27,17 @@ impl User {
             .await
     }
 
-    /// The same for an account, without the event with a UID. Blocks.
+    /// The busy periods in one calendar to which the user has any access, sorted.
+    pub async fn busy_in(&self, calendar: &Collection, range: TimeRange) -> Result<Vec<BusyPeriod>> {
+        let (user, key) = (self.clone(), calendar.key);
+        self.read(move |reader| {
+            let reader = reader.as_owner(reader.open(key)?.owner());
+            user.periods(&reader, &[reader.open(key)?], range, None)
+        })
+        .await
+    }
+
+    /// The busy periods of an account, without those of the event with a UID. Blocks.
     pub(super) fn busy(
         &self,
         reader: &Reader<'_>,
@@ -35,21 +45,27 @@ impl User {
         range: TimeRange,
         except: Option<&str>,
     ) -> Result<Vec<BusyPeriod>> {
-        let (reader, scheduling) = (reader.as_owner(owner), Scheduling::new(self, owner));
-        let calendars = self
-            .groupware
-            .user(owner)?
-            .own_collections(&reader, &[CollectionKind::Calendar])?;
+        let reader = reader.as_owner(owner);
+        let mut calendars = reader.collections_of(owner, &[CollectionKind::Calendar])?;
+        calendars.retain(|it| it.property(TRANSPARENT).is_none());
+        self.periods(&reader, &calendars, range, except)
+    }
+
+    fn periods(
+        &self,
+        reader: &Reader<'_>,
+        calendars: &[Collection],
+        range: TimeRange,
+        except: Option<&str>,
+    ) -> Result<Vec<BusyPeriod>> {
         let mut periods = Vec::new();
-        for calendar in calendars.iter().filter(|it| it.property(TRANSPARENT).is_none()) {
-            let zone = calendar
-                .property(TIME_ZONE)
-                .and_then(|it| Component::parse(it.as_bytes()).ok());
-            let zone = zone.and_then(|it| Zones::first(&it));
+        for calendar in calendars {
+            let scheduling = Scheduling::new(self, calendar.owner());
+            let zone = calendar.property(TIME_ZONE);
+            let zone = zone.and_then(|it| Zones::first(&Component::parse(it.as_bytes()).ok()?));
             for item in reader.items(calendar, TOP)? {
                 let item = item?;
-                let is_counted = item.may_overlap(range.start, range.end)
-                    && (except.is_none() || item.uid.as_deref() != except);
+                let is_counted = item.may_overlap(range.start, range.end) && item.uid.as_deref() != except;
                 match item.outline.as_ref().filter(|_| is_counted) {
                     None => {}
                     // In one with an organizer, the owner's answer counts.

@@ -25,7 +25,7 @@ impl User {
         let is_wanted =
             |email: &str| EmailAddress::parse_utf8(email.trim()).is_ok_and(|it| it.lookup_key() == wanted);
         // Not those of others: anybody in the tenant can share one with the user.
-        for book in self.own_collections(reader, &[CollectionKind::Contacts])? {
+        for book in reader.collections_of(self.account, &[CollectionKind::Contacts])? {
             for item in reader.items(&book, TOP)? {
                 let item = item?;
                 searched += item.size;

@@ -14,17 +14,6 @@ pub(super) struct StoredEvent {
 }
 
 impl User {
-    /// The user's own collections of some kinds.
-    pub(super) fn own_collections(
-        &self,
-        reader: &Reader<'_>,
-        kinds: &[CollectionKind],
-    ) -> Result<Vec<Collection>> {
-        let mut collections = reader.collections()?;
-        collections.retain(|it| it.owner() == self.account && kinds.contains(&it.kind));
-        Ok(collections)
-    }
-
     /// The user's copy of the event that a message is about. Of several, one with an organizer.
     pub(super) fn stored_event(
         &self,
@@ -34,14 +23,7 @@ impl User {
         let Some(uid) = message.uid() else {
             return Ok(None);
         };
-        let mut copies = Vec::new();
-        for collection in self.own_collections(reader, &[CollectionKind::Calendar, CollectionKind::Tasks])? {
-            copies.extend(
-                reader
-                    .item_by_uid(&collection, &uid)?
-                    .map(|item| (collection, item)),
-            );
-        }
+        let copies = reader.copies(self.account, &uid)?;
         let Some((collection, item)) = copies.into_iter().min_by_key(|(_, it)| it.schedule_tag.is_none())
         else {
             return Ok(None);

@@ -4,8 +4,8 @@
 //! message is never appended twice: the store returns the first result.
 //!
 //! An attempt makes one command, which `record` proposes: `Append` for ordinary mail, `Deliver` for junk and for accounts with Sieve
-//! scripts (`filter`), a `Batch` if a calendar changes, too (`invitation`),
-//! or `Settle` for a copy to another tenant (`other_tenant`) and for failures.
+//! scripts (`filter`), a `Batch` if a calendar changes, too (`invitation`), or `Settle` for a copy to another tenant
+//! (`other_tenant`) and for failures.
 
 mod feedback;
 mod filter;
