@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use message::mailbox::Uid;
 use store::{
+    apply::Outcome,
     command::{Command, MoveItem, PutItem},
     key::mailbox::MailboxKey,
     record::collection::{CollectionKind, Item, is_within},
@@ -26,6 +27,14 @@ const MAX_COPIED: usize = 20_000;
 /// A collection and a path in it.
 type ItemPath<'p> = (&'p Collection, &'p str);
 
+/// A copy of which the top exists.
+struct PartialCopy {
+    /// The items that are still to be copied, each after its folder.
+    below: Vec<Uid>,
+    /// The ids of the copies of folders, by those of the originals.
+    folders: BTreeMap<Uid, Uid>,
+}
+
 impl User {
     /// Moves an item with all below it. In another collection it has another id.
     pub async fn move_item(
@@ -35,29 +44,30 @@ impl User {
         overwrite: bool,
         options: WriteOptions,
     ) -> Result<Written> {
-        let moved = retry(|| async {
+        let begun = retry(|| async {
             let (source, item) = self.existing(from.0, from.1, &options).await?;
             source.locks.check_member(from.1, &options.lock_tokens)?;
             if item.children > 0 && from.0.key != to.0.key {
-                return Ok(None);
+                let (written, tree) = self.begin_copy(from, to, overwrite, true, &options).await?;
+                return Ok((written, Some((source, item, tree))));
             }
             let target = self.destination(from, &item, to, true, &options).await?;
             let mut commands = self.make_room(&target, overwrite).await?;
-            commands.push(Command::MoveItem(MoveItem {
-                from: from.0.key,
-                item: (&item).into(),
-                to: to.0.key,
-                parent: target.parent,
-                name: target.name.clone(),
-            }));
+            commands.push(moving(from.0.key, &item, to.0.key, target.parent, &target.name));
             commands.extend(source.locks.ending(from.1)?);
-            self.commit_at(&target, commands, &item).await.map(Some)
+            Ok((self.commit_at(&target, commands, &item).await?, None))
         });
-        if let Some(written) = moved.await? {
-            return Ok(written);
+        let (written, rest) = begun.await?;
+        if let Some((source, folder, tree)) = rest {
+            // Only empty folders are removed, so that a file which is added meanwhile is not lost.
+            let mut removals = self.fill(from.0, to.0.key, tree, true).await?;
+            removals.reverse();
+            removals.push(removal(from.0.key, &folder));
+            removals.extend(source.locks.ending(from.1)?);
+            for step in removals.chunks(STEP) {
+                self.commit_step(step.to_vec()).await?;
+            }
         }
-        let written = self.copy_item(from, to, overwrite, true, options.clone()).await?;
-        self.remove(from.0, from.1, options).await?;
         Ok(written)
     }
 
@@ -70,30 +80,31 @@ impl User {
         is_deep: bool,
         options: WriteOptions,
     ) -> Result<Written> {
-        let copied = retry(|| async {
-            let (key, path) = (from.0.key, from.1.to_owned());
-            let (item, below) = self
-                .read(move |reader| original(reader, key, &path, is_deep))
-                .await?;
-            options.condition.check(Some(&item))?;
-            let target = self.destination(from, &item, to, false, &options).await?;
-            let mut commands = self.make_room(&target, overwrite).await?;
-            commands.push(Command::PutItem(Box::new(PutItem {
-                replaced: None,
-                ..target.put(item.clone())
-            })));
-            Ok((self.commit_at(&target, commands, &item).await?, item.id, below))
-        });
-        let (written, folder, below) = copied.await?;
-        let mut copies = BTreeMap::from([(folder, written.id)]);
-        for ids in below.chunks(STEP) {
-            let copy = self.copy_step(from.0, ids, to.0.key, &mut copies).await;
-            copy.map_err(|why| match why {
-                GroupwareError::Raced => why.problem().into(),
-                why => why,
-            })?;
-        }
+        let (written, tree) = retry(|| self.begin_copy(from, to, overwrite, is_deep, &options)).await?;
+        self.fill(from.0, to.0.key, tree, false).await?;
         Ok(written)
+    }
+
+    /// Copies an item without those below it.
+    async fn begin_copy(
+        &self,
+        from: ItemPath<'_>,
+        to: ItemPath<'_>,
+        overwrite: bool,
+        is_deep: bool,
+        options: &WriteOptions,
+    ) -> Result<(Written, PartialCopy)> {
+        let (key, path) = (from.0.key, from.1.to_owned());
+        let (item, below) = self
+            .read(move |reader| original(reader, key, &path, is_deep))
+            .await?;
+        options.condition.check(Some(&item))?;
+        let target = self.destination(from, &item, to, false, options).await?;
+        let mut commands = self.make_room(&target, overwrite).await?;
+        commands.push(adding(to.0.key, target.put(item.clone()).item));
+        let written = self.commit_at(&target, commands, &item).await?;
+        let folders = BTreeMap::from([(item.id, written.id)]);
+        Ok((written, PartialCopy { below, folders }))
     }
 
     /// Reads the path to which an item is to be moved or copied, and checks that it can be there.
@@ -151,39 +162,73 @@ impl User {
         })
     }
 
-    /// Copies items into the copies of their folders. Those that were removed or moved away meanwhile are left out.
-    async fn copy_step(
+    /// Copies the remaining folders, and copies or moves the files into them. Items that were removed or moved away meanwhile
+    /// are left out. Returns the commands that remove the original folders, each before those below it.
+    async fn fill(
         &self,
         from: &Collection,
-        ids: &[Uid],
         to: MailboxKey,
-        copies: &mut BTreeMap<Uid, Uid>,
-    ) -> Result<()> {
-        let (from, ids) = (from.clone(), ids.to_vec());
-        let items = self.read(move |reader| {
-            let items = ids.into_iter().map(|id| reader.item_by_id(&from, id).transpose());
-            items.flatten().collect::<Result<Vec<_>>>()
-        });
-        let mut files = Vec::new();
-        for item in items.await? {
-            let Some(&parent) = copies.get(&item.parent) else {
-                continue;
-            };
-            let (id, etag, is_folder) = (item.id, item.etag, item.is_folder);
-            let put = Command::PutItem(Box::new(PutItem {
-                collection: to,
-                replaced: None,
-                item: Item { parent, ..item },
-                upload: None,
-            }));
-            if is_folder {
-                copies.insert(id, Written::of(&self.commit(vec![put], None).await?, etag)?.id);
-            } else {
-                files.push(put);
+        PartialCopy { below, mut folders }: PartialCopy,
+        moves_files: bool,
+    ) -> Result<Vec<Command>> {
+        let mut removals = Vec::new();
+        for ids in below.chunks(STEP) {
+            let (collection, ids) = (from.clone(), ids.to_vec());
+            let items = self.read(move |reader| {
+                let items = ids
+                    .into_iter()
+                    .map(|id| reader.item_by_id(&collection, id).transpose());
+                items.flatten().collect::<Result<Vec<_>>>()
+            });
+            let mut files = Vec::new();
+            for item in items.await? {
+                let Some(&parent) = folders.get(&item.parent) else {
+                    continue;
+                };
+                if item.is_folder {
+                    removals.push(removal(from.key, &item));
+                    let (id, etag) = (item.id, item.etag);
+                    let outcome = self
+                        .commit_step(vec![adding(to, Item { parent, ..item })])
+                        .await?;
+                    folders.insert(id, Written::of(&outcome, etag)?.id);
+                } else if moves_files {
+                    files.push(moving(from.key, &item, to, parent, &item.name));
+                } else {
+                    files.push(adding(to, Item { parent, ..item }));
+                }
             }
+            self.commit_step(files).await?;
         }
-        self.commit(files, None).await.map(drop)
+        Ok(removals)
     }
+
+    /// Commits a later part of a move or copy, which cannot begin again.
+    async fn commit_step(&self, commands: Vec<Command>) -> Result<Outcome> {
+        match self.commit(commands, None).await {
+            Err(why @ GroupwareError::Raced) => Err(why.problem().into()),
+            done => done,
+        }
+    }
+}
+
+fn adding(collection: MailboxKey, item: Item) -> Command {
+    Command::PutItem(Box::new(PutItem {
+        collection,
+        replaced: None,
+        item,
+        upload: None,
+    }))
+}
+
+fn moving(from: MailboxKey, item: &Item, to: MailboxKey, parent: Uid, name: &str) -> Command {
+    Command::MoveItem(MoveItem {
+        from,
+        item: item.into(),
+        to,
+        parent,
+        name: name.to_owned(),
+    })
 }
 
 /// The item at a path, and if `is_deep` the ids of all below it, each after its folder.

@@ -77,6 +77,10 @@ pub struct Collection {
     pub created: Timestamp,
     /// Grows with each change of it or its items.
     pub modseq: ModSeq,
+    /// Removals up to this MODSEQ are forgotten.
+    pub floor: ModSeq,
+    /// The id of its newest item.
+    pub last_id: Uid,
     /// How many items it has.
     pub items: u32,
     /// What they count for in the quota.
@@ -187,7 +191,7 @@ impl<'r> Reader<'r> {
         self.open(key.ok_or(GroupwareError::NotFound)?)
     }
 
-    /// The collection of an account that has a name. Calendars and task lists count as one kind.
+    /// The collection of an account that has a name. Calendars, task lists and notes count as one kind.
     pub fn named(&self, owner: AccountId, kind: CollectionKind, name: &str) -> Result<Collection> {
         for key in self.keys()?.filter(|key| key.account == owner) {
             let found = self.find(key)?;
@@ -246,6 +250,8 @@ impl<'r> Reader<'r> {
             link,
             created: key.mailbox.id().timestamp(),
             modseq: state.modseq,
+            floor: state.floor,
+            last_id: state.last_id,
             items: state.items,
             octets: state.octets,
         }))

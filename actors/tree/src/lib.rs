@@ -41,6 +41,7 @@
 //! ├── web                               one for one
 //! │   ├── events                        passes events to the streams that they concern
 //! │   └── streams/<id>                  sends events to one client
+//! ├── dav_push                          tells DAV clients about changes; in a cluster only on the leader
 //! ├── tenancy                           applies tiers, records usage, sends notices, erases deleted tenants
 //! ├── checks                            checks DNS records, mailboxes and the queue for `today`
 //! ├── scanners/<name>                   has messages checked by another program
@@ -207,14 +208,12 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     };
     let (web, event_streams) = web::events::EventStreams::new(&parts.node);
     let checks = RoutineChecks::default();
+    let groupware = groupware::Groupware::new(parts.node.clone(), directory.clone(), shared.limits.clone());
+    let push = permanent::<dav_server::PushSender>("dav_push", (groupware.clone(), pool.clone()));
     let services = RunningServices::default()
         .with(event_streams)
         .with(shared.watchers.clone())
-        .with(groupware::Groupware::new(
-            parts.node.clone(),
-            directory.clone(),
-            shared.limits.clone(),
-        ))
+        .with(groupware.clone())
         .with(checks.clone())
         .with(directory_address)
         .with(directory.clone())
@@ -280,6 +279,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .child(&tenants)
         .child(permanent::<ChangeFeed>("feed", feed_args))
         .child(web)
+        .child(parts.node.on_leader(push))
         .child(
             parts
                 .node

@@ -118,6 +118,8 @@ records! {
     collection::RemovedItem: "removed item",
     collection::FileLocks: "locks",
     collection::Device: "device",
+    collection::PushSubscriptions: "push subscriptions",
+    collection::PushKey: "key for push messages",
     collection::Bookable: "room or resource",
     collection::Correspondents: "correspondents",
     script::ScriptList: "list of scripts",

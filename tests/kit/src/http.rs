@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use angarium::client::{ClientStream, Connection, Trust};
 use anyhow::{Context as _, Result, ensure};
+use base64ct::{Base64, Encoding as _};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
     HeaderMap, Request, Response,
@@ -53,6 +54,13 @@ impl Http {
     #[must_use]
     pub fn bearer(&self, token: &str) -> Self {
         self.header("authorization", &format!("Bearer {token}"))
+    }
+
+    /// The same with a name and a password.
+    #[must_use]
+    pub fn basic(&self, login: &str, password: &str) -> Self {
+        let encoded = Base64::encode_string(format!("{login}:{password}").as_bytes());
+        self.header("authorization", &format!("Basic {encoded}"))
     }
 
     /// The same with a cookie, `name=value`.

@@ -10,7 +10,7 @@ use store::{
         Table,
         access::CREDENTIALS,
         api::IDEMPOTENT_REQUESTS,
-        collection::{DEVICES, LOCKS, RESOURCES},
+        collection::{DEVICES, LOCKS, PUSH_SUBSCRIPTIONS, RESOURCES},
         dmarc::DMARC_REPORTS,
         filter::{ModelKey, TRAININGS},
         outbound::SUPPRESSIONS,
@@ -59,6 +59,11 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     |view, search, _| {
         first(view, search, &RESOURCES, |name, _| {
             is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, now| {
+        first(view, search, &PUSH_SUBSCRIPTIONS, |_, it| {
+            it.0.iter().all(|it| it.expires < now)
         })
     },
 ];

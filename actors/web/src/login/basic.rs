@@ -8,7 +8,7 @@ use message::id::AccountId;
 use operations::{Problem, ProblemKind};
 use store::record::directory::Protocol;
 
-use super::{account::check_password, is_console};
+use super::account::check_password;
 use crate::{
     Site,
     http::{self, Request, Response},
@@ -44,7 +44,7 @@ pub async fn basic(site: &Site, request: &Request, protocol: Protocol) -> Result
 
 async fn log_in(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Problem> {
     // Before the challenge, so that the client does not send the password.
-    if !request.is_secure && !is_console(site, request) {
+    if !request.is_secure && !request.peer.ip().is_loopback() {
         return Err(Problem::not_allowed("passwords are accepted only over HTTPS"));
     }
     let (name, password) = credentials(request).ok_or_else(|| Problem::unauthorized("log in"))?;

@@ -7,7 +7,7 @@ use super::{Key, Partition, Table, TableId, mailbox::MailboxKey, tables};
 use crate::record::{
     collection::{
         Bookable, CollectionList, CollectionRow, CollectionState, CollectionTombstone, Correspondents,
-        Device, FileLocks, IndexedItem, Item, RemovedItem,
+        Device, FileLocks, IndexedItem, Item, PushKey, PushSubscriptions, RemovedItem,
     },
     mailbox::{ModSeq, Uid},
 };
@@ -37,6 +37,10 @@ tables! {
     DEVICES: Table<String, Device> = (Mailbox, b'V');
     /// Rooms and resources, by the id of their account.
     RESOURCES: Table<String, Bookable> = (Mailbox, b'B');
+    /// WebDAV Push subscriptions, by the id of their collection.
+    PUSH_SUBSCRIPTIONS: Table<String, PushSubscriptions> = (Mailbox, b'P');
+    /// The key with which a tenant's push messages are signed, under the name `vapid`.
+    PUSH_KEYS: Table<String, PushKey> = (Mailbox, b'Q');
     /// Whom accounts have written to, by the id of the account, `/` and two hexadecimal digits of the address's digest.
     CORRESPONDENTS: Table<String, Correspondents> = (Mailbox, b'W');
 }

@@ -85,10 +85,10 @@ impl CollectionKind {
         self.word()
     }
 
-    /// Whether collections of both kinds need different names: calendars and task lists are in one CalDAV home.
+    /// Whether collections of both kinds need different names: calendars, task lists and notes are in one CalDAV home.
     #[must_use]
     pub fn shares_names_with(self, other: Self) -> bool {
-        let is_caldav = |kind| matches!(kind, Self::Calendar | Self::Tasks);
+        let is_caldav = |kind| matches!(kind, Self::Calendar | Self::Tasks | Self::Notes);
         self == other || (is_caldav(self) && is_caldav(other))
     }
 }
@@ -392,6 +392,29 @@ pub fn is_within(path: &str, folder: &str) -> bool {
 /// The locks in a collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLocks(pub Vec<FileLock>);
+
+/// The clients that are told about changes of a collection, the oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PushSubscriptions(pub Vec<PushSubscription>);
+
+/// A subscription of Web Push. RFC 8030, RFC 8291
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PushSubscription {
+    /// The account of the client.
+    pub account: AccountId,
+    /// Its push resource.
+    pub url: String,
+    /// Its P-256 key.
+    pub public_key: Vec<u8>,
+    /// Its authentication secret.
+    pub secret: [u8; 16],
+    /// When the subscription ends.
+    pub expires: Timestamp,
+}
+
+/// A P-256 key in PKCS #8. RFC 8292
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PushKey(pub Vec<u8>);
 
 /// An ActiveSync client of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
