@@ -1,7 +1,7 @@
 //! Finding, changing and removing single instances of a calendar object.
 
 use crate::series::{Series, align, start_of};
-use crate::{Budget, Component, Instance, Property, Result, TimeRange, Zones};
+use crate::{Budget, Component, Instance, Property, Result, TimeRange, When, Zones};
 
 /// The instances that overlap a range (RFC 4791 §9.9), also cancelled ones, in the order of their starts.
 pub fn instances<'a>(
@@ -58,8 +58,9 @@ pub fn override_instance<'a>(
     let Some(found) = instance(calendar, zones, recurrence_id, &mut Budget::default())? else {
         return Ok(None);
     };
-    let is_own =
-        found.recurrence_id.is_none() || id_of(found.component, calendar, zones) == Some(recurrence_id);
+    let own_id = found.component.when("RECURRENCE-ID");
+    let own_id = own_id.map(|id| recurrence_instant(id, calendar.master(), zones));
+    let is_own = found.recurrence_id.is_none() || own_id == Some(recurrence_id);
     let index = calendar
         .components
         .iter()
@@ -87,7 +88,8 @@ pub fn exclude_instance(calendar: &mut Component, zones: &Zones, recurrence_id: 
     }
 }
 
-fn id_of(entry: &Component, calendar: &Component, zones: &Zones) -> Option<i64> {
-    let start = calendar.master().and_then(start_of);
-    Some(zones.instant(&align(entry.when("RECURRENCE-ID")?, start.as_ref(), zones)))
+/// The instant by which a RECURRENCE-ID or EXDATE names an instance of a master's series. It need not be that of the
+/// time as written: Exchange names an instance of an all-day series by its midnight in some zone.
+pub fn recurrence_instant(id: When, master: Option<&Component>, zones: &Zones) -> i64 {
+    zones.instant(&align(id, master.and_then(start_of).as_ref(), zones))
 }

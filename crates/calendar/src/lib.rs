@@ -30,7 +30,7 @@ pub use component::Component;
 pub use error::{Budget, CalendarError, Result};
 pub use file::{Export, split};
 pub use filter::{Collation, CompFilter, MatchType, ParamFilter, PropFilter, TextMatch};
-pub use instances::{exclude_instance, instance, instances, override_instance};
+pub use instances::{exclude_instance, instance, instances, override_instance, recurrence_instant};
 pub use jiff;
 pub use property::Property;
 pub use rrule::{Frequency, Rrule};
