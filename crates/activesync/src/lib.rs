@@ -2,6 +2,7 @@
 
 pub mod delta;
 mod element;
+pub mod items;
 mod key;
 mod options;
 pub mod query;
