@@ -221,6 +221,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .with(index)
         .with(tenants.spam_filter.clone())
         .with(web::api::Api::default())
+        .with(activesync_server::ActiveSyncService::default())
         .with(listeners::listener_parts(parts, &shared))
         .with(listeners::mail_service(parts, &shared))
         .with(parts.traces.clone())

@@ -7,6 +7,7 @@ pub mod condition;
 pub mod headers;
 pub mod multistatus;
 pub mod path;
+pub mod push;
 pub mod report;
 pub mod request;
 pub mod xml;

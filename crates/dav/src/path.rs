@@ -5,8 +5,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_perc
 use crate::Malformed;
 
 /// The longest name, in octets.
-pub const MAX_SEGMENT: usize = 255;
-const MAX_SEGMENTS: usize = 64;
+pub const MAX_SEGMENT: usize = 1024;
+/// The 64 levels of files, below `/dav/files/ADDRESS`.
+const MAX_SEGMENTS: usize = 67;
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -76,8 +77,8 @@ mod tests {
             "/.",
             "/a%00",
             "/%ff",
-            &"a".repeat(256),
-            &"/a".repeat(65),
+            &"a".repeat(1025),
+            &"/a".repeat(68),
         ] {
             assert!(segments(path).is_err(), "{path}");
         }

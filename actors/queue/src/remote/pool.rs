@@ -200,7 +200,10 @@ impl ConnectionPool {
     }
 
     /// The connector for the current settings.
-    pub(crate) fn connector(&self, config: &Config) -> Result<Arc<Connector>, DnsError> {
+    ///
+    /// # Errors
+    /// When no resolver can be made for them.
+    pub fn connector(&self, config: &Config) -> Result<Arc<Connector>, DnsError> {
         let servers = &config.outbound.dns;
         let mut current = self.0.connector.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, connector)) = current.as_ref().filter(|(of, _)| of == servers) {

@@ -1,0 +1,191 @@
+//! GET and HEAD: an item, or a whole calendar as one file.
+
+use std::collections::HashSet;
+
+use calendar::Component;
+use dav::{
+    headers::{self, ByteRange},
+    path,
+};
+use groupware::{Collection, Item, TOP};
+use hyper::{
+    StatusCode,
+    header::{
+        ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
+        CONTENT_SECURITY_POLICY, ETAG, LAST_MODIFIED,
+    },
+};
+use web::http::{self, Request, Response};
+
+use crate::{
+    call::DavCall,
+    conditions,
+    error::{self, DavError, Result},
+    pages::{self, AnswerPage, Paging},
+    resource::HomeKind,
+    session::{DavReader, DavSession},
+};
+
+/// How many time zones of a calendar are remembered, so that each is sent once.
+const MAX_ZONES: usize = 1000;
+
+pub(crate) async fn get(call: DavCall) -> Result<Response> {
+    if let Some(collection) = call.resource.collection_in(HomeKind::Calendars) {
+        return calendar(&call.session, &call.request, collection, false).await;
+    }
+    let (Some(collection), Some(item)) = (call.resource.collection(), call.resource.document()) else {
+        return Ok(error::text(
+            StatusCode::OK,
+            "Open this URL with a WebDAV, CalDAV or CardDAV client.",
+        ));
+    };
+    let (tag, modified) = (format!("\"{}\"", item.etag), item.modified.as_secs());
+    let mut response = if conditions::is_known(&call.request, &tag, Some(modified))? {
+        http::empty(StatusCode::NOT_MODIFIED)
+    } else if call.resource.files().is_some() {
+        file(&call, collection, item, &tag)?
+    } else {
+        let (collection, item, media_type) = (collection.clone(), item.clone(), &item.media_type);
+        let data = call
+            .session
+            .read(move |reader| Ok(reader.store.data(&collection, &item)?));
+        http::whole(StatusCode::OK, media_type, data.await?)
+    };
+    http::set(
+        &mut response,
+        LAST_MODIFIED,
+        &headers::date(modified.cast_signed()),
+    );
+    if let Some(tag) = item.schedule_tag {
+        http::set(&mut response, "schedule-tag", &format!("\"{tag}\""));
+    }
+    Ok(download(response, &item.name, &tag))
+}
+
+/// A browser must not show what a user has stored as a page, because it would have the origin of the console.
+fn download(mut response: Response, name: &str, tag: &str) -> Response {
+    let name = path::encode(name).replace('@', "%40");
+    http::set(
+        &mut response,
+        CONTENT_DISPOSITION,
+        &format!("attachment; filename*=UTF-8''{name}"),
+    );
+    http::set(
+        &mut response,
+        CONTENT_SECURITY_POLICY,
+        "sandbox; default-src 'none'; frame-ancestors 'none'",
+    );
+    http::set(&mut response, CACHE_CONTROL, "private, no-cache");
+    http::set(&mut response, ETAG, tag);
+    response
+}
+
+/// Nor may a page load it as a script or style sheet, for which Content-Disposition does not count.
+fn harmless(media_type: &str) -> &str {
+    const PASSIVE: [&str; 7] = [
+        "image/",
+        "audio/",
+        "video/",
+        "text/plain",
+        "text/calendar",
+        "text/vcard",
+        "application/pdf",
+    ];
+    let is_passive = PASSIVE.iter().any(|start| media_type.starts_with(start));
+    // Browsers take the last of several types, and `+xml` is a document.
+    if is_passive && !media_type.contains([',', '+']) {
+        media_type
+    } else {
+        "application/octet-stream"
+    }
+}
+
+fn file(call: &DavCall, files: &Collection, item: &Item, tag: &str) -> Result<Response> {
+    // A date in If-Range is too coarse to prove that the file is the same.
+    let is_same = call.request.header("if-range").is_none_or(|it| it == tag);
+    let (status, range) = match headers::range(call.request.header("range").filter(|_| is_same), item.size) {
+        ByteRange::Whole => (StatusCode::OK, 0..item.size),
+        ByteRange::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
+        ByteRange::Unsatisfiable => {
+            let mut response = http::empty(StatusCode::RANGE_NOT_SATISFIABLE);
+            http::set(&mut response, CONTENT_RANGE, &format!("bytes */{}", item.size));
+            return Ok(response);
+        }
+    };
+    let body = call.session.user.stream(files, item, range.clone())?;
+    let mut response = http::streamed(harmless(&item.media_type), body);
+    *response.status_mut() = status;
+    http::set(&mut response, ACCEPT_RANGES, "bytes");
+    http::set(
+        &mut response,
+        CONTENT_LENGTH,
+        &(range.end - range.start).to_string(),
+    );
+    if status == StatusCode::PARTIAL_CONTENT {
+        let value = format!("bytes {}-{}/{}", range.start, range.end - 1, item.size);
+        http::set(&mut response, CONTENT_RANGE, &value);
+    }
+    Ok(response)
+}
+
+/// A calendar to subscribe to. A public one has neither attendees nor alarms.
+pub(crate) async fn calendar(
+    session: &DavSession,
+    request: &Request,
+    collection: &Collection,
+    is_public: bool,
+) -> Result<Response> {
+    const END: &str = "END:VCALENDAR\r\n";
+    if HomeKind::of(collection) != HomeKind::Calendars {
+        return Err(DavError::not_found());
+    }
+    let (name, tag) = (
+        collection.display_name(),
+        format!("\"{}-{}\"", collection.id(), collection.modseq),
+    );
+    if conditions::is_known(request, &tag, None)? {
+        return Ok(download(
+            http::empty(StatusCode::NOT_MODIFIED),
+            &format!("{name}.ics"),
+            &tag,
+        ));
+    }
+    let mut start = Component::calendar();
+    start.set_text("X-WR-CALNAME", name);
+    let start = start.to_text().trim_end_matches(END).to_owned();
+    let (collection, mut after, mut zones) = (collection.clone(), TOP, HashSet::new());
+    let fill = move |reader: DavReader<'_>, page: &mut AnswerPage| {
+        for item in reader.store.items(&collection, after)? {
+            let item = item?;
+            let object = Component::parse(&reader.store.data(&collection, &item)?)?;
+            append(object, is_public, &mut zones, &mut page.text);
+            after = item.id;
+            if page.is_full() {
+                return Ok(Paging::More);
+            }
+        }
+        page.text.push_str(END);
+        Ok(Paging::Done)
+    };
+    let response = pages::respond(session, "text/calendar; charset=utf-8", start, Box::new(fill)).await?;
+    Ok(download(response, &format!("{name}.ics"), &tag))
+}
+
+fn append(object: Component, is_public: bool, zones: &mut HashSet<String>, out: &mut String) {
+    for mut component in object.components {
+        if component.name() == "VTIMEZONE" {
+            let id = component.value("TZID").unwrap_or_default();
+            if zones.contains(id) {
+                continue;
+            }
+            if zones.len() < MAX_ZONES && id.len() <= path::MAX_SEGMENT {
+                zones.insert(id.to_owned());
+            }
+        } else if is_public {
+            component.remove("ATTENDEE");
+            component.components.retain(|it| it.name() != "VALARM");
+        }
+        // The octets are the client's, whose lines may end with LF alone.
+        out.extend(component.to_text().lines().flat_map(|line| [line, "\r\n"]));
+    }
+}

@@ -1,0 +1,116 @@
+//! POST to the scheduling outbox, with which a client asks when the users of its tenant are busy. RFC 6638 §5
+
+use calendar::{BusyPeriod, Component, MAX_OBJECT_SIZE, Property, TimeRange, Zones, vfreebusy};
+use dav::xml::{CALDAV, Element, href};
+use groupware::GroupwareError;
+use hyper::StatusCode;
+use message::EmailAddress;
+use web::http::Response;
+
+use crate::{
+    access::NOT_OWNER,
+    call::DavCall,
+    error::{self, DavError, Result},
+    resource::ResourceKind,
+    session::DavSession,
+};
+
+/// Attendees in one request, and the octets of the answer after which the others are not looked up.
+const MAX_RECIPIENTS: usize = 100;
+const MAX_ANSWER: usize = 4 << 20;
+/// Octets of UID and ORGANIZER, which are repeated for each attendee.
+const MAX_REPEATED: usize = 2048;
+
+struct BusyRequest {
+    range: TimeRange,
+    /// A VFREEBUSY with UID and ORGANIZER.
+    repeated: Component,
+    attendees: Vec<Property>,
+}
+
+pub(crate) async fn post(mut call: DavCall) -> Result<Response> {
+    match call.resource.kind {
+        ResourceKind::Outbox(owner) if owner == call.session.user.account => {}
+        ResourceKind::Outbox(_) => return Err(NOT_OWNER.into()),
+        _ => return Err(DavError::WrongMethod),
+    }
+    let (body, session) = (call.request.read(MAX_OBJECT_SIZE).await?, &call.session);
+    let request = session.read(move |reader| parse(reader.session, &body)).await?;
+    let (mut root, mut size) = (Element::new(CALDAV, "schedule-response"), 0);
+    for attendee in &request.attendees {
+        let periods = match address(attendee) {
+            _ if size > MAX_ANSWER => Err(GroupwareError::TooLarge(String::new())),
+            Some(address) => session.user.free_busy(&address, request.range).await,
+            None => Ok(None),
+        };
+        let (status, data) = match periods {
+            Ok(Some(periods)) => ("2.0;Success", Some(reply(session, &request, attendee, &periods))),
+            Ok(None) => ("3.7;Invalid calendar user", None),
+            Err(GroupwareError::Invalid(_) | GroupwareError::TooLarge(_)) => {
+                ("3.10;Request entity too large", None)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        size += data.as_ref().map_or(0, String::len);
+        let response = Element::new(CALDAV, "response")
+            .with(Element::new(CALDAV, "recipient").with(href(attendee.value())))
+            .with(Element::new(CALDAV, "request-status").with_text(status))
+            .with_all(data.map(|data| Element::new(CALDAV, "calendar-data").with_text(data)));
+        root = root.with(response);
+    }
+    Ok(error::xml(StatusCode::OK, &root))
+}
+
+fn parse(session: &DavSession, body: &[u8]) -> Result<BusyRequest> {
+    let refused = |condition| DavError::forbidden(Element::new(CALDAV, condition));
+    let invalid = || refused("valid-scheduling-message");
+    let calendar = Component::parse(body)?;
+    let asked = calendar.children("VFREEBUSY").next();
+    let asked = asked
+        .filter(|_| calendar.is("METHOD", "REQUEST"))
+        .ok_or_else(invalid)?;
+    let organizer = asked.get("ORGANIZER").and_then(address);
+    if organizer.and_then(|it| session.directory.local_user(&it)) != Some(session.user.account) {
+        return Err(refused("valid-organizer"));
+    }
+    let zones = Zones::of(&calendar);
+    let instant = |name| {
+        asked
+            .when(name)
+            .map(|when| zones.instant(&when))
+            .ok_or_else(invalid)
+    };
+    let (start, end) = (instant("DTSTART")?, instant("DTEND")?);
+    let mut repeated = Component::new("VFREEBUSY");
+    repeated.properties.extend(
+        ["UID", "ORGANIZER"]
+            .iter()
+            .filter_map(|name| asked.get(name))
+            .cloned(),
+    );
+    let attendees: Vec<_> = asked.all("ATTENDEE").cloned().collect();
+    if start >= end || repeated.to_bytes().len() > MAX_REPEATED || attendees.is_empty() {
+        return Err(invalid());
+    }
+    if attendees.len() > MAX_RECIPIENTS {
+        return Err(refused("max-attendees-per-instance"));
+    }
+    Ok(BusyRequest {
+        range: TimeRange { start, end },
+        repeated,
+        attendees,
+    })
+}
+
+fn reply(session: &DavSession, request: &BusyRequest, attendee: &Property, periods: &[BusyPeriod]) -> String {
+    let mut busy = vfreebusy(periods, request.range, session.now().as_secs().cast_signed());
+    busy.properties
+        .extend(request.repeated.properties.iter().chain([attendee]).cloned());
+    let mut calendar = Component::calendar().with(Property::new("METHOD", "REPLY"));
+    calendar.components.push(busy);
+    calendar.to_text()
+}
+
+fn address(person: &Property) -> Option<EmailAddress> {
+    EmailAddress::parse_utf8(&person.address()?).ok()
+}

@@ -1,0 +1,122 @@
+//! Long answers. Each page is made from a new snapshot when the client has taken the one before, so that neither memory nor a
+//! thread waits for a slow client.
+
+use std::{
+    io,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use dav::{multistatus, xml::Element};
+use futures_util::{StreamExt as _, stream};
+use hyper::StatusCode;
+use web::http::{self, Response};
+
+use crate::{
+    error::{Result, XML},
+    session::{DavReader, DavSession},
+};
+
+/// A page ends with the first resource after so many octets, or so much time.
+const PAGE_SIZE: usize = 256 << 10;
+const PAGE_TIME: Duration = Duration::from_millis(100);
+/// A report is truncated after so much work.
+const TOTAL_TIME: Duration = Duration::from_secs(20);
+
+pub(crate) struct AnswerPage {
+    pub(crate) text: String,
+    began: Instant,
+    /// The time of the pages before.
+    spent: Duration,
+}
+
+/// Whether an answer is complete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Paging {
+    More,
+    Done,
+}
+
+impl AnswerPage {
+    pub(crate) fn is_full(&self) -> bool {
+        self.text.len() >= PAGE_SIZE || self.began.elapsed() >= PAGE_TIME
+    }
+
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.spent >= TOTAL_TIME
+    }
+
+    pub(crate) fn add(&mut self, response: &Element) {
+        response.write(&mut self.text);
+    }
+
+    /// Ends a multistatus.
+    pub(crate) fn end(&mut self, sync_token: Option<String>) -> Paging {
+        multistatus::end(sync_token, &mut self.text);
+        Paging::Done
+    }
+
+    /// Ends a multistatus that lacks results.
+    pub(crate) fn truncate(&mut self, url: &str, sync_token: Option<String>) -> Paging {
+        self.add(&multistatus::truncated(url.to_owned()));
+        self.end(sync_token)
+    }
+}
+
+/// Fills pages. It must make progress on each, even on one that is full.
+pub(crate) trait Filler:
+    FnMut(DavReader<'_>, &mut AnswerPage) -> Result<Paging> + Send + 'static
+{
+}
+
+impl<F: FnMut(DavReader<'_>, &mut AnswerPage) -> Result<Paging> + Send + 'static> Filler for F {}
+
+pub(crate) async fn multistatus(session: &DavSession, fill: impl Filler) -> Result<Response> {
+    let mut response = respond(session, XML, multistatus::begin(), Box::new(fill)).await?;
+    *response.status_mut() = StatusCode::MULTI_STATUS;
+    Ok(response)
+}
+
+/// An error on the first page is that of the request. A later one aborts the response.
+pub(crate) async fn respond(
+    session: &DavSession,
+    media_type: &str,
+    start: String,
+    fill: Box<dyn Filler>,
+) -> Result<Response> {
+    let (first, rest) = next(session, start, (fill, Duration::ZERO)).await?;
+    if rest.is_none() {
+        return Ok(http::whole(StatusCode::OK, media_type, first));
+    }
+    let rest = stream::try_unfold((session.clone(), rest), async |(session, rest)| {
+        let Some(rest) = rest else { return Ok(None) };
+        match next(&session, String::new(), rest).await {
+            Ok((page, rest)) => Ok(Some((page, (session, rest)))),
+            Err(error) => {
+                let why = error.response(false).map(|response| response.status());
+                tracing::warn!(target: "angarium::dav", ?why, "a long answer was aborted");
+                Err(io::Error::other("the answer cannot be completed"))
+            }
+        }
+    });
+    Ok(http::streamed(
+        media_type,
+        stream::iter([Ok(first)]).chain(rest).boxed(),
+    ))
+}
+
+/// What makes the remaining pages, and the time spent so far.
+type Rest = (Box<dyn Filler>, Duration);
+
+async fn next(session: &DavSession, text: String, (mut fill, spent): Rest) -> Result<(Bytes, Option<Rest>)> {
+    let read = move |reader: DavReader<'_>| {
+        let began = Instant::now();
+        let mut page = AnswerPage { text, began, spent };
+        let has_more = fill(reader, &mut page)? == Paging::More;
+        Ok((
+            page.text.into(),
+            has_more.then(|| (fill, spent + began.elapsed())),
+        ))
+    };
+    session.read(read).await
+}

@@ -1,0 +1,279 @@
+//! The values of live properties.
+
+use std::sync::Arc;
+
+use calendar::{Budget, Component, Zones, jiff::tz::TimeZone};
+use dav::{
+    report::DataForm,
+    xml::{CALDAV, CALENDARSERVER, CARDDAV, Content, DAV, Element, element, href},
+};
+use groupware::{AccessLevel, Collection, CollectionKind, DISPLAY_NAME, GroupwareError, Properties};
+use message::{AccountId, Timestamp};
+use store::{key::collection::RESOURCES, read::outbound::saved, record::collection::BookableKind};
+
+use crate::{
+    error::Result,
+    resource::{DavResource, HomeKind, PROXIES, ResourceKind},
+    session::{DavReader, DavSession},
+};
+
+/// The content of a property, if the resource has it.
+pub(super) type PropertyValue = Option<Vec<Content>>;
+
+/// A resource whose properties are read.
+pub(super) struct PropertySubject<'a> {
+    pub(super) reader: DavReader<'a>,
+    pub(super) resource: &'a DavResource,
+    pub(super) data: &'a DataForm,
+    pub(super) zone: Option<&'a TimeZone>,
+    pub(super) vapid_key: Option<&'a str>,
+}
+
+pub(super) fn text(value: Option<impl ToString>) -> Result<PropertyValue> {
+    Ok(value.map(|value| vec![Content::Text(value.to_string())]))
+}
+
+pub(super) fn elements(value: Option<impl IntoIterator<Item = Element>>) -> Result<PropertyValue> {
+    Ok(value.map(|value| value.into_iter().map(Content::Child).collect()))
+}
+
+pub(super) fn hrefs(urls: Option<impl IntoIterator<Item = String>>) -> Result<PropertyValue> {
+    elements(urls.map(|urls| urls.into_iter().map(href)))
+}
+
+fn proxy_name(level: AccessLevel) -> &'static str {
+    let proxy = PROXIES.iter().find(|proxy| proxy.1 == level);
+    proxy.map_or("", |proxy| proxy.0)
+}
+
+impl PropertySubject<'_> {
+    pub(super) const fn session(&self) -> &DavSession {
+        self.reader.session
+    }
+
+    pub(super) fn calendar(&self) -> Option<&Arc<Collection>> {
+        self.resource.collection_in(HomeKind::Calendars)
+    }
+
+    pub(super) fn address_book(&self) -> Option<&Arc<Collection>> {
+        self.resource.collection_in(HomeKind::Contacts)
+    }
+
+    pub(super) fn all_stored(&self) -> Option<&Properties> {
+        let of_item = self.resource.item().map(|item| &item.properties);
+        of_item.or_else(|| self.resource.collection().map(|it| &it.properties))
+    }
+
+    pub(super) fn stored(&self, key: &str) -> Option<&str> {
+        self.all_stored()?.get(key).map(String::as_str)
+    }
+
+    /// When it was created and modified.
+    pub(super) fn times(&self) -> Option<(Timestamp, Timestamp)> {
+        let of_item = self.resource.item().map(|item| (item.created, item.modified));
+        // File managers show an error for a folder without times.
+        of_item.or_else(|| self.resource.files().map(|it| (it.created, it.created)))
+    }
+
+    pub(super) fn display_name(&self) -> Option<String> {
+        match &self.resource.kind {
+            ResourceKind::Principal(account) => Some(self.session().address(*account)),
+            ResourceKind::Collection(it) if it.kind == CollectionKind::Files => {
+                let stored = self
+                    .stored(DISPLAY_NAME)
+                    .filter(|_| it.access == AccessLevel::Owner);
+                Some(stored.map_or_else(|| self.session().address(it.owner()), String::from))
+            }
+            ResourceKind::Collection(it) => Some(it.display_name().to_owned()),
+            _ => self.stored(DISPLAY_NAME).map(String::from),
+        }
+    }
+
+    pub(super) fn resource_types(&self) -> Vec<Element> {
+        let special = match self.resource.kind {
+            _ if self.resource.document().is_some() => return Vec::new(),
+            ResourceKind::Principal(_) => Some(element("principal")),
+            ResourceKind::Proxy(_, level) => {
+                return vec![
+                    element("principal"),
+                    Element::new(CALENDARSERVER, proxy_name(level)),
+                ];
+            }
+            ResourceKind::Inbox(_) => Some(Element::new(CALDAV, "schedule-inbox")),
+            ResourceKind::Outbox(_) => Some(Element::new(CALDAV, "schedule-outbox")),
+            _ if self.calendar().is_some() => Some(Element::new(CALDAV, "calendar")),
+            _ => self.address_book().map(|_| Element::new(CARDDAV, "addressbook")),
+        };
+        [element("collection")].into_iter().chain(special).collect()
+    }
+
+    pub(super) fn reports(&self) -> impl Iterator<Item = Element> {
+        let home = self.resource.collection().map(|it| HomeKind::of(it));
+        let has_events =
+            home == Some(HomeKind::Calendars) || matches!(self.resource.kind, ResourceKind::Inbox(_));
+        let has_cards = home == Some(HomeKind::Contacts);
+        let reports = [
+            (DAV, "expand-property", true),
+            (DAV, "principal-property-search", home.is_none()),
+            (DAV, "principal-search-property-set", home.is_none()),
+            (DAV, "sync-collection", self.resource.synchronized().is_some()),
+            (CALDAV, "calendar-query", has_events),
+            (CALDAV, "calendar-multiget", has_events),
+            (CALDAV, "free-busy-query", self.calendar().is_some()),
+            (CARDDAV, "addressbook-query", has_cards),
+            (CARDDAV, "addressbook-multiget", has_cards),
+        ];
+        reports
+            .into_iter()
+            .filter(|report| report.2)
+            .map(|(namespace, name, _)| {
+                element("supported-report").with(element("report").with(Element::new(namespace, name)))
+            })
+    }
+
+    /// The octets that the owner has used, and may still use. Only those who can add something see them.
+    pub(super) fn quota(&self) -> Result<Option<(u64, Option<u64>)>> {
+        let is_collection = match self.resource.kind {
+            ResourceKind::Home(..) => true,
+            _ => self.resource.collection().is_some() && self.resource.document().is_none(),
+        };
+        let may_write = crate::access::level(self.session(), self.resource) >= AccessLevel::Write;
+        let owner = self.resource.owner().filter(|_| is_collection && may_write);
+        Ok(owner.map(|owner| self.reader.store.quota(owner)).transpose()?)
+    }
+
+    pub(super) fn content_length(&self) -> Result<PropertyValue> {
+        let (Some(collection), Some(item)) = (self.resource.collection(), self.resource.document()) else {
+            return Ok(None);
+        };
+        // Others get only the times of a private event.
+        if collection.access != AccessLevel::Owner && item.outline.as_ref().is_some_and(|it| it.private) {
+            return text(Some(self.reader.store.data(collection, item)?.len()));
+        }
+        text(Some(item.size))
+    }
+
+    /// An event or card, in the form that the report asks for.
+    pub(super) fn object_data(&self, home: HomeKind) -> Result<PropertyValue> {
+        let collection = self.resource.collection().filter(|it| HomeKind::of(it) == home);
+        let (Some(collection), Some(item)) = (collection, self.resource.item()) else {
+            return Ok(None);
+        };
+        let octets = self.reader.store.data(collection, item)?;
+        if self.data.is_whole()
+            && let Ok(whole) = str::from_utf8(&octets)
+        {
+            return text(Some(whole));
+        }
+        let mut object = Component::parse(&octets)?;
+        let zones = Zones::of(&object).with_floating(self.zone.cloned().unwrap_or(TimeZone::UTC));
+        if let Some(range) = self.data.expand {
+            object = calendar::expand(&object, &zones, range, &mut Budget::default())?;
+        } else if let Some(range) = self.data.limit_recurrences {
+            calendar::limit_recurrence_set(&mut object, &zones, range);
+        }
+        if let Some(range) = self.data.limit_free_busy {
+            calendar::limit_free_busy_set(&mut object, range);
+        }
+        if let Some(selection) = &self.data.selection {
+            selection.apply(&mut object);
+        }
+        Ok(Some(vec![Content::Text(object.to_text())]))
+    }
+
+    const fn principal(&self) -> Option<AccountId> {
+        match self.resource.kind {
+            ResourceKind::Principal(account) => Some(account),
+            _ => None,
+        }
+    }
+
+    pub(super) fn principal_url(&self) -> Option<String> {
+        match self.resource.kind {
+            ResourceKind::Proxy(account, level) => Some(self.proxy_url(account, level)),
+            _ => self
+                .principal()
+                .map(|account| self.session().principal_url(account)),
+        }
+    }
+
+    fn proxy_url(&self, account: AccountId, level: AccessLevel) -> String {
+        format!("{}{}/", self.session().principal_url(account), proxy_name(level))
+    }
+
+    /// A URL in a home of a principal. Some clients ask the URL that they were given, without looking for the principal.
+    pub(super) fn below_home(&self, home: HomeKind, path: &str) -> Result<PropertyValue> {
+        let account = match self.resource.kind {
+            ResourceKind::Root | ResourceKind::Principals => Some(self.session().user.account),
+            _ => self.principal(),
+        };
+        hrefs(account.map(|account| [self.session().url(home.segment(), account) + path]))
+    }
+
+    fn addresses(&self) -> Option<impl Iterator<Item = String>> {
+        let addresses = self.session().directory.own_addresses(self.principal()?);
+        Some(addresses.into_iter().map(|address| address.to_string()))
+    }
+
+    pub(super) fn mailto_urls(&self) -> Option<impl Iterator<Item = String>> {
+        Some(self.addresses()?.map(|address| format!("mailto:{address}")))
+    }
+
+    pub(super) fn email_addresses(&self) -> Option<impl Iterator<Item = Element>> {
+        let element = |address| Element::new(CALENDARSERVER, "email-address").with_text(address);
+        Some(self.addresses()?.map(element))
+    }
+
+    pub(super) fn user_type(&self) -> Result<Option<&'static str>> {
+        let Some(account) = self.principal() else {
+            return Ok(None);
+        };
+        let (view, tenant) = (self.reader.store.view, self.session().user.tenant);
+        let bookable = saved(view, &RESOURCES, tenant, &account.to_string()).map_err(GroupwareError::from)?;
+        Ok(Some(match bookable.map(|it| it.kind) {
+            Some(BookableKind::Room) => "ROOM",
+            Some(BookableKind::Resource) => "RESOURCE",
+            None => "INDIVIDUAL",
+        }))
+    }
+
+    /// The default calendars that the user can read. The delegates of an account are those with whom it shares this calendar.
+    fn default_calendars(&self) -> Result<impl Iterator<Item = Collection>> {
+        let calendars = self.reader.readable(HomeKind::Calendars)?;
+        Ok(calendars.filter(|it| it.kind == CollectionKind::Calendar && it.is_default()))
+    }
+
+    /// The same for the user's own principal: nobody sees whose delegate another user is.
+    fn delegated(&self) -> Result<Option<impl Iterator<Item = Collection>>> {
+        let is_own = self.principal() == Some(self.session().user.account);
+        let calendars = is_own.then(|| self.default_calendars()).transpose()?;
+        Ok(calendars.map(|all| all.filter(|it| it.access != AccessLevel::Owner)))
+    }
+
+    pub(super) fn groups(&self) -> Result<Option<impl Iterator<Item = String>>> {
+        let url = |it: Collection| self.proxy_url(it.owner(), it.access);
+        Ok(self.delegated()?.map(|calendars| calendars.map(url)))
+    }
+
+    pub(super) fn delegators(&self, level: AccessLevel) -> Result<Option<impl Iterator<Item = String>>> {
+        let url =
+            move |it: Collection| (it.access == level).then(|| self.session().principal_url(it.owner()));
+        Ok(self.delegated()?.map(|calendars| calendars.filter_map(url)))
+    }
+
+    pub(super) fn delegates(&self) -> Result<Option<Vec<String>>> {
+        let ResourceKind::Proxy(owner, level) = self.resource.kind else {
+            return Ok(None);
+        };
+        let calendar = self.default_calendars()?.find(|it| it.owner() == owner);
+        let shares = calendar
+            .iter()
+            .flat_map(|it| &it.shares)
+            .filter(|share| share.1 == level);
+        Ok(Some(
+            shares
+                .map(|share| self.session().principal_url(share.0))
+                .collect(),
+        ))
+    }
+}

@@ -1,0 +1,101 @@
+//! PROPFIND. RFC 4918 §9.1
+
+use std::sync::Arc;
+
+use dav::{headers::Depth, push::PUSH, report::DataForm, request::WantedProperties, xml::element};
+use groupware::TOP;
+use message::mailbox::Uid;
+use web::http::Response;
+
+use crate::{
+    call::DavCall,
+    error::{DavError, Result},
+    pages::{self, AnswerPage, Paging},
+    properties::Question,
+    push,
+    resource::DavResource,
+    session::DavReader,
+};
+
+/// Where a listing continues.
+struct MemberListing {
+    question: Question,
+    parent: DavResource,
+    /// How many of the members that are not items have been listed.
+    listed: usize,
+    /// The last item.
+    after: Option<(Uid, String)>,
+}
+
+pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
+    let wanted = WantedProperties::of_propfind(call.body().await?.as_ref())?;
+    let (depth, is_document) = (call.depth(Depth::Infinity)?, call.resource.document().is_some());
+    if depth == Depth::Infinity && !is_document {
+        return Err(DavError::forbidden(element("propfind-finite-depth")));
+    }
+    let is_for_push =
+        matches!(&wanted, WantedProperties::Only(names) if names.iter().any(|it| it.is(PUSH, "transports")));
+    let mut question = Question::new(wanted, DataForm::default());
+    if is_for_push {
+        question.vapid_key = Some(push::vapid_key(&call.session.user).await?.public());
+    }
+    let mut listing = MemberListing {
+        question,
+        parent: call.resource,
+        listed: 0,
+        after: None,
+    };
+    let mut is_first = true;
+    let fill = move |reader: DavReader<'_>, page: &mut AnswerPage| {
+        if std::mem::take(&mut is_first) {
+            page.add(&listing.question.answer(reader, &listing.parent)?);
+        }
+        if depth == Depth::Zero || is_document || listing.fill(reader, page)? == Paging::Done {
+            return Ok(page.end(None));
+        }
+        Ok(Paging::More)
+    };
+    pages::multistatus(&call.session, fill).await
+}
+
+impl MemberListing {
+    fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<Paging> {
+        let Some(collection) = self.parent.collection() else {
+            for member in reader.members(&self.parent)?.iter().skip(self.listed) {
+                page.add(&self.question.answer(reader, member)?);
+                self.listed += 1;
+                if page.is_full() {
+                    return Ok(Paging::More);
+                }
+            }
+            return Ok(Paging::Done);
+        };
+        // The user may have lost its access since the last page.
+        let collection = Arc::new(reader.store.collection(collection.id())?);
+        let after = self.after.take();
+        // One scan reads a collection without folders faster than its index of names does.
+        let items: Box<dyn Iterator<Item = _>> = if self.parent.files().is_some() {
+            let folder = self.parent.item().map_or(TOP, |folder| folder.id);
+            Box::new(
+                reader
+                    .store
+                    .children(&collection, folder, after.as_ref().map(|it| &*it.1))?,
+            )
+        } else {
+            Box::new(
+                reader
+                    .store
+                    .items(&collection, after.as_ref().map_or(TOP, |it| it.0))?,
+            )
+        };
+        for item in items {
+            let member = self.parent.member(&collection, item?);
+            page.add(&self.question.answer(reader, &member)?);
+            if page.is_full() {
+                self.after = member.item().map(|item| (item.id, item.name.clone()));
+                return Ok(Paging::More);
+            }
+        }
+        Ok(Paging::Done)
+    }
+}

@@ -1,0 +1,101 @@
+//! The cryptography of Web Push: only the client can read a message (RFC 8291), and the push service can tell who has sent it
+//! (RFC 8292).
+
+use std::time::Duration;
+
+use config::WebhookUrl;
+use data_encoding::BASE64URL_NOPAD;
+use message::Timestamp;
+use ring::{
+    aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
+    agreement::{ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey, agree_ephemeral},
+    hmac,
+    rand::SystemRandom,
+    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _},
+};
+use store::record::collection::{PushKey, PushSubscription};
+
+/// A message is one record of at most this size. RFC 8291 §4
+const RECORD_SIZE: u32 = 4096;
+/// How long a signature is valid; RFC 8292 §2 allows a day.
+const SIGNATURE_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
+
+/// The body of a message; `None` if the client's key is invalid.
+pub(super) fn encrypt(subscription: &PushSubscription, text: &[u8]) -> Option<Vec<u8>> {
+    let private = EphemeralPrivateKey::generate(&ECDH_P256, &SystemRandom::new()).ok()?;
+    let public = private.compute_public_key().ok()?;
+    let client = UnparsedPublicKey::new(&ECDH_P256, &subscription.public_key);
+    let info = [b"WebPush: info\0", &subscription.public_key[..], public.as_ref()].concat();
+    let material = agree_ephemeral(private, &client, |shared| {
+        derive::<32>(&subscription.secret, shared, &info)
+    });
+    let (material, salt): (_, [u8; 16]) = (material.ok()??, rand::random());
+    let key = derive::<16>(&salt, &material, b"Content-Encoding: aes128gcm\0")?;
+    let nonce = Nonce::assume_unique_for_key(derive(&salt, &material, b"Content-Encoding: nonce\0")?);
+    // 2 marks the last record. RFC 8188 §2
+    let mut record = [text, &[2]].concat();
+    let key = LessSafeKey::new(UnboundKey::new(&AES_128_GCM, &key).ok()?);
+    key.seal_in_place_append_tag(nonce, Aad::empty(), &mut record)
+        .ok()?;
+    let key_length = [u8::try_from(public.as_ref().len()).ok()?];
+    Some(
+        [
+            &salt[..],
+            &RECORD_SIZE.to_be_bytes(),
+            &key_length,
+            public.as_ref(),
+            &record,
+        ]
+        .concat(),
+    )
+}
+
+/// HKDF with SHA-256, for at most one block. RFC 5869
+fn derive<const N: usize>(salt: &[u8], material: &[u8], info: &[u8]) -> Option<[u8; N]> {
+    let mac = |key: &[u8], data: &[u8]| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), data);
+    let block = mac(mac(salt, material).as_ref(), &[info, &[1]].concat());
+    block.as_ref().first_chunk().copied()
+}
+
+/// The key with which messages are signed.
+pub(crate) struct VapidKey(EcdsaKeyPair);
+
+impl VapidKey {
+    pub(super) fn generate() -> Option<PushKey> {
+        let key = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &SystemRandom::new());
+        Some(PushKey(key.ok()?.as_ref().to_vec()))
+    }
+
+    pub(super) fn new(key: &PushKey) -> Option<Self> {
+        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key.0, &SystemRandom::new());
+        pair.ok().map(Self)
+    }
+
+    /// In base64url.
+    pub(crate) fn public(&self) -> String {
+        BASE64URL_NOPAD.encode(self.0.public_key().as_ref())
+    }
+
+    /// The value of `Authorization` for a push resource. Neither a URL nor a host name has characters that JSON escapes.
+    pub(super) fn authorization(&self, url: &WebhookUrl, hostname: &str, now: Timestamp) -> Option<String> {
+        let (scheme, usual_port) = if url.has_tls {
+            ("https", ":443")
+        } else {
+            ("http", ":80")
+        };
+        let (authority, end) = (
+            url.authority.trim_end_matches(usual_port),
+            (now + SIGNATURE_LIFETIME).as_secs(),
+        );
+        let claims = format!(r#"{{"aud":"{scheme}://{authority}","exp":{end},"sub":"https://{hostname}"}}"#);
+        let parts =
+            [r#"{"typ":"JWT","alg":"ES256"}"#, &claims].map(|part| BASE64URL_NOPAD.encode(part.as_bytes()));
+        let signed = parts.join(".");
+        let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes()).ok()?;
+        Some(format!(
+            "vapid t={signed}.{}, k={}",
+            BASE64URL_NOPAD.encode(signature.as_ref()),
+            self.public()
+        ))
+    }
+}

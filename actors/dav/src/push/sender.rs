@@ -1,0 +1,238 @@
+//! Sends push messages for the collections that have changed.
+//!
+//! Supervised by `/` (permanent); in a cluster it runs on the leader. A message is a hint: one that is lost when the actor dies or
+//! falls behind, or that the push service does not take, is not repeated, because clients also poll.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use config::{Config, WebhookUrl};
+use futures_util::{StreamExt as _, stream};
+use groupware::{AccessLevel, Collection, Groupware, User};
+use hyper::{
+    Method, Request, StatusCode,
+    header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE},
+};
+use message::TenantId;
+use queue::remote::pool::ConnectionPool;
+use store::{
+    apply::Change,
+    feed::{Changes, Feed},
+    key::{collection::PUSH_SUBSCRIPTIONS, mailbox::MailboxKey},
+    record::collection::PushSubscription,
+};
+use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, catching};
+use tokio::{task::JoinSet, time::sleep};
+
+use super::{
+    encryption::{VapidKey, encrypt},
+    target, topic, update, vapid_key,
+};
+use crate::{
+    error::{Result, XML},
+    resource::sync_token,
+};
+
+/// Changes within this time after a message are told by one more.
+const PAUSE: Duration = Duration::from_secs(1);
+const REQUEST_TIME: Duration = Duration::from_secs(10);
+/// How long a push service keeps a message for a phone that is offline, in seconds.
+const TIME_TO_LIVE: u32 = 24 * 60 * 60;
+/// Collections of a tenant that are handled at once, and requests for each of them.
+const PARALLEL_COLLECTIONS: usize = 16;
+const PARALLEL_REQUESTS: usize = 4;
+
+/// What its tasks send it.
+pub enum Msg {
+    /// These collections have changed.
+    Changed(BTreeSet<MailboxKey>, Reply<()>),
+    /// The subscribers of a collection were told, or the task has panicked.
+    Sent(MailboxKey, Result<(), String>),
+}
+
+/// The actor.
+pub struct PushSender;
+
+/// Its state.
+pub struct State {
+    groupware: Groupware,
+    pool: ConnectionPool,
+    tenants: BTreeMap<TenantId, PushQueue>,
+    tasks: JoinSet<()>,
+}
+
+#[derive(Default)]
+struct PushQueue {
+    /// The collections that have changed, in order, and the same as a set.
+    waiting: VecDeque<MailboxKey>,
+    is_waiting: BTreeSet<MailboxKey>,
+    running: BTreeSet<MailboxKey>,
+}
+
+impl Actor for PushSender {
+    const CLASS: &'static str = "dav_push";
+    type Msg = Msg;
+    type Args = (Groupware, ConnectionPool);
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, (groupware, pool): Self::Args) -> Result<State, ActorError> {
+        let mut tasks = JoinSet::new();
+        tasks.spawn(follow(groupware.node.store.changes(), ctx.address()));
+        Ok(State {
+            groupware,
+            pool,
+            tenants: BTreeMap::new(),
+            tasks,
+        })
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        while state.tasks.try_join_next().is_some() {}
+        match msg {
+            Msg::Changed(collections, reply) => {
+                for key in collections {
+                    let queue = state.tenants.entry(key.tenant).or_default();
+                    if queue.is_waiting.insert(key) {
+                        queue.waiting.push_back(key);
+                        state.start_next(ctx, key.tenant);
+                    }
+                }
+                reply.send(());
+            }
+            Msg::Sent(key, outcome) => {
+                outcome.map_err(ActorError::because)?;
+                state.tenants.entry(key.tenant).or_default().running.remove(&key);
+                state.start_next(ctx, key.tenant);
+            }
+        }
+        Ok(())
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        let waiting: usize = state.tenants.values().map(|queue| queue.waiting.len()).sum();
+        Inspection::default().with("waiting", waiting)
+    }
+}
+
+/// Passes the groups to the actor one by one, so that its queue never holds more than one.
+async fn follow(mut changes: Changes, sender: Address<Msg>) {
+    while let Some(next) = changes.next().await {
+        let Feed::Committed(group) = next else { continue };
+        let changes = group.iter().flat_map(|committed| &committed.changes);
+        let keys = changes.filter_map(|change| match change {
+            Change::Collection(key) => Some(*key),
+            _ => None,
+        });
+        let keys: BTreeSet<_> = keys.collect();
+        if !keys.is_empty() {
+            let _ = sender.call(REQUEST_TIME, |reply| Msg::Changed(keys, reply)).await;
+        }
+    }
+}
+
+impl State {
+    /// Starts the first waiting collection of a tenant that is not running, if there is room.
+    fn start_next(&mut self, ctx: &Context<Msg>, tenant: TenantId) {
+        let queue = self.tenants.entry(tenant).or_default();
+        let has_room = queue.running.len() < PARALLEL_COLLECTIONS;
+        let next = queue.waiting.iter().position(|key| !queue.running.contains(key));
+        let Some(key) = next.filter(|_| has_room).and_then(|at| queue.waiting.remove(at)) else {
+            if queue.running.is_empty() {
+                self.tenants.remove(&tenant);
+            }
+            return;
+        };
+        queue.is_waiting.remove(&key);
+        queue.running.insert(key);
+        let (groupware, pool, sender) = (self.groupware.clone(), self.pool.clone(), ctx.address());
+        let config = ctx.settings().shared_of::<Config>();
+        self.tasks.spawn(async move {
+            let told = catching(std::pin::pin!(tell_all(&groupware, &pool, &config, key))).await;
+            // An error means that the collection is gone, or the store has a problem that others report.
+            let _ = sender.cast(Msg::Sent(key, told.map(drop)));
+        });
+    }
+}
+
+async fn tell_all(
+    groupware: &Groupware,
+    pool: &ConnectionPool,
+    config: &Arc<Config>,
+    key: MailboxKey,
+) -> Result<()> {
+    let (node, name) = (&groupware.node, key.mailbox.to_string());
+    let subscriptions = node.read_saved(PUSH_SUBSCRIPTIONS, key.tenant, &name).await?;
+    let Some(subscriptions) = subscriptions.filter(|it| !it.0.is_empty() && config.groupware.dav) else {
+        return Ok(());
+    };
+    let owner = groupware.user(key.account)?;
+    let (collection, vapid) = (owner.collection(key.mailbox).await?, vapid_key(&owner).await?);
+    let may_read = |account| {
+        let is_shared = collection
+            .shares
+            .iter()
+            .any(|it| it.0 == account && it.1 >= AccessLevel::Read);
+        (is_shared || account == key.account) && !groupware.directory.is_suspended(account)
+    };
+    let due = subscriptions
+        .0
+        .iter()
+        .filter(|it| it.expires > node.clock.timestamp() && may_read(it.account));
+    let requests: Vec<_> = due
+        .map(|it| tell(&owner, pool, config, &collection, &vapid, it))
+        .collect();
+    stream::iter(requests)
+        .buffer_unordered(PARALLEL_REQUESTS)
+        .count()
+        .await;
+    sleep(PAUSE).await;
+    Ok(())
+}
+
+/// Sends one message. A subscription that the push service no longer knows is removed. RFC 8030 §7.3
+async fn tell(
+    owner: &User,
+    pool: &ConnectionPool,
+    config: &Config,
+    collection: &Collection,
+    vapid: &VapidKey,
+    subscription: &PushSubscription,
+) -> Option<()> {
+    let (url, topic) = (WebhookUrl::new(&subscription.url)?, topic(collection.id()));
+    let text = dav::push::message(&topic, &sync_token(collection, collection.sync_point())).document();
+    let now = owner.groupware.node.clock.timestamp();
+    let request = Request::builder()
+        .method(Method::POST)
+        .header(
+            AUTHORIZATION,
+            vapid.authorization(&url, config.server.hostname.as_str(), now)?,
+        )
+        .header(CONTENT_TYPE, XML)
+        .header(CONTENT_ENCODING, "aes128gcm")
+        .header("ttl", TIME_TO_LIVE)
+        .header("topic", topic);
+    let (connector, body) = (
+        pool.connector(config).ok()?,
+        encrypt(subscription, text.as_bytes())?,
+    );
+    let answer = target(&url, config)
+        .send(&connector, request, body.into(), (0, REQUEST_TIME))
+        .await;
+    match answer.map(|response| response.status()) {
+        Ok(status) if status.is_success() => {}
+        Ok(StatusCode::NOT_FOUND | StatusCode::GONE) => {
+            let remove = |all: &mut Vec<PushSubscription>| {
+                all.retain(|it| it != subscription);
+                Ok(())
+            };
+            update(owner, collection.id(), remove).await.ok()?;
+        }
+        answer => {
+            tracing::info!(target: "angarium::dav", service = url.host, ?answer, "a push message was not accepted")
+        }
+    }
+    Some(())
+}

@@ -1,0 +1,122 @@
+//! sync-collection (RFC 6578). The token is a position in the collection's index of changes, so nothing is stored for a client.
+
+use std::{
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+};
+
+use dav::{
+    multistatus::{self, Outcome},
+    path,
+};
+use groupware::{Collection, RemovedItem, SyncPoint};
+use message::{MailboxId, mailbox::Uid};
+
+use crate::{
+    error::Result,
+    pages::{AnswerPage, Filler, Paging},
+    properties::Question,
+    resource::{DavResource, sync_point, sync_token},
+    session::DavReader,
+};
+
+/// Changes that are read at once.
+const BATCH: usize = 200;
+/// An answer is truncated after so many removals, whose names are in memory.
+const MAX_REMOVALS: usize = 5000;
+
+struct ChangeListing {
+    question: Question,
+    resource: DavResource,
+    collection: MailboxId,
+    /// The end of the last batch.
+    since: Option<SyncPoint>,
+    has_more: bool,
+    /// The items of that batch for which the last page had no room.
+    pending: VecDeque<Uid>,
+    /// How many more changes the client accepts.
+    limit: usize,
+    /// A name may have been removed several times, but is reported once.
+    removed: HashSet<String>,
+}
+
+pub(super) fn changes(
+    question: Question,
+    resource: DavResource,
+    collection: &Collection,
+    token: Option<&str>,
+    limit: usize,
+) -> Result<impl Filler + use<>> {
+    let mut listing = ChangeListing {
+        question,
+        resource,
+        collection: collection.id(),
+        since: token.map(|token| sync_point(collection, token)).transpose()?,
+        has_more: true,
+        pending: VecDeque::new(),
+        limit,
+        removed: HashSet::new(),
+    };
+    Ok(move |reader: DavReader<'_>, page: &mut AnswerPage| listing.fill(reader, page))
+}
+
+impl ChangeListing {
+    fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<Paging> {
+        let collection = Arc::new(reader.store.collection(self.collection)?);
+        loop {
+            let token = || self.since.map(|point| sync_token(&collection, point));
+            if let Some(id) = self.pending.pop_front() {
+                // If it is gone, its removal is a later change.
+                if let Some(item) = reader.store.item_by_id(&collection, id)? {
+                    page.add(
+                        &self
+                            .question
+                            .answer(reader, &self.resource.member(&collection, item))?,
+                    );
+                }
+            } else if !self.has_more {
+                return Ok(page.end(token()));
+            } else if self.limit == 0 || self.removed.len() >= MAX_REMOVALS || page.is_overdue() {
+                return Ok(page.truncate(&self.resource.url, token()));
+            } else {
+                self.next_batch(reader, &collection, page)?;
+            }
+            if page.is_full() {
+                return Ok(Paging::More);
+            }
+        }
+    }
+
+    fn next_batch(
+        &mut self,
+        reader: DavReader<'_>,
+        collection: &Arc<Collection>,
+        page: &mut AnswerPage,
+    ) -> Result<()> {
+        let batch = reader
+            .store
+            .changes(collection, self.since, self.limit.min(BATCH))?;
+        (self.since, self.has_more) = (Some(batch.next), batch.more);
+        self.limit = self.limit.saturating_sub(batch.changed.len());
+        for RemovedItem { parent, name, .. } in batch.removed {
+            if !reader.store.has_name(collection, parent, &name)? && !self.removed.contains(&name) {
+                let url = self.resource.url.clone() + &path::encode(&name);
+                page.add(&multistatus::status(url, Outcome::NotFound));
+                self.removed.insert(name);
+                self.limit = self.limit.saturating_sub(1);
+            }
+        }
+        for item in batch.changed {
+            if page.is_full() {
+                self.pending.push_back(item.id);
+            } else {
+                page.add(
+                    &self
+                        .question
+                        .answer(reader, &self.resource.member(collection, item))?,
+                );
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,72 @@
+//! The documents of WebDAV Push (draft-bitfire-webdav-push), with which DAVx5 learns of changes at once.
+
+use crate::{
+    headers,
+    xml::{Element, element},
+};
+
+/// Its namespace.
+pub const PUSH: &str = "https://bitfire.at/webdav-push";
+
+/// The body of the POST that subscribes to a collection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PushRegistration {
+    /// The URL to which messages are sent.
+    pub resource: String,
+    /// The client's public key, in base64url.
+    pub public_key: String,
+    /// Its authentication secret, in base64url.
+    pub secret: String,
+    /// When it wants the subscription to end, in seconds since 1970.
+    pub expires: Option<i64>,
+}
+
+impl PushRegistration {
+    /// Interprets a `push-register`. Without a trigger it is for changes of the content.
+    ///
+    /// # Errors
+    /// The precondition that has failed.
+    pub fn parse(root: &Element) -> Result<Self, &'static str> {
+        let text = |parent: &Element, name| Some(parent.child(PUSH, name)?.text().trim().to_owned());
+        let triggers: Vec<_> = root.all(PUSH, "trigger").flat_map(Element::children).collect();
+        if !triggers.is_empty() && !triggers.iter().any(|it| it.is(PUSH, "content-update")) {
+            return Err("no-supported-trigger");
+        }
+        let subscription = root.child(PUSH, "subscription");
+        let subscription = subscription.and_then(|it| it.child(PUSH, "web-push-subscription"));
+        let subscription =
+            subscription.filter(|it| text(it, "content-encoding").is_none_or(|it| it == "aes128gcm"));
+        let required = |name| {
+            subscription
+                .and_then(|it| text(it, name))
+                .ok_or("invalid-subscription")
+        };
+        Ok(Self {
+            resource: required("push-resource")?,
+            public_key: required("subscription-public-key")?,
+            secret: required("auth-secret")?,
+            expires: headers::parse_date(text(root, "expires").as_deref()),
+        })
+    }
+}
+
+/// The content of the property `transports`.
+#[must_use]
+pub fn transport(vapid_key: &str) -> Element {
+    let key = Element::new(PUSH, "vapid-public-key").with_attribute("type", "p256ecdsa");
+    Element::new(PUSH, "web-push").with(key.with_text(vapid_key))
+}
+
+/// The content of the property `supported-triggers`.
+#[must_use]
+pub fn trigger() -> Element {
+    Element::new(PUSH, "content-update").with(element("depth").with_text("1"))
+}
+
+/// The message that the collection with this topic has a new sync token.
+#[must_use]
+pub fn message(topic: &str, sync_token: &str) -> Element {
+    Element::new(PUSH, "push-message")
+        .with(Element::new(PUSH, "topic").with_text(topic))
+        .with(Element::new(PUSH, "content-update").with(element("sync-token").with_text(sync_token)))
+}
