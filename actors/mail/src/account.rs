@@ -51,7 +51,7 @@ impl fmt::Display for MailId {
 
 /// The mail of one account.
 #[derive(Clone)]
-pub(crate) struct MailAccount {
+pub struct MailAccount {
     pub(crate) tenant: TenantId,
     pub(crate) id: AccountId,
     pub(crate) node: Node,
@@ -59,17 +59,28 @@ pub(crate) struct MailAccount {
 }
 
 /// A message of the account.
-pub(crate) struct StoredMail {
+pub struct StoredMail {
     pub(crate) id: MailId,
-    pub(crate) row: MessageRow,
-    pub(crate) flags: Flags,
-    pub(crate) content: OpenMessage,
+    /// What is listed of it.
+    pub row: MessageRow,
+    /// Its flags and keywords.
+    pub flags: Flags,
+    /// Reads its octets.
+    pub content: OpenMessage,
 }
 
 impl MailAccount {
     /// The account with this address, if the context has its tenant.
     pub(crate) async fn find(context: &AdminContext, address: &EmailAddress) -> Result<Self, Problem> {
         let FoundAccount { tenant, id, .. } = accounts::find(context, address).await?;
+        Self::new(context, tenant, id)
+    }
+
+    /// The account with this id, which must be one of the tenant.
+    ///
+    /// # Errors
+    /// When the server is not running.
+    pub fn new(context: &AdminContext, tenant: TenantId, id: AccountId) -> Result<Self, Problem> {
         let service = context.service::<MailService>()?.clone();
         // There may be no IMAP listener that sets it.
         service
@@ -114,7 +125,10 @@ impl MailAccount {
     }
 
     /// The messages of a mailbox, if it belongs to the account. Its key does not prove that: accounts share partitions. Blocks.
-    pub(crate) fn view(&self, mailbox: MailboxId) -> Result<Option<Arc<MailboxView>>, Problem> {
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn view(&self, mailbox: MailboxId) -> Result<Option<Arc<MailboxView>>, Problem> {
         let (store, key) = (&self.node.store, self.key(mailbox));
         match mailbox::state(&store.snapshot(), key)? {
             Some(state) if state.owner == self.id => Ok(self.service.views.view(store, key)?),
@@ -122,7 +136,8 @@ impl MailAccount {
         }
     }
 
-    pub(crate) fn open(&self, mailbox: MailboxId, view: &MailboxView, row: &MessageRow) -> StoredMail {
+    /// A message of a view. Nothing is read yet.
+    pub fn open(&self, mailbox: MailboxId, view: &MailboxView, row: &MessageRow) -> StoredMail {
         StoredMail {
             id: MailId {
                 mailbox,
@@ -145,7 +160,8 @@ impl MailAccount {
         MailboxKey::new(self.tenant, self.id, mailbox)
     }
 
-    pub(crate) const fn source(&self) -> TenantMessages<'_> {
+    /// Where its messages are read from.
+    pub const fn source(&self) -> TenantMessages<'_> {
         TenantMessages {
             store: &self.node.store,
             index: &self.service.index,
@@ -159,7 +175,7 @@ pub(crate) fn no_message() -> Problem {
 }
 
 /// The details are in the log.
-pub(crate) fn unreadable(why: ImapError) -> Problem {
+pub fn unreadable(why: ImapError) -> Problem {
     match why {
         ImapError::Expunged => no_message(),
         _ => Problem::unavailable("a message cannot be read"),

@@ -226,7 +226,7 @@ impl Attachment {
         } else {
             MimePart::new(content_type, base64_lines(&content).into_bytes()).transfer_encoding("base64")
         };
-        let name = file_name(line(&self.name, MAX_NAME, "attachments")?);
+        let name = name_parameter(line(&self.name, MAX_NAME, "attachments")?);
         let part = part.header("Content-Disposition", Raw::new(format!("{disposition}; {name}")));
         match &self.content_id {
             None => Ok(part),
@@ -237,7 +237,7 @@ impl Attachment {
 }
 
 /// A name before an address. mail-builder leaves quotation marks in names that it encodes, by which they could end early.
-fn display_name(name: &str) -> String {
+pub fn display_name(name: &str) -> String {
     match name {
         "" => String::new(),
         _ if name.is_ascii() && !name.contains(['"', '\\']) => format!("\"{name}\" "),
@@ -246,7 +246,7 @@ fn display_name(name: &str) -> String {
 }
 
 /// The parameter with the name of a file, for the same reason. RFC 2231 §4
-fn file_name(name: &str) -> String {
+pub fn name_parameter(name: &str) -> String {
     match is_token(name) {
         true => format!("filename=\"{name}\""),
         false => format!(
@@ -266,7 +266,10 @@ fn multipart<'p>(media: &'static str, first: MimePart<'p>, mut others: Vec<MimeP
 }
 
 /// ASCII is only folded: mail-builder would encode long values, which References and List-Unsubscribe must not be.
-fn write_field(name: &str, value: &str, out: &mut Vec<u8>) -> Result<(), Problem> {
+///
+/// # Errors
+/// When the value cannot be encoded.
+pub fn write_field(name: &str, value: &str, out: &mut Vec<u8>) -> Result<(), Problem> {
     out.extend(format!("{name}:").bytes());
     let (value, mut column) = (value.trim(), name.len() + 1);
     if !value.is_ascii() || value.split(' ').any(|word| word.len() > MAX_WORD) {

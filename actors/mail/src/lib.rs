@@ -20,11 +20,12 @@ use imap_server::{ViewCache, Watchers};
 use indexer::SearchIndex;
 
 pub use self::{
+    account::{MailAccount, StoredMail, unreadable},
     changes::{MailDelete, MailFlag, MailMove},
-    compose::MailSend,
+    compose::{MailSend, display_name, name_parameter, write_field},
     list::{MailList, MailMailboxes},
-    read::{MailPart, MailRaw, MailShow},
-    send::MailSendRaw,
+    read::{MailPart, MailRaw, MailShow, file_name, is_attachment, parts},
+    send::{MailSendRaw, SendOnce},
     wait::WaitingRequests,
 };
 

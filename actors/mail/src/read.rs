@@ -90,7 +90,11 @@ impl Operation for MailShow {
 }
 
 impl StoredMail {
-    fn structure(&mut self, account: &MailAccount) -> imap::Result<Structure> {
+    /// Reads the whole message to find its parts. Blocks.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn structure(&mut self, account: &MailAccount) -> imap::Result<Structure> {
         let (mut scanner, mut rest) = (StructureScanner::new(), 0..self.row.size.into());
         while let Some(octets) = self.content.read(&account.source(), &mut rest)? {
             scanner.feed(&octets);
@@ -161,7 +165,7 @@ impl StoredMail {
 }
 
 /// The parts with content and their numbers, without what is inside of attached messages.
-fn parts(structure: &Structure) -> impl Iterator<Item = (usize, &MimePart)> {
+pub fn parts(structure: &Structure) -> impl Iterator<Item = (usize, &MimePart)> {
     let mut attached_at = u8::MAX;
     (1..).zip(structure.parts.iter().filter(move |part| {
         if part.depth > attached_at {
@@ -175,7 +179,8 @@ fn parts(structure: &Structure) -> impl Iterator<Item = (usize, &MimePart)> {
     }))
 }
 
-fn is_attachment(part: &MimePart) -> bool {
+/// Whether a part is anything but the text or the HTML of its message.
+pub fn is_attachment(part: &MimePart) -> bool {
     !matches!(part.media.as_str(), "text/plain" | "text/html")
         || part
             .disposition
@@ -184,7 +189,7 @@ fn is_attachment(part: &MimePart) -> bool {
 }
 
 /// Scripts save files under this name, so it names no directory and no hidden file.
-fn file_name(part: &MimePart) -> Option<String> {
+pub fn file_name(part: &MimePart) -> Option<String> {
     let name = part
         .disposition
         .as_ref()

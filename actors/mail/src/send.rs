@@ -1,13 +1,13 @@
 //! Sends a message through a submission session, and keeps a copy of it.
 
-use std::time::Duration;
+use std::{net::IpAddr, time::Duration};
 
 use auth::Login;
 use bytes::Bytes;
 use limits::Limits;
 use mailbox::upload::Upload;
 use message::{
-    EmailAddress, MailboxId, MessageId, ReversePath, Structure,
+    CommandId, EmailAddress, MailboxId, MessageId, ReversePath, Structure,
     mailbox::{Flags, SpecialUse, SystemFlags},
     structure::MAX_HEADER,
 };
@@ -93,7 +93,7 @@ impl MailSendRaw {
             true => Some(account.read(sent_mailbox).await?),
             false => None,
         };
-        let (mail, message_id) = self.complete(context, call, &account, text)?;
+        let (mail, message_id) = self.complete(context, call.caller.peer, CLIENT, &account, text)?;
         let mut parts = (account.service.submission)(&config);
         if call.is_dry_run {
             // It must not use up the rate limits of the account.
@@ -130,7 +130,8 @@ impl MailSendRaw {
     fn complete(
         self,
         context: &AdminContext,
-        call: &Call,
+        peer: Option<IpAddr>,
+        client: &'static str,
         account: &MailAccount,
         mut text: Vec<u8>,
     ) -> Result<(DirectMail, String), Problem> {
@@ -188,17 +189,63 @@ impl MailSendRaw {
         let login = Login {
             account: account.id,
             name: self.address.lookup_key().into(),
-            mechanism: CLIENT,
+            mechanism: client,
         };
         let mail = DirectMail {
             login: Some(login),
-            peer: call.caller.peer,
-            client: CLIENT,
+            peer,
+            client,
             from: ReversePath::Address(from),
             to,
             text: Bytes::from(text),
         };
         Ok((mail, message_id))
+    }
+}
+
+/// A message of a client that may repeat its request.
+pub struct SendOnce {
+    /// The address of the account.
+    pub address: EmailAddress,
+    /// The address of the client.
+    pub peer: IpAddr,
+    /// Its name in the Received field, the trail and the log.
+    pub client: &'static str,
+    /// The message, with CRLF at the ends of its lines. Its header names the recipients.
+    pub text: Vec<u8>,
+    /// The same for each repetition.
+    pub id: CommandId,
+    /// The mailbox that gets a copy.
+    pub copy: Option<MailboxId>,
+    /// Other changes.
+    pub also: Vec<Command>,
+}
+
+impl SendOnce {
+    /// Sends the message, keeps the copy and makes the other changes: all or nothing.
+    ///
+    /// # Errors
+    /// Why the message is refused.
+    pub async fn send(mut self, context: &AdminContext, account: &MailAccount) -> Result<(), Problem> {
+        let envelope = MailSendRaw {
+            address: Arg(self.address),
+            from: None,
+            to: Vec::new(),
+            keep: false,
+        };
+        let (mail, _) = envelope.complete(context, Some(self.peer), self.client, account, self.text)?;
+        if let Some(mailbox) = self.copy {
+            let seen = Flags::new(SystemFlags::SEEN, []);
+            self.also.push(Command::ImportMessages(
+                account.upload(mailbox, &mail.text, seen).await?,
+            ));
+        }
+        let (parts, settings) = (
+            (account.service.submission)(&context.config()),
+            context.running()?.settings(),
+        );
+        let sent = mail.send_with(parts, &settings, Some((self.id, self.also)));
+        sent.await?.map(drop).map_err(refusal)
     }
 }
 
@@ -211,18 +258,34 @@ fn sent_mailbox(account: &MailAccount) -> Result<MailboxId, Problem> {
         .ok_or_else(|| Problem::failed("the account has no mailbox for sent mail").in_field("keep"))
 }
 
-async fn keep(account: &MailAccount, mailbox: MailboxId, text: &[u8]) -> Result<MailId, Problem> {
-    let mut upload = Upload::new(&account.node, account.tenant);
-    // In pieces, so that other tasks run while it is scanned.
-    for piece in text.chunks(64 << 10) {
-        upload.push(piece).await?;
+impl MailAccount {
+    /// Writes the data of a message, and returns the command that adds it to a mailbox.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub async fn upload(
+        &self,
+        mailbox: MailboxId,
+        text: &[u8],
+        flags: Flags,
+    ) -> Result<ImportMessages, Problem> {
+        let mut upload = Upload::new(&self.node, self.tenant);
+        // In pieces, so that other tasks run while it is scanned.
+        for piece in text.chunks(64 << 10) {
+            upload.push(piece).await?;
+        }
+        Ok(ImportMessages {
+            mailbox: self.key(mailbox),
+            messages: vec![upload.finish(flags, self.node.clock.timestamp())],
+            replace: None,
+        })
     }
-    let message = upload.finish(Flags::new(SystemFlags::SEEN, []), account.node.clock.timestamp());
-    let import = ImportMessages {
-        mailbox: account.key(mailbox),
-        messages: vec![message],
-        replace: None,
-    };
+}
+
+async fn keep(account: &MailAccount, mailbox: MailboxId, text: &[u8]) -> Result<MailId, Problem> {
+    let import = account
+        .upload(mailbox, text, Flags::new(SystemFlags::SEEN, []))
+        .await?;
     match account.node.propose(Command::ImportMessages(import)).await? {
         Outcome::Appended(appended) => Ok(MailId {
             mailbox,

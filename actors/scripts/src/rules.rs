@@ -308,7 +308,7 @@ impl Operation for VacationSet {
             ));
         }
         let mut set = read(context, &self.address).await?;
-        check_text("text", &self.text.replace(['\r', '\n', '\t'], " "), MAX_REPLY)?;
+        check_reply(&self.text)?;
         self.subject
             .iter()
             .try_for_each(|subject| check_text("subject", subject, MAX_VALUE))?;
@@ -374,7 +374,29 @@ async fn read(context: &AdminContext, address: &EmailAddress) -> Result<SetMailR
     })
 }
 
-async fn save(context: &AdminContext, change: Change<'_>, mut set: SetMailRules) -> Result<Changed, Problem> {
+async fn save(context: &AdminContext, change: Change<'_>, set: SetMailRules) -> Result<Changed, Problem> {
+    directory::make(change, context, command(context, set).await?).await
+}
+
+/// Sets or deletes the vacation reply for a mail program of the account's owner.
+///
+/// # Errors
+/// When the text is empty or too long, or the rules were changed at the same time.
+pub async fn set_vacation(
+    context: &AdminContext,
+    address: &EmailAddress,
+    reply: Option<VacationReply>,
+) -> Result<(), Problem> {
+    reply.iter().try_for_each(|reply| check_reply(&reply.text))?;
+    let mut set = read(context, address).await?;
+    set.new.vacation = reply;
+    if set.new != set.old {
+        context.node.propose(command(context, set).await?).await?;
+    }
+    Ok(())
+}
+
+async fn command(context: &AdminContext, mut set: SetMailRules) -> Result<Command, Problem> {
     set.new.source = crate::generate::script(&set.new);
     let checked = context
         .node
@@ -382,7 +404,11 @@ async fn save(context: &AdminContext, change: Change<'_>, mut set: SetMailRules)
     let set = checked
         .await?
         .map_err(|why| Problem::failed(format!("these rules cannot be used: {}", why.text)))?;
-    directory::make(change, context, Command::SetMailRules(Box::new(set))).await
+    Ok(Command::SetMailRules(Box::new(set)))
+}
+
+fn check_reply(text: &str) -> Result<(), Problem> {
+    check_text("text", &text.replace(['\r', '\n', '\t'], " "), MAX_REPLY)
 }
 
 fn check_text(field: &str, text: &str, limit: usize) -> Result<(), Problem> {

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use directory::{DirectorySnapshot, Routes};
 use dkim::MessageSigner;
 use inbound::Findings;
-use message::{BodyKind, DomainName, EmailAddress, MessageId, Timestamp, envelope::Notify};
+use message::{BodyKind, CommandId, DomainName, EmailAddress, MessageId, Timestamp, envelope::Notify};
 use operations::Problem;
 use smtp::{MailTransaction, SmtpReply, reply::table};
 use store::{
     blob::{BlobRef, PendingBlob},
-    command::{Accept, Addressee, Command, Proposal, Spooled},
+    command::{Accept, Addressee, Batch, Command, Proposal, Spooled},
     propose::ProposeError,
     record::{
         spool::{Arrival, Priority, Route},
@@ -28,7 +28,13 @@ use super::{
 
 impl SmtpSession {
     /// Accepts the message. The reply is positive only if the message is durable.
-    pub(super) async fn accept(&mut self, actor: String) -> Result<SmtpReply, ActorError> {
+    ///
+    /// `together` has the id of the command, and other changes that are made with the acceptance or not at all.
+    pub(super) async fn accept(
+        &mut self,
+        actor: String,
+        together: Option<(CommandId, Vec<Command>)>,
+    ) -> Result<SmtpReply, ActorError> {
         let (spooled, blob) = match self.complete().await? {
             Ok(complete) => complete,
             Err(reply) => return Ok(reply),
@@ -37,7 +43,14 @@ impl SmtpSession {
         let reply = accepted(message);
         let accept = Accept::new(spooled, blob.sealed.clone(), actor, reply.wire().trim_end());
         let node = &self.parts.node;
-        let proposal = Proposal::new(node.ids.id(), node.clock.timestamp(), Command::Accept(accept));
+        let (id, command) = match together {
+            None => (node.ids.id(), Command::Accept(accept)),
+            Some((id, mut commands)) => {
+                commands.insert(0, Command::Accept(accept));
+                (id, Command::Batch(Batch(commands)))
+            }
+        };
+        let proposal = Proposal::new(id, node.clock.timestamp(), command);
         // Without a time limit: a client must not be told to try again while its message may still be accepted.
         let Err(why) = node.store.propose(proposal).await else {
             return Ok(reply);

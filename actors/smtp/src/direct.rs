@@ -9,9 +9,9 @@ use auth::Login;
 use bytes::Bytes;
 use config::{Config, Protocol};
 use connection::{ConnectionState, Session};
-use message::{EmailAddress, MessageId, ReversePath};
+use message::{CommandId, EmailAddress, MessageId, ReversePath};
 use smtp::reply::table;
-use store::command::Spooled;
+use store::command::{Command, Spooled};
 use supervision::{ActorError, Settings};
 
 use super::{Parts, SmtpSession};
@@ -102,11 +102,24 @@ impl DirectMail {
         parts: Parts,
         settings: &Settings,
     ) -> Result<Result<MessageId, Refused>, ActorError> {
+        self.send_with(parts, settings, None).await
+    }
+
+    /// The same in one command with other changes. A command with an id that the store knows is not applied again.
+    ///
+    /// # Errors
+    /// The outer one is an error of this server.
+    pub async fn send_with(
+        self,
+        parts: Parts,
+        settings: &Settings,
+        together: Option<(CommandId, Vec<Command>)>,
+    ) -> Result<Result<MessageId, Refused>, ActorError> {
         let mut session = self.start(parts);
         if let Err(refused) = self.transfer(&mut session, settings).await {
             return Ok(Err(refused));
         }
-        let reply = session.accept(String::new()).await?;
+        let reply = session.accept(String::new(), together).await?;
         session.log_end(&reply, Some(self.text.len() as u64));
         if reply == table::UNCONFIRMED {
             return Err(ActorError::because(

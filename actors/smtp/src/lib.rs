@@ -201,7 +201,7 @@ impl Session for SmtpSession {
                 SmtpEvent::BodyEnd { octets } => {
                     let ended = Instant::now();
                     // Boxed, so that it does not enlarge the future of every turn.
-                    let reply = Box::pin(self.accept(ctx.path())).await?;
+                    let reply = Box::pin(self.accept(ctx.path(), None)).await?;
                     telemetry::SMTP_MESSAGES_TIME.took(ended.elapsed());
                     self.log_end(&reply, Some(octets));
                     self.state.server.answer_message(reply);

@@ -7,10 +7,12 @@ use crate::key::SyncState;
 
 /// UIDs that are read at once.
 const STEP: u32 = 256;
+/// The value of [`SyncState::after`] when all changes are sent, but not all new items.
+const NEW_ITEMS: u32 = u32::MAX - 1;
 
 /// An item as of its last change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ItemVersion {
+pub struct SyncedItem {
     /// Its UID.
     pub uid: u32,
     /// The MODSEQ of the change.
@@ -38,13 +40,13 @@ pub trait FolderContent {
     ///
     /// # Errors
     /// When they cannot be read.
-    fn changes(&self, after: u64) -> Result<Vec<ItemVersion>, Self::Error>;
+    fn changes(&self, after: u64) -> Result<Vec<SyncedItem>, Self::Error>;
 
     /// The items with these UIDs, in order.
     ///
     /// # Errors
     /// When they cannot be read.
-    fn items(&self, uids: Range<u32>) -> Result<Vec<ItemVersion>, Self::Error>;
+    fn items(&self, uids: Range<u32>) -> Result<Vec<SyncedItem>, Self::Error>;
 }
 
 /// What the client is told of an item.
@@ -75,6 +77,11 @@ impl SyncState {
         self.modseq == modseq && self.after == u32::MAX && self.position == 0
     }
 
+    /// The client has all changes up to this MODSEQ.
+    pub const fn complete_to(&self) -> u64 {
+        self.modseq.saturating_sub((self.after < NEW_ITEMS) as u64)
+    }
+
     /// Offers `send` one step after the other, and records those that it takes. Returns whether it has taken all.
     ///
     /// `own` has the UIDs and MODSEQs of what the client has just written itself, which is left out.
@@ -88,13 +95,13 @@ impl SyncState {
         mut send: impl FnMut(SyncStep, u32) -> Result<bool, F::Error>,
     ) -> Result<bool, F::Error> {
         let (modseq, uid_next) = folder.counters();
-        let mut offer = |step: Option<SyncStep>, item: &ItemVersion| {
+        let mut offer = |step: Option<SyncStep>, item: &SyncedItem| {
             let is_own = own.iter().any(|(uid, at)| *uid == item.uid && item.modseq <= *at);
             step.filter(|_| !is_own)
                 .map_or(Ok(true), |step| send(step, item.uid))
         };
         loop {
-            let mut changes = folder.changes(self.modseq.saturating_sub((self.after != u32::MAX).into()))?;
+            let mut changes = folder.changes(self.complete_to())?;
             if changes.is_empty() {
                 break;
             }
@@ -110,8 +117,7 @@ impl SyncState {
             }
             self.after = u32::MAX;
         }
-        // Until the new items are sent, so that `is_at` is false.
-        (self.modseq, self.after) = (modseq, u32::MAX - 1);
+        (self.modseq, self.after) = (modseq, NEW_ITEMS);
         while self.uid_next < uid_next {
             let end = uid_next.min(self.uid_next.saturating_add(STEP));
             for item in folder.items(self.uid_next..end)? {
@@ -154,7 +160,7 @@ impl SyncState {
         Ok(true)
     }
 
-    fn step_for_change(&self, item: &ItemVersion) -> Option<SyncStep> {
+    fn step_for_change(&self, item: &SyncedItem) -> Option<SyncStep> {
         let start = self.start_for(item.uid);
         if item.uid >= self.uid_next {
             return (item.day.is_none() && item.uid <= self.added).then_some(SyncStep::Delete);
@@ -181,7 +187,7 @@ mod tests {
     #[derive(Default)]
     struct ModelFolder {
         modseq: u64,
-        items: BTreeMap<u32, ItemVersion>,
+        items: BTreeMap<u32, SyncedItem>,
     }
 
     impl FolderContent for ModelFolder {
@@ -191,7 +197,7 @@ mod tests {
             (self.modseq, self.items.keys().last().map_or(1, |last| last + 100))
         }
 
-        fn changes(&self, after: u64) -> Result<Vec<ItemVersion>, Infallible> {
+        fn changes(&self, after: u64) -> Result<Vec<SyncedItem>, Infallible> {
             let next = self
                 .items
                 .values()
@@ -206,7 +212,7 @@ mod tests {
                 .collect())
         }
 
-        fn items(&self, uids: Range<u32>) -> Result<Vec<ItemVersion>, Infallible> {
+        fn items(&self, uids: Range<u32>) -> Result<Vec<SyncedItem>, Infallible> {
             Ok(self
                 .items
                 .range(uids)
@@ -222,7 +228,7 @@ mod tests {
             self.modseq += 1;
             self.items.insert(
                 uid,
-                ItemVersion {
+                SyncedItem {
                     uid,
                     modseq: self.modseq,
                     day: Some(day),
@@ -242,7 +248,7 @@ mod tests {
                 .skip(first)
                 .take(3)
             {
-                *item = ItemVersion {
+                *item = SyncedItem {
                     modseq: self.modseq,
                     day,
                     lowest_day: item.lowest_day.min(day),

@@ -4,6 +4,11 @@ use std::fmt;
 
 use base64ct::{Base64Unpadded, Encoding as _};
 
+use crate::{
+    element::Element,
+    tags::{self, Tag},
+};
+
 /// Characters of the id or the type of a device.
 const MAX_NAME: usize = 64;
 
@@ -38,33 +43,59 @@ impl fmt::Display for Version {
     }
 }
 
-/// The commands that are offered, with their codes in base64 queries.
-pub const COMMANDS: [(u8, &str); 18] = [
-    (0, "Sync"),
-    (1, "SendMail"),
-    (2, "SmartForward"),
-    (3, "SmartReply"),
-    (9, "FolderSync"),
-    (10, "FolderCreate"),
-    (11, "FolderDelete"),
-    (12, "FolderUpdate"),
-    (13, "MoveItems"),
-    (14, "GetItemEstimate"),
-    (15, "MeetingResponse"),
-    (16, "Search"),
-    (17, "Settings"),
-    (18, "Ping"),
-    (19, "ItemOperations"),
-    (20, "Provision"),
-    (21, "ResolveRecipients"),
-    (23, "Find"),
-];
+/// A command with the tags of its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CommandTags {
+    /// Its code in base64 queries.
+    code: u8,
+    /// Its name.
+    pub name: &'static str,
+    /// The root of its request and its answer.
+    pub root: Tag,
+    /// `Status` in its code page.
+    pub status: Tag,
+}
+
+impl CommandTags {
+    /// The answer with one of the status codes that all commands have. MS-ASCMD §2.2.2
+    pub fn refusal(self, status: u8) -> Element {
+        self.root.with([self.status.text(status)])
+    }
+}
+
+macro_rules! commands {
+    ($($code:literal $page:ident $name:ident,)+) => {
+        [$(CommandTags { code: $code, name: stringify!($name), root: tags::$page::$name, status: tags::$page::Status }),+]
+    };
+}
+
+/// The commands that are offered.
+pub const COMMANDS: [CommandTags; 18] = commands! {
+    0 airsync Sync,
+    1 compose SendMail,
+    2 compose SmartForward,
+    3 compose SmartReply,
+    9 hierarchy FolderSync,
+    10 hierarchy FolderCreate,
+    11 hierarchy FolderDelete,
+    12 hierarchy FolderUpdate,
+    13 moves MoveItems,
+    14 estimate GetItemEstimate,
+    15 meeting MeetingResponse,
+    16 search Search,
+    17 settings Settings,
+    18 ping Ping,
+    19 operations ItemOperations,
+    20 provision Provision,
+    21 resolve ResolveRecipients,
+    23 find Find,
+};
 
 /// The query of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandQuery {
-    /// One of [`COMMANDS`], or empty.
-    pub command: &'static str,
+    /// The command, if it is offered.
+    pub command: Option<CommandTags>,
     /// The id of the device.
     pub device: String,
     /// The type of the device.
@@ -90,7 +121,9 @@ impl CommandQuery {
             // The padding was taken for the start of a value, and a plus for a space.
             [(text, _)] => Self::of_base64(text.as_ref().replace(' ', "+").trim_end_matches('='))?,
             _ => Self {
-                command: command(|_, name| name.eq_ignore_ascii_case(value("Cmd"))),
+                command: COMMANDS
+                    .into_iter()
+                    .find(|it| it.name.eq_ignore_ascii_case(value("Cmd"))),
                 device: value("DeviceId").to_owned(),
                 device_type: value("DeviceType").to_owned(),
                 ..Self::default()
@@ -113,7 +146,7 @@ impl CommandQuery {
         let (&[version, code, _, _], mut rest) = octets.split_first_chunk()?;
         let (device, policy_key, device_type) = (field(&mut rest)?, field(&mut rest)?, field(&mut rest)?);
         let mut query = Self {
-            command: command(|known, _| known == code),
+            command: COMMANDS.into_iter().find(|it| it.code == code),
             // As the same device writes it in a query of text.
             device: match device.iter().all(u8::is_ascii_alphanumeric) {
                 true => String::from_utf8_lossy(device).into_owned(),
@@ -133,11 +166,6 @@ impl CommandQuery {
     }
 }
 
-fn command(is_wanted: impl Fn(u8, &str) -> bool) -> &'static str {
-    let found = COMMANDS.into_iter().find(|(code, name)| is_wanted(*code, name));
-    found.map_or("", |(_, name)| name)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -145,7 +173,10 @@ mod tests {
     #[test]
     fn the_example_of_the_specification() {
         let query = CommandQuery::parse(&[("jAAJBAp2MTQwRGV2aWNlAApTbWFydFBob25l", "")]).unwrap();
-        assert_eq!((query.command, query.version), ("Sync", Some(Version::V14_0)));
+        assert_eq!(
+            (query.command.unwrap().name, query.version),
+            ("Sync", Some(Version::V14_0))
+        );
         assert_eq!(
             (&*query.device, &*query.device_type),
             ("v140Device", "SmartPhone")

@@ -167,6 +167,23 @@ pub fn encode(root: &Element) -> Vec<u8> {
     out
 }
 
+/// Writes a document and the parts that it refers to: their number, the offset and length of each, and then their octets.
+/// MS-ASCMD §2.2.1.10.1.1
+pub fn multipart(root: &Element, mut parts: Vec<Vec<u8>>) -> Vec<u8> {
+    parts.insert(0, encode(root));
+    let (mut out, mut offset) = ((parts.len() as u32).to_le_bytes().to_vec(), 4 + 8 * parts.len());
+    for part in &parts {
+        out.extend(
+            [offset, part.len()]
+                .into_iter()
+                .flat_map(|number| (number as u32).to_le_bytes()),
+        );
+        offset += part.len();
+    }
+    parts.into_iter().for_each(|part| out.extend(part));
+    out
+}
+
 fn write(element: &Element, page: &mut u8, out: &mut Vec<u8>) {
     let Element { tag, content } = element;
     if std::mem::replace(page, tag.page) != tag.page {

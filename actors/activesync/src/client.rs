@@ -1,0 +1,153 @@
+//! Who asks: the account and its device.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use activesync::{Version, query::CommandQuery};
+use groupware::{Device, Groupware, GroupwareError, Reader, User};
+use mail::MailAccount;
+use message::{AccountId, CommandId, EmailAddress, Id, NodeId, TenantId, Timestamp};
+use operations::Problem;
+use runtime::node::Node;
+use store::{
+    apply::Outcome,
+    command::{Command, Proposal},
+    propose::Answer,
+};
+use web::{Site, http::Request};
+
+use crate::memory::ActiveSyncService;
+
+/// How old the time of the last use of a device may be. Writing it is a commit.
+const LAST_USE_PRECISION: Duration = Duration::from_secs(3600);
+/// Characters of what a device says about itself.
+const MAX_FACT: usize = 200;
+const DAY: u64 = 86_400;
+
+/// The sender of a request.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub(crate) site: Site,
+    pub(crate) node: Node,
+    pub(crate) user: User,
+    pub(crate) tenant: TenantId,
+    pub(crate) account: AccountId,
+    pub(crate) address: EmailAddress,
+    pub(crate) version: Version,
+    pub(crate) peer: IpAddr,
+    pub(crate) device: Arc<Device>,
+}
+
+impl Client {
+    /// Records the device if it is new, or has changed.
+    pub(crate) async fn new(
+        site: &Site,
+        request: &Request,
+        account: AccountId,
+        query: &CommandQuery,
+        version: Version,
+    ) -> Result<Self, Problem> {
+        let user = site
+            .admin
+            .service::<Groupware>()?
+            .user(account)
+            .map_err(GroupwareError::problem)?;
+        let address = site.logins.directory.snapshot().address(account).cloned();
+        let (now, peer) = (site.admin.clock.timestamp(), request.peer.ip());
+        let app_password = web::login::app_password(site, request, account);
+        let describe = |device: &mut Device| {
+            if now.since(device.last_use) > LAST_USE_PRECISION || device.address.is_empty() {
+                (device.last_use, device.address) = (now, peer.to_string());
+                device.user_agent = fact(request.header("user-agent").unwrap_or_default());
+            }
+            device.kind.clone_from(&query.device_type);
+            device.version = version.to_string();
+            device.app_password.clone_from(&app_password);
+        };
+        let device = user
+            .change_device(&query.device, describe)
+            .await
+            .map_err(GroupwareError::problem)?;
+        Ok(Self {
+            site: site.clone(),
+            node: site.admin.node.clone(),
+            tenant: user.tenant,
+            user,
+            account,
+            address: address.ok_or_else(|| Problem::not_found("the account was deleted"))?,
+            version,
+            peer,
+            device: Arc::new(device),
+        })
+    }
+
+    /// Runs work that may block, on the account's share of the thread pool.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Self, &Reader) -> Result<T, Problem> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let client = self.clone();
+        let done = self.user.read(move |reader| Ok(read(&client, reader))).await;
+        done.map_err(GroupwareError::problem)?
+    }
+
+    pub(crate) async fn change_device(&self, change: impl FnMut(&mut Device) + Send) -> Result<(), Problem> {
+        let changed = self.user.change_device(&self.device.id, change).await;
+        changed.map(drop).map_err(GroupwareError::problem)
+    }
+
+    pub(crate) fn service(&self) -> Result<&ActiveSyncService, Problem> {
+        self.site.admin.service()
+    }
+
+    /// The mail of this account, or of one that shares a mailbox with it.
+    pub(crate) fn mail(&self, owner: AccountId) -> Result<MailAccount, Problem> {
+        MailAccount::new(&self.site.admin, self.tenant, owner)
+    }
+
+    /// A hash that is the same on every node, and that nobody can compute for another device or account.
+    pub(crate) fn hash(&self, purpose: &str, parts: &[&[u8]]) -> [u8; 32] {
+        let mut hasher = blake3::Hasher::new_keyed(&self.device.secret);
+        for part in [purpose.as_bytes()].iter().chain(parts) {
+            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
+        }
+        hasher.finalize().into()
+    }
+
+    /// The id for a command that the client may repeat, and its outcome if it has been applied.
+    ///
+    /// The store keeps outcomes for `store.command_retention` from the time in the id. That is the end of the day, so that
+    /// all repetitions of a day have the same id.
+    pub(crate) async fn once(&self, hash: [u8; 32]) -> Result<(CommandId, Option<Outcome>), Problem> {
+        let [a, b, tail @ ..] = *hash.first_chunk::<10>().unwrap_or(&[0; 10]);
+        let id = |day| {
+            let node = NodeId::new(u16::from_le_bytes([a, b]));
+            CommandId::new(Id::compose(
+                Timestamp::from_secs(day * DAY),
+                node,
+                u64::from_le_bytes(tail),
+            ))
+        };
+        let (today, store) = (self.node.clock.timestamp().as_secs() / DAY, &self.node.store);
+        let (first, second) = tokio::try_join!(store.outcome(id(today)), store.outcome(id(today + 1)))?;
+        Ok((id(today + 1), first.or(second)))
+    }
+
+    pub(crate) async fn propose_as(&self, id: CommandId, command: Command) -> Answer {
+        self.node
+            .store
+            .propose(Proposal::new(id, self.node.clock.timestamp(), command))
+            .await
+    }
+}
+
+/// A text of a device, as it is stored and shown.
+pub(crate) fn fact(text: &str) -> String {
+    text.chars()
+        .filter(|it| !it.is_control())
+        .take(MAX_FACT)
+        .collect()
+}
+
+pub(crate) fn hex(octets: impl IntoIterator<Item = u8>) -> String {
+    octets.into_iter().map(|octet| format!("{octet:02x}")).collect()
+}

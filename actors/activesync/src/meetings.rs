@@ -1,0 +1,158 @@
+//! `MeetingResponse`: answers an invitation in a mail or in a calendar. MS-ASCMD §2.2.1.11
+
+use activesync::{
+    Element, Version,
+    items::{self, ItemClass, parse_time},
+    tags::{base, meeting, search},
+};
+use calendar::{Component, When};
+use groupware::{
+    Collection, GroupwareError, Reader, Sending,
+    invitations::{CalendarPart, Method, Participation, Rsvp, calendar_part},
+};
+use operations::Problem;
+
+use crate::{
+    client::Client,
+    collections::{context, load},
+    email::OpenMail,
+    folders::Folder,
+};
+
+/// `Request` elements in one command.
+const MAX_REQUESTS: usize = 100;
+/// Octets of a message in which its invitation is looked for.
+const MAX_MESSAGE: u64 = 32 << 20;
+const SUCCESS: u8 = 1;
+const INVALID_ITEM: u8 = 2;
+const MAILBOX_ERROR: u8 = 3;
+
+/// What a request answers.
+enum Invited {
+    ByMail(CalendarPart),
+    InCalendar(Box<Collection>, String),
+}
+
+pub(crate) async fn meeting_response(client: &Client, command: &Element) -> Result<Element, Problem> {
+    if command.children().len() > MAX_REQUESTS {
+        return Err(Problem::usage(format!("more than {MAX_REQUESTS} meetings")));
+    }
+    let mut results = Vec::new();
+    for request in command.all(meeting::Request) {
+        let (status, entered) = match answer(client, request).await {
+            Ok(entered) => (SUCCESS, entered),
+            Err(GroupwareError::Other(problem)) => return Err(problem),
+            Err(GroupwareError::OverQuota) => (MAILBOX_ERROR, None),
+            Err(why) => {
+                tracing::debug!(account = %client.address, why = %why.problem(), "MeetingResponse refused");
+                (INVALID_ITEM, None)
+            }
+        };
+        results.push(
+            meeting::Result.with([
+                request.child(meeting::RequestId).cloned(),
+                Some(meeting::Status.text(status)),
+                entered.map(|id| meeting::CalendarId.text(id)),
+                request
+                    .child(meeting::InstanceId)
+                    .filter(|_| client.version >= Version::V16_0)
+                    .cloned(),
+            ]),
+        );
+    }
+    Ok(meeting::MeetingResponse.with(results))
+}
+
+/// Returns the id of the event, unless it is declined.
+async fn answer(client: &Client, request: &Element) -> Result<Option<String>, GroupwareError> {
+    let participation = match request.number(meeting::UserResponse) {
+        Some(1_u8) => Participation::Accepted,
+        Some(2) => Participation::Tentative,
+        Some(3) => Participation::Declined,
+        _ => return Err(GroupwareError::NotFound),
+    };
+    let (asker, wanted) = (client.clone(), request.clone());
+    let (invited, instance) = client
+        .user
+        .read(move |reader| find(&asker, reader, &wanted))
+        .await?;
+    // Before 16.0 the client mails the answer itself.
+    let reply = request
+        .child(meeting::SendResponse)
+        .filter(|_| client.version >= Version::V16_0);
+    let rsvp = Rsvp {
+        participation,
+        instance,
+        comment: reply.and_then(comment),
+        sending: if reply.is_some() {
+            Sending::Send
+        } else {
+            Sending::Nothing
+        },
+    };
+    let (collection, item) = match invited {
+        Invited::ByMail(part) => client.user.answer_mail(&part, rsvp).await?,
+        Invited::InCalendar(collection, name) => {
+            let item = client.user.answer(&collection, &name, rsvp).await?;
+            (*collection, item)
+        }
+    };
+    let folder = Folder::of_collection(collection).filter(|_| participation != Participation::Declined);
+    Ok(folder.map(|folder| folder.item_id(item.id.get())))
+}
+
+/// The invitation that a request names, and the instance. Blocks.
+fn find(
+    client: &Client,
+    reader: &Reader<'_>,
+    request: &Element,
+) -> Result<(Invited, Option<i64>), GroupwareError> {
+    let id = request
+        .text_of(meeting::RequestId)
+        .or(request.text_of(search::LongId));
+    let (folder, uid) = client
+        .item(reader, id.unwrap_or_default())?
+        .ok_or(GroupwareError::NotFound)?;
+    let context = context(client, folder.collection.as_ref());
+    let instance = |event: &Component| {
+        let id = request.text_of(meeting::InstanceId).filter(|id| !id.is_empty());
+        id.map(|id| items::instance_id(event, id, &context))
+            .transpose()
+            .map_err(|_| GroupwareError::NotFound)
+    };
+    let Some(collection) = &folder.collection else {
+        let mut mail = OpenMail::open(client, &folder, uid)?.ok_or(GroupwareError::NotFound)?;
+        let part = calendar_part(&mail.raw(MAX_MESSAGE)?);
+        let part = part.filter(|part| matches!(part.method, Method::Request | Method::Cancel));
+        let part = part.ok_or(GroupwareError::NotFound)?;
+        let instance = instance(&part.calendar)?;
+        return Ok((Invited::ByMail(part), instance));
+    };
+    let (item, event) = load(reader, collection, uid)?;
+    if !ItemClass::Event.holds(&event) {
+        return Err(GroupwareError::NotFound);
+    }
+    Ok((
+        Invited::InCalendar(Box::new(collection.clone()), item.name),
+        instance(&event)?,
+    ))
+}
+
+/// The text for the organizer. Invitations forbid proposing another time; if a client does, the text has it.
+fn comment(reply: &Element) -> Option<String> {
+    let time = |tag| {
+        reply
+            .text_of(tag)
+            .and_then(parse_time)
+            .map(|time| When::utc(time).civil())
+    };
+    let proposal = time(meeting::ProposedStartTime).zip(time(meeting::ProposedEndTime));
+    let proposal = proposal.map(|(start, end)| format!("Proposed time: {start} to {end} UTC"));
+    let text = reply
+        .child(base::Body)
+        .and_then(items::body_text)
+        .filter(|text| !text.trim().is_empty());
+    text.into_iter()
+        .chain(proposal)
+        .reduce(|text, proposal| format!("{text}\n{proposal}"))
+}

@@ -1,0 +1,189 @@
+//! SendMail, SmartReply and SmartForward. The message enters the queue in one command with its copy and the mark on the original.
+
+use activesync::{
+    Element,
+    tags::{base, compose},
+};
+use groupware::{GroupwareError, Reader};
+use mail::SendOnce;
+use message::{
+    CommandId,
+    mailbox::{FlagChange, Flags, Keyword, Rights, SpecialUse, SystemFlags, Uid},
+};
+use operations::{Problem, ProblemKind};
+use search::decode::header_value;
+use smtp_server::direct::with_crlf;
+use store::command::{ChangeFlags, Command};
+
+use crate::{
+    client::Client,
+    composition::Composition,
+    email::{FORWARDED, OpenMail},
+    folders::Folder,
+};
+
+/// MS-ASCMD §2.2.2
+const INVALID_XML: u8 = 103;
+const INVALID_MIME: u8 = 107;
+const OVER_QUOTA: u8 = 113;
+const TOO_LARGE: u8 = 115;
+const BAD_RECIPIENT: u8 = 116;
+const SENT_BEFORE: u8 = 118;
+const NOT_SUBMITTED: u8 = 120;
+const NO_ITEM: u8 = 150;
+
+/// Success has no body.
+pub(crate) async fn respond(client: &Client, request: Element) -> Result<Option<Element>, Problem> {
+    let root = request.tag;
+    let refusal = send(client, request).await?;
+    Ok(refusal.map(|status| root.with([compose::Status.text(status)])))
+}
+
+async fn send(client: &Client, request: Element) -> Result<Option<u8>, Problem> {
+    let Some(client_id) = request.text_of(compose::ClientId).filter(|id| !id.is_empty()) else {
+        return Ok(Some(INVALID_XML));
+    };
+    let (id, None) = client.once(client.hash("send", &[client_id.as_bytes()])).await? else {
+        return Ok(Some(SENT_BEFORE));
+    };
+    let is_kept = request.flag(compose::SaveInSentItems) == Some(true);
+    match client
+        .read(move |client, reader| prepare(client, reader, &request))
+        .await?
+    {
+        Ok((text, mark)) => submit(client, id, text, is_kept, Vec::from_iter(mark)).await,
+        Err(status) => Ok(Some(status)),
+    }
+}
+
+/// The message, and the command that marks the original.
+type Prepared = Result<(Vec<u8>, Option<Command>), u8>;
+
+fn prepare(client: &Client, reader: &Reader, request: &Element) -> Result<Prepared, Problem> {
+    let text = with_crlf(
+        &request
+            .child(compose::Mime)
+            .map(Element::octets)
+            .unwrap_or_default(),
+    );
+    let is_forwarded = request.tag == compose::SmartForward;
+    if text.is_empty() && !(is_forwarded && request.has(compose::Forwardees)) {
+        return Ok(Err(INVALID_MIME));
+    }
+    if request.tag == compose::SendMail {
+        return Ok(Ok((text, None)));
+    }
+    let source = request.child(compose::Source);
+    let id = source.and_then(|it| it.text_of(compose::LongId).or(it.text_of(compose::ItemId)));
+    let found = client.item(reader, id.unwrap_or_default())?;
+    let mark = match &found {
+        Some((folder, uid)) => mark(folder, *uid, is_forwarded),
+        None => None,
+    };
+    if request.flag(compose::ReplaceMime) == Some(true) && !text.is_empty() {
+        return Ok(Ok((text, mark)));
+    }
+    let Some((folder, uid)) = found else {
+        return Ok(Err(NO_ITEM));
+    };
+    // A mail about an event, such as "I am late", has nothing to quote.
+    if folder.collection.is_some() {
+        return Ok(if is_forwarded {
+            Err(NOT_SUBMITTED)
+        } else {
+            Ok((text, None))
+        });
+    }
+    let Some(mut original) = OpenMail::open(client, &folder, uid)? else {
+        return Ok(Err(NO_ITEM));
+    };
+    let mut message = Composition::of(&text);
+    if text.is_empty() {
+        // From 16.0 a meeting request is forwarded without MIME.
+        let forwardees = request
+            .inside(compose::Forwardees)
+            .iter()
+            .filter_map(|it| it.text_of(compose::Email));
+        message.set_addresses("To", &Vec::from_iter(forwardees).join(","));
+        let subject = original
+            .structure
+            .envelope
+            .subject
+            .as_ref()
+            .map(|it| header_value(it.as_bytes()));
+        message.set_field("Subject", &format!("Fwd: {}", subject.unwrap_or_default()))?;
+        message.edit(&request.tag.with(request.all(base::Body).cloned()))?;
+    }
+    if let Some(id) = original
+        .structure
+        .envelope
+        .message_id
+        .as_ref()
+        .filter(|_| !is_forwarded)
+    {
+        for name in ["In-Reply-To", "References"] {
+            if !message.has_field(name) {
+                message.set_field(name, &id.to_string())?;
+            }
+        }
+    }
+    message.quote(Composition::of(&original.raw(u64::MAX)?), is_forwarded);
+    Ok(Ok((message.write().0, mark)))
+}
+
+fn mark(folder: &Folder, uid: u32, is_forwarded: bool) -> Option<Command> {
+    let flags = match is_forwarded {
+        true => Flags::new(SystemFlags::NONE, Keyword::new(FORWARDED)),
+        false => Flags::new(SystemFlags::ANSWERED, []),
+    };
+    let change = ChangeFlags {
+        mailbox: folder.key,
+        uids: vec![Uid::new(uid)],
+        change: FlagChange::Add(flags),
+        unchanged_since: None,
+    };
+    (folder.mailbox.is_some() && folder.rights.has(Rights::WRITE)).then_some(Command::ChangeFlags(change))
+}
+
+/// Sends a message, in one command with others. Returns the status if it is refused for good.
+pub(crate) async fn submit(
+    client: &Client,
+    id: CommandId,
+    text: Vec<u8>,
+    is_kept: bool,
+    also: Vec<Command>,
+) -> Result<Option<u8>, Problem> {
+    let (sent, (_, available)) = client
+        .read(|client, reader| {
+            let quota = reader.quota(client.account).map_err(GroupwareError::problem)?;
+            Ok((client.special(reader, SpecialUse::Sent)?, quota))
+        })
+        .await?;
+    let copy = sent.filter(|_| is_kept).map(|folder| folder.id());
+    if copy.is_some() && available.is_some_and(|octets| octets < text.len() as u64) {
+        return Ok(Some(OVER_QUOTA));
+    }
+    let message = SendOnce {
+        address: client.address.clone(),
+        peer: client.peer,
+        client: "activesync",
+        text,
+        id,
+        copy,
+        also,
+    };
+    let Err(problem) = message
+        .send(&client.site.admin, &client.mail(client.account)?)
+        .await
+    else {
+        return Ok(None);
+    };
+    // The client is only told a number.
+    tracing::info!(target: "angarium::activesync", account = %client.address, %problem, "a message was not sent");
+    match problem.kind {
+        ProblemKind::TooLarge => Ok(Some(TOO_LARGE)),
+        ProblemKind::Usage => Ok(Some(BAD_RECIPIENT)),
+        ProblemKind::NotAllowed | ProblemKind::Failed => Ok(Some(NOT_SUBMITTED)),
+        _ => Err(problem),
+    }
+}

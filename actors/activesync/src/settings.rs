@@ -1,0 +1,183 @@
+//! Settings: out of office, what a device says about itself, and the addresses of the account.
+
+use activesync::{Element, Version, tags::settings as tags};
+use groupware::Device;
+use message::Timestamp;
+use operations::{Problem, ProblemKind};
+use store::{read::script::mail_rules, record::script::VacationReply};
+
+use crate::{
+    client::{Client, fact},
+    email::{html_to_text, text_to_html},
+};
+
+const DAY: i64 = 86_400;
+const AUDIENCES: [activesync::Tag; 3] = [
+    tags::AppliesToInternal,
+    tags::AppliesToExternalKnown,
+    tags::AppliesToExternalUnknown,
+];
+/// MS-ASCMD §2.2.3.177.15, §2.2.2
+const MALFORMED: u8 = 2;
+const INVALID: u8 = 5;
+const NO_RIGHTS_MANAGEMENT: u8 = 168;
+
+pub(crate) async fn respond(client: &Client, request: &Element) -> Result<Element, Problem> {
+    let mut answer = tags::Settings.with([tags::Status.text(1)]);
+    // One of each kind.
+    for setting in request.children().iter().take(5) {
+        let (status, found) = match (setting.tag, setting.child(tags::Get), setting.child(tags::Set)) {
+            (tags::Oof, Some(get), _) => (1, Some(out_of_office(client, get).await?)),
+            (tags::Oof, _, Some(set)) => (set_out_of_office(client, set).await?, None),
+            (tags::DeviceInformation, _, Some(set)) => {
+                describe_device(client, set).await.map(|()| (1, None))?
+            }
+            (tags::UserInformation, Some(_), _) => {
+                (1, Some(client.read(|client, _| Ok(addresses(client))).await?))
+            }
+            (tags::RightsManagementInformation, ..) => (NO_RIGHTS_MANAGEMENT, None),
+            (tags::DevicePassword, ..) => (INVALID, None),
+            _ => (MALFORMED, None),
+        };
+        answer.push(setting.tag.with([Some(tags::Status.text(status)), found]));
+    }
+    Ok(answer)
+}
+
+/// The telephone number and the IMEI are not kept.
+pub(crate) async fn describe_device(client: &Client, set: &Element) -> Result<(), Problem> {
+    let describe = |device: &mut Device| {
+        device.name = fact(set.text_of(tags::FriendlyName).unwrap_or_default());
+        let facts = [("model", tags::Model), ("os", tags::OS)].into_iter();
+        device.facts = facts
+            .filter_map(|(name, tag)| Some((name.to_owned(), fact(set.text_of(tag)?))))
+            .collect();
+    };
+    client.change_device(describe).await
+}
+
+fn addresses(client: &Client) -> Element {
+    let all = client
+        .site
+        .logins
+        .directory
+        .snapshot()
+        .own_addresses(client.account);
+    let mut list = tags::EmailAddresses.with(all.iter().map(|address| tags::SMTPAddress.text(address)));
+    if client.version == Version::V14_0 {
+        return tags::Get.with([list]);
+    }
+    list.push(tags::PrimarySmtpAddress.text(&client.address));
+    tags::Get.with([tags::Accounts.with([tags::Account.with([list])])])
+}
+
+async fn out_of_office(client: &Client, get: &Element) -> Result<Element, Problem> {
+    let rules = client.read(|client, reader| Ok(mail_rules(reader.view, client.tenant, client.account)?));
+    let (reply, now) = (rules.await?.vacation, client.node.clock.timestamp());
+    let midnight = |day: &Option<String>, days: u64| {
+        let (hours, minutes) = reply.as_ref()?.zone.split_at_checked(3)?;
+        let time = Timestamp::parse_rfc3339(&format!("{}T00:00:00{hours}:{minutes}", day.as_ref()?))?;
+        Some(Timestamp::from_secs(time.as_secs() + days * DAY as u64))
+    };
+    let (start, end) = reply.as_ref().map_or((None, None), |it| {
+        (midnight(&it.first_day, 0), midnight(&it.last_day, 1))
+    });
+    let is_on = reply.is_some() && end.is_none_or(|end| end > now);
+    let mut answer =
+        tags::Get.with([tags::OofState.text(if is_on { 1 + u8::from(end.is_some()) } else { 0 })]);
+    if let Some(end) = end {
+        let start = start.unwrap_or(Timestamp::from_secs(now.min(end).as_secs()));
+        answer.extend([tags::StartTime.text(start), tags::EndTime.text(end)]);
+    }
+    let text = reply.map(|reply| reply.text).unwrap_or_default();
+    let is_html = get
+        .text_of(tags::BodyType)
+        .is_some_and(|kind| kind.eq_ignore_ascii_case("HTML"));
+    answer.extend(AUDIENCES.map(|audience| {
+        tags::OofMessage.with([
+            audience.empty(),
+            tags::Enabled.flag(is_on),
+            tags::ReplyMessage.text(if is_html {
+                text_to_html(&text)
+            } else {
+                text.clone()
+            }),
+            tags::BodyType.text(if is_html { "HTML" } else { "Text" }),
+        ])
+    }));
+    Ok(answer)
+}
+
+async fn set_out_of_office(client: &Client, set: &Element) -> Result<u8, Problem> {
+    let old = client
+        .read(|client, reader| Ok(mail_rules(reader.view, client.tenant, client.account)?))
+        .await?;
+    let reply = match set.number::<u8>(tags::OofState) {
+        Some(0) => None,
+        _ => match vacation(set, old.vacation, client.node.clock.timestamp()) {
+            None => return Ok(INVALID),
+            reply => reply,
+        },
+    };
+    match scripts::rules::set_vacation(&client.site.admin, &client.address, reply).await {
+        Err(problem) if matches!(problem.kind, ProblemKind::Usage) => Ok(INVALID),
+        done => done.map(|()| 1),
+    }
+}
+
+/// The account has one reply for all senders, so one that is only meant for some is refused.
+fn vacation(set: &Element, old: Option<VacationReply>, now: Timestamp) -> Option<VacationReply> {
+    if set
+        .all(tags::OofMessage)
+        .any(|message| message.flag(tags::Enabled) == Some(false))
+    {
+        return None;
+    }
+    let text = |audience: &activesync::Tag| {
+        let message = set.all(tags::OofMessage).find(|message| message.has(*audience))?;
+        let text = message
+            .text_of(tags::ReplyMessage)
+            .filter(|text| !text.is_empty())?;
+        let is_html = message
+            .text_of(tags::BodyType)
+            .is_some_and(|kind| kind.eq_ignore_ascii_case("HTML"));
+        Some(if is_html {
+            html_to_text(text)
+        } else {
+            text.to_owned()
+        })
+    };
+    let (subject, old_text) = old.map(|old| (old.subject, old.text)).unzip();
+    let mut reply = VacationReply {
+        subject: subject.flatten(),
+        text: AUDIENCES.iter().rev().find_map(text).or(old_text)?,
+        first_day: None,
+        last_day: None,
+        zone: "+0000".to_owned(),
+    };
+    if set.number(tags::OofState) == Some(2) {
+        let [start, end] =
+            [tags::StartTime, tags::EndTime].map(|tag| Timestamp::parse_rfc3339(set.text_of(tag)?));
+        let (start, end) = start.zip(end).filter(|(start, end)| start < end)?;
+        set_days(&mut reply, start, end, now);
+    }
+    Some(reply)
+}
+
+/// Replies are sent on whole days. They get the offset from UTC at which the end is midnight, and a start in the future is moved
+/// to the nearest midnight.
+fn set_days(reply: &mut VacationReply, start: Timestamp, end: Timestamp, now: Timestamp) {
+    let end = end.as_secs().div_ceil(60) as i64 * 60;
+    let offset = (DAY / 2 - end).rem_euclid(DAY) - DAY / 2;
+    let last = end + offset - DAY;
+    let first = (start.as_secs() as i64 + offset + if start > now { DAY / 2 } else { 0 }).min(last);
+    let day = |local: i64| {
+        Timestamp::from_secs(local.max(0) as u64)
+            .rfc3339()
+            .get(..10)
+            .map(str::to_owned)
+    };
+    let (sign, minutes) = (if offset < 0 { '-' } else { '+' }, offset.abs() / 60);
+    (reply.first_day, reply.last_day) = (day(first), day(last));
+    reply.zone = format!("{sign}{:02}{:02}", minutes / 60, minutes % 60);
+}

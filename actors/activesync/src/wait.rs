@@ -1,0 +1,203 @@
+//! Ping, and the waiting that it shares with Sync. A request that waits has no actor: the change feed wakes its task.
+
+use std::{ops::RangeInclusive, sync::Arc, task::Wake, time::Duration};
+
+use activesync::{Element, SyncState, tags::ping};
+use groupware::{Device, GroupwareError, Reader};
+use mail::MailService;
+use message::MailboxId;
+use operations::Problem;
+use telemetry::ACTIVESYNC_PINGS_WAITING;
+use tokio::{
+    sync::{Notify, oneshot},
+    time::{Instant, sleep_until},
+};
+
+use crate::{client::Client, folders::Folder, hierarchy};
+
+/// Seconds that a request may wait.
+pub(crate) const HEARTBEATS: RangeInclusive<u64> = 60..=3540;
+/// Folders of a Ping or a Sync.
+pub(crate) const MAX_FOLDERS: usize = 200;
+
+/// Why a request waits no longer.
+pub(crate) enum WaitEnd {
+    /// There is something to send of these folders.
+    Changed(Vec<MailboxId>),
+    FoldersChanged,
+    /// The time is over, or the client is to send a new request.
+    Nothing,
+}
+
+/// The folders and the heartbeat of a Ping, with those of the last one for what it leaves out. MS-ASCMD §2.2.3.177.11
+pub(crate) fn parse_ping(
+    client: &Client,
+    body: Option<&Element>,
+) -> Result<Result<(Vec<MailboxId>, Duration), Element>, Problem> {
+    let refusal = |status: u8, limit| Ok(Err(ping::Ping.with([Some(ping::Status.text(status)), limit])));
+    let seconds = body.and_then(|body| body.number::<u64>(ping::HeartbeatInterval));
+    if let Some(seconds) = seconds.filter(|seconds| !HEARTBEATS.contains(seconds)) {
+        let nearest = seconds.clamp(*HEARTBEATS.start(), *HEARTBEATS.end());
+        return refusal(5, Some(ping::HeartbeatInterval.text(nearest)));
+    }
+    let named = body.map_or(&[][..], |body| body.inside(ping::Folders));
+    if named.len() > MAX_FOLDERS {
+        return refusal(6, Some(ping::MaxFolders.text(MAX_FOLDERS)));
+    }
+    let Some(ids) = named
+        .iter()
+        .map(|it| it.text_of(ping::Id)?.parse().ok())
+        .collect::<Option<Vec<_>>>()
+    else {
+        return refusal(7, None);
+    };
+    let (heartbeat, ids) = client
+        .service()?
+        .remember(client.account, &client.device.id, |memory| {
+            // In a cluster, the request before may have gone to another node.
+            let (heartbeat, last) = Some(std::mem::take(&mut memory.ping))
+                .filter(|_| client.node.cluster.is_none())
+                .unwrap_or_default();
+            memory.ping = (
+                seconds.map(Duration::from_secs).or(heartbeat),
+                if ids.is_empty() { last } else { ids },
+            );
+            memory.ping.clone()
+        });
+    heartbeat
+        .filter(|_| !ids.is_empty())
+        .map_or_else(|| refusal(3, None), |heartbeat| Ok(Ok((ids, heartbeat))))
+}
+
+pub(crate) fn ping_answer(end: WaitEnd) -> Element {
+    let (status, folders) = match end {
+        WaitEnd::Nothing => (1, None),
+        WaitEnd::Changed(ids) => (
+            2,
+            Some(ping::Folders.with(ids.iter().map(|id| ping::Folder.text(id)))),
+        ),
+        WaitEnd::FoldersChanged => (7, None),
+    };
+    ping::Ping.with([Some(ping::Status.text(status)), folders])
+}
+
+#[derive(Default)]
+struct WakeSignal(Notify);
+
+impl Wake for WakeSignal {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
+    }
+}
+
+/// Waits until the device has a reason to synchronise. This ends the request of the device that has waited so far.
+pub(crate) async fn until_changed(
+    client: &Client,
+    ids: &[MailboxId],
+    heartbeat: Duration,
+) -> Result<WaitEnd, Problem> {
+    let (deadline, _counted) = (Instant::now() + heartbeat, ACTIVESYNC_PINGS_WAITING.share(1));
+    let (waiting, mut replaced) = oneshot::channel();
+    client
+        .service()?
+        .remember(client.account, &client.device.id, |it| it.waiting = Some(waiting));
+    let signal = Arc::<WakeSignal>::default();
+    // Before the first read, so that no change is missed.
+    let mut watch = client
+        .site
+        .admin
+        .service::<MailService>()?
+        .watchers
+        .watch(Arc::clone(&signal).into());
+    watch.set(
+        ids.iter()
+            .map(|id| id.id())
+            .chain([client.account.id()])
+            .collect(),
+    );
+    let credentials = || {
+        client
+            .site
+            .logins
+            .directory
+            .snapshot()
+            .login(&client.address.lookup_key())
+            .map(|(_, it)| it)
+    };
+    let first = credentials();
+    loop {
+        if let Some(end) = Box::pin(check(client, ids.to_vec())).await? {
+            return Ok(end);
+        }
+        tokio::select! {
+            biased;
+            _ = &mut replaced => return Ok(WaitEnd::Nothing),
+            () = sleep_until(deadline) => return Ok(WaitEnd::Nothing),
+            () = signal.0.notified() => {}
+        }
+        // A password may have been changed since the log-in.
+        if !first
+            .as_ref()
+            .zip(credentials())
+            .is_some_and(|(first, now)| Arc::ptr_eq(first, &now))
+        {
+            return Ok(WaitEnd::Nothing);
+        }
+    }
+}
+
+async fn check(client: &Client, ids: Vec<MailboxId>) -> Result<Option<WaitEnd>, Problem> {
+    let device = client
+        .user
+        .device(&client.device.id)
+        .await
+        .map_err(GroupwareError::problem)?;
+    let is_allowed = |it: &Device| !it.blocked && it.wipe.is_none() && it.secret == client.device.secret;
+    let Some(device) = device.filter(is_allowed) else {
+        return Ok(Some(WaitEnd::Nothing));
+    };
+    let check = move |client: &Client, reader: &Reader| {
+        let listed = client.folders(reader)?;
+        if hierarchy::has_changed(&device, &listed) {
+            return Ok(Some(WaitEnd::FoldersChanged));
+        }
+        let mut changed = Vec::new();
+        for id in ids {
+            match listed.iter().find(|it| it.folder.id() == id) {
+                None => return Ok(Some(WaitEnd::FoldersChanged)),
+                Some(it) => changed.extend(has_news(client, reader, &it.folder)?.then_some(id)),
+            }
+        }
+        Ok((!changed.is_empty()).then_some(WaitEnd::Changed(changed)))
+    };
+    client.read(check).await
+}
+
+/// Whether a Sync with the last key would have commands. Without a key that is assumed, once. Blocks.
+fn has_news(client: &Client, reader: &Reader, folder: &Folder) -> Result<bool, Problem> {
+    let (service, id) = (client.service()?, folder.id());
+    let known = service.remember(client.account, &client.device.id, |it| {
+        it.states.get(&id).copied()
+    });
+    let mut state = known.filter(|state| folder.can_continue(state));
+    let has_news = match &mut state {
+        Some(state) if state.is_at(folder.modseq()) && state.since != SyncState::NOTHING => return Ok(false),
+        Some(state) if state.since != SyncState::NOTHING => {
+            !state.advance(&folder.open(client, reader)?, &[], |_, _| Ok(false))?
+        }
+        _ => true,
+    };
+    // The Sync that follows may go to another node, or not come at all. The next Ping must wait nevertheless.
+    let is_uncertain =
+        client.node.cluster.is_some() || state.is_none_or(|state| state.since == SyncState::NOTHING);
+    let reported = (has_news && is_uncertain).then(|| SyncState {
+        since: 0,
+        ..folder.first_state()
+    });
+    service.remember(client.account, &client.device.id, |memory| {
+        if memory.states.get(&id) == known.as_ref() {
+            memory.states.extend(reported.or(state).map(|state| (id, state)));
+        }
+    });
+    Ok(has_news)
+}
