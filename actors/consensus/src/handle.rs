@@ -26,6 +26,7 @@ use crate::{
     committer,
     encoding::{Content, Encoded, Request, encode},
     log::Log,
+    log_storage::blocking,
     network::{Lane, Network, Transport},
     proposer, requests,
     shared::{GRACE, RaftFailure, RaftSettings, RaftStatus, Shared, TICK},
@@ -35,6 +36,9 @@ use crate::{
 /// The store is synced after this time, or this many octets of entries. Only entries before that are purged.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 const CHECKPOINT_OCTETS: u64 = 64 << 20;
+
+/// Octets of entries after which the disk begins to write what they have changed in the store.
+const WRITEBACK_OCTETS: u64 = 1 << 20;
 
 /// How long a change of the members, or a mark, may take. It can still be committed later.
 const CHANGE_LIMIT: Duration = Duration::from_secs(30);
@@ -114,6 +118,7 @@ impl Consensus {
         consensus.spawn(committer::run);
         consensus.spawn(watch_progress);
         consensus.spawn(limit_log);
+        consensus.spawn(write_back);
         Ok(consensus)
     }
 
@@ -334,6 +339,22 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
             }
         }
         sleep(TICK).await;
+    }
+}
+
+/// Keeps the syncs of the store short, because no entry is applied during one.
+async fn write_back(shared: Arc<Shared>) -> io::Result<()> {
+    let mut applied = shared.local.applied.subscribe();
+    loop {
+        let next = applied.borrow().octets + WRITEBACK_OCTETS;
+        let reached = applied.wait_for(|it| it.octets >= next).await.map(drop);
+        reached.map_err(io::Error::other)?;
+        let replica = shared.local.store.replica();
+        let start = move || {
+            replica.start_writeback();
+            Ok(())
+        };
+        blocking(start).await?;
     }
 }
 

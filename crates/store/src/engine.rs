@@ -55,6 +55,9 @@ pub trait Engine: Send + Sync + 'static {
         Ok(true)
     }
 
+    /// Starts to write unsynced groups to the disk, so that the next sync is short. Promises nothing; may block.
+    fn start_writeback(&self) {}
+
     /// Space on disk by keyspace.
     fn disk_use(&self) -> DiskUse {
         DiskUse::default()

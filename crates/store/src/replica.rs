@@ -148,6 +148,11 @@ impl Replica {
         Ok(())
     }
 
+    /// See [`Engine::start_writeback`](crate::engine::Engine::start_writeback).
+    pub fn start_writeback(&self) {
+        self.0.engine.start_writeback();
+    }
+
     /// Writes records of this node, and makes them and all before them durable. Blocks.
     pub fn sync(&self, writes: Vec<Write>) -> Result<(), StoreError> {
         let sequence = self.0.statistics().sequence;

@@ -8,7 +8,12 @@ pub(crate) mod files;
 pub(crate) mod journal;
 mod relocate;
 
-use std::{ops::ControlFlow, path::Path, sync::Arc, time::Duration};
+use std::{
+    ops::ControlFlow,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use fjall::{
@@ -54,6 +59,7 @@ const FLUSH_CHECK: Duration = Duration::from_millis(5);
 
 /// The engine on disk.
 pub struct FjallEngine {
+    dir: PathBuf,
     database: Database,
     keyspaces: Keyspaces,
     backpressure: Backpressure,
@@ -90,6 +96,7 @@ impl FjallEngine {
         // fjall does so only before it creates the first keyspace.
         disk::sync_dir(&dir.join("keyspaces"))?;
         Ok(Self {
+            dir: dir.to_owned(),
             database,
             keyspaces,
             backpressure: Backpressure::default(),
@@ -147,6 +154,12 @@ impl Engine for FjallEngine {
             snapshot: self.database.snapshot(),
             keyspaces: self.keyspaces.clone(),
         })
+    }
+
+    /// fjall syncs its journal before each flush, and takes no writes meanwhile.
+    fn start_writeback(&self) {
+        // That sync reports the errors of the disk.
+        drop(journal::start_writeback(&self.dir));
     }
 
     fn disk_use(&self) -> DiskUse {

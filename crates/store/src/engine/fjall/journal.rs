@@ -237,6 +237,14 @@ pub(super) fn salvage(
     Ok(())
 }
 
+/// Has Linux start to write the dirty pages of the newest journal, without waiting for them. posix_fadvise(2)
+pub(super) fn start_writeback(dir: &Path) -> io::Result<()> {
+    if let Some(newest) = journals(dir)?.last() {
+        rustix::fs::fadvise(File::open(newest)?, 0, None, rustix::fs::Advice::DontNeed)?;
+    }
+    Ok(())
+}
+
 /// The paths of all journals, the oldest first; none if there is no directory.
 fn journals(dir: &Path) -> io::Result<Vec<PathBuf>> {
     match numbers(dir, ".jnl") {
