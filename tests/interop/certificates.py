@@ -284,15 +284,24 @@ def mail_programs_learn_the_listeners():
         return " ".join(element.findtext("{*}" + name) for name in names)
 
     mozilla = ElementTree.fromstring(curl("autoconfig.example.org/mail/config-v1.1.xml"))
-    found = [values(it, "hostname", "port", "socketType") for it in mozilla.findall(".//*[@type]")]
+    found = [values(it, "hostname", "port", "socketType") for it in mozilla.findall("emailProvider/*[@type]")]
     assert found == [f"{HOST} {IMAPS} SSL", f"{HOST} {SUBMISSION} STARTTLS"], found
+    web = f"https://{HOST}:{HTTPS}"
+    assert [mozilla.findtext(f"{it}/serverURL") for it in ("calendar", "addressBook")] == [f"{web}/dav/"] * 2
     request = "<Autodiscover><Request><EMailAddress>a&amp;b@example.org</EMailAddress></Request></Autodiscover>"
     outlook = ElementTree.fromstring(curl(f"{HOST}/Autodiscover/Autodiscover.xml", "--data", request))
     found = [values(it, "Type", "Port", "Encryption", "LoginName") for it in outlook.findall(".//{*}Protocol")]
     assert found == [f"IMAP {IMAPS} SSL a&b@example.org", f"SMTP {SUBMISSION} TLS a&b@example.org"], found
-    [apple] = plistlib.loads(curl(f"{HOST}/mail/config.mobileconfig?emailaddress=%22%3Ca%3E%22@example.org"))["PayloadContent"]
+    request = request.replace("<Autodiscover>", '<Autodiscover xmlns="http://schemas.microsoft.com/exchange/autodiscover/mobilesync/requestschema/2006">')
+    phone = ElementTree.fromstring(curl(f"{HOST}/autodiscover/autodiscover.xml", "--data", request))
+    assert values(phone.find(".//{*}Server"), "Type", "Url") == f"MobileSync {web}/Microsoft-Server-ActiveSync"
+    for query in ("/v1.0/a%40example.org?", "?Email=a@example.org&"):
+        found = json.loads(curl(f"{HOST}/autodiscover/autodiscover.json{query}Protocol=ActiveSync"))
+        assert found == {"Protocol": "ActiveSync", "Url": f"{web}/Microsoft-Server-ActiveSync"}, found
+    apple, events, cards = plistlib.loads(curl(f"{HOST}/mail/config.mobileconfig?emailaddress=%22%3Ca%3E%22@example.org"))["PayloadContent"]
     found = [apple[key] for key in ("EmailAddress", "IncomingMailServerPortNumber", "OutgoingMailServerPortNumber")]
     assert found == ['"<a>"@example.org', IMAPS, SUBMISSION], found
+    assert [events["CalDAVHostName"], cards["CardDAVPort"]] == [HOST, HTTPS]
 
 
 def a_deleted_domain_loses_its_keys():
@@ -324,7 +333,7 @@ def stories():
     Front.early.add(early[0])
     # In production, mail programs are not sent to listeners on loopback.
     listeners = [f"--set=listeners.{name}.enabled=false" for name in ("imap", "pop3", "sieve", "submissions")]
-    with server("--set=server.profile=development", "--set=listeners.web.tls=implicit", *listeners):
+    with server("--set=server.profile=development", "--set=listeners.web.tls=implicit", f"--set=web.url=https://{HOST}:{HTTPS}", *listeners):
         assert served(HOST) == kept
         replaced("mta-sts.example.org", early)
         assert 28 <= days_until(row(HOST)["next_attempt"]) <= 30

@@ -253,7 +253,7 @@ fn for_listener(domain: &DomainName, host: &DomainName, listener: &Listener) -> 
     Some(Record::new(name, Kind::Srv, format!("0 1 {target}"), &[&target]))
 }
 
-/// The records that lead to a web listener: for the setup of mail programs, and for MTA-STS.
+/// The records that lead to a web listener: for the setup of mail, calendar and contact programs, and for MTA-STS.
 fn for_web(domain: &DomainName, config: &Config, is_receiver: bool) -> Vec<Record> {
     let Some((host, port)) = discovery::web_host(config) else {
         return Vec::new();
@@ -265,8 +265,20 @@ fn for_web(domain: &DomainName, config: &Config, is_receiver: bool) -> Vec<Recor
         needed: vec![needed],
     };
     let alias = |label| record(label, Kind::Cname, "", format!("{host}."));
-    let service = record("_autodiscover._tcp", Kind::Srv, "0 1 ", format!("{port} {host}."));
-    let mut records = vec![alias("autoconfig"), alias("autodiscover"), service];
+    let service = |label| record(label, Kind::Srv, "0 1 ", format!("{port} {host}."));
+    let mut records = vec![
+        alias("autoconfig"),
+        alias("autodiscover"),
+        service("_autodiscover._tcp"),
+    ];
+    // RFC 6764 §3, §4
+    for label in ["_caldavs._tcp", "_carddavs._tcp"]
+        .into_iter()
+        .filter(|_| config.groupware.dav)
+    {
+        let path = record(label, Kind::Txt("path="), "", "path=/dav/".to_owned());
+        records.extend([service(label), path]);
+    }
     if is_receiver {
         // Other servers fetch the policy again when its id changes. RFC 8461 §3.1
         let id = crc32fast::hash(discovery::mta_sts_policy(config).as_bytes());

@@ -1,11 +1,14 @@
-//! The settings for mail programs, in the formats of Thunderbird, Outlook and Apple. Anybody may ask, so the answers depend on
-//! the domain of an address, never on whether its account exists.
+//! The settings for mail, calendars and contacts, in the formats of Thunderbird, Outlook, ActiveSync and Apple. Anybody may ask,
+//! so the answers depend on the domain of an address, never on whether its account exists.
 
-use config::{Protocol, TlsMode};
+use config::{HttpsUrl, Protocol, TlsMode};
 use connection::listener::table::ListenerTable;
+use directory::discovery::web_host;
 use hyper::{StatusCode, header::CONTENT_DISPOSITION};
 use message::address::{DomainName, EmailAddress};
 use operations::Problem;
+use percent_encoding::percent_decode_str;
+use serde_json::json;
 
 use crate::{
     Site,
@@ -16,6 +19,9 @@ use crate::{
 /// The largest request of Outlook, in bytes.
 const MAX_REQUEST: usize = 8 << 10;
 const XML: &str = "application/xml; charset=utf-8";
+const SCHEMAS: &str = "http://schemas.microsoft.com/exchange/autodiscover";
+const ACTIVESYNC: &str = "/Microsoft-Server-ActiveSync";
+pub(crate) const OUTLOOK_JSON: &str = "/autodiscover/autodiscover.json";
 
 pub(crate) async fn thunderbird(site: &Site, request: &Request) -> Result<Response, Problem> {
     Ok(MailSetup::asked_for(site, request).await?.thunderbird())
@@ -28,9 +34,6 @@ pub(crate) async fn apple(site: &Site, request: &Request) -> Result<Response, Pr
 pub(crate) async fn outlook(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let body = request.read(MAX_REQUEST).await?;
     let body = String::from_utf8_lossy(&body);
-    if body.contains("/mobilesync/") {
-        return Err(Problem::not_found("this server has no ActiveSync"));
-    }
     // One element is needed, so there is no XML parser that could be attacked.
     let address = body
         .split_once("EMailAddress>")
@@ -40,7 +43,32 @@ pub(crate) async fn outlook(site: &Site, request: &mut Request) -> Result<Respon
         .trim()
         .replace("&apos;", "'")
         .replace("&amp;", "&");
-    Ok(MailSetup::of_address(site, &address).await?.outlook())
+    let setup = MailSetup::of_address(site, &address).await?;
+    match body.contains("/mobilesync/") {
+        true => setup.mobilesync(),
+        false => Ok(setup.outlook()),
+    }
+}
+
+/// Autodiscover V2: the URL of one protocol. The address is in the query, or in the path after `/v1.0/`.
+pub(crate) async fn outlook_json(site: &Site, request: &Request) -> Result<Response, Problem> {
+    let parameter = |wanted| Some(request.query().find(|it| it.0.eq_ignore_ascii_case(wanted))?.1);
+    let in_path = request.head.uri.path().splitn(5, '/').nth(4);
+    let address = parameter("email").or(in_path.map(|it| percent_decode_str(it).decode_utf8_lossy()));
+    let setup = MailSetup::of_address(site, &address.unwrap_or_default()).await?;
+    let wanted = parameter("protocol").unwrap_or_default();
+    let protocols = [
+        ("ActiveSync", ACTIVESYNC),
+        ("AutodiscoverV1", "/autodiscover/autodiscover.xml"),
+    ];
+    let (status, answer) = match protocols.iter().find(|it| it.0.eq_ignore_ascii_case(&wanted)) {
+        Some((name, path)) => (StatusCode::OK, json!({"Protocol": name, "Url": setup.url(path)?})),
+        None => (
+            StatusCode::BAD_REQUEST,
+            json!({"ErrorCode": "InvalidProtocol", "ErrorMessage": "The protocols are ActiveSync and AutodiscoverV1."}),
+        ),
+    };
+    Ok(http::whole(status, http::JSON, answer.to_string().into()))
 }
 
 /// A port for mail programs.
@@ -94,6 +122,10 @@ struct MailSetup {
     /// Escaped for XML.
     address: Option<String>,
     ports: Vec<MailPort>,
+    /// Where others reach a web listener with TLS. Its path is empty.
+    web: Option<HttpsUrl>,
+    has_dav: bool,
+    has_activesync: bool,
 }
 
 impl MailSetup {
@@ -123,7 +155,22 @@ impl MailSetup {
             domain: local_domain(site, domain).await?,
             address,
             ports: mail_ports(site)?,
+            web: web_host(&site.config).map(|(host, port)| HttpsUrl {
+                host: host.to_owned(),
+                port,
+                path: String::new(),
+            }),
+            has_dav: site.config.groupware.dav,
+            has_activesync: site.config.groupware.activesync,
         })
+    }
+
+    fn url(&self, path: &str) -> Result<String, Problem> {
+        if path == ACTIVESYNC && !self.has_activesync {
+            return Err(Problem::not_found("ActiveSync is turned off"));
+        }
+        let url = self.web.as_ref().map(|web| format!("{web}{path}"));
+        url.ok_or_else(|| Problem::not_found("this needs a public web listener with TLS, or web.url"))
     }
 
     /// draft-ietf-mailmaint-autoconfig
@@ -149,17 +196,25 @@ impl MailSetup {
                  <username>%EMAILADDRESS%</username></{element}>\n"
             );
         }
+        let mut dav = String::new();
+        for (element, protocol) in [("addressBook", "carddav"), ("calendar", "caldav")] {
+            dav.extend(self.url("/dav/").ok().filter(|_| self.has_dav).map(|url| {
+                format!(
+                    "<{element} type=\"{protocol}\"><username>%EMAILADDRESS%</username>\
+                     <authentication>http-basic</authentication><serverURL>{url}</serverURL></{element}>\n"
+                )
+            }));
+        }
         let text = format!(
             "<clientConfig version=\"1.1\"><emailProvider id=\"{domain}\"><domain>{domain}</domain>\n\
              <displayName>{domain}</displayName><displayShortName>{domain}</displayShortName>\n\
-             {servers}</emailProvider></clientConfig>"
+             {servers}</emailProvider>\n{dav}</clientConfig>"
         );
         xml(XML, &text)
     }
 
     /// MS-OXDSCLI §2.2.4
     fn outlook(&self) -> Response {
-        const SCHEMAS: &str = "http://schemas.microsoft.com/exchange/autodiscover";
         let (host, address) = (&self.host, self.address.as_deref().unwrap_or_default());
         let mut servers = String::new();
         for MailPort {
@@ -182,6 +237,19 @@ impl MailSetup {
              {servers}</Account></Response></Autodiscover>"
         );
         xml(XML, &text)
+    }
+
+    /// MS-ASCMD §2.2.1.1
+    fn mobilesync(&self) -> Result<Response, Problem> {
+        let (url, address) = (self.url(ACTIVESYNC)?, self.address.as_deref().unwrap_or_default());
+        let text = format!(
+            "<Autodiscover xmlns=\"{SCHEMAS}/responseschema/2006\">\n\
+             <Response xmlns=\"{SCHEMAS}/mobilesync/responseschema/2006\"><Culture>en:us</Culture>\n\
+             <User><DisplayName>{address}</DisplayName><EMailAddress>{address}</EMailAddress></User>\n\
+             <Action><Settings><Server><Type>MobileSync</Type><Url>{url}</Url><Name>{url}</Name></Server></Settings></Action>\n\
+             </Response></Autodiscover>"
+        );
+        Ok(xml(XML, &text))
     }
 
     /// A configuration profile. The device asks for what it lacks.
@@ -217,10 +285,23 @@ impl MailSetup {
             account += &format!("<key>{server}PortNumber</key><integer>{port}</integer>\n");
             account += &format!("<key>{server}UseSSL</key><true/>\n");
         }
+        account += "<key>OutgoingPasswordSameAsIncomingPassword</key><true/>\n";
+        for (protocol, HttpsUrl { host, port, .. }) in ["CalDAV", "CardDAV"]
+            .iter()
+            .zip(self.web.iter().filter(|_| self.has_dav).cycle())
+        {
+            account += "</dict><dict>\n";
+            account += &payload(&format!("com.apple.{}.account", protocol.to_lowercase()), name);
+            account += &property(&format!("{protocol}AccountDescription"), name);
+            account += &property(&format!("{protocol}HostName"), host);
+            account += &address(&format!("{protocol}Username"));
+            account += &format!("<key>{protocol}Port</key><integer>{port}</integer>\n");
+            account += &format!("<key>{protocol}UseSSL</key><true/>\n");
+        }
         let profile = payload("Configuration", name);
         let text = format!(
             "<plist version=\"1.0\"><dict>\n{profile}<key>PayloadContent</key><array><dict>\n{account}\
-             <key>OutgoingPasswordSameAsIncomingPassword</key><true/>\n</dict></array></dict></plist>"
+             </dict></array></dict></plist>"
         );
         let mut response = xml("application/x-apple-aspen-config", &text);
         http::set(

@@ -15,11 +15,7 @@ use crate::{
 /// Why it is refused.
 pub async fn respond(site: &Site, request: Request) -> Result<Response, Problem> {
     if request.head.uri.path().starts_with(api::PREFIX) {
-        if let Some(why) = site.admin.unready() {
-            return Err(Problem::unavailable(format!("this node is not ready: {why}")));
-        }
-        // The previous request of the client may have gone to another node.
-        site.logins.directory.catch_up().await?;
+        login::ready(site).await?;
     }
     match request.head.uri.path().strip_prefix(api::PREFIX) {
         Some("branding") if request.is_read() => Box::pin(branding::show(site, &request)).await,
@@ -44,6 +40,7 @@ async fn outside_api(site: &Site, mut request: Request) -> Result<Response, Prob
         "/mail/config-v1.1.xml" | "/.well-known/autoconfig/mail/config-v1.1.xml" => {
             autoconfig::thunderbird(site, &request).await
         }
+        path if path.starts_with(autoconfig::OUTLOOK_JSON) => autoconfig::outlook_json(site, &request).await,
         "/mail/config.mobileconfig" => autoconfig::apple(site, &request).await,
         _ => assets::respond(site, &request).await,
     }
