@@ -77,7 +77,7 @@ impl Described {
         Some(match field {
             "address" if is_below("/aliases") => "alias",
             "address" | "new_address" | "account" | "identity" | "sender" | "recipient" | "search"
-            | "from" => "account",
+            | "from" | "user" | "attendees" => "account",
             "id" if is_below("/webhooks") => "webhook",
             "id" if is_below("/accounts") => "mail",
             "id" if is_below("/sessions") => "session",
@@ -85,9 +85,18 @@ impl Described {
             "after" if is_below("/audit") => "receipt",
             "after" if is_below("/accounts") || is_below("/aliases") => "account",
             "after" if is_below("/queue") => "message",
-            _ => ["tenant", "domain", "message", "receipt"]
-                .into_iter()
-                .find(|kind| *kind == field)?,
+            _ => [
+                "tenant",
+                "domain",
+                "message",
+                "receipt",
+                "collection",
+                "event",
+                "contact",
+                "task",
+            ]
+            .into_iter()
+            .find(|kind| *kind == field)?,
         })
     }
 
@@ -107,6 +116,11 @@ impl Described {
                     "mailbox" => "Trash",
                     "script" => "keep;",
                     "field" => "subject",
+                    "kind" if self.path.ends_with("/resource") => "room",
+                    "kind" => "calendar",
+                    "access" => "read",
+                    "answer" => "accepted",
+                    "start" => "2001-03-01",
                     "action" if self.path.ends_with("/rules") => "junk",
                     _ => "1",
                 });
@@ -228,7 +242,22 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
     let queued = client
         .ask(&format!("From: {account}\r\n\r\nHello\r\n."), "250")
         .await?;
+    let add_own =
+        async |path: &str, body| text(&add(&format!("accounts/{account}/{path}"), body).await?, "/id");
     let objects = vec![
+        (
+            "event",
+            add_own("events", json!({"title": "Planning", "start": "2001-03-01"})).await?,
+        ),
+        (
+            "contact",
+            add_own("contacts", json!({"last_name": "Keller"})).await?,
+        ),
+        ("task", add_own("tasks", json!({"title": "Order oak"})).await?),
+        (
+            "collection",
+            add_own("collections", json!({"kind": "calendar", "name": "Club"})).await?,
+        ),
         (
             "mail",
             first(&format!("accounts/{account}/messages?wait=60s")).await?,

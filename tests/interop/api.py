@@ -16,7 +16,7 @@ from server import Server
 ALICE = "alice@acme.example"
 # Not tried: a stream without an end; what would stop the server under test, lock the client out or write outside of its
 # directory; and what asks the DNS or another server.
-EXCLUDED = r"^/(events|actors/.*/|bans$|connections/|store/backups|today/checks)|/(dns|zone|verify|test|replay)$"
+EXCLUDED = r"^/(events|actors/.*/|bans$|connections/|store/backups|today/checks)|/(dns|zone|verify|test|replay|dav-import)$"
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,ignored_auth"
 
 
@@ -24,7 +24,7 @@ def story(url, token):
     """Returns the ids that it has met."""
     from generated import AuthenticatedClient, models
     from generated.api.accounts import account_add, account_list
-    from generated.api.mail import mail_list, mail_send
+    from generated.api.mail import contact_add, event_add, mail_list, mail_send, task_add
     from generated.api.tenants import tenant_add
     from generated.api.domains import domain_add_in_tenant
 
@@ -39,7 +39,10 @@ def story(url, token):
     [message] = mail_list.sync(ALICE, client=client, wait="60s").items
     assert message.subject == "Grüße"
     print("ok: a generated client adds a tenant, a domain and an account, and sends and finds a message")
-    return {"receipt": [added.receipt.id], "message": [sent.message], "mail": [message.id]}
+    event = event_add.sync(ALICE, client=client, body=models.EventAddBody(title="Planning", start="2027-03-01", repeat="FREQ=DAILY"))
+    contact = contact_add.sync(ALICE, client=client, body=models.ContactAddBody(last_name="Keller"))
+    task = task_add.sync(ALICE, client=client, body=models.TaskAddBody(title="Order oak"))
+    return {"item": [event.id, contact.id, task.id], "receipt": [added.receipt.id], "message": [sent.message], "mail": [message.id]}
 
 
 def main(program, examples="5", seed="1"):

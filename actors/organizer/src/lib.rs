@@ -1,1 +1,24 @@
 //! Calendars, contacts and tasks as operations, with import and export.
+//!
+//! A change edits single lines of the stored object, and writes it only if its ETag is still the same: properties that only
+//! other programs know stay as they are. As with mail, changes of items leave no receipt in the audit log.
+
+mod account;
+mod collections;
+mod contacts;
+mod devices;
+mod event_editor;
+mod events;
+mod export;
+mod free_busy;
+mod import;
+mod remote;
+mod resources;
+mod sharing;
+mod tasks;
+mod times;
+
+pub use self::{
+    collections::*, contacts::*, devices::*, events::*, export::*, free_busy::*, import::*, remote::*,
+    resources::*, sharing::*, tasks::*,
+};

@@ -9,7 +9,7 @@ use base64ct::{Base64, Encoding as _};
 use bytes::Bytes;
 use config::{Config, Network, WebhookUrl};
 use http_body_util::Full;
-use hyper::{Request, header};
+use hyper::{Method, Request, Response, header, http::request::Builder};
 use message::{id::Id, time::Timestamp};
 use ring::hmac;
 use tokio::{net::lookup_host, time::timeout};
@@ -35,7 +35,7 @@ const METADATA: [IpAddr; 5] = [
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254)),
 ];
 
-/// The web server of a webhook, and what it may be.
+/// The web server of a webhook, or another one that a user has named, and what it may be.
 pub struct WebhookTarget<'t> {
     /// Its URL.
     pub url: &'t WebhookUrl,
@@ -76,6 +76,32 @@ impl WebhookTarget<'_> {
         keys: &[Vec<u8>],
         now: Timestamp,
     ) -> Result<(u16, String), String> {
+        let request = Request::builder()
+            .method(Method::POST)
+            .header(header::CONTENT_TYPE, "application/json")
+            .header("webhook-id", id.to_string())
+            .header("webhook-timestamp", now.as_secs())
+            .header(
+                "webhook-signature",
+                signatures(keys, &format!("{id}.{}.{body}", now.as_secs())),
+            );
+        let response = self.send(connector, request, body.into(), (MAX_RESPONSE, ATTEMPT_TIME));
+        let response = response.await?;
+        let text = String::from_utf8_lossy(response.body());
+        Ok((response.status().as_u16(), text.replace(char::is_control, " ")))
+    }
+
+    /// Sends any request to the URL, and reads the first `limit` octets of the response within `time`.
+    ///
+    /// # Errors
+    /// Why there is no response.
+    pub async fn send(
+        &self,
+        connector: &Connector,
+        request: Builder,
+        body: Bytes,
+        (limit, time): (usize, Duration),
+    ) -> Result<Response<Bytes>, String> {
         self.check()?;
         let WebhookUrl {
             has_tls,
@@ -84,30 +110,22 @@ impl WebhookTarget<'_> {
             port,
             path,
         } = self.url;
-        let request = Request::post(path)
+        let request = request
+            .uri(path)
             .header(header::HOST, authority)
             .header(header::USER_AGENT, "Angarium")
-            .header(header::CONTENT_TYPE, "application/json")
-            .header("webhook-id", id.to_string())
-            .header("webhook-timestamp", now.as_secs())
-            .header(
-                "webhook-signature",
-                signatures(keys, &format!("{id}.{}.{body}", now.as_secs())),
-            )
-            .body(Full::new(Bytes::from(body)))
+            .body(Full::new(body))
             .map_err(|why| why.to_string())?;
         let attempt = async {
             // The name is not resolved again, so its owner cannot change the answer after the check.
             let addresses = self.resolve(connector).await?;
             let stream = connect(host, &addresses, *port, has_tls.then_some(&connector.tls)).await;
-            let response = exchange(stream.map_err(|why| why.to_string())?, request, MAX_RESPONSE).await;
+            let response = exchange(stream.map_err(|why| why.to_string())?, request, limit).await;
             response.map_err(|why| why.to_string())
         };
-        let response = timeout(ATTEMPT_TIME, attempt)
+        timeout(time, attempt)
             .await
-            .map_err(|_| format!("no response within {ATTEMPT_TIME:?}"))??;
-        let text = String::from_utf8_lossy(response.body());
-        Ok((response.status().as_u16(), text.replace(char::is_control, " ")))
+            .map_err(|_| format!("no response within {time:?}"))?
     }
 
     async fn resolve(&self, connector: &Connector) -> Result<Vec<IpAddr>, String> {

@@ -22,6 +22,7 @@ use operations::{
     Server, Spec,
     protocol::{End, Frame, JsonAnswer, Request},
 };
+use organizer::*;
 use queue::{
     admin::{changes::*, domains::QueueDomains, messages::*, trace::Trace, trail},
     reports::received::DmarcReports,
@@ -127,6 +128,42 @@ pub static OPERATIONS: &[Registered] = &[
     of::<mail::MailDelete>().delete("/accounts/{address}/messages/{id}", MailWrite, Level::Account),
     of::<mail::MailSend>().post("/accounts/{address}/messages", MailSend, Level::Account),
     of::<mail::MailSendRaw>().post("/accounts/{address}/raw-messages", MailSend, Level::Account).consumes("message/rfc822"),
+    // Calendars, contacts, tasks and devices
+    of::<CollectionList>().get("/accounts/{address}/collections", MailRead, Level::Account),
+    of::<CollectionAdd>().post("/accounts/{address}/collections", MailWrite, Level::Account),
+    of::<CollectionChange>().patch("/accounts/{address}/collections/{collection}", MailWrite, Level::Account),
+    of::<CollectionDelete>().delete("/accounts/{address}/collections/{collection}", MailWrite, Level::Account),
+    of::<CollectionShare>().put("/accounts/{address}/collections/{collection}/shares/{user}", MailWrite, Level::Account),
+    of::<CollectionPublish>().put("/accounts/{address}/collections/{collection}/link", MailWrite, Level::Account),
+    of::<CollectionUnpublish>().delete("/accounts/{address}/collections/{collection}/link", MailWrite, Level::Account),
+    of::<CollectionDownload>().get("/accounts/{address}/collections/{collection}/content", MailRead, Level::Account).produces("application/octet-stream"),
+    of::<CollectionUpload>().post("/accounts/{address}/collections/{collection}/content", MailWrite, Level::Account).consumes("application/octet-stream"),
+    of::<CollectionExport>(),
+    of::<ImportItemFile>(),
+    of::<ImportDav>().post("/accounts/{address}/dav-import", MailWrite, Level::Account),
+    of::<EventList>().get("/accounts/{address}/events", MailRead, Level::Account),
+    of::<EventAdd>().post("/accounts/{address}/events", MailWrite, Level::Account),
+    of::<EventShow>().get("/accounts/{address}/events/{event}", MailRead, Level::Account),
+    of::<EventChange>().patch("/accounts/{address}/events/{event}", MailWrite, Level::Account),
+    of::<EventDelete>().delete("/accounts/{address}/events/{event}", MailWrite, Level::Account),
+    of::<EventAnswer>().post("/accounts/{address}/events/{event}/answer", MailWrite, Level::Account),
+    of::<EventBusy>().get("/accounts/{address}/free-busy", MailRead, Level::Account),
+    of::<ContactList>().get("/accounts/{address}/contacts", MailRead, Level::Account),
+    of::<ContactAdd>().post("/accounts/{address}/contacts", MailWrite, Level::Account),
+    of::<ContactShow>().get("/accounts/{address}/contacts/{contact}", MailRead, Level::Account),
+    of::<ContactChange>().patch("/accounts/{address}/contacts/{contact}", MailWrite, Level::Account),
+    of::<ContactDelete>().delete("/accounts/{address}/contacts/{contact}", MailWrite, Level::Account),
+    of::<TaskList>().get("/accounts/{address}/tasks", MailRead, Level::Account),
+    of::<TaskAdd>().post("/accounts/{address}/tasks", MailWrite, Level::Account),
+    of::<TaskChange>().patch("/accounts/{address}/tasks/{task}", MailWrite, Level::Account),
+    of::<TaskDelete>().delete("/accounts/{address}/tasks/{task}", MailWrite, Level::Account),
+    of::<DeviceList>().get("/accounts/{address}/devices", AccountsRead, Level::Account),
+    of::<DeviceBlock>().post("/accounts/{address}/devices/{device}/block", PasswordsWrite, Level::Account),
+    of::<DeviceUnblock>().post("/accounts/{address}/devices/{device}/unblock", PasswordsWrite, Level::Account),
+    of::<DeviceWipe>().post("/accounts/{address}/devices/{device}/wipe", PasswordsWrite, Level::Account),
+    of::<DeviceRemove>().delete("/accounts/{address}/devices/{device}", PasswordsWrite, Level::Account),
+    of::<ResourceList>().get("/resources", AccountsRead, Level::Domain),
+    of::<ResourceSet>().put("/accounts/{address}/resource", AccountsWrite, Level::Domain),
     // Domains, aliases and tenants
     of::<acme::CertificateList>().on_leader().get("/certificates", ServerRead, Level::Server),
     of::<acme::CertificateRenew>().on_leader().post("/certificates/{name}/renew", ServerWrite, Level::Server),
@@ -253,6 +290,9 @@ pub static OPERATIONS: &[Registered] = &[
     of::<CrashShow>().get("/crashes/{crash}", ServerRead, Level::Server),
 ];
 
+/// The beginnings of the operations whose use by an administrator is always in the audit log.
+const PRIVATE: [&str; 5] = ["mail ", "collection list", "event ", "contact ", "task "];
+
 fn find(name: &str) -> Option<&'static Registered> {
     OPERATIONS.iter().find(|known| known.command.spec.name == name)
 }
@@ -317,7 +357,8 @@ async fn run(
         }
     };
     // These write no entries of their own, because the REST API lets owners use them, too.
-    if let Some(route) = operation.route.filter(|_| name.starts_with("mail "))
+    let is_private = PRIVATE.iter().any(|group| name.starts_with(group));
+    if let Some(route) = operation.route.filter(|_| is_private)
         && let Some(Value::String(address)) = request.request.get("address")
     {
         let address = EmailAddress::parse_utf8(address)?;

@@ -105,7 +105,7 @@ pub(crate) async fn respond(site: &Site, mut request: Request) -> Result<Respons
     }
 
     let mut limit = MAX_REQUEST;
-    if target.sends_mail() && request.length().is_none_or(|length| length > limit) {
+    if target.takes_large_body() && request.length().is_none_or(|length| length > limit) {
         // Base64 in JSON is no larger than in the message; escapes in texts are.
         limit += site.config.smtp.max_message_size.as_bytes() as usize;
         client.admission.take_large_body(&api.limits).await?;

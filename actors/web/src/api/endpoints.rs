@@ -172,7 +172,8 @@ impl Target {
         }
     }
 
-    pub(super) fn sends_mail(&self) -> bool {
-        matches!(self, Self::Operation(endpoint) if endpoint.route.scope == Scope::MailSend)
+    /// Whether its body may be as large as a message: it sends mail, or takes a file.
+    pub(super) fn takes_large_body(&self) -> bool {
+        matches!(self, Self::Operation(it) if it.route.scope == Scope::MailSend || it.route.consumes.is_some())
     }
 }

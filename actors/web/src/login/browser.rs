@@ -78,7 +78,7 @@ pub fn is_same_origin(request: &Request) -> bool {
     }
 }
 
-/// Changes and WebSockets must come from our own pages, and a body must be JSON, which no form can send.
+/// Changes and WebSockets must come from our own pages, and a body must be JSON or a plain file, which no form can send.
 pub(super) fn check_forgery(request: &Request) -> Result<(), Problem> {
     let has = |name| request.head.headers.contains_key(name);
     if request.head.method.is_safe() && !has("sec-websocket-key") {
@@ -90,7 +90,8 @@ pub(super) fn check_forgery(request: &Request) -> Result<(), Problem> {
         ));
     }
     if has("content-type") || has("transfer-encoding") || request.length().is_some_and(|length| length > 0) {
-        return request.require_type(JSON);
+        let file = request.require_type("application/octet-stream");
+        return file.or_else(|_| request.require_type(JSON));
     }
     Ok(())
 }

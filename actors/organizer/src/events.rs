@@ -1,0 +1,451 @@
+//! Operations on events. Invitations, answers and cancellations follow from the changes, as for every protocol.
+
+use std::{cell::RefCell, collections::HashMap};
+
+use calendar::{Budget, Component, Property, When, Zones, jiff::Timestamp};
+use directory::Directory;
+use groupware::{
+    Collection,
+    CollectionKind::Calendar,
+    GroupwareError, Sending,
+    invitations::{Participation, Rsvp},
+};
+use message::{AccountId, EmailAddress};
+use operations::{Problem, Spec, command::TEXT};
+use runtime::admin::{AdminContext, Arg, Call, Operation};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    account::{
+        ChangedItem, ItemId, OpenAccount, OpenItem, SeenEtag, changing, check_writing, permanent, reading,
+    },
+    event_editor::{EventEdit, EventFields, end_of, exclude, find_instance, last_day, reminder_of},
+    times::{ListedPeriod, Moment, NamedZone},
+};
+
+/// Instances in one list.
+const MAX_INSTANCES: usize = 20_000;
+/// Characters of a title or a location in a list, where each instance repeats them.
+const MAX_LISTED_TEXT: usize = 200;
+
+/// The addresses of the owners of collections. Finding them takes long on a large server, so it is done once, when needed.
+struct OwnerAddresses(Directory, RefCell<HashMap<AccountId, Vec<String>>>);
+
+impl OwnerAddresses {
+    fn of(account: &OpenAccount) -> Self {
+        Self(account.user.groupware.directory.clone(), RefCell::default())
+    }
+
+    /// What the owner of the calendar has answered, if somebody else has invited them.
+    fn answer(&self, collection: &Collection, entry: &Component) -> Option<String> {
+        let (organizer, mut known) = (entry.get("ORGANIZER")?, self.1.borrow_mut());
+        let own = known.entry(collection.owner()).or_insert_with(|| {
+            let all = self.0.snapshot().own_addresses(collection.owner());
+            all.iter()
+                .map(|address| address.to_string().to_lowercase())
+                .collect()
+        });
+        let is_own = |line: &&Property| line.address().is_some_and(|address| own.contains(&address));
+        entry
+            .all("ATTENDEE")
+            .find(is_own)
+            .filter(|_| !is_own(&organizer))
+            .map(answer_of)
+    }
+}
+
+fn answer_of(attendee: &Property) -> String {
+    attendee
+        .param("PARTSTAT")
+        .unwrap_or("NEEDS-ACTION")
+        .to_lowercase()
+}
+
+/// An event, or an instance of a series.
+#[derive(Serialize, JsonSchema)]
+pub struct EventRow {
+    /// A time with its offset; of an all-day event, its first day.
+    start: String,
+    /// Of an all-day event, the day after it.
+    end: String,
+    title: String,
+    location: Option<String>,
+    id: String,
+    /// Which instance of a series it is.
+    instance: Option<String>,
+    /// Null unless it is an invitation: needs-action, accepted, tentative, declined or delegated.
+    answer: Option<String>,
+    cancelled: bool,
+    all_day: bool,
+    /// The id of its calendar.
+    collection: String,
+}
+
+/// Describes the instances of one event.
+struct EventRows<'r> {
+    id: ItemId,
+    collection: &'r Collection,
+    owners: &'r OwnerAddresses,
+    zone: &'r NamedZone,
+    /// With `zone` for days and floating times.
+    zones: Zones,
+}
+
+impl EventRows<'_> {
+    fn row(&self, entry: &Component, start: &When, end: &When, instance: Option<&When>) -> EventRow {
+        // The id of an instance must not depend on the zone of the reader.
+        let instance = instance.map(|when| match when {
+            When::Zoned(..) => self.zones.instant(when),
+            _ => Moment::Clock(when.civil()).instant(&NamedZone::UTC),
+        });
+        let text = |name| entry.text(name).map(|text| format!("{text:.MAX_LISTED_TEXT$}"));
+        EventRow {
+            start: self.zone.show(&self.zones, start),
+            end: self.zone.show(&self.zones, end),
+            title: text("SUMMARY").unwrap_or_default(),
+            location: text("LOCATION"),
+            id: self.id.to_string(),
+            instance: instance.and_then(|it| Some(Timestamp::from_second(it).ok()?.to_string())),
+            answer: self.owners.answer(self.collection, entry),
+            cancelled: entry.is("STATUS", "CANCELLED"),
+            all_day: start.is_date(),
+            collection: self.collection.id().to_string(),
+        }
+    }
+}
+
+/// List the events of an account in a period, with each instance of a series
+#[derive(Deserialize, JsonSchema)]
+pub struct EventList {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    #[serde(flatten)]
+    period: ListedPeriod,
+}
+
+impl Operation for EventList {
+    const SPEC: Spec = reading("event list");
+    type Answer = Vec<EventRow>;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<EventRow>, Problem> {
+        let account = OpenAccount::find(context, call, &self.address).await?;
+        let ((range, zone), owners) = (self.period.resolve(account.now())?, OwnerAddresses::of(&account));
+        let rows = account.rows(
+            Calendar,
+            move |item| item.may_overlap(range.start, range.end),
+            move |rows, collection, item, object| {
+                let event = EventRows {
+                    id: ItemId::of(collection, item),
+                    collection,
+                    owners: &owners,
+                    zone: &zone,
+                    zones: zone.zones(&object),
+                };
+                let instances = calendar::instances(&object, &event.zones, range, &mut Budget::default());
+                // A rule that takes too long must not hide the other events. Its event is listed once, so that it can be deleted.
+                if let Some(main) = object.main().filter(|_| instances.is_err())
+                    && let Some(start) = main.when("DTSTART")
+                {
+                    let end = end_of(main, &Zones::of(&object), &start);
+                    rows.push((event.zones.instant(&start), event.row(main, &start, &end, None)));
+                }
+                for it in instances.unwrap_or_default() {
+                    rows.push((
+                        it.start,
+                        event.row(
+                            it.component,
+                            &it.start_when,
+                            &it.end_when,
+                            it.recurrence_id.as_ref(),
+                        ),
+                    ));
+                }
+                match rows.len() > MAX_INSTANCES {
+                    true => Err(
+                        Problem::usage(format!("this period has more than {MAX_INSTANCES} events")).into(),
+                    ),
+                    false => Ok(()),
+                }
+            },
+        );
+        let mut rows = rows.await?;
+        rows.sort_by_key(|(start, _)| *start);
+        Ok(rows.into_iter().map(|(_, row)| row).collect())
+    }
+}
+
+/// An event with all that can be changed.
+#[derive(Serialize, JsonSchema)]
+pub struct EventDetails {
+    #[serde(flatten)]
+    row: EventRow,
+    /// The zone in which it repeats; null for UTC, days and floating times.
+    zone: Option<String>,
+    /// The rule of the series, without its last day.
+    repeat: Option<String>,
+    until: Option<String>,
+    /// Minutes before the start.
+    reminder: Option<u64>,
+    description: Option<String>,
+    organizer: Option<String>,
+    /// Changes with the event.
+    etag: String,
+    attendees: Vec<AttendeeRow>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct AttendeeRow {
+    address: String,
+    name: Option<String>,
+    answer: String,
+}
+
+/// Show an event, a series, or one of its instances
+#[derive(Deserialize, JsonSchema)]
+pub struct EventShow {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// Id of the event, from event list
+    event: Arg<ItemId>,
+    /// Only this instance, from event list
+    instance: Option<Arg<Moment>>,
+    /// The time zone of the answer (default: UTC)
+    zone: Option<Arg<NamedZone>>,
+}
+
+impl Operation for EventShow {
+    const SPEC: Spec = reading("event show");
+    type Answer = EventDetails;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<EventDetails, Problem> {
+        let account = OpenAccount::find(context, call, &self.address).await?;
+        let (owners, zone, id) = (
+            OwnerAddresses::of(&account),
+            NamedZone::or_utc(self.zone),
+            self.event.0,
+        );
+        let show = move |OpenItem {
+                             collection,
+                             item,
+                             object,
+                         }| {
+            let zones = Zones::of(&object);
+            let main = object.main().and_then(|main| Some((main, main.when("DTSTART")?)));
+            let (main, first) = main.ok_or_else(|| Problem::failed("the event has no start"))?;
+            let (entry, end, start, instance) = match instant(self.instance) {
+                Some(instance) => find_instance(&object, &zones, instance)
+                    .map(|it| (it.component, it.end_when, it.start_when, it.recurrence_id))?,
+                None => (main, end_of(main, &zones, &first), first, None),
+            };
+            let event = EventRows {
+                id,
+                collection: &collection,
+                owners: &owners,
+                zone: &zone,
+                zones: zone.zones(&object),
+            };
+            let parts =
+                |rule: &str| Vec::from_iter(rule.split(';').filter(|it| !it.starts_with("UNTIL="))).join(";");
+            let attendee = |line: &Property| {
+                Some(AttendeeRow {
+                    address: line.address()?,
+                    name: line.param("CN").map(str::to_owned),
+                    answer: answer_of(line),
+                })
+            };
+            Ok(EventDetails {
+                row: EventRow {
+                    title: entry.text("SUMMARY").unwrap_or_default(),
+                    location: entry.text("LOCATION"),
+                    ..event.row(entry, &start, &end, instance.as_ref())
+                },
+                zone: start.tzid().map(str::to_owned),
+                repeat: main.value("RRULE").map(parts),
+                until: last_day(main, &zones).map(|day| day.to_string()),
+                reminder: entry.components.iter().find_map(reminder_of),
+                description: entry.text("DESCRIPTION"),
+                organizer: entry.get("ORGANIZER").and_then(Property::address),
+                etag: item.etag.to_string(),
+                attendees: entry.all("ATTENDEE").filter_map(attendee).collect(),
+            })
+        };
+        account.open((Calendar, id), None, show).await
+    }
+}
+
+fn instant(instance: Option<Arg<Moment>>) -> Option<i64> {
+    instance.map(|it| it.instant(&NamedZone::UTC))
+}
+
+/// Add an event, and invite its attendees
+#[derive(Deserialize, JsonSchema)]
+pub struct EventAdd {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// What it is
+    title: String,
+    /// Its start: 2027-03-01T09:30, or 2027-03-01 for the whole day
+    start: Arg<Moment>,
+    /// Name or id of the calendar, unless it is the default one
+    collection: Option<String>,
+    #[serde(flatten)]
+    fields: EventFields,
+}
+
+impl Operation for EventAdd {
+    const SPEC: Spec = changing("event add", "event delete");
+    type Answer = ChangedItem;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedItem, Problem> {
+        let account = OpenAccount::find(context, call, &self.address).await?;
+        let collection = account.collection(self.collection.as_deref(), Some(Calendar))?;
+        let edit = EventEdit {
+            title: Some(self.title),
+            start: Some(self.start.0),
+            fields: self.fields,
+            now: account.now(),
+        };
+        let owner = account.address_of(collection.owner());
+        let fill = move |calendar: &mut Component| edit.apply(calendar, None, &owner);
+        account
+            .add(call, collection, account.new_calendar("VEVENT"), fill)
+            .await
+    }
+}
+
+/// Change an event, a series, or one of its instances; an empty value removes a field
+#[derive(Deserialize, JsonSchema)]
+pub struct EventChange {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// Id of the event, from event list
+    event: Arg<ItemId>,
+    /// Only this instance, from event list
+    instance: Option<Arg<Moment>>,
+    /// Only if it still has this etag
+    etag: Option<Arg<SeenEtag>>,
+    /// What it is
+    title: Option<String>,
+    /// Its start: 2027-03-01T09:30, or 2027-03-01 for the whole day
+    start: Option<Arg<Moment>>,
+    #[serde(flatten)]
+    fields: EventFields,
+}
+
+impl Operation for EventChange {
+    const SPEC: Spec = changing("event change", "event change");
+    type Answer = ChangedItem;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedItem, Problem> {
+        let account = OpenAccount::find(context, call, &self.address).await?;
+        let edit = EventEdit {
+            title: self.title,
+            start: self.start.map(|it| it.0),
+            fields: self.fields,
+            now: account.now(),
+        };
+        let directory = account.user.groupware.directory.snapshot();
+        let change = move |open: &mut OpenItem| {
+            let owner = directory
+                .address(open.collection.owner())
+                .map(ToString::to_string);
+            edit.apply(
+                &mut open.object,
+                instant(self.instance),
+                &owner.unwrap_or_default(),
+            )
+            .map(|()| true)
+        };
+        account
+            .edit(call, (Calendar, self.event.0), self.etag, change)
+            .await
+    }
+}
+
+/// Delete an event, a series, or one of its instances; attendees or the organizer are told
+#[derive(Deserialize, JsonSchema)]
+pub struct EventDelete {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// Id of the event, from event list
+    event: Arg<ItemId>,
+    /// Only this instance, from event list
+    instance: Option<Arg<Moment>>,
+    /// Only if it still has this etag
+    etag: Option<Arg<SeenEtag>>,
+}
+
+impl Operation for EventDelete {
+    const SPEC: Spec = permanent("event delete", "the event is not kept");
+    type Answer = ChangedItem;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedItem, Problem> {
+        let account = OpenAccount::find(context, call, &self.address).await?;
+        let (instance, now) = (instant(self.instance), account.now());
+        let delete =
+            move |open: &mut OpenItem| instance.map_or(Ok(false), |it| exclude(&mut open.object, it, now));
+        account
+            .edit(call, (Calendar, self.event.0), self.etag, delete)
+            .await
+    }
+}
+
+/// Answer an invitation that is in a calendar
+#[derive(Deserialize, JsonSchema)]
+pub struct EventAnswer {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// Id of the event, from event list
+    event: Arg<ItemId>,
+    /// The answer
+    answer: AnswerWord,
+    /// Only for this instance, from event list
+    instance: Option<Arg<Moment>>,
+    /// A remark for the organizer
+    #[schemars(extend("format" = TEXT))]
+    comment: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum AnswerWord {
+    Accepted,
+    Tentative,
+    Declined,
+}
+
+impl Operation for EventAnswer {
+    const SPEC: Spec = changing("event answer", "event answer");
+    type Answer = ChangedItem;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedItem, Problem> {
+        let account = OpenAccount::find(context, call, &self.address).await?;
+        let OpenItem { collection, item, .. } = account.open((Calendar, self.event.0), None, Ok).await?;
+        check_writing(call, &collection, true)?;
+        let rsvp = Rsvp {
+            participation: match self.answer {
+                AnswerWord::Accepted => Participation::Accepted,
+                AnswerWord::Tentative => Participation::Tentative,
+                AnswerWord::Declined => Participation::Declined,
+            },
+            instance: instant(self.instance),
+            comment: self.comment,
+            sending: Sending::Send,
+        };
+        if !call.is_dry_run {
+            account
+                .user
+                .answer(&collection, &item.name, rsvp)
+                .await
+                .map_err(GroupwareError::problem)?;
+        }
+        Ok(ChangedItem::new(Some(self.event.0), call))
+    }
+}
