@@ -4,5 +4,6 @@ import './stories/login.mjs';
 import './stories/directory.mjs';
 import './stories/mail.mjs';
 import './stories/rules.mjs';
+import './stories/calendar.mjs';
 import './stories/server.mjs';
 import './stories/pages.mjs';

@@ -17,7 +17,7 @@ const MAIL = [
 export const TOUR = {
   Today: null, Messages: 'Stair treads', Queue: 'Held', Accounts: at('nora'), Aliases: at('sales'), Domains: DOMAIN, Tenants: 'default',
   Supervision: 'sweeper', Store: null, Certificates: 'Valid', Webhooks: '/mail', Audit: 'Suspend', Security: null, Tokens: 'provisioning',
-  'Mail rules': null,
+  Calendar: null, Contacts: null, Tasks: null, 'Mail rules': null, Devices: null,
 };
 
 export async function fill(server) {
@@ -41,4 +41,25 @@ export async function fill(server) {
   await server.post('/queue/hold', { message: [held] });
   await server.post('/tenants/bakery/restrict?reason=not+paid');
   await server.post(`/accounts/${at('guest')}/suspend?reason=left+the+company`);
+}
+
+/** The second week of March 2027, in Berlin. */
+export async function fillCalendar(server) {
+  const add = (kind, ...words) => server.shell(kind, 'add', OPERATOR, ...words);
+  await add('collection', 'calendar', 'Workshop', '--colour=#d9822b');
+  await add('collection', 'calendar', 'Family', '--colour=#8e5bd0');
+  for (const [title, start, end, ...more] of [
+    ['Planning', '08T08:30', '08T09:15', '--repeat=FREQ=WEEKLY;BYDAY=MO,TH'],
+    ['Stair treads', '08T10:00', '08T15:00', '--collection=Workshop'],
+    ['Measuring at the Hartmann house', '09T09:00', '09T11:00', `--attendees=${at('nora')}`, '--location=Lindenweg 4', '--reminder=30'],
+    ['Delivery of walnut', '09T10:30', '09T11:30', '--collection=Workshop'],
+    ['Oak shelving', '10T08:00', '10T12:00', '--collection=Workshop'],
+    ['Tax adviser', '11T14:00', '11T15:30'],
+    ['Timber fair', '12', '14'],
+    ['Swimming with Ida', '10T16:00', '10T17:30', '--collection=Family', '--repeat=FREQ=WEEKLY'],
+    ['Lunch with Mia', '14T12:00', '14T14:00', '--collection=Family'],
+  ]) await add('event', title, `2027-03-${start}`, `--end=2027-03-${end}`, '--zone=Europe/Berlin', ...more);
+  await server.shell('event', 'add', at('nora'), 'Quote for Brandt', '2027-03-11T10:00Z', `--attendees=${OPERATOR}`);
+  await add('contact', '--first-name=Mia', '--last-name=Keller', '--emails=mia.keller@post.example', '--phones=+49 170 5550123');
+  await add('task', 'Order hinges', '--due=2027-03-10', '--priority=high');
 }

@@ -1,6 +1,6 @@
 // Takes a screenshot of each page: screenshots.mjs DIRECTORY. See docs/console.md.
 import { launch, PHONE, Tab } from './browser.mjs';
-import { fill, OPERATOR, TOUR } from './sample.mjs';
+import { fill, fillCalendar, OPERATOR, TOUR } from './sample.mjs';
 import { Server } from './server.mjs';
 
 async function shoot(tab, name, colorScheme = 'light') {
@@ -15,7 +15,8 @@ async function desktop(tab) {
   await shoot(tab, 'login');
   await tab.logIn(OPERATOR);
   for (const [name, row] of Object.entries(TOUR)) {
-    await tab.visit(name);
+    if (['Contacts', 'Tasks', 'Devices'].includes(name)) continue;
+    await (name === 'Calendar' ? tab.page.goto('/calendar?day=2027-03-08&show=week') : tab.visit(name));
     if (name === 'Messages') await shoot(tab, name);
     if (row) await tab.select(row);
     if (name === 'Supervision') await activity(tab);
@@ -53,7 +54,8 @@ const [browser, server] = [await launch(), new Server()];
 try {
   await server.start(['server.hostname=mail.lindenfrey.example']);
   await fill(server);
-  for (const [tour, options] of [[phone, PHONE], [desktop, {}]]) {
+  await fillCalendar(server);
+  for (const [tour, options] of [[phone, PHONE], [desktop, { timezoneId: 'Europe/Berlin' }]]) {
     const tab = await Tab.open(browser, server, options);
     await tour(tab).finally(() => tab.errors.forEach((error) => console.error(error)));
     await tab.page.close();

@@ -80,7 +80,7 @@ for (const [role, pages] of Object.entries(PAGES)) {
     await server.addAccount('bob@acme.example');
     await server.send({ to: 'postmaster@localhost', subject: 'Of another tenant' });
     await tab.logIn('staff@acme.example');
-    assert.deepEqual(await tab.pages(), [...pages, 'Mail rules', 'API']);
+    assert.deepEqual(await tab.pages(), [...pages, 'Calendar', 'Contacts', 'Tasks', 'Mail rules', 'Devices', 'API']);
     for (const name of pages) {
       await tab.visit(name);
       if (name === 'Accounts' || name === 'Domains') await tab.select('acme.example');

@@ -6,6 +6,7 @@ import { badge, Choice, Empty, facts, Item, items, loaded, meter, Notice, Search
 import { parameter, select } from '../ui/route.js';
 import { html } from '../ui/view.js';
 import { AppPasswords, MailAccess, NEW_PASSWORD } from './credentials.js';
+import { DeviceList } from './devices.js';
 import { amount, ListPage, Panel, tenantColumn } from './list.js';
 import { Action, change, REASON } from './page.js';
 import { can, roleOptions, ROLES } from './session.js';
@@ -63,6 +64,18 @@ function Role({ address }) {
     <//>`;
 }
 
+function Booking({ address }) {
+  const resources = useList('/resources');
+  resources.visible.to = Infinity;
+  const kinds = { none: 'No', room: 'As a room', resource: 'As a resource, such as a car' };
+  const { kind = 'none' } = resources.data?.find((row) => row.address === address) ?? {};
+  const action = resources.data && html`
+    <${Action} scope="accounts:write" kind="bare" label="Change booking" title="Booking of ${address}" run=${(values) => change('PUT', path`/accounts/${address}/resource`, values)}
+      text="A room or a resource accepts invitations from its tenant when it is free, and declines them otherwise."
+      fields=${[{ name: 'kind', label: 'Can be booked', options: Object.entries(kinds), value: kind }]} />`;
+  return html`<${Section} title="Booking" action=${action}>${loaded(resources, () => facts({ 'Can be booked': kinds[kind] }))}<//>`;
+}
+
 function Identities({ address }) {
   const at = path`/accounts/${address}/identities`;
   const add = html`
@@ -89,7 +102,8 @@ const Details = ({ id }) => html`
     })}
     <${Actions} ...${it} />
     ${can('passwords:write') && html`<${Role} address=${it.address} />`}
-    <${AppPasswords} address=${it.address} scope="accounts:write" /><${Identities} address=${it.address} /><${MailAccess} address=${it.address} />`)}
+    <${AppPasswords} address=${it.address} scope="accounts:write" /><${Identities} address=${it.address} /><${MailAccess} address=${it.address} />
+    <${Section} title="Devices"><${DeviceList} address=${it.address} /><//><${Booking} address=${it.address} />`)}
   <//>`;
 
 const ACCOUNT_COLUMNS = [

@@ -14,7 +14,8 @@ export const EXPIRY = {
 };
 const APP_PASSWORD = [
   { name: 'name', label: 'Name', hint: 'The device or program, such as “phone”.' },
-  { name: 'protocol', label: 'Only for', type: 'several', options: [['imap', 'IMAP'], ['smtp', 'SMTP'], ['pop3', 'POP3']], hint: 'For all unless some are chosen.' },
+  { name: 'protocol', label: 'Only for', type: 'several',
+    options: [['imap', 'IMAP'], ['smtp', 'SMTP'], ['pop3', 'POP3'], ['dav', 'CalDAV, CardDAV'], ['activesync', 'ActiveSync']], hint: 'For all unless some are chosen.' },
   EXPIRY,
 ];
 

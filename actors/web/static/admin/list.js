@@ -8,12 +8,13 @@ import { html, useEffect, useMemo, useRef } from '../ui/view.js';
 import { Page } from './page.js';
 import { isOperator } from './session.js';
 
-/** Takes the focus when it opens, and gives it back to the table. @param {{ title: unknown, children?: unknown }} props */
+/** Takes the focus when it opens, and gives it back to the table, or else to what has opened it. @param {{ title: unknown, children?: unknown }} props */
 export function Panel({ title, children }) {
   const panel = useRef();
   useEffect(() => {
+    const opener = document.activeElement;
     panel.current.focus();
-    const focusTable = () => /** @type {HTMLElement | null} */ (document.querySelector('.rows table'))?.focus({ preventScroll: true });
+    const focusTable = () => /** @type {HTMLElement | null} */ (document.querySelector('.rows table') ?? opener)?.focus({ preventScroll: true });
     return () => queueMicrotask(() => document.activeElement === document.body && focusTable());
   }, []);
   return html`

@@ -25,7 +25,11 @@ const PAGES = [
   { group: 'Access', id: 'audit', name: 'Audit', icon: 'audit', needs: ['audit:read', 'tenant'] },
   { group: 'Access', id: 'security', name: 'Security', icon: 'lock', needs: [] },
   { group: 'Access', id: 'tokens', name: 'Tokens', icon: 'key', needs: ['tokens:read'] },
-  { group: 'Your mail', id: 'rules', name: 'Mail rules', icon: 'funnel', needs: [] },
+  { group: 'Your account', id: 'calendar', name: 'Calendar', icon: 'calendar', needs: [] },
+  { group: 'Your account', id: 'contacts', name: 'Contacts', icon: 'card', needs: [] },
+  { group: 'Your account', id: 'tasks', name: 'Tasks', icon: 'tasks', needs: [] },
+  { group: 'Your account', id: 'rules', name: 'Mail rules', icon: 'funnel', needs: [] },
+  { group: 'Your account', id: 'devices', name: 'Devices', icon: 'phone', needs: [] },
 ];
 
 const KEYS = {
@@ -105,7 +109,7 @@ const checkSession = () => user && readSession().catch(() => {});
 
 function Console() {
   const [hasPalette, setPalette] = useState(false);
-  const pages = PAGES.filter((page) => can(...page.needs) && (page.group !== 'Your mail' || user.address));
+  const pages = PAGES.filter((page) => can(...page.needs) && (page.group !== 'Your account' || user.address));
   const id = location.pathname.split('/')[1];
   const page = id ? pages.find((page) => page.id === id) : pages[0];
   const title = `${page?.name ?? 'Page not found'} · ${brandName()}`;

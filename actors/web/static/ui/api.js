@@ -4,11 +4,12 @@ export const API = '/api/v1';
 
 /** An error of the API (RFC 9457). The status is 0 if the server did not answer. */
 export class Problem extends Error {
-  /** @param {{ status: number, detail: string, field?: string }} problem */
-  constructor({ status, detail, field }) {
+  /** @param {{ status: number, detail: string, field?: string, answer?: any }} problem  `answer` is the report of a check or an import. */
+  constructor({ status, detail, field, answer }) {
     super(detail);
     this.status = status;
     this.field = field;
+    this.answer = answer;
   }
 }
 
@@ -27,10 +28,12 @@ export function withQuery(address, parameters) {
 
 /**
  * The answer as JSON. Throws a `Problem`; after a 401 the window also gets the event `unauthorized`.
- * @param {string} method @param {string} address  Below `API`. @param {object} [body] @returns {Promise<any>}
+ * @param {string} method @param {string} address  Below `API`. @param {object} [body]  A file is sent as it is.
+ * @returns {Promise<any>}
  */
 export async function request(method, address, body = {}) {
-  const options = method === 'GET' ? {} : { method, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) };
+  const [type, content] = body instanceof Blob ? ['application/octet-stream', body] : ['application/json', JSON.stringify(body)];
+  const options = method === 'GET' ? {} : { method, headers: { 'Content-Type': type }, body: content };
   const response = await fetch(API + address, options).catch(() => {
     throw new Problem({ status: 0, detail: 'the server cannot be reached' });
   });

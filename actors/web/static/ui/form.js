@@ -13,10 +13,13 @@ import { html, redraw, useEffect, useRef, useState } from './view.js';
  * @property {boolean} [isOptional]
  * @property {Record<string, unknown>} [attributes]
  * @property {(values: Record<string, any>) => unknown} [when]  Whether it is shown.
+ * @property {(value: any, before: Record<string, any>) => object} [also]  Other values that change with it.
+ * @property {(values: Record<string, any>) => unknown} [below]  What is shown after it.
+ * @property {boolean} [isHalf]  Whether it shares a line with its neighbour.
  */
 
-/** @param {{ field: Field, value: any, set: (value: unknown) => void, isWrong: boolean }} props */
-function Input({ field: { name, label, type, options, hint, isOptional, attributes }, value, set, isWrong }) {
+/** @param {{ field: Field, value: any, set: (value: unknown) => void, isWrong: boolean, below: unknown }} props */
+function Input({ field: { name, label, type, options, hint, isOptional, isHalf, attributes }, value, set, isWrong, below }) {
   const box = (text, isOn, onChange) => html`<label class="check"><input type="checkbox" checked=${isOn} onChange=${onChange} />${text}</label>`;
   const note = hint && html`<p class="muted" id="hint-${name}">${hint}</p>`;
   if (type === 'checkbox') return box(label, Boolean(value), () => set(!value));
@@ -33,13 +36,13 @@ function Input({ field: { name, label, type, options, hint, isOptional, attribut
     ...attributes,
   };
   return html`
-    <div class="field">
+    <div class="field ${isHalf && 'half'}">
       <label for=${props.id}>${label}${isOptional && !options && html`<span class="muted"> (optional)</span>`}</label>
       ${options
         ? html`<select ...${props}>${options.map(([option, text]) => html`<option value=${option}>${text}</option>`)}</select>`
         : type === 'lines' ? html`<textarea rows="5" ...${props} />`
         : html`<input type=${type === 'words' ? null : type} autocapitalize="none" spellcheck="false" ...${props} />`}
-      ${note}
+      ${note}${below}
     </div>`;
 }
 
@@ -76,8 +79,8 @@ export function Form({ fields = [], action, isDangerous, submit, children }) {
   return html`
     <form class="form" method="post" aria-busy=${isBusy} onSubmit=${onSubmit}>
       ${shown.map((field) => html`
-        <${Input} key=${field.name} field=${field} value=${values[field.name]} isWrong=${error?.field === field.name}
-          set=${(value) => setEdits({ ...edits, [field.name]: value })} />`)}
+        <${Input} key=${field.name} field=${field} value=${values[field.name]} isWrong=${error?.field === field.name} below=${field.below?.(values)}
+          set=${(value) => setEdits({ ...edits, [field.name]: value, ...field.also?.(value, values) })} />`)}
       <${Failure} error=${error} />
       <div class="buttons">${children}<button class=${isDangerous ? 'danger' : 'primary'} aria-disabled=${isBusy}>${action}</button></div>
     </form>`;

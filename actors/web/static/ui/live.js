@@ -142,20 +142,30 @@ class List extends Resource {
   }
 }
 
-/** @typedef {{ on?: string[], every?: number, isConstant?: boolean }} Updates  Beginnings of event types; milliseconds, for what has no events. */
+/**
+ * @typedef {object} Updates
+ * @property {string[]} [on]  Beginnings of event types.
+ * @property {boolean} [isPrompt]  Whether such an event is followed at once, unless another just was.
+ * @property {number} [every]  Milliseconds, for what has no events.
+ * @property {boolean} [isConstant]
+ */
 
 /** @param {Resource} resource @param {Updates} updates */
-function follow(resource, { on = [], every }) {
-  let timer = 0;
+function follow(resource, { on = [], isPrompt, every }) {
+  let [timer, lastPrompt] = [0, -Infinity];
   const reload = () => {
     timer = 0;
     resource.reload();
   };
   const listener = (/** @type {string} */ type) => {
-    if (type === 'refresh') {
+    const isWanted = on.some((beginning) => type.startsWith(beginning));
+    if (isWanted && isPrompt && performance.now() - lastPrompt > PAUSE_MS) {
+      lastPrompt = performance.now();
+      resource.reload();
+    } else if (type === 'refresh') {
       clearTimeout(timer);
       timer = setTimeout(reload);
-    } else if (GENERAL_EVENTS.includes(type) || on.some((beginning) => type.startsWith(beginning))) {
+    } else if (GENERAL_EVENTS.includes(type) || isWanted) {
       timer ||= setTimeout(reload, PAUSE_MS);
     }
   };
