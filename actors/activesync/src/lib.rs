@@ -32,6 +32,7 @@ use activesync::{
     wbxml,
 };
 use bytes::Bytes;
+use futures_util::{FutureExt as _, future::BoxFuture};
 use groupware::Device;
 use hyper::{Method, StatusCode};
 use message::MailboxId;
@@ -76,10 +77,10 @@ enum CommandResult {
 ///
 /// # Errors
 /// Why it is refused.
-pub fn respond(site: &Site, request: Request) -> impl Future<Output = Result<Response, Problem>> {
+pub fn respond(site: &Site, request: Request) -> BoxFuture<'_, Result<Response, Problem>> {
     // Boxed, so that the request and the work on it take no memory while it waits.
-    let (draining, begun) = (request.draining(), Box::pin(begin(site, request)));
-    async move {
+    let (draining, begun) = (request.draining(), begin(site, request).boxed());
+    Box::pin(async move {
         let (client, waiting) = match begun.await? {
             Ok(waiting) => waiting,
             Err(response) => return Ok(response),
@@ -88,8 +89,8 @@ pub fn respond(site: &Site, request: Request) -> impl Future<Output = Result<Res
             end = wait::until_changed(&client, &waiting.folders, waiting.heartbeat) => end?,
             () = draining => WaitEnd::Nothing,
         };
-        Box::pin(finish(*client, waiting.sync, end)).await
-    }
+        finish(*client, waiting.sync, end).boxed().await
+    })
 }
 
 /// The request if it is to wait, else its response.

@@ -62,7 +62,7 @@ fn route(site: &Site, request: Request) -> BoxFuture<'_, Result<Response, Proble
         Box::pin(dav_server::respond(site, request))
     } else if offered.activesync && activesync_server::handles(&request) {
         telemetry::ACTIVESYNC_REQUESTS.count(1);
-        Box::pin(activesync_server::respond(site, request))
+        activesync_server::respond(site, request)
     } else {
         Box::pin(web::router::respond(site, request))
     }
