@@ -1,5 +1,7 @@
 //! Why a read or write fails.
 
+use std::time::Duration;
+
 use calendar::CalendarError;
 use operations::{Problem, ProblemKind};
 use store::{
@@ -95,6 +97,10 @@ impl From<ProposeError> for GroupwareError {
             ProposeError::Rejected(Rejected::Exists(Noun::Collection)) => Self::Exists,
             ProposeError::Rejected(Rejected::NotPermitted(why)) => Self::Forbidden(why),
             ProposeError::Rejected(why @ Rejected::TooLarge { .. }) => Self::TooLarge(why.to_string()),
+            // Of an invitation. Clients keep the change and try again.
+            ProposeError::Rejected(why @ Rejected::DailyLimit { .. }) => {
+                Self::Other(Problem::too_many(why.to_string(), Duration::from_secs(3600)))
+            }
             ProposeError::Unknown => Self::Other(Problem::unavailable(error.to_string())),
             error => Self::Other(error.into()),
         }

@@ -1,8 +1,9 @@
 //! A user answers an invitation, in the calendar or in its mail.
 
 use calendar::{
-    Component,
+    Component, Zones,
     itip::{self, ItipError, Method, Participation},
+    recurrence_instant,
 };
 
 use super::{CalendarPart, stored::StoredEvent};
@@ -26,8 +27,16 @@ pub struct Rsvp {
     pub sending: Sending,
 }
 
-/// What is stored, the version that is answered, and whether it is still to be answered.
-type Answerable = (Option<StoredEvent>, Component, bool);
+/// What a user answers.
+struct Answerable {
+    stored: Option<StoredEvent>,
+    /// The newest version.
+    calendar: Component,
+    /// False for a cancellation or a reply, which is only stored.
+    is_invitation: bool,
+    /// The instance, if a mail is about only one.
+    instance: Option<i64>,
+}
 
 impl User {
     /// Answers an event in a calendar that the user may change. A declined one stays, but is not busy time.
@@ -42,18 +51,19 @@ impl User {
                 item,
                 calendar: calendar.clone(),
             };
-            Ok((Some(stored), calendar, true))
+            Ok(Answerable {
+                stored: Some(stored),
+                calendar,
+                is_invitation: true,
+                instance: None,
+            })
         };
         Ok(self.answer_found(rsvp, find).await?.1)
     }
 
     /// Answers the invitation in a mail, and enters it if the calendar lacks it or has an older version. A cancellation or a
     /// reply is only entered. The user vouches for the sender, but the rules of who may change an event still hold.
-    pub async fn answer_mail(&self, part: &CalendarPart, mut rsvp: Rsvp) -> Result<(Collection, Item)> {
-        if part.calendar.master().is_none() && part.calendar.entries().count() == 1 {
-            let id = part.calendar.main().and_then(|it| it.when("RECURRENCE-ID"));
-            rsvp.instance = id.map(|id| calendar::Zones::of(&part.calendar).instant(&id));
-        }
+    pub async fn answer_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<(Collection, Item)> {
         let part = part.clone();
         self.answer_found(rsvp, move |user, reader| user.invitation(reader, &part))
             .await
@@ -94,7 +104,14 @@ impl User {
             }
             (Err(why), _) => return Err(why.into()),
         };
-        Ok((stored, calendar, part.method == Method::Request))
+        let single = message.main().filter(|_| message.entries().count() == 1);
+        let id = single.and_then(|it| it.when("RECURRENCE-ID"));
+        Ok(Answerable {
+            instance: id.map(|id| recurrence_instant(id, calendar.master(), &Zones::of(&message))),
+            is_invitation: part.method == Method::Request,
+            stored,
+            calendar,
+        })
     }
 
     async fn answer_found(
@@ -105,14 +122,19 @@ impl User {
         let (collection, name) = retry(|| async {
             let (user, rsvp, find) = (self.clone(), rsvp.clone(), find.clone());
             let answered = self.read(move |reader| {
-                let (stored, unanswered, is_open) = find(&user, reader)?;
+                let Answerable {
+                    stored,
+                    calendar: unanswered,
+                    is_invitation,
+                    instance,
+                } = find(&user, reader)?;
                 let owner = stored.as_ref().map_or(user.account, |it| it.collection.owner());
                 let (scheduling, mut calendar) = (Scheduling::new(&user, owner), unanswered.clone());
                 let mut drafts = Vec::new();
-                if is_open {
+                if is_invitation {
+                    let instance = instance.or(rsvp.instance);
                     let (comment, choose) = (rsvp.comment.as_deref(), |_| rsvp.participation);
-                    scheduling
-                        .rule(|user| itip::answer(&mut calendar, rsvp.instance, comment, user, choose))?;
+                    scheduling.rule(|user| itip::answer(&mut calendar, instance, comment, user, choose))?;
                     if rsvp.sending == Sending::Send {
                         drafts = scheduling.drafts(reader.view, Some(&unanswered), Some(&mut calendar))?;
                     }

@@ -1,15 +1,21 @@
 //! When the users of a tenant are busy. RFC 4791 §7.10, RFC 6638 §5
 
-use calendar::{Budget, BusyPeriod, CalendarError, Component, TimeRange, Zones, busy_periods, merge_periods};
+use calendar::{
+    Budget, BusyPeriod, BusyType, CalendarError, Component, TimeRange, Zones, busy_periods,
+    itip::Participation, jiff::tz::TimeZone, merge_periods,
+};
 use message::{AccountId, EmailAddress};
 
 use crate::{
-    Collection, CollectionKind, Reader, Result, TIME_ZONE, TOP, TRANSPARENT, User, busy_type,
+    Collection, CollectionKind, ItemOutline, Reader, Result, TIME_ZONE, TOP, TRANSPARENT, User, busy_type,
     scheduling::{Scheduling, calendar_account},
 };
 
 /// Busy periods in one answer, before they are merged.
 const MAX_PERIODS: usize = 200_000;
+
+/// The time over which any ordinary series can be expanded, in seconds: five years.
+pub(super) const HORIZON: i64 = 5 * 366 * 24 * 3600;
 
 impl User {
     /// The busy periods in all calendars of a colleague, sorted; `None` if the address is nobody's in this tenant.
@@ -61,8 +67,7 @@ impl User {
         let mut periods = Vec::new();
         for calendar in calendars {
             let scheduling = Scheduling::new(self, calendar.owner());
-            let zone = calendar.property(TIME_ZONE);
-            let zone = zone.and_then(|it| Zones::first(&Component::parse(it.as_bytes()).ok()?));
+            let zone = floating_zone(calendar);
             for item in reader.items(calendar, TOP)? {
                 let item = item?;
                 let is_counted = item.may_overlap(range.start, range.end) && item.uid.as_deref() != except;
@@ -76,17 +81,9 @@ impl User {
                             kind: busy_type(outline),
                         })
                     }
-                    Some(_) => {
+                    Some(outline) => {
                         let event = Component::parse(&reader.data(calendar, &item)?)?;
-                        let zones = zone.iter().cloned().fold(Zones::of(&event), Zones::with_floating);
-                        let owns = |address: &str| scheduling.owns(address);
-                        periods.extend(busy_periods(
-                            &event,
-                            &zones,
-                            range,
-                            &owns,
-                            &mut Budget::default(),
-                        )?);
+                        periods.extend(expand(&event, outline, zone.clone(), range, &scheduling)?);
                     }
                 }
                 if periods.len() > MAX_PERIODS {
@@ -96,4 +93,42 @@ impl User {
         }
         Ok(merge_periods(periods))
     }
+}
+
+/// The zone of a calendar's whole days and floating times.
+pub(super) fn floating_zone(calendar: &Collection) -> TimeZone {
+    let zone = calendar
+        .property(TIME_ZONE)
+        .and_then(|it| Component::parse(it.as_bytes()).ok());
+    zone.and_then(|it| Zones::first(&it)).unwrap_or(TimeZone::UTC)
+}
+
+/// The periods of one event. One that is too expensive to expand must not hide all others: unless it is declined or cancelled,
+/// it is tentative from its first start to its last end.
+fn expand(
+    event: &Component,
+    outline: &ItemOutline,
+    zone: TimeZone,
+    range: TimeRange,
+    scheduling: &Scheduling<'_>,
+) -> Result<Vec<BusyPeriod>> {
+    let (zones, owns) = (Zones::of(event).with_floating(zone), |address: &str| {
+        scheduling.owns(address)
+    });
+    match busy_periods(event, &zones, range, &owns, &mut Budget::default()) {
+        Err(CalendarError::TooManyInstances) if range.end.saturating_sub(range.start) <= HORIZON => {}
+        periods => return Ok(periods?),
+    }
+    let is_free = |entry: &Component| {
+        let mut declined = entry
+            .all("ATTENDEE")
+            .filter(|it| Participation::of(it) == Participation::Declined);
+        BusyType::of(entry) == BusyType::Free || declined.any(|it| it.address().is_some_and(|it| owns(&it)))
+    };
+    let whole = BusyPeriod {
+        start: outline.start.max(range.start),
+        end: outline.end.min(range.end),
+        kind: BusyType::Tentative,
+    };
+    Ok(Vec::from_iter((!event.entries().all(is_free)).then_some(whole)))
 }

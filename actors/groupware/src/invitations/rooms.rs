@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use calendar::{
     Budget, CalendarError, Component, Property, TimeRange, Zones, check_calendar, instances,
     itip::{self, Participation},
+    recurrence_instant,
 };
 use message::{AccountId, TenantId};
 use store::{
@@ -14,10 +15,8 @@ use store::{
     record::collection::{Bookable, BookableKind},
 };
 
-use crate::{Groupware, GroupwareError, Reader, Result, User, scheduling::Scheduling};
-
-/// How far a series is compared with other bookings, in seconds from its next instance: five years.
-const HORIZON: i64 = 5 * 366 * 24 * 3600;
+use super::free_busy::{HORIZON, floating_zone};
+use crate::{CollectionKind, Groupware, GroupwareError, Reader, Result, User, scheduling::Scheduling};
 
 /// Rooms and resources that are listed.
 const MAX_LISTED: usize = 10_000;
@@ -90,13 +89,18 @@ impl User {
             end: outline.end.min(start.saturating_add(HORIZON)),
         };
         let busy = self.busy(reader, self.account, range, Some(&outline.uid))?;
-        let wanted = instances(event, &zones, range, &mut Budget::default())?.into_iter();
+        let calendars = reader.collections_of(self.account, &[CollectionKind::Calendar])?;
+        let zone = calendars.iter().find(|it| it.is_default()).map(floating_zone);
+        let local = zone.into_iter().fold(Zones::of(event), Zones::with_floating);
+        let wanted = instances(event, &local, range, &mut Budget::default())?.into_iter();
         let taken = wanted.filter(|it| {
             let next = busy.get(busy.partition_point(|period| period.end <= it.start));
             next.is_some_and(|period| period.start < it.end) && !it.component.is("STATUS", "CANCELLED")
         });
-        let keys = taken.map(|it| it.component.when("RECURRENCE-ID").map(|id| zones.instant(&id)));
-        Ok(keys.collect())
+        let (ids, master) = (taken.map(|it| it.component.when("RECURRENCE-ID")), event.master());
+        Ok(ids
+            .map(|id| Some(recurrence_instant(id?, master, &zones)))
+            .collect())
     }
 
     /// A command that fails if another booking was made since the record was read.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::{
     COMMENT_PARAMETER, CalendarUser, ItipError, ItipMessage, Method, Participation, REPLIED_PARAMETER,
     Result,
-    comparison::{ComparedEvent, InstanceKey, key, replace_entries},
+    comparison::{ComparedEvent, InstanceKey, InstanceKeys, replace_entries},
     is_server_scheduled, organizer, parameter_address, set_sequence, set_stamp,
 };
-use crate::{CalendarError, Component, Property, When, Zones};
+use crate::{CalendarError, Component, Property, When};
 
 /// Messages that one change may cause: one for each of the owner's addresses in the event, and for each delegate.
 const MAX_MESSAGES: usize = 10;
@@ -39,9 +39,9 @@ pub(super) fn schedule(
         is_update = check(&old, &ComparedEvent::of(Some(new)), &to, user)?;
     }
     // Clients raise them with every change, after which the organizer's next update would be taken for an old one.
-    let zones = Zones::of(new);
+    let keys = InstanceKeys::of(new, None);
     for entry in new.entries_mut().filter(|_| !is_update) {
-        if let Some(before) = old.get(key(entry, &zones)) {
+        if let Some(before) = old.get(keys.key(entry)) {
             set_sequence(entry, before.version.0);
             set_stamp(entry, before.version.1);
         }

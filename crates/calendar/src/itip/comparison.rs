@@ -6,7 +6,9 @@ use std::{
 };
 
 use super::{CalendarUser, Participation, Result};
-use crate::{Budget, CalendarError, Component, Length, Property, Rrule, Zones, instance};
+use crate::{
+    Budget, CalendarError, Component, Length, Property, Rrule, When, Zones, instance, recurrence_instant,
+};
 
 /// Octets of the copies that one operation may make of an object's entries.
 const MAX_COPIED_OCTETS: usize = 4 << 20;
@@ -100,18 +102,25 @@ pub(super) struct ComparedEvent<'a> {
 
 impl<'a> ComparedEvent<'a> {
     pub(super) fn of(calendar: Option<&'a Component>) -> Self {
-        let zones = Zones::of(calendar.unwrap_or(&Component::calendar()));
+        Self::in_series(calendar, None)
+    }
+
+    /// The same for a message, whose instances may belong to the series in the stored object.
+    pub(super) fn in_series(calendar: Option<&'a Component>, stored: Option<&Component>) -> Self {
+        let keys = InstanceKeys::of(calendar.unwrap_or(&Component::calendar()), stored);
         let entries = calendar.into_iter().flat_map(Component::entries);
         let master = calendar.and_then(Component::master);
+        let excluded = master
+            .into_iter()
+            .flat_map(|it| it.all("EXDATE"))
+            .flat_map(Property::whens);
         Self {
             calendar,
             entries: entries
-                .map(|entry| (key(entry, &zones), ComparedEntry::new(entry, &zones)))
+                .map(|entry| (keys.key(entry), ComparedEntry::new(entry, &keys.zones)))
                 .collect(),
-            excluded: master
-                .map(|it| instants(it, "EXDATE", &zones))
-                .unwrap_or_default(),
-            zones,
+            excluded: excluded.map(|when| keys.instant(when)).collect(),
+            zones: keys.zones,
             budget: Cell::default(),
             copied: Cell::new(0),
         }
@@ -155,8 +164,7 @@ impl<'a> ComparedEvent<'a> {
             _ if self.time(key) != old.time(key) => true,
             (None, Some(new_master), Some(old_master)) => {
                 let (new_master, old_master) = (new_master.component, old_master.component);
-                !instants(new_master, "RDATE", &self.zones)
-                    .is_subset(&instants(old_master, "RDATE", &old.zones))
+                !added_instants(new_master, &self.zones).is_subset(&added_instants(old_master, &old.zones))
                     || !is_within(self.rule(), old.rule())
             }
             _ => false,
@@ -233,13 +241,37 @@ fn is_within(
     }
 }
 
-fn instants(entry: &Component, name: &'static str, zones: &Zones) -> BTreeSet<i64> {
-    let whens = entry.all(name).flat_map(Property::whens);
+fn added_instants(entry: &Component, zones: &Zones) -> BTreeSet<i64> {
+    let whens = entry.all("RDATE").flat_map(Property::whens);
     whens.map(|when| zones.instant(&when)).collect()
 }
 
-pub(super) fn key(entry: &Component, zones: &Zones) -> InstanceKey {
-    entry.when("RECURRENCE-ID").map(|when| zones.instant(&when))
+/// Names the instances of an object. It does not borrow the object, whose entries can be changed meanwhile.
+pub(super) struct InstanceKeys {
+    zones: Zones,
+    /// The master, with only its start.
+    master: Option<Component>,
+}
+
+impl InstanceKeys {
+    pub(super) fn of(calendar: &Component, stored: Option<&Component>) -> Self {
+        let master = calendar.master().or_else(|| stored?.master());
+        let start = master.and_then(|it| {
+            Some(Component::new(it.name()).with(it.get("DTSTART").or(it.get("DUE"))?.clone()))
+        });
+        Self {
+            zones: Zones::of(calendar),
+            master: start,
+        }
+    }
+
+    fn instant(&self, id: When) -> i64 {
+        recurrence_instant(id, self.master.as_ref(), &self.zones)
+    }
+
+    pub(super) fn key(&self, entry: &Component) -> InstanceKey {
+        entry.when("RECURRENCE-ID").map(|id| self.instant(id))
+    }
 }
 
 pub(super) fn sequence(entry: &Component) -> u32 {
@@ -249,9 +281,9 @@ pub(super) fn sequence(entry: &Component) -> u32 {
 
 /// Replaces the entries of an object that have these keys, and adds the others.
 pub(super) fn replace_entries(calendar: &mut Component, mut entries: BTreeMap<InstanceKey, Component>) {
-    let zones = Zones::of(calendar);
+    let keys = InstanceKeys::of(calendar, None);
     for entry in calendar.entries_mut() {
-        if let Some(new) = entries.remove(&key(entry, &zones)) {
+        if let Some(new) = entries.remove(&keys.key(entry)) {
             *entry = new;
         }
     }

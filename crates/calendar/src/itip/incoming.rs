@@ -48,7 +48,10 @@ pub fn receive(
     let Some(known) = organizer(stored.unwrap_or(message)) else {
         return refuse("the event has no organizer");
     };
-    let (old, new) = (ComparedEvent::of(stored), ComparedEvent::of(Some(message)));
+    let (old, new) = (
+        ComparedEvent::of(stored),
+        ComparedEvent::in_series(Some(message), stored),
+    );
     let is_organizer =
         [known.address(), parameter_address(known, "SENT-BY")].contains(&Some(from.to_owned()));
     let is_invited = new.entries.values().any(|entry| entry.own(user).is_some());

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     COMMENT_PARAMETER, CalendarUser, ItipMessage, Method, Participation, REPLIED_PARAMETER, Result,
     comparison::{
-        ComparedEntry, ComparedEvent, InstanceKey, copy_parameters, key, replace_entries, sequence,
+        ComparedEntry, ComparedEvent, InstanceKey, InstanceKeys, copy_parameters, replace_entries, sequence,
     },
     is_server_scheduled, organizer, parameter_address, set_sequence, set_stamp,
 };
-use crate::{CalendarError, Component, MAX_ATTENDEES, Property, Zones};
+use crate::{CalendarError, Component, MAX_ATTENDEES, Property};
 
 /// Octets of all messages of one change. They are stored with it in one command.
 const MAX_SENT_OCTETS: usize = 4 << 20;
@@ -126,9 +126,9 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
     if changed.iter().any(|key| !series.entries.contains_key(key)) {
         changed.insert(None);
     }
-    let zones = Zones::of(new);
+    let keys = InstanceKeys::of(new, None);
     for entry in new.entries_mut() {
-        let Some(&(sequence, needs_answers)) = revisions.get(&key(entry, &zones)) else {
+        let Some(&(sequence, needs_answers)) = revisions.get(&keys.key(entry)) else {
             continue;
         };
         set_sequence(entry, sequence);

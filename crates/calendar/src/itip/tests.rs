@@ -557,3 +557,21 @@ fn both_copies_agree_after_changes_within_one_second() {
          Repeats: every week, 5 times\r\nOrganizer: ann@x\r\n"
     );
 }
+
+/// Exchange names an instance of an all-day series by its midnight in the organizer's zone.
+#[test]
+fn an_instance_of_whole_days_is_found_by_its_date() {
+    let days = EVENT.replace(
+        ";TZID=Europe/Berlin:20270104T100000|DURATION:PT1H",
+        ";VALUE=DATE:20270104",
+    );
+    let id = "RECURRENCE-ID;TZID=W. Europe Standard Time:20270111T000000|SEQUENCE:1";
+    let message = object("CANCEL", &days.replace("RRULE:FREQ=WEEKLY;COUNT=5", id));
+    let result = as_user("bob", |user| {
+        receive(Some(&object("", &days)), &message, "ann@x", user)
+    });
+    assert_eq!(
+        shown(&result.unwrap(), "bob"),
+        "* 0 ACCEPTED, 11 1 ACCEPTED cancelled"
+    );
+}
