@@ -13,6 +13,7 @@ mod invitation;
 mod note;
 mod pattern;
 mod series;
+mod slots;
 mod task;
 mod times;
 
@@ -123,7 +124,7 @@ impl ItemClass {
         }
         let shown = self.show(object, context).unwrap_or_default();
         let can_move =
-            |tag| tag == cal::Reminder || tag == crate::tags::tasks::ReminderTime || contact::is_slot(tag);
+            |tag| tag == cal::Reminder || tag == crate::tags::tasks::ReminderTime || slots::is_slot(tag);
         Ok(has_other_changes
             || shown
                 .iter()

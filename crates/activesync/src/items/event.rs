@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use calendar::{Component, Property, When};
+use calendar::{Component, Property, When, recurrence_instant};
 
 use super::{
     attendees::{self, ACCEPTED, DECLINED, NOT_RESPONDED},
     edit::{ItemContext, has_content},
     fields,
     pattern::{OF_EVENT, RecurrencePattern},
-    times::{EventClock, compact, nearest_day},
+    times::{EventClock, compact},
 };
 use crate::{
     Element, Tag, Version,
@@ -134,13 +134,15 @@ pub(super) fn reminder(entry: &Component, clock: &EventClock) -> Option<(usize, 
 }
 
 /// The original start of an instance as the client knows it, also if it is written in another form than the series.
-pub(super) fn original_start(id: &When, start: &When, clock: &EventClock) -> i64 {
-    clock.instant(&match (id, start) {
-        (When::Utc(time), When::Date(_)) => When::Date(nearest_day(*time)),
-        (When::Date(day), _) => start.with_civil(day.to_datetime(start.civil().time())),
-        (When::Floating(_), _) | (_, When::Date(_) | When::Floating(_)) => start.with_civil(id.civil()),
-        _ => id.clone(),
-    })
+pub(super) fn original_start(id: When, master: Option<&Component>, clock: &EventClock) -> i64 {
+    let form = master
+        .and_then(|it| it.when("DTSTART"))
+        .unwrap_or_else(|| id.clone());
+    let seconds = recurrence_instant(id, master, &clock.zones);
+    match form.is_date() {
+        true => clock.instant(&clock.zones.at(seconds, &form)),
+        false => seconds,
+    }
 }
 
 /// The changed instances by their original start; `None` for those that are excluded or cancelled.
@@ -148,21 +150,23 @@ pub(super) fn exception_entries<'a>(
     object: &'a Component,
     clock: &EventClock,
 ) -> BTreeMap<i64, Option<&'a Component>> {
-    let Some((main, start)) = object.main().and_then(|main| Some((main, main.when("DTSTART")?))) else {
-        return BTreeMap::new();
-    };
+    let master = object.master();
     let changed = object.entries().filter_map(|entry| {
         Some((
             entry.when("RECURRENCE-ID")?,
             Some(entry).filter(|_| !entry.is("STATUS", "CANCELLED")),
         ))
     });
-    let excluded = main.all("EXDATE").flat_map(Property::whens).map(|id| (id, None));
+    let excluded = master
+        .into_iter()
+        .flat_map(|it| it.all("EXDATE"))
+        .flat_map(Property::whens)
+        .map(|id| (id, None));
     let mut entries = BTreeMap::new();
     entries.extend(
         excluded
             .chain(changed)
-            .map(|(id, entry)| (original_start(&id, &start, clock), entry)),
+            .map(|(id, entry)| (original_start(id, master, clock), entry)),
     );
     entries
 }

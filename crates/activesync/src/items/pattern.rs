@@ -335,6 +335,8 @@ fn days_of(rule: &Rrule, first: Date) -> Option<PatternDays> {
         (Frequency::Monthly | Frequency::Yearly, parts) => match parts {
             ([], [], []) => Some(PatternDays::DayOfMonth(first.day().into())),
             ([], [day @ 1..=31], []) => Some(PatternDays::DayOfMonth(*day)),
+            // Exchange's form of "this day, or the last of a shorter month".
+            ([], [28, .., day @ 29..=31], [-1]) => Some(PatternDays::DayOfMonth(*day)),
             ([], [-1], []) => nth(-1, EVERY_DAY),
             ([(place, _)], [], []) => nth(*place, mask),
             ([_, ..], [], [place]) if is_plain => nth(*place, mask),

@@ -1,6 +1,8 @@
 //! A client's changes of an event with its series, and of single instances.
 
-use calendar::{Budget, CalendarError, Component, MAX_OBJECT_SIZE, Property, When, instance};
+use calendar::{
+    Budget, CalendarError, Component, MAX_OBJECT_SIZE, Property, When, instance, recurrence_instant,
+};
 
 use super::{
     edit::{ItemContext, ItemEdit, ItemError, has_content},
@@ -125,7 +127,8 @@ fn drop_lost_instances(
     let mut kept = Vec::new();
     for entry in changed.into_iter().filter(|_| !all) {
         if let Some(id) = entry.when("RECURRENCE-ID")
-            && let Some(found) = instance(object, &clock.zones, clock.zones.instant(&id), budget)?
+            && let id = recurrence_instant(id, object.master(), &clock.zones)
+            && let Some(found) = instance(object, &clock.zones, id, budget)?
             && found.recurrence_id.is_some()
         {
             kept.push(entry);
@@ -222,8 +225,8 @@ fn recurrence_id(object: &Component, id: &str, clock: &EventClock) -> Result<Whe
 
 /// The place of the entry that overrides an instance.
 fn place_of(object: &Component, id: &When, clock: &EventClock) -> Option<usize> {
-    let wanted = clock.instant(id);
-    let is_it = |own: When| original_start(&own, id, clock) == wanted;
+    let (wanted, master) = (clock.instant(id), object.master());
+    let is_it = |own: When| original_start(own, master, clock) == wanted;
     object
         .components
         .iter()
