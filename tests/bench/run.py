@@ -12,6 +12,7 @@ import statistics
 import sys
 import traceback
 
+import groupware
 import imap
 import inbound
 import large
@@ -34,9 +35,15 @@ BENCHMARKS = [
     (logins.hashing, ["auth.remember=0s"], []),
     (inbound.checks, inbound.SETTINGS, [inbound.Rspamd()]),
     (web.rest, web.SETTINGS, []),
+    (groupware.calendars, [], []),
 ]
 # These run one round only: they vary little, or take minutes.
-SINGLE = [(memory.memory, web.SETTINGS, []), (large.stored, [], []), (large.queued, large.SETTINGS, [])]
+SINGLE = [
+    (memory.memory, web.SETTINGS, []),
+    (groupware.pings, groupware.CHEAP_PASSWORDS, []),
+    (large.stored, [], []),
+    (large.queued, large.SETTINGS, []),
+]
 
 
 def measure(benchmark, servers, rounds):
