@@ -4,11 +4,15 @@
 //! the same. `run.py` runs the same tests with libFuzzer: see docs/fuzzing.md.
 
 #[cfg(test)]
+mod activesync_items;
+#[cfg(test)]
 mod addresses;
 #[cfg(test)]
 mod authentication;
 #[cfg(test)]
 mod bdat;
+#[cfg(test)]
+mod calendars;
 #[cfg(test)]
 mod commands;
 #[cfg(test)]
@@ -18,6 +22,8 @@ mod corpus;
 #[cfg(test)]
 mod data;
 #[cfg(test)]
+mod dav;
+#[cfg(test)]
 mod headers;
 #[cfg(test)]
 mod http;
@@ -25,6 +31,8 @@ mod http;
 mod imap;
 #[cfg(test)]
 mod imap_session;
+#[cfg(test)]
+mod invitations;
 #[cfg(test)]
 #[cfg(feature = "libfuzzer")]
 mod libfuzzer;
@@ -61,3 +69,5 @@ mod sieve_account;
 mod smtp_peer;
 #[cfg(test)]
 mod texts;
+#[cfg(test)]
+mod wbxml;

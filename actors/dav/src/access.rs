@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dav::{
     Malformed,
     request::access_entries,
-    xml::{CALDAV, DAV, Element, element, href},
+    xml::{CALDAV, DAV, Xml, element, href},
 };
 use groupware::{AccessLevel, Collection, CollectionKind, GroupwareError};
 use hyper::StatusCode;
@@ -48,12 +48,12 @@ pub(crate) fn level(session: &DavSession, resource: &DavResource) -> AccessLevel
     }
 }
 
-fn privilege(namespace: &'static str, name: &'static str) -> Element {
-    element("privilege").with(Element::new(namespace, name))
+fn privilege(namespace: &'static str, name: &'static str) -> Xml {
+    element("privilege").with(Xml::new(namespace, name))
 }
 
 /// `current-user-privilege-set`. A grantee may give a calendar its own name and colour.
-pub(crate) fn privileges(session: &DavSession, resource: &DavResource) -> impl Iterator<Item = Element> {
+pub(crate) fn privileges(session: &DavSession, resource: &DavResource) -> impl Iterator<Item = Xml> {
     let (level, has_own_view) = (level(session, resource), resource.synchronized().is_some());
     let held = PRIVILEGES.into_iter();
     let held = held.filter(move |it| it.3 <= level || (has_own_view && it.1 == "write-properties"));
@@ -61,8 +61,8 @@ pub(crate) fn privileges(session: &DavSession, resource: &DavResource) -> impl I
 }
 
 /// The root of `supported-privilege-set`.
-pub(crate) fn supported() -> Element {
-    fn tree(namespace: &'static str, name: &'static str) -> Element {
+pub(crate) fn supported() -> Xml {
+    fn tree(namespace: &'static str, name: &'static str) -> Xml {
         let description = element("description").with_attribute("xml:lang", "en");
         let contained = PRIVILEGES.iter().filter(|it| it.2 == name);
         element("supported-privilege")
@@ -76,7 +76,7 @@ pub(crate) fn supported() -> Element {
 }
 
 /// The entries of `acl`, which only the owner sees. Those of an item are inherited.
-pub(crate) fn acl(session: &DavSession, resource: &DavResource) -> Option<Vec<Element>> {
+pub(crate) fn acl(session: &DavSession, resource: &DavResource) -> Option<Vec<Xml>> {
     let owner = resource.owner().filter(|owner| *owner == session.user.account)?;
     let entry = |(account, level)| {
         let granted = match level {
@@ -137,7 +137,7 @@ pub(crate) async fn set_acl(mut call: DavCall) -> Result<Response> {
     Ok(http::empty(StatusCode::OK))
 }
 
-fn shares(session: &DavSession, acl: &Element) -> Result<BTreeMap<AccountId, AccessLevel>> {
+fn shares(session: &DavSession, acl: &Xml) -> Result<BTreeMap<AccountId, AccessLevel>> {
     let refused = |condition| DavError::forbidden(element(condition));
     let mut shares = BTreeMap::new();
     for entry in access_entries(acl).map_err(refused)? {

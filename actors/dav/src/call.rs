@@ -3,7 +3,7 @@
 use dav::{
     Malformed,
     headers::{self, Depth},
-    xml::{self, Element},
+    xml::{self, Xml},
 };
 use groupware::{GroupwareError, WriteOptions};
 use web::http::Request;
@@ -48,16 +48,16 @@ impl DavCall {
     }
 
     /// The root of the body, unless that is empty.
-    pub(crate) async fn body(&mut self) -> Result<Option<Element>> {
+    pub(crate) async fn body(&mut self) -> Result<Option<Xml>> {
         let body = self.request.read(xml::MAX_SIZE).await?;
         match body.len() {
             0 => Ok(None),
-            1..SMALL_BODY => Ok(Some(Element::parse(&body)?)),
-            _ => self.session.read(move |_| Ok(Some(Element::parse(&body)?))).await,
+            1..SMALL_BODY => Ok(Some(Xml::parse(&body)?)),
+            _ => self.session.read(move |_| Ok(Some(Xml::parse(&body)?))).await,
         }
     }
 
-    pub(crate) async fn required_body(&mut self) -> Result<Element> {
+    pub(crate) async fn required_body(&mut self) -> Result<Xml> {
         Ok(self.body().await?.ok_or(Malformed("the request needs a body"))?)
     }
 

@@ -2,9 +2,9 @@
 
 use dav::{
     Malformed,
-    multistatus::{self, Outcome},
+    multistatus::{self, DavStatus},
     request::{PropertyUpdate, updates},
-    xml::{CALDAV, CARDDAV, DAV, Element, element, href},
+    xml::{CALDAV, CARDDAV, DAV, Xml, element, href},
 };
 use groupware::{
     AccessLevel, Collection, CollectionKind, GroupwareError, Properties, PropertyChanges, WriteOptions,
@@ -23,18 +23,23 @@ use crate::{
 const COMPONENTS: &str = "supported-calendar-component-set";
 
 /// What to store, or the outcome of each update if one is refused.
-fn changes(updates: &[PropertyUpdate]) -> Result<PropertyChanges, Vec<Outcome>> {
-    let changes: Vec<_> = updates.iter().map(properties::change).collect();
+async fn changes(
+    call: &DavCall,
+    updates: &[PropertyUpdate],
+) -> Result<Result<PropertyChanges, Vec<DavStatus>>> {
+    let updates = updates.to_vec();
+    let changes = call
+        .session
+        .read(move |_| Ok(Vec::from_iter(updates.iter().map(properties::change))));
+    let changes = changes.await?;
     if changes.iter().all(Result::is_ok) {
-        return Ok(changes.into_iter().flatten().collect());
+        return Ok(Ok(changes.into_iter().flatten().collect()));
     }
-    Err(changes
-        .into_iter()
-        .map(|it| it.err().unwrap_or(Outcome::FailedDependency))
-        .collect())
+    let outcome = |change: Result<_, _>| change.err().unwrap_or(DavStatus::FailedDependency);
+    Ok(Err(changes.into_iter().map(outcome).collect()))
 }
 
-fn propstats(updates: &[PropertyUpdate], outcomes: Vec<Outcome>) -> impl Iterator<Item = Element> {
+fn propstats(updates: &[PropertyUpdate], outcomes: Vec<DavStatus>) -> impl Iterator<Item = Xml> {
     let propstat = |(update, outcome): (&PropertyUpdate, _)| {
         multistatus::propstat(outcome, vec![update.property.emptied()])
     };
@@ -61,12 +66,12 @@ pub(crate) async fn proppatch(mut call: DavCall) -> Result<Response> {
             }
             all(set_delegates(&call, *level, &update.property).await?)
         }
-        (_, None, _) => all(Outcome::Forbidden),
-        (_, Some(collection), _) => match changes(&updates) {
+        (_, None, _) => all(DavStatus::Forbidden),
+        (_, Some(collection), _) => match changes(&call, &updates).await? {
             Err(outcomes) => outcomes,
             Ok(changes) => match store(&call, collection, changes, options).await {
-                Ok(()) => all(Outcome::Ok),
-                Err(GroupwareError::TooLarge(_)) => all(Outcome::InsufficientStorage),
+                Ok(()) => all(DavStatus::Ok),
+                Err(GroupwareError::TooLarge(_)) => all(DavStatus::InsufficientStorage),
                 Err(error) => return Err(call.resource.refused(error)),
             },
         },
@@ -96,16 +101,16 @@ async fn store(
     user.change_collection(collection, changes).await
 }
 
-async fn set_delegates(call: &DavCall, level: AccessLevel, members: &Element) -> Result<Outcome> {
-    let member = |url: &Element| {
+async fn set_delegates(call: &DavCall, level: AccessLevel, members: &Xml) -> Result<DavStatus> {
+    let member = |url: &Xml| {
         let account = access::principal(&call.session, url.text().trim());
         account.filter(|account| *account != call.session.user.account)
     };
     let Some(delegates) = members.all(DAV, "href").map(member).collect() else {
-        return Ok(Outcome::Conflict);
+        return Ok(DavStatus::Conflict);
     };
     access::set_delegates(&call.session, level, &delegates).await?;
-    Ok(Outcome::Ok)
+    Ok(DavStatus::Ok)
 }
 
 /// MKCOL and MKCALENDAR.
@@ -125,7 +130,7 @@ pub(crate) async fn create(mut call: DavCall) -> Result<Response> {
     if call.resource.exists() {
         return Err(DavError::WrongMethod);
     }
-    let properties: Properties = match changes(&updates) {
+    let properties: Properties = match changes(&call, &updates).await? {
         Ok(changes) => changes
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?)))
@@ -134,7 +139,7 @@ pub(crate) async fn create(mut call: DavCall) -> Result<Response> {
             let root = if is_mkcol {
                 element("mkcol-response")
             } else {
-                Element::new(CALDAV, "mkcalendar-response")
+                Xml::new(CALDAV, "mkcalendar-response")
             };
             return Ok(error::xml(
                 StatusCode::FORBIDDEN,
@@ -158,8 +163,8 @@ pub(crate) async fn create(mut call: DavCall) -> Result<Response> {
         (ResourceKind::Nothing, ..) => Err(GroupwareError::NoParent),
         _ => {
             return Err(DavError::forbidden(match wanted {
-                Some(HomeKind::Calendars) => Element::new(CALDAV, "calendar-collection-location-ok"),
-                Some(HomeKind::Contacts) => Element::new(CARDDAV, "addressbook-collection-location-ok"),
+                Some(HomeKind::Calendars) => Xml::new(CALDAV, "calendar-collection-location-ok"),
+                Some(HomeKind::Contacts) => Xml::new(CARDDAV, "addressbook-collection-location-ok"),
                 _ => element("valid-resourcetype"),
             }));
         }
@@ -190,8 +195,8 @@ async fn initial_properties(call: &mut DavCall, is_mkcol: bool) -> Result<Vec<Pr
 }
 
 /// Where a collection with this `resourcetype` belongs.
-fn home_of(types: Option<&Element>) -> Option<HomeKind> {
-    let special = types.into_iter().flat_map(Element::children);
+fn home_of(types: Option<&Xml>) -> Option<HomeKind> {
+    let special = types.into_iter().flat_map(Xml::children);
     match special.filter(|it| !it.is(DAV, "collection")).collect::<Vec<_>>()[..] {
         [] => Some(HomeKind::Files),
         [only] if only.is(CALDAV, "calendar") => Some(HomeKind::Calendars),
@@ -201,7 +206,7 @@ fn home_of(types: Option<&Element>) -> Option<HomeKind> {
 }
 
 /// The kind of a new collection, and the components that it accepts: all, unless the client names them (RFC 4791 §5.2.3).
-fn kind(home: HomeKind, set: Option<&Element>) -> (CollectionKind, Option<Vec<String>>) {
+fn kind(home: HomeKind, set: Option<&Xml>) -> (CollectionKind, Option<Vec<String>>) {
     if home == HomeKind::Contacts {
         return (CollectionKind::Contacts, None);
     }

@@ -3,7 +3,7 @@
 use dav::{
     Malformed,
     report::BadReport,
-    xml::{CALDAV, CARDDAV, Element, element, href},
+    xml::{CALDAV, CARDDAV, Xml, element, href},
 };
 use groupware::GroupwareError;
 use hyper::StatusCode;
@@ -16,7 +16,7 @@ pub(crate) const XML: &str = "application/xml; charset=utf-8";
 
 pub(crate) enum DavError {
     /// A status, and the condition that has failed. RFC 4918 §16
-    Condition(StatusCode, Box<Element>),
+    Condition(StatusCode, Box<Xml>),
     /// A status for which there is no condition, and the reason.
     Status(StatusCode, &'static str),
     WrongMethod,
@@ -28,7 +28,7 @@ impl DavError {
         Self::Groupware(GroupwareError::NotFound)
     }
 
-    pub(crate) fn forbidden(condition: Element) -> Self {
+    pub(crate) fn forbidden(condition: Xml) -> Self {
         Self::Condition(StatusCode::FORBIDDEN, Box::new(condition))
     }
 
@@ -37,7 +37,7 @@ impl DavError {
         match error {
             GroupwareError::UidConflict(name) => {
                 let other = href(format!("{url}{}", dav::path::encode(&name)));
-                let condition = Element::new(namespace(is_card), "no-uid-conflict").with(other);
+                let condition = Xml::new(namespace(is_card), "no-uid-conflict").with(other);
                 Self::Condition(StatusCode::CONFLICT, Box::new(condition))
             }
             GroupwareError::Locked(path) => {
@@ -67,11 +67,11 @@ impl DavError {
             GroupwareError::InvalidToken => (StatusCode::FORBIDDEN, element("valid-sync-token")),
             GroupwareError::OverQuota => (StatusCode::INSUFFICIENT_STORAGE, element("quota-not-exceeded")),
             GroupwareError::Invalid(why) => {
-                let condition = Element::new(namespace(is_card), why.precondition(is_card));
+                let condition = Xml::new(namespace(is_card), why.precondition(is_card));
                 (StatusCode::FORBIDDEN, condition)
             }
             GroupwareError::Scheduling { precondition, .. } => {
-                (StatusCode::FORBIDDEN, Element::new(CALDAV, precondition))
+                (StatusCode::FORBIDDEN, Xml::new(CALDAV, precondition))
             }
             _ => {
                 let kind = match error {
@@ -93,7 +93,7 @@ const fn namespace(is_card: bool) -> &'static str {
     if is_card { CARDDAV } else { CALDAV }
 }
 
-pub(crate) fn xml(status: StatusCode, root: &Element) -> Response {
+pub(crate) fn xml(status: StatusCode, root: &Xml) -> Response {
     http::whole(status, XML, root.document().into())
 }
 
@@ -129,7 +129,7 @@ impl From<BadReport> for DavError {
     fn from(error: BadReport) -> Self {
         match error {
             BadReport::Malformed(why) => why.into(),
-            BadReport::Precondition(namespace, name) => Self::forbidden(Element::new(namespace, name)),
+            BadReport::Precondition(namespace, name) => Self::forbidden(Xml::new(namespace, name)),
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::{
     call::DavCall,
     conditions,
     error::{self, DavError, Result},
-    pages::{self, AnswerPage, Paging},
+    pages::{self, AnswerPage, PageEnd},
     resource::HomeKind,
     session::{DavReader, DavSession},
 };
@@ -153,19 +153,20 @@ pub(crate) async fn calendar(
     let mut start = Component::calendar();
     start.set_text("X-WR-CALNAME", name);
     let start = start.to_text().trim_end_matches(END).to_owned();
-    let (collection, mut after, mut zones) = (collection.clone(), TOP, HashSet::new());
+    let (id, mut after, mut zones) = (collection.id(), TOP, HashSet::new());
     let fill = move |reader: DavReader<'_>, page: &mut AnswerPage| {
+        let collection = reader.store.collection(id)?;
         for item in reader.store.items(&collection, after)? {
             let item = item?;
             let object = Component::parse(&reader.store.data(&collection, &item)?)?;
             append(object, is_public, &mut zones, &mut page.text);
             after = item.id;
             if page.is_full() {
-                return Ok(Paging::More);
+                return Ok(PageEnd::More);
             }
         }
         page.text.push_str(END);
-        Ok(Paging::Done)
+        Ok(PageEnd::Done)
     };
     let response = pages::respond(session, "text/calendar; charset=utf-8", start, Box::new(fill)).await?;
     Ok(download(response, &format!("{name}.ics"), &tag))

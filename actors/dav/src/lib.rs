@@ -64,9 +64,6 @@ pub async fn respond(site: &Site, request: Request) -> Result<Response, Problem>
 
 async fn route(site: &Site, request: Request) -> Result<Response> {
     let path = request.head.uri.path();
-    if !site.config.groupware.dav {
-        return Err(DavError::not_found());
-    }
     // RFC 6764 §5
     if WELL_KNOWN.contains(&path.trim_end_matches('/')) {
         let mut response = http::empty(StatusCode::MOVED_PERMANENTLY);

@@ -8,7 +8,7 @@ use dav::{
     headers::{self, Depth},
     path,
     request::LockInfo,
-    xml::{Element, element, href},
+    xml::{Xml, element, href},
 };
 use futures_util::{StreamExt as _, stream};
 use groupware::{Collection, FileLock, GroupwareError, Precondition, WriteOptions};
@@ -26,7 +26,7 @@ use crate::{
 /// The longest time for which a lock is granted.
 const MAX_SECONDS: u32 = 3600;
 
-fn scope_and_type(is_exclusive: bool) -> [Element; 2] {
+fn scope_and_type(is_exclusive: bool) -> [Xml; 2] {
     let scope = element(if is_exclusive { "exclusive" } else { "shared" });
     [
         element("lockscope").with(scope),
@@ -35,12 +35,12 @@ fn scope_and_type(is_exclusive: bool) -> [Element; 2] {
 }
 
 /// The content of `supportedlock`.
-pub(crate) fn supported() -> [Element; 2] {
+pub(crate) fn supported() -> [Xml; 2] {
     [true, false].map(|is_exclusive| element("lockentry").with_all(scope_and_type(is_exclusive)))
 }
 
 /// The content of `lockdiscovery`.
-pub(crate) fn discover(reader: DavReader<'_>, resource: &DavResource) -> Result<Option<Vec<Element>>> {
+pub(crate) fn discover(reader: DavReader<'_>, resource: &DavResource) -> Result<Option<Vec<Xml>>> {
     let Some(files) = resource.files() else {
         return Ok(None);
     };
@@ -50,12 +50,12 @@ pub(crate) fn discover(reader: DavReader<'_>, resource: &DavResource) -> Result<
     Ok(Some(locks.map(|lock| active(lock, resource, now)).collect()))
 }
 
-fn active(lock: &FileLock, resource: &DavResource, now: Timestamp) -> Element {
+fn active(lock: &FileLock, resource: &DavResource, now: Timestamp) -> Xml {
     let root = path::join(&resource.collection_url(), &lock.path);
     element("activelock")
         .with_all(scope_and_type(lock.exclusive))
         .with(element("depth").with_text(if lock.deep { "infinity" } else { "0" }))
-        .with_all(Element::from_fragment(&lock.owner))
+        .with_all(Xml::from_fragment(&lock.owner))
         .with(element("timeout").with_text(format!("Second-{}", lock.expires.since(now).as_secs())))
         .with(element("locktoken").with(href(&lock.token)))
         .with(element("lockroot").with(href(root)))
@@ -117,7 +117,7 @@ fn new_lock(call: &DavCall, info: &LockInfo, expires: Timestamp) -> Result<FileL
         path: call.resource.path.clone(),
         deep: depth == Depth::Infinity,
         exclusive: !info.is_shared,
-        owner: info.owner.as_ref().map(Element::fragment).unwrap_or_default(),
+        owner: info.owner.as_ref().map(Xml::fragment).unwrap_or_default(),
         account: call.session.user.account,
         expires,
     })

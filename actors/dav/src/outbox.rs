@@ -1,7 +1,7 @@
 //! POST to the scheduling outbox, with which a client asks when the users of its tenant are busy. RFC 6638 §5
 
 use calendar::{BusyPeriod, Component, MAX_OBJECT_SIZE, Property, TimeRange, Zones, vfreebusy};
-use dav::xml::{CALDAV, Element, href};
+use dav::xml::{CALDAV, Xml, href};
 use groupware::GroupwareError;
 use hyper::StatusCode;
 use message::EmailAddress;
@@ -36,7 +36,7 @@ pub(crate) async fn post(mut call: DavCall) -> Result<Response> {
     }
     let (body, session) = (call.request.read(MAX_OBJECT_SIZE).await?, &call.session);
     let request = session.read(move |reader| parse(reader.session, &body)).await?;
-    let (mut root, mut size) = (Element::new(CALDAV, "schedule-response"), 0);
+    let (mut root, mut size) = (Xml::new(CALDAV, "schedule-response"), 0);
     for attendee in &request.attendees {
         let periods = match address(attendee) {
             _ if size > MAX_ANSWER => Err(GroupwareError::TooLarge(String::new())),
@@ -52,17 +52,17 @@ pub(crate) async fn post(mut call: DavCall) -> Result<Response> {
             Err(error) => return Err(error.into()),
         };
         size += data.as_ref().map_or(0, String::len);
-        let response = Element::new(CALDAV, "response")
-            .with(Element::new(CALDAV, "recipient").with(href(attendee.value())))
-            .with(Element::new(CALDAV, "request-status").with_text(status))
-            .with_all(data.map(|data| Element::new(CALDAV, "calendar-data").with_text(data)));
+        let response = Xml::new(CALDAV, "response")
+            .with(Xml::new(CALDAV, "recipient").with(href(attendee.value())))
+            .with(Xml::new(CALDAV, "request-status").with_text(status))
+            .with_all(data.map(|data| Xml::new(CALDAV, "calendar-data").with_text(data)));
         root = root.with(response);
     }
     Ok(error::xml(StatusCode::OK, &root))
 }
 
 fn parse(session: &DavSession, body: &[u8]) -> Result<BusyRequest> {
-    let refused = |condition| DavError::forbidden(Element::new(CALDAV, condition));
+    let refused = |condition| DavError::forbidden(Xml::new(CALDAV, condition));
     let invalid = || refused("valid-scheduling-message");
     let calendar = Component::parse(body)?;
     let asked = calendar.children("VFREEBUSY").next();

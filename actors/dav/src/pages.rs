@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use dav::{multistatus, xml::Element};
+use dav::{multistatus, xml::Xml};
 use futures_util::{StreamExt as _, stream};
 use hyper::StatusCode;
 use web::http::{self, Response};
@@ -32,7 +32,7 @@ pub(crate) struct AnswerPage {
 
 /// Whether an answer is complete.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Paging {
+pub(crate) enum PageEnd {
     More,
     Done,
 }
@@ -46,18 +46,18 @@ impl AnswerPage {
         self.spent >= TOTAL_TIME
     }
 
-    pub(crate) fn add(&mut self, response: &Element) {
+    pub(crate) fn add(&mut self, response: &Xml) {
         response.write(&mut self.text);
     }
 
     /// Ends a multistatus.
-    pub(crate) fn end(&mut self, sync_token: Option<String>) -> Paging {
+    pub(crate) fn end(&mut self, sync_token: Option<String>) -> PageEnd {
         multistatus::end(sync_token, &mut self.text);
-        Paging::Done
+        PageEnd::Done
     }
 
     /// Ends a multistatus that lacks results.
-    pub(crate) fn truncate(&mut self, url: &str, sync_token: Option<String>) -> Paging {
+    pub(crate) fn truncate(&mut self, url: &str, sync_token: Option<String>) -> PageEnd {
         self.add(&multistatus::truncated(url.to_owned()));
         self.end(sync_token)
     }
@@ -65,11 +65,11 @@ impl AnswerPage {
 
 /// Fills pages. It must make progress on each, even on one that is full.
 pub(crate) trait Filler:
-    FnMut(DavReader<'_>, &mut AnswerPage) -> Result<Paging> + Send + 'static
+    FnMut(DavReader<'_>, &mut AnswerPage) -> Result<PageEnd> + Send + 'static
 {
 }
 
-impl<F: FnMut(DavReader<'_>, &mut AnswerPage) -> Result<Paging> + Send + 'static> Filler for F {}
+impl<F: FnMut(DavReader<'_>, &mut AnswerPage) -> Result<PageEnd> + Send + 'static> Filler for F {}
 
 pub(crate) async fn multistatus(session: &DavSession, fill: impl Filler) -> Result<Response> {
     let mut response = respond(session, XML, multistatus::begin(), Box::new(fill)).await?;
@@ -112,7 +112,7 @@ async fn next(session: &DavSession, text: String, (mut fill, spent): Rest) -> Re
     let read = move |reader: DavReader<'_>| {
         let began = Instant::now();
         let mut page = AnswerPage { text, began, spent };
-        let has_more = fill(reader, &mut page)? == Paging::More;
+        let has_more = fill(reader, &mut page)? == PageEnd::More;
         Ok((
             page.text.into(),
             has_more.then(|| (fill, spent + began.elapsed())),

@@ -6,15 +6,15 @@ mod values;
 
 use calendar::{Component, Zones, jiff::tz::TimeZone};
 use dav::{
-    multistatus::{self, Outcome},
+    multistatus::{self, DavStatus},
     report::DataForm,
     request::{PropertyUpdate, WantedProperties},
-    xml::{CALDAV, Element},
+    xml::{CALDAV, Xml},
 };
 use groupware::{AccessLevel, GroupwareError, TIME_ZONE, TRANSPARENT};
 
 use self::{
-    live::{LIVE, LiveProperty, Source},
+    live::{LIVE, LiveProperty, LiveSource},
     values::PropertySubject,
 };
 use crate::{
@@ -44,16 +44,16 @@ impl Question {
     }
 
     /// The `response` for a resource.
-    pub(crate) fn answer(&self, reader: DavReader<'_>, resource: &DavResource) -> Result<Element> {
+    pub(crate) fn answer(&self, reader: DavReader<'_>, resource: &DavResource) -> Result<Xml> {
         let url = resource.url.clone();
         if !resource.exists() {
-            return Ok(multistatus::status(url, Outcome::NotFound));
+            return Ok(multistatus::status(url, DavStatus::NotFound));
         }
         if resource
             .collection()
             .is_some_and(|it| it.access < AccessLevel::Read)
         {
-            return Ok(multistatus::status(url, Outcome::Forbidden));
+            return Ok(multistatus::status(url, DavStatus::Forbidden));
         }
         match self.properties(&self.subject(reader, resource)) {
             Ok((found, missing)) => Ok(multistatus::properties(url, found, missing)),
@@ -66,8 +66,8 @@ impl Question {
         &self,
         reader: DavReader<'_>,
         resource: &DavResource,
-        name: &Element,
-    ) -> Result<Option<Element>> {
+        name: &Xml,
+    ) -> Result<Option<Xml>> {
         value(&self.subject(reader, resource), name)
     }
 
@@ -82,13 +82,13 @@ impl Question {
     }
 
     /// Those that it has, and the names of those that it lacks.
-    fn properties(&self, subject: &PropertySubject<'_>) -> Result<(Vec<Element>, Vec<Element>)> {
+    fn properties(&self, subject: &PropertySubject<'_>) -> Result<(Vec<Xml>, Vec<Xml>)> {
         let (mut found, named) = match &self.wanted {
             WantedProperties::Only(names) => (Vec::new(), &names[..]),
             WantedProperties::All(included) => (all(subject, LiveProperty::is_in_allprop)?, &included[..]),
             WantedProperties::Names => {
                 let all = all(subject, |live| !live.name.ends_with("-data"))?;
-                (all.iter().map(Element::emptied).collect(), &[][..])
+                (all.iter().map(Xml::emptied).collect(), &[][..])
             }
         };
         found.retain(|it| !named.iter().any(|name| name.is(&it.namespace, &it.name)));
@@ -104,56 +104,54 @@ impl Question {
 }
 
 /// The `response` for an event that has too many instances to be examined. Other errors are those of the request.
-pub(crate) fn unanswerable(url: String, error: DavError) -> Result<Element> {
+pub(crate) fn unanswerable(url: String, error: DavError) -> Result<Xml> {
     let DavError::Groupware(GroupwareError::Invalid(why)) = error else {
         return Err(error);
     };
-    let error = dav::xml::element("error").with(Element::new(CALDAV, why.precondition(false)));
-    Ok(multistatus::status(url, Outcome::InsufficientStorage).with(error))
+    let error = dav::xml::element("error").with(Xml::new(CALDAV, why.precondition(false)));
+    Ok(multistatus::status(url, DavStatus::InsufficientStorage).with(error))
 }
 
-fn find(name: &Element) -> Option<&'static LiveProperty> {
+fn find(name: &Xml) -> Option<&'static LiveProperty> {
     LIVE.iter().find(|live| name.is(live.namespace, live.name))
 }
 
-fn value(subject: &PropertySubject<'_>, name: &Element) -> Result<Option<Element>> {
+fn value(subject: &PropertySubject<'_>, name: &Xml) -> Result<Option<Xml>> {
     match find(name) {
         Some(live) => live.value(subject),
-        None => Ok(subject
-            .stored(&name.expanded_name())
-            .and_then(Element::from_fragment)),
+        None => Ok(subject.stored(&name.expanded_name()).and_then(Xml::from_fragment)),
     }
 }
 
 /// The chosen live properties and all dead ones.
-fn all(subject: &PropertySubject<'_>, is_chosen: fn(&LiveProperty) -> bool) -> Result<Vec<Element>> {
+fn all(subject: &PropertySubject<'_>, is_chosen: fn(&LiveProperty) -> bool) -> Result<Vec<Xml>> {
     let mut found = Vec::new();
     for live in LIVE.iter().filter(|live| is_chosen(live)) {
         found.extend(live.value(subject)?);
     }
     let stored = subject.all_stored().into_iter().flatten();
     let dead =
-        stored.filter_map(|(key, xml)| Element::from_fragment(xml).filter(|it| it.expanded_name() == *key));
+        stored.filter_map(|(key, xml)| Xml::from_fragment(xml).filter(|it| it.expanded_name() == *key));
     found.extend(dead.filter(|it| find(it).is_none()));
     Ok(found)
 }
 
 /// The key and the value to store for an update, or why it is refused.
-pub(crate) fn change(update: &PropertyUpdate) -> Result<(String, Option<String>), Outcome> {
+pub(crate) fn change(update: &PropertyUpdate) -> Result<(String, Option<String>), DavStatus> {
     let property = Some(&update.property).filter(|_| !update.is_removal);
     let key = match find(&update.property).map(|live| &live.source) {
-        None => return Ok((update.property.expanded_name(), property.map(Element::fragment))),
-        Some(Source::Computed(_)) => return Err(Outcome::Forbidden),
-        Some(Source::Stored(key, _)) => *key,
+        None => return Ok((update.property.expanded_name(), property.map(Xml::fragment))),
+        Some(LiveSource::Computed(_)) => return Err(DavStatus::Forbidden),
+        Some(LiveSource::Stored(key, _)) => *key,
     };
     let text = match key {
         TRANSPARENT => property
             .and_then(|it| it.child(CALDAV, "transparent"))
             .map(|_| String::new()),
-        _ => property.map(Element::text).filter(|text| !text.is_empty()),
+        _ => property.map(Xml::text).filter(|text| !text.is_empty()),
     };
     if key == TIME_ZONE && text.as_deref().is_some_and(|text| zone(text).is_none()) {
-        return Err(Outcome::Conflict);
+        return Err(DavStatus::Conflict);
     }
     Ok((key.to_owned(), text))
 }

@@ -10,7 +10,7 @@ use web::http::Response;
 use crate::{
     call::DavCall,
     error::{DavError, Result},
-    pages::{self, AnswerPage, Paging},
+    pages::{self, AnswerPage, PageEnd},
     properties::Question,
     push,
     resource::DavResource,
@@ -29,7 +29,9 @@ struct MemberListing {
 
 pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
     let wanted = WantedProperties::of_propfind(call.body().await?.as_ref())?;
-    let (depth, is_document) = (call.depth(Depth::Infinity)?, call.resource.document().is_some());
+    // Clients of calendars and contacts that send no Depth do not mean infinity.
+    let depth = call.depth(call.resource.files().map_or(Depth::One, |_| Depth::Infinity))?;
+    let is_document = call.resource.document().is_some();
     if depth == Depth::Infinity && !is_document {
         return Err(DavError::forbidden(element("propfind-finite-depth")));
     }
@@ -50,25 +52,25 @@ pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
         if std::mem::take(&mut is_first) {
             page.add(&listing.question.answer(reader, &listing.parent)?);
         }
-        if depth == Depth::Zero || is_document || listing.fill(reader, page)? == Paging::Done {
+        if depth == Depth::Zero || is_document || listing.fill(reader, page)? == PageEnd::Done {
             return Ok(page.end(None));
         }
-        Ok(Paging::More)
+        Ok(PageEnd::More)
     };
     pages::multistatus(&call.session, fill).await
 }
 
 impl MemberListing {
-    fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<Paging> {
+    fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<PageEnd> {
         let Some(collection) = self.parent.collection() else {
             for member in reader.members(&self.parent)?.iter().skip(self.listed) {
                 page.add(&self.question.answer(reader, member)?);
                 self.listed += 1;
                 if page.is_full() {
-                    return Ok(Paging::More);
+                    return Ok(PageEnd::More);
                 }
             }
-            return Ok(Paging::Done);
+            return Ok(PageEnd::Done);
         };
         // The user may have lost its access since the last page.
         let collection = Arc::new(reader.store.collection(collection.id())?);
@@ -93,9 +95,9 @@ impl MemberListing {
             page.add(&self.question.answer(reader, &member)?);
             if page.is_full() {
                 self.after = member.item().map(|item| (item.id, item.name.clone()));
-                return Ok(Paging::More);
+                return Ok(PageEnd::More);
             }
         }
-        Ok(Paging::Done)
+        Ok(PageEnd::Done)
     }
 }

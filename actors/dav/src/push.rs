@@ -11,7 +11,7 @@ use data_encoding::BASE64URL_NOPAD;
 use dav::{
     headers,
     push::{PUSH, PushRegistration},
-    xml::Element,
+    xml::Xml,
 };
 use groupware::{AccessLevel, GroupwareError, User};
 use hyper::{
@@ -119,7 +119,7 @@ async fn update(
 
 /// The POST that adds or renews a subscription.
 pub(crate) async fn subscribe(mut call: DavCall) -> Result<Response> {
-    let refused = |condition| DavError::forbidden(Element::new(PUSH, condition));
+    let refused = |condition| DavError::forbidden(Xml::new(PUSH, condition));
     let body = call.required_body().await?;
     let collection = call
         .resource

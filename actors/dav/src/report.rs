@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use calendar::{Component, vfreebusy};
 use dav::{
-    multistatus::{self, Outcome},
+    multistatus::{self, DavStatus},
     path,
-    report::{ReportKind, ReportRequest},
-    xml::{CALDAV, Element, element},
+    report::{DavReport, ReportRequest},
+    xml::{CALDAV, Xml, element},
 };
 use groupware::{GroupwareError, TIME_ZONE};
 use hyper::StatusCode;
@@ -20,7 +20,7 @@ use web::http::{self, Response};
 use crate::{
     call::DavCall,
     error::{DavError, Result},
-    pages::{self, AnswerPage, Filler, Paging},
+    pages::{self, AnswerPage, Filler, PageEnd},
     properties::{self, Question},
     resource::{DavResource, HomeKind, ResourceKind},
     session::DavReader,
@@ -36,21 +36,31 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
     } = ReportRequest::parse(&body)?;
     drop(body);
     let (session, resource, limit) = (&call.session, call.resource, limit.unwrap_or(usize::MAX));
-    let needs_zone = !data.is_whole() || matches!(kind, ReportKind::Query(..));
+    let zone = match &kind {
+        DavReport::Query(_, Some(given)) => Some(given.as_str()),
+        DavReport::Query(..) => stored_zone(&resource),
+        _ => stored_zone(&resource).filter(|_| !data.is_whole()),
+    };
     let mut question = Question::new(wanted, data);
-    let stored_zone = resource.collection().and_then(|it| it.property(TIME_ZONE));
-    question.zone = stored_zone.filter(|_| needs_zone).and_then(properties::zone);
+    if let Some(zone) = zone.map(String::from) {
+        let invalid = || DavError::forbidden(Xml::new(CALDAV, "valid-calendar-data"));
+        question.zone = Some(
+            session
+                .read(move |_| properties::zone(&zone).ok_or_else(invalid))
+                .await?,
+        );
+    }
     let home = resource.collection().map(|it| HomeKind::of(it));
     let unsupported = || DavError::forbidden(element("supported-report"));
     match kind {
         // Invitations are entered into the calendar, so the inbox is always empty.
-        ReportKind::Query(..) if matches!(resource.kind, ResourceKind::Inbox(_)) => {
+        DavReport::Query(..) if matches!(resource.kind, ResourceKind::Inbox(_)) => {
             pages::multistatus(session, |_: DavReader<'_>, page: &mut AnswerPage| {
                 Ok(page.end(None))
             })
             .await
         }
-        ReportKind::Query(filter, zone) => {
+        DavReport::Query(filter, _) => {
             let wanted = if filter.name == "VCARD" {
                 HomeKind::Contacts
             } else {
@@ -58,23 +68,15 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
             };
             let collection = resource.collection().filter(|_| home == Some(wanted));
             let id = collection.ok_or_else(unsupported)?.id();
-            if let Some(zone) = zone {
-                let invalid = || DavError::forbidden(Element::new(CALDAV, "valid-calendar-data"));
-                question.zone = Some(
-                    session
-                        .read(move |_| properties::zone(&zone).ok_or_else(invalid))
-                        .await?,
-                );
-            }
             pages::multistatus(session, query::matching(question, resource, id, filter, limit)).await
         }
-        ReportKind::Multiget(urls) => pages::multistatus(session, multiget(question, resource, urls)).await,
-        ReportKind::Sync(token) => {
+        DavReport::Multiget(urls) => pages::multistatus(session, multiget(question, resource, urls)).await,
+        DavReport::Sync(token) => {
             let collection = Arc::clone(resource.synchronized().ok_or_else(unsupported)?);
             let changes = sync::changes(question, resource, &collection, token.as_deref(), limit)?;
             pages::multistatus(session, changes).await
         }
-        ReportKind::FreeBusy(range) => {
+        DavReport::FreeBusy(range) => {
             let calendar = resource
                 .collection_in(HomeKind::Calendars)
                 .ok_or_else(unsupported)?;
@@ -89,16 +91,20 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
                 answer.to_bytes().into(),
             ))
         }
-        ReportKind::Expand(names) => principals::expand(session, question, resource, names).await,
-        ReportKind::PrincipalSearch { terms, any_of } => {
+        DavReport::Expand(names) => principals::expand(session, question, resource, names).await,
+        DavReport::PrincipalSearch { terms, any_of } => {
             principals::search(session, question, terms, any_of, limit).await
         }
-        ReportKind::SearchableProperties => Ok(principals::searchable()),
-        ReportKind::OwnPrincipal => {
+        DavReport::SearchableProperties => Ok(principals::searchable()),
+        DavReport::OwnPrincipal => {
             let own = vec![session.principal_url(session.user.account)];
             pages::multistatus(session, multiget(question, resource, own)).await
         }
     }
+}
+
+fn stored_zone(resource: &DavResource) -> Option<&str> {
+    resource.collection()?.property(TIME_ZONE)
 }
 
 /// Each response has the URL as the client wrote it, because clients compare them as text.
@@ -121,15 +127,15 @@ fn multiget(question: Question, parent: DavResource, urls: Vec<String>) -> impl 
             page.add(&match find(&url) {
                 Ok(found) => question.answer(reader, &DavResource { url, ..found })?,
                 Err(DavError::Status(..) | DavError::Groupware(GroupwareError::NotFound)) => {
-                    multistatus::status(url, Outcome::NotFound)
+                    multistatus::status(url, DavStatus::NotFound)
                 }
                 Err(DavError::Groupware(GroupwareError::Forbidden(_))) => {
-                    multistatus::status(url, Outcome::Forbidden)
+                    multistatus::status(url, DavStatus::Forbidden)
                 }
                 Err(error) => return Err(error),
             });
             if page.is_full() {
-                return Ok(Paging::More);
+                return Ok(PageEnd::More);
             }
         }
         Ok(page.end(None))

@@ -1,11 +1,11 @@
 //! Answers with a status for each resource and property (RFC 4918 §13). A long one is written in pieces: [`begin`], each
-//! response with [`Element::write`], then [`end`].
+//! response with [`Xml::write`], then [`end`].
 
-use crate::xml::{Element, element, href};
+use crate::xml::{Xml, element, href};
 
 /// The status of a resource or property in a multistatus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum DavStatus {
     /// 200
     Ok,
     /// 403
@@ -20,8 +20,8 @@ pub enum Outcome {
     InsufficientStorage,
 }
 
-impl Outcome {
-    fn status(self) -> Element {
+impl DavStatus {
+    fn status(self) -> Xml {
         element("status").with_text(match self {
             Self::Ok => "HTTP/1.1 200 OK",
             Self::Forbidden => "HTTP/1.1 403 Forbidden",
@@ -47,28 +47,28 @@ pub fn end(sync_token: Option<String>, out: &mut String) {
 
 /// Properties with the same status.
 #[must_use]
-pub fn propstat(outcome: Outcome, properties: Vec<Element>) -> Element {
+pub fn propstat(outcome: DavStatus, properties: Vec<Xml>) -> Xml {
     element("propstat").with_all([element("prop").with_all(properties), outcome.status()])
 }
 
 /// The response with the properties that a resource has and lacks.
 #[must_use]
-pub fn properties(url: String, found: Vec<Element>, missing: Vec<Element>) -> Element {
+pub fn properties(url: String, found: Vec<Xml>, missing: Vec<Xml>) -> Xml {
     // A response needs at least one propstat.
-    let found = (!found.is_empty() || missing.is_empty()).then(|| propstat(Outcome::Ok, found));
-    let missing = (!missing.is_empty()).then(|| propstat(Outcome::NotFound, missing));
+    let found = (!found.is_empty() || missing.is_empty()).then(|| propstat(DavStatus::Ok, found));
+    let missing = (!missing.is_empty()).then(|| propstat(DavStatus::NotFound, missing));
     element("response").with_all([Some(href(url)), found, missing].into_iter().flatten())
 }
 
 /// The response with the status of a resource.
 #[must_use]
-pub fn status(url: String, outcome: Outcome) -> Element {
+pub fn status(url: String, outcome: DavStatus) -> Xml {
     element("response").with_all([href(url), outcome.status()])
 }
 
 /// The response that says that there are more results. RFC 6578 §3.6, RFC 6352 §8.6.2
 #[must_use]
-pub fn truncated(url: String) -> Element {
+pub fn truncated(url: String) -> Xml {
     let error = element("error").with(element("number-of-matches-within-limits"));
-    status(url, Outcome::InsufficientStorage).with(error)
+    status(url, DavStatus::InsufficientStorage).with(error)
 }

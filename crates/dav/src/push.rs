@@ -2,7 +2,7 @@
 
 use crate::{
     headers,
-    xml::{Element, element},
+    xml::{Xml, element},
 };
 
 /// Its namespace.
@@ -26,9 +26,9 @@ impl PushRegistration {
     ///
     /// # Errors
     /// The precondition that has failed.
-    pub fn parse(root: &Element) -> Result<Self, &'static str> {
-        let text = |parent: &Element, name| Some(parent.child(PUSH, name)?.text().trim().to_owned());
-        let triggers: Vec<_> = root.all(PUSH, "trigger").flat_map(Element::children).collect();
+    pub fn parse(root: &Xml) -> Result<Self, &'static str> {
+        let text = |parent: &Xml, name| Some(parent.child(PUSH, name)?.text().trim().to_owned());
+        let triggers: Vec<_> = root.all(PUSH, "trigger").flat_map(Xml::children).collect();
         if !triggers.is_empty() && !triggers.iter().any(|it| it.is(PUSH, "content-update")) {
             return Err("no-supported-trigger");
         }
@@ -52,21 +52,21 @@ impl PushRegistration {
 
 /// The content of the property `transports`.
 #[must_use]
-pub fn transport(vapid_key: &str) -> Element {
-    let key = Element::new(PUSH, "vapid-public-key").with_attribute("type", "p256ecdsa");
-    Element::new(PUSH, "web-push").with(key.with_text(vapid_key))
+pub fn transport(vapid_key: &str) -> Xml {
+    let key = Xml::new(PUSH, "vapid-public-key").with_attribute("type", "p256ecdsa");
+    Xml::new(PUSH, "web-push").with(key.with_text(vapid_key))
 }
 
 /// The content of the property `supported-triggers`.
 #[must_use]
-pub fn trigger() -> Element {
-    Element::new(PUSH, "content-update").with(element("depth").with_text("1"))
+pub fn trigger() -> Xml {
+    Xml::new(PUSH, "content-update").with(element("depth").with_text("1"))
 }
 
 /// The message that the collection with this topic has a new sync token.
 #[must_use]
-pub fn message(topic: &str, sync_token: &str) -> Element {
-    Element::new(PUSH, "push-message")
-        .with(Element::new(PUSH, "topic").with_text(topic))
-        .with(Element::new(PUSH, "content-update").with(element("sync-token").with_text(sync_token)))
+pub fn message(topic: &str, sync_token: &str) -> Xml {
+    Xml::new(PUSH, "push-message")
+        .with(Xml::new(PUSH, "topic").with_text(topic))
+        .with(Xml::new(PUSH, "content-update").with(element("sync-token").with_text(sync_token)))
 }

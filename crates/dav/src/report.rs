@@ -7,7 +7,7 @@ use calendar::{CompFilter, Selection, TimeRange};
 use crate::{
     Malformed,
     request::WantedProperties,
-    xml::{CALDAV, CARDDAV, DAV, Element},
+    xml::{CALDAV, CARDDAV, DAV, Xml},
 };
 
 /// Elements in a filter, a search or an expansion of properties: each is work for every resource.
@@ -32,7 +32,7 @@ impl From<Malformed> for BadReport {
 #[derive(Debug, Clone)]
 pub struct ReportRequest {
     /// Which resources it is about.
-    pub kind: ReportKind,
+    pub kind: DavReport,
     /// Their properties.
     pub wanted: WantedProperties,
     /// The form of `calendar-data` or `address-data`.
@@ -43,7 +43,7 @@ pub struct ReportRequest {
 
 /// The reports.
 #[derive(Debug, Clone)]
-pub enum ReportKind {
+pub enum DavReport {
     /// `calendar-query` (RFC 4791 §7.8) with the time zone of floating times, or `addressbook-query` (RFC 6352 §8.6).
     Query(CompFilter, Option<String>),
     /// `calendar-multiget` or `addressbook-multiget`, with URLs.
@@ -57,7 +57,7 @@ pub enum ReportKind {
     /// `principal-property-search`: properties, and the text in lower case that one of them must contain. RFC 3744 §9.4
     PrincipalSearch {
         /// The conditions.
-        terms: Vec<(Vec<Element>, String)>,
+        terms: Vec<(Vec<Xml>, String)>,
         /// Whether one of them is enough.
         any_of: bool,
     },
@@ -71,7 +71,7 @@ pub enum ReportKind {
 #[derive(Debug, Clone)]
 pub struct PropertyExpansion {
     /// Its name.
-    pub property: Element,
+    pub property: Xml,
     /// If there are none, its URLs stay as they are.
     pub nested: Vec<Self>,
 }
@@ -103,12 +103,12 @@ impl ReportRequest {
     ///
     /// # Errors
     /// When the report is unknown or invalid.
-    pub fn parse(root: &Element) -> Result<Self, BadReport> {
+    pub fn parse(root: &Xml) -> Result<Self, BadReport> {
         let limit = root.children().find(|it| it.name == "limit");
         let limit = limit.and_then(|limit| limit.children().find(|it| it.name == "nresults"));
         let limit = limit.map(|it| it.text().trim().parse().ok().filter(|limit| *limit > 0));
         let limit = limit.map(|it| it.ok_or(Malformed("nresults must be a positive number")));
-        let mut properties = root.all(DAV, "prop").flat_map(Element::children);
+        let mut properties = root.all(DAV, "prop").flat_map(Xml::children);
         let data = properties.find(|it| it.is(CALDAV, "calendar-data") || it.is(CARDDAV, "address-data"));
         Ok(Self {
             kind: kind(root)?,
@@ -119,51 +119,51 @@ impl ReportRequest {
     }
 }
 
-fn kind(root: &Element) -> Result<ReportKind, BadReport> {
-    let trimmed = |element: &Element| element.text().trim().to_owned();
+fn kind(root: &Xml) -> Result<DavReport, BadReport> {
+    let trimmed = |element: &Xml| element.text().trim().to_owned();
     Ok(match (&*root.namespace, &*root.name) {
         (CALDAV, "calendar-query") => {
             let zone = root.child(CALDAV, "timezone").map(trimmed);
-            ReportKind::Query(filter::of_calendar(bounded(root.child(CALDAV, "filter"))?)?, zone)
+            DavReport::Query(filter::of_calendar(bounded(root.child(CALDAV, "filter"))?)?, zone)
         }
         (CARDDAV, "addressbook-query") => {
-            ReportKind::Query(filter::of_cards(bounded(root.child(CARDDAV, "filter"))?)?, None)
+            DavReport::Query(filter::of_cards(bounded(root.child(CARDDAV, "filter"))?)?, None)
         }
         (CALDAV, "calendar-multiget") | (CARDDAV, "addressbook-multiget") => {
-            ReportKind::Multiget(root.all(DAV, "href").map(trimmed).collect())
+            DavReport::Multiget(root.all(DAV, "href").map(trimmed).collect())
         }
         (CALDAV, "free-busy-query") => {
             let range = root.child(CALDAV, "time-range").and_then(filter::closed_range);
-            ReportKind::FreeBusy(range.ok_or(Malformed("a time-range with start and end is required"))?)
+            DavReport::FreeBusy(range.ok_or(Malformed("a time-range with start and end is required"))?)
         }
         (DAV, "sync-collection") => {
             let token = root.child(DAV, "sync-token").map(trimmed);
-            ReportKind::Sync(token.filter(|token| !token.is_empty()))
+            DavReport::Sync(token.filter(|token| !token.is_empty()))
         }
         (DAV, "expand-property") => {
             bounded(Some(root))?;
-            ReportKind::Expand(expansions(root)?)
+            DavReport::Expand(expansions(root)?)
         }
         (DAV, "principal-property-search") => {
             bounded(Some(root))?;
-            let term = |search: &Element| {
-                let names = search.all(DAV, "prop").flat_map(Element::children);
+            let term = |search: &Xml| {
+                let names = search.all(DAV, "prop").flat_map(Xml::children);
                 let text = search.child(DAV, "match").map(trimmed).unwrap_or_default();
-                (names.map(Element::emptied).collect(), text.to_lowercase())
+                (names.map(Xml::emptied).collect(), text.to_lowercase())
             };
-            ReportKind::PrincipalSearch {
+            DavReport::PrincipalSearch {
                 terms: root.all(DAV, "property-search").map(term).collect(),
                 any_of: root.attribute("test") == Some("anyof"),
             }
         }
-        (DAV, "principal-search-property-set") => ReportKind::SearchableProperties,
-        (DAV, "principal-match") if root.child(DAV, "self").is_some() => ReportKind::OwnPrincipal,
+        (DAV, "principal-search-property-set") => DavReport::SearchableProperties,
+        (DAV, "principal-match") if root.child(DAV, "self").is_some() => DavReport::OwnPrincipal,
         _ => return Err(BadReport::Precondition(DAV, "supported-report")),
     })
 }
 
-fn bounded(criteria: Option<&Element>) -> Result<Option<&Element>, Malformed> {
-    fn count(element: &Element) -> usize {
+fn bounded(criteria: Option<&Xml>) -> Result<Option<&Xml>, Malformed> {
+    fn count(element: &Xml) -> usize {
         1 + element.children().map(count).sum::<usize>()
     }
     if criteria.map_or(0, count) > MAX_CRITERIA {
@@ -172,11 +172,11 @@ fn bounded(criteria: Option<&Element>) -> Result<Option<&Element>, Malformed> {
     Ok(criteria)
 }
 
-fn expansions(parent: &Element) -> Result<Vec<PropertyExpansion>, Malformed> {
-    let expansion = |it: &Element| {
+fn expansions(parent: &Xml) -> Result<Vec<PropertyExpansion>, Malformed> {
+    let expansion = |it: &Xml| {
         let namespace = it.attribute("namespace").unwrap_or(DAV);
         Ok(PropertyExpansion {
-            property: Element::named(namespace, it.attribute("name").unwrap_or_default())?,
+            property: Xml::named(namespace, it.attribute("name").unwrap_or_default())?,
             nested: expansions(it)?,
         })
     };

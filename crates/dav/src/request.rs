@@ -2,7 +2,7 @@
 
 use crate::{
     Malformed,
-    xml::{DAV, Element},
+    xml::{DAV, Xml},
 };
 
 /// Properties in one request. The answer has each of them for each resource.
@@ -13,11 +13,11 @@ const TOO_MANY: Malformed = Malformed("the request names too many properties");
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WantedProperties {
     /// The dead properties, those of RFC 4918, and these.
-    All(Vec<Element>),
+    All(Vec<Xml>),
     /// The names of all.
     Names,
     /// These.
-    Only(Vec<Element>),
+    Only(Vec<Xml>),
 }
 
 impl WantedProperties {
@@ -25,7 +25,7 @@ impl WantedProperties {
     ///
     /// # Errors
     /// When it is no `propfind`, or asks for nothing or too much.
-    pub fn of_propfind(body: Option<&Element>) -> Result<Self, Malformed> {
+    pub fn of_propfind(body: Option<&Xml>) -> Result<Self, Malformed> {
         let Some(root) = body else {
             return Ok(Self::All(Vec::new()));
         };
@@ -35,10 +35,10 @@ impl WantedProperties {
         ))
     }
 
-    pub(crate) fn within(parent: &Element) -> Result<Option<Self>, Malformed> {
-        let names = |list: Option<&Element>| {
-            let mut names: Vec<Element> = Vec::new();
-            for name in list.into_iter().flat_map(Element::children) {
+    pub(crate) fn within(parent: &Xml) -> Result<Option<Self>, Malformed> {
+        let names = |list: Option<&Xml>| {
+            let mut names: Vec<Xml> = Vec::new();
+            for name in list.into_iter().flat_map(Xml::children) {
                 if names.len() == MAX_PROPERTIES {
                     return Err(TOO_MANY);
                 }
@@ -63,7 +63,7 @@ impl WantedProperties {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropertyUpdate {
     /// The property, with its new value.
-    pub property: Element,
+    pub property: Xml,
     /// Whether it is removed.
     pub is_removal: bool,
 }
@@ -72,13 +72,13 @@ pub struct PropertyUpdate {
 ///
 /// # Errors
 /// When there are too many.
-pub fn updates(root: &Element) -> Result<Vec<PropertyUpdate>, Malformed> {
+pub fn updates(root: &Xml) -> Result<Vec<PropertyUpdate>, Malformed> {
     let mut updates = Vec::new();
     for action in root
         .children()
         .filter(|it| it.is(DAV, "set") || it.is(DAV, "remove"))
     {
-        let properties = action.all(DAV, "prop").flat_map(Element::children);
+        let properties = action.all(DAV, "prop").flat_map(Xml::children);
         updates.extend(properties.map(|property| PropertyUpdate {
             property: property.clone(),
             is_removal: action.name == "remove",
@@ -95,7 +95,7 @@ pub struct LockInfo {
     /// Whether others may lock the resource too.
     pub is_shared: bool,
     /// What the client says about itself.
-    pub owner: Option<Element>,
+    pub owner: Option<Xml>,
 }
 
 impl LockInfo {
@@ -103,7 +103,7 @@ impl LockInfo {
     ///
     /// # Errors
     /// When it does not ask for a write lock.
-    pub fn parse(root: &Element) -> Result<Self, Malformed> {
+    pub fn parse(root: &Xml) -> Result<Self, Malformed> {
         let has = |outer, inner| {
             root.child(DAV, outer)
                 .and_then(|it| it.child(DAV, inner))
@@ -129,27 +129,27 @@ pub struct AccessEntry {
     /// The URL of the principal.
     pub principal: String,
     /// What it may do.
-    pub privileges: Vec<Element>,
+    pub privileges: Vec<Xml>,
 }
 
 /// The entries of an `acl` that are neither protected nor inherited. An entry can only grant, and only to a principal with a URL.
 ///
 /// # Errors
 /// The precondition that has failed. RFC 3744 §8.1.1
-pub fn access_entries(root: &Element) -> Result<Vec<AccessEntry>, &'static str> {
-    let is_fixed = |ace: &Element| {
+pub fn access_entries(root: &Xml) -> Result<Vec<AccessEntry>, &'static str> {
+    let is_fixed = |ace: &Xml| {
         ace.child(DAV, "protected")
             .or(ace.child(DAV, "inherited"))
             .is_some()
     };
-    let entry = |ace: &Element| {
+    let entry = |ace: &Xml| {
         let grant = ace.child(DAV, "grant").ok_or("grant-only")?;
         let principal = ace.child(DAV, "principal").ok_or("no-invert")?;
         let principal = principal.child(DAV, "href").ok_or("allowed-principal")?;
-        let privileges = grant.all(DAV, "privilege").flat_map(Element::children);
+        let privileges = grant.all(DAV, "privilege").flat_map(Xml::children);
         Ok(AccessEntry {
             principal: principal.text().trim().to_owned(),
-            privileges: privileges.map(Element::emptied).collect(),
+            privileges: privileges.map(Xml::emptied).collect(),
         })
     };
     root.all(DAV, "ace")

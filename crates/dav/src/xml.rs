@@ -28,7 +28,7 @@ const PREFIXES: [(&str, &str); 5] = [
 
 /// An element.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Element {
+pub struct Xml {
     /// The URI of its namespace; empty if it has none.
     pub namespace: Cow<'static, str>,
     /// The local name.
@@ -36,31 +36,31 @@ pub struct Element {
     /// Names and values. An attribute in a namespace has a prefix, and follows the declaration of that prefix.
     pub attributes: Vec<(String, String)>,
     /// What is between its tags.
-    pub content: Vec<Content>,
+    pub content: Vec<XmlNode>,
 }
 
 /// A part of an element.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Content {
+pub enum XmlNode {
     /// An element.
-    Child(Element),
+    Child(Xml),
     /// Characters, with references resolved.
     Text(String),
 }
 
 /// An empty element in the namespace [`DAV`].
 #[must_use]
-pub const fn element(name: &'static str) -> Element {
-    Element::new(DAV, name)
+pub const fn element(name: &'static str) -> Xml {
+    Xml::new(DAV, name)
 }
 
 /// A `DAV:href`.
 #[must_use]
-pub fn href(url: impl Into<String>) -> Element {
+pub fn href(url: impl Into<String>) -> Xml {
     element("href").with_text(url)
 }
 
-impl Element {
+impl Xml {
     /// An empty element.
     #[must_use]
     pub const fn new(namespace: &'static str, name: &'static str) -> Self {
@@ -97,14 +97,14 @@ impl Element {
     /// Appends children.
     #[must_use]
     pub fn with_all(mut self, children: impl IntoIterator<Item = Self>) -> Self {
-        self.content.extend(children.into_iter().map(Content::Child));
+        self.content.extend(children.into_iter().map(XmlNode::Child));
         self
     }
 
     /// Appends text.
     #[must_use]
     pub fn with_text(mut self, text: impl Into<String>) -> Self {
-        self.content.push(Content::Text(text.into()));
+        self.content.push(XmlNode::Text(text.into()));
         self
     }
 
@@ -124,8 +124,8 @@ impl Element {
     /// The elements directly in it.
     pub fn children(&self) -> impl Iterator<Item = &Self> {
         self.content.iter().filter_map(|content| match content {
-            Content::Child(child) => Some(child),
-            Content::Text(_) => None,
+            XmlNode::Child(child) => Some(child),
+            XmlNode::Text(_) => None,
         })
     }
 
@@ -144,8 +144,8 @@ impl Element {
     #[must_use]
     pub fn text(&self) -> String {
         let texts = self.content.iter().map(|content| match content {
-            Content::Child(_) => "",
-            Content::Text(text) => text,
+            XmlNode::Child(_) => "",
+            XmlNode::Text(text) => text,
         });
         texts.collect()
     }
@@ -178,8 +178,8 @@ impl Element {
     pub fn from_fragment(fragment: &str) -> Option<Self> {
         let document = element("prop").begin_document() + fragment + "</D:prop>";
         match Self::parse(document.as_bytes()).ok()?.content.pop()? {
-            Content::Child(element) => Some(element),
-            Content::Text(_) => None,
+            XmlNode::Child(element) => Some(element),
+            XmlNode::Text(_) => None,
         }
     }
 
@@ -221,8 +221,8 @@ impl Element {
     pub(crate) fn finish(&self, out: &mut String) {
         for content in &self.content {
             match content {
-                Content::Child(child) => child.write(out),
-                Content::Text(text) => escape(text, false, out),
+                XmlNode::Child(child) => child.write(out),
+                XmlNode::Text(text) => escape(text, false, out),
             }
         }
         out.push_str("</");
@@ -275,12 +275,12 @@ mod tests {
     fn a_written_document_is_read_as_the_same_tree() {
         let xml = "\u{feff}<?xml version='1.0'?><!-- c --><p:a xmlns:p='urn:a&amp;b' xmlns:q='urn:q' q:k='\"&#10;' xml:lang='de'>\
             x&#13;\r\n&lt;<![CDATA[&]]>&#x10000;<b xmlns='DAV:'><c xmlns=''/></b></p:a>\n";
-        let tree = Element::parse(xml.as_bytes()).unwrap();
+        let tree = Xml::parse(xml.as_bytes()).unwrap();
         assert!(tree.is("urn:a&b", "a"));
         assert_eq!(tree.text(), "x\r\n<&\u{10000}");
         assert_eq!(tree.attribute("xml:lang"), Some("de"));
         assert!(tree.child(DAV, "b").unwrap().child("", "c").is_some());
-        assert_eq!(Element::parse(tree.document().as_bytes()), Ok(tree));
+        assert_eq!(Xml::parse(tree.document().as_bytes()), Ok(tree));
     }
 
     #[test]
@@ -292,7 +292,7 @@ mod tests {
     #[test]
     fn hostile_and_malformed_documents_are_refused() {
         let nested = |levels| "<a>".repeat(levels) + &"</a>".repeat(levels);
-        assert!(Element::parse(nested(32).as_bytes()).is_ok());
+        assert!(Xml::parse(nested(32).as_bytes()).is_ok());
         let documents = [
             &nested(33),
             &format!("<a>{}</a>", "<b/>".repeat(40_000)),
@@ -301,6 +301,7 @@ mod tests {
             "<!DOCTYPE a [<!ENTITY b 'c'>]><a/>",
             "<a>&b;</a>",
             "<p:a/>",
+            "<a xmlns='&#1;'/>",
             "<p:a xmlns:p=''/>",
             "<a xmlns:p='u' xmlns:q='u' p:k='' q:k=''/>",
             "<a\"b/>",
@@ -311,7 +312,7 @@ mod tests {
             "",
         ];
         for document in documents {
-            assert!(Element::parse(document.as_bytes()).is_err(), "{document:.60}");
+            assert!(Xml::parse(document.as_bytes()).is_err(), "{document:.60}");
         }
     }
 }

@@ -4,7 +4,7 @@ use calendar::{MAX_ATTENDEES, MAX_OBJECT_SIZE};
 use dav::{
     headers,
     push::{PUSH, transport, trigger},
-    xml::{APPLE, CALDAV, CALENDARSERVER, CARDDAV, Content, DAV, Element, element},
+    xml::{APPLE, CALDAV, CALENDARSERVER, CARDDAV, DAV, Xml, XmlNode, element},
 };
 use groupware::{AccessLevel, COLOR, CollectionKind, DESCRIPTION, DISPLAY_NAME, TIME_ZONE, TRANSPARENT};
 
@@ -19,13 +19,13 @@ use crate::{
 pub(super) struct LiveProperty {
     pub(super) namespace: &'static str,
     pub(super) name: &'static str,
-    pub(super) source: Source,
+    pub(super) source: LiveSource,
 }
 
 /// Gives `None` for a resource that does not have the property.
 type Getter = fn(&PropertySubject<'_>) -> Result<PropertyValue>;
 
-pub(super) enum Source {
+pub(super) enum LiveSource {
     /// The property is protected.
     Computed(Getter),
     /// Clients may set it. It is stored under this key as plain text, which other protocols read too.
@@ -33,11 +33,11 @@ pub(super) enum Source {
 }
 
 impl LiveProperty {
-    pub(super) fn value(&self, subject: &PropertySubject<'_>) -> Result<Option<Element>> {
-        let (Source::Computed(get) | Source::Stored(_, get)) = self.source;
-        let with = |content: Vec<Content>| Element {
+    pub(super) fn value(&self, subject: &PropertySubject<'_>) -> Result<Option<Xml>> {
+        let (LiveSource::Computed(get) | LiveSource::Stored(_, get)) = self.source;
+        let with = |content: Vec<XmlNode>| Xml {
             content,
-            ..Element::new(self.namespace, self.name)
+            ..Xml::new(self.namespace, self.name)
         };
         Ok(get(subject)?.map(with))
     }
@@ -56,7 +56,7 @@ impl LiveProperty {
 }
 
 const fn computed(namespace: &'static str, name: &'static str, get: Getter) -> LiveProperty {
-    let source = Source::Computed(get);
+    let source = LiveSource::Computed(get);
     LiveProperty {
         namespace,
         name,
@@ -65,7 +65,7 @@ const fn computed(namespace: &'static str, name: &'static str, get: Getter) -> L
 }
 
 const fn stored(namespace: &'static str, name: &'static str, key: &'static str, get: Getter) -> LiveProperty {
-    let source = Source::Stored(key, get);
+    let source = LiveSource::Stored(key, get);
     LiveProperty {
         namespace,
         name,
@@ -86,7 +86,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
     computed(DAV, "getcontentlength", |it| it.content_length()),
     computed(DAV, "getlastmodified", |it| text(it.times().map(|(_, modified)| headers::date(modified.as_secs().cast_signed())))),
     computed(DAV, "creationdate", |it| text(it.times().map(|(created, _)| created.rfc3339()))),
-    stored(DAV, "displayname", DISPLAY_NAME, |it| text(it.display_name())),
+    stored(DAV, "displayname", DISPLAY_NAME, |it| text(it.display_name()?)),
     computed(DAV, "supportedlock", |it| elements(it.resource.files().map(|_| locks::supported()))),
     computed(DAV, "lockdiscovery", |it| elements(locks::discover(it.reader, it.resource)?)),
     // RFC 3253, RFC 4331, RFC 6578
@@ -130,7 +130,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
     }),
     // Calendars
     computed(CALDAV, "supported-calendar-component-set", |it| elements(it.calendar().map(|calendar| {
-        calendar.components.iter().map(|name| Element::new(CALDAV, "comp").with_attribute("name", name))
+        calendar.components.iter().map(|name| Xml::new(CALDAV, "comp").with_attribute("name", name))
     }))),
     computed(CALDAV, "supported-calendar-data", |it| elements(it.calendar().map(|_| [data_type(CALDAV, "calendar-data", "text/calendar", "2.0")]))),
     computed(CALDAV, "supported-collation-set", |it| elements(it.calendar().map(|_| collations(CALDAV)))),
@@ -142,7 +142,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
     stored(CALDAV, "schedule-calendar-transp", TRANSPARENT, |it| elements(it.calendar().map(|calendar| {
         // Free-busy is made of a user's own calendars only.
         let counts = calendar.access == AccessLevel::Owner && it.stored(TRANSPARENT).is_none();
-        [Element::new(CALDAV, if counts { "opaque" } else { "transparent" })]
+        [Xml::new(CALDAV, if counts { "opaque" } else { "transparent" })]
     }))),
     // Address books. Version 4.0 is accepted, but if it were listed DAVx5 would write cards that iOS cannot read.
     computed(CARDDAV, "supported-address-data", |it| elements(it.address_book().map(|_| [data_type(CARDDAV, "address-data-type", "text/vcard", "3.0")]))),
@@ -155,12 +155,12 @@ pub(super) static LIVE: &[LiveProperty] = &[
     computed(PUSH, "supported-triggers", |it| elements(it.resource.synchronized().map(|_| [trigger()]))),
 ];
 
-fn data_type(namespace: &'static str, name: &'static str, media_type: &str, version: &str) -> Element {
-    let element = Element::new(namespace, name).with_attribute("content-type", media_type);
+fn data_type(namespace: &'static str, name: &'static str, media_type: &str, version: &str) -> Xml {
+    let element = Xml::new(namespace, name).with_attribute("content-type", media_type);
     element.with_attribute("version", version)
 }
 
-fn collations(namespace: &'static str) -> [Element; 3] {
+fn collations(namespace: &'static str) -> [Xml; 3] {
     let names = ["i;ascii-casemap", "i;octet", "i;unicode-casemap"];
-    names.map(|name| Element::new(namespace, "supported-collation").with_text(name))
+    names.map(|name| Xml::new(namespace, "supported-collation").with_text(name))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use calendar::{Budget, Component, Zones, jiff::tz::TimeZone};
 use dav::{
     report::DataForm,
-    xml::{CALDAV, CALENDARSERVER, CARDDAV, Content, DAV, Element, element, href},
+    xml::{CALDAV, CALENDARSERVER, CARDDAV, DAV, Xml, XmlNode, element, href},
 };
 use groupware::{AccessLevel, Collection, CollectionKind, DISPLAY_NAME, GroupwareError, Properties};
 use message::{AccountId, Timestamp};
@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The content of a property, if the resource has it.
-pub(super) type PropertyValue = Option<Vec<Content>>;
+pub(super) type PropertyValue = Option<Vec<XmlNode>>;
 
 /// A resource whose properties are read.
 pub(super) struct PropertySubject<'a> {
@@ -30,11 +30,11 @@ pub(super) struct PropertySubject<'a> {
 }
 
 pub(super) fn text(value: Option<impl ToString>) -> Result<PropertyValue> {
-    Ok(value.map(|value| vec![Content::Text(value.to_string())]))
+    Ok(value.map(|value| vec![XmlNode::Text(value.to_string())]))
 }
 
-pub(super) fn elements(value: Option<impl IntoIterator<Item = Element>>) -> Result<PropertyValue> {
-    Ok(value.map(|value| value.into_iter().map(Content::Child).collect()))
+pub(super) fn elements(value: Option<impl IntoIterator<Item = Xml>>) -> Result<PropertyValue> {
+    Ok(value.map(|value| value.into_iter().map(XmlNode::Child).collect()))
 }
 
 pub(super) fn hrefs(urls: Option<impl IntoIterator<Item = String>>) -> Result<PropertyValue> {
@@ -75,39 +75,44 @@ impl PropertySubject<'_> {
         of_item.or_else(|| self.resource.files().map(|it| (it.created, it.created)))
     }
 
-    pub(super) fn display_name(&self) -> Option<String> {
-        match &self.resource.kind {
-            ResourceKind::Principal(account) => Some(self.session().address(*account)),
-            ResourceKind::Collection(it) if it.kind == CollectionKind::Files => {
-                let stored = self
-                    .stored(DISPLAY_NAME)
-                    .filter(|_| it.access == AccessLevel::Owner);
-                Some(stored.map_or_else(|| self.session().address(it.owner()), String::from))
-            }
-            ResourceKind::Collection(it) => Some(it.display_name().to_owned()),
-            _ => self.stored(DISPLAY_NAME).map(String::from),
+    pub(super) fn display_name(&self) -> Result<Option<String>> {
+        let collection = match &self.resource.kind {
+            ResourceKind::Principal(account) => return Ok(Some(self.session().address(*account))),
+            ResourceKind::Collection(collection) => collection,
+            _ => return Ok(self.stored(DISPLAY_NAME).map(String::from)),
+        };
+        let (name, owner) = (collection.display_name(), collection.owner());
+        // Most calendars have the same name. A grantee sees whose it is, until it gives it a name of its own.
+        if collection.access != AccessLevel::Owner
+            && self
+                .reader
+                .store
+                .as_owner(owner)
+                .collection(collection.id())?
+                .display_name()
+                == name
+        {
+            return Ok(Some(format!("{name} ({})", self.session().address(owner))));
         }
+        Ok(Some(name.to_owned()))
     }
 
-    pub(super) fn resource_types(&self) -> Vec<Element> {
+    pub(super) fn resource_types(&self) -> Vec<Xml> {
         let special = match self.resource.kind {
             _ if self.resource.document().is_some() => return Vec::new(),
             ResourceKind::Principal(_) => Some(element("principal")),
             ResourceKind::Proxy(_, level) => {
-                return vec![
-                    element("principal"),
-                    Element::new(CALENDARSERVER, proxy_name(level)),
-                ];
+                return vec![element("principal"), Xml::new(CALENDARSERVER, proxy_name(level))];
             }
-            ResourceKind::Inbox(_) => Some(Element::new(CALDAV, "schedule-inbox")),
-            ResourceKind::Outbox(_) => Some(Element::new(CALDAV, "schedule-outbox")),
-            _ if self.calendar().is_some() => Some(Element::new(CALDAV, "calendar")),
-            _ => self.address_book().map(|_| Element::new(CARDDAV, "addressbook")),
+            ResourceKind::Inbox(_) => Some(Xml::new(CALDAV, "schedule-inbox")),
+            ResourceKind::Outbox(_) => Some(Xml::new(CALDAV, "schedule-outbox")),
+            _ if self.calendar().is_some() => Some(Xml::new(CALDAV, "calendar")),
+            _ => self.address_book().map(|_| Xml::new(CARDDAV, "addressbook")),
         };
         [element("collection")].into_iter().chain(special).collect()
     }
 
-    pub(super) fn reports(&self) -> impl Iterator<Item = Element> {
+    pub(super) fn reports(&self) -> impl Iterator<Item = Xml> {
         let home = self.resource.collection().map(|it| HomeKind::of(it));
         let has_events =
             home == Some(HomeKind::Calendars) || matches!(self.resource.kind, ResourceKind::Inbox(_));
@@ -127,7 +132,7 @@ impl PropertySubject<'_> {
             .into_iter()
             .filter(|report| report.2)
             .map(|(namespace, name, _)| {
-                element("supported-report").with(element("report").with(Element::new(namespace, name)))
+                element("supported-report").with(element("report").with(Xml::new(namespace, name)))
             })
     }
 
@@ -178,7 +183,7 @@ impl PropertySubject<'_> {
         if let Some(selection) = &self.data.selection {
             selection.apply(&mut object);
         }
-        Ok(Some(vec![Content::Text(object.to_text())]))
+        Ok(Some(vec![XmlNode::Text(object.to_text())]))
     }
 
     const fn principal(&self) -> Option<AccountId> {
@@ -219,8 +224,8 @@ impl PropertySubject<'_> {
         Some(self.addresses()?.map(|address| format!("mailto:{address}")))
     }
 
-    pub(super) fn email_addresses(&self) -> Option<impl Iterator<Item = Element>> {
-        let element = |address| Element::new(CALENDARSERVER, "email-address").with_text(address);
+    pub(super) fn email_addresses(&self) -> Option<impl Iterator<Item = Xml>> {
+        let element = |address| Xml::new(CALENDARSERVER, "email-address").with_text(address);
         Some(self.addresses()?.map(element))
     }
 

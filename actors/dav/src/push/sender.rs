@@ -38,11 +38,13 @@ use crate::{
 
 /// Changes within this time after a message are told by one more.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The same for a collection without subscriptions, so that a series of changes does not cost a read each.
+const SHORT_PAUSE: Duration = Duration::from_millis(50);
 const REQUEST_TIME: Duration = Duration::from_secs(10);
 /// How long a push service keeps a message for a phone that is offline, in seconds.
 const TIME_TO_LIVE: u32 = 24 * 60 * 60;
 /// Collections of a tenant that are handled at once, and requests for each of them.
-const PARALLEL_COLLECTIONS: usize = 16;
+const PARALLEL_COLLECTIONS: usize = 64;
 const PARALLEL_REQUESTS: usize = 4;
 
 /// What its tasks send it.
@@ -166,6 +168,7 @@ async fn tell_all(
     let (node, name) = (&groupware.node, key.mailbox.to_string());
     let subscriptions = node.read_saved(PUSH_SUBSCRIPTIONS, key.tenant, &name).await?;
     let Some(subscriptions) = subscriptions.filter(|it| !it.0.is_empty() && config.groupware.dav) else {
+        sleep(SHORT_PAUSE).await;
         return Ok(());
     };
     let owner = groupware.user(key.account)?;
@@ -192,7 +195,7 @@ async fn tell_all(
     Ok(())
 }
 
-/// Sends one message. A subscription that the push service no longer knows is removed. RFC 8030 §7.3
+/// Sends one message. A subscription is removed if its URL refuses it: it has ended (RFC 8030 §7.3), or is no push service.
 async fn tell(
     owner: &User,
     pool: &ConnectionPool,
@@ -223,7 +226,7 @@ async fn tell(
         .await;
     match answer.map(|response| response.status()) {
         Ok(status) if status.is_success() => {}
-        Ok(StatusCode::NOT_FOUND | StatusCode::GONE) => {
+        Ok(status) if status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS => {
             let remove = |all: &mut Vec<PushSubscription>| {
                 all.retain(|it| it != subscription);
                 Ok(())

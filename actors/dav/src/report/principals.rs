@@ -1,9 +1,9 @@
 //! The reports with which clients find other users: principal-property-search and expand-property.
 
 use dav::{
-    multistatus::{self, Outcome},
+    multistatus::{self, DavStatus},
     report::PropertyExpansion,
-    xml::{CALDAV, CALENDARSERVER, Content, DAV, Element, element},
+    xml::{CALDAV, CALENDARSERVER, DAV, Xml, XmlNode, element},
 };
 use groupware::{AccessLevel, GroupwareError};
 use hyper::StatusCode;
@@ -12,7 +12,7 @@ use web::http::Response;
 
 use crate::{
     error::{self, DavError, Result},
-    pages::{self, AnswerPage, Paging},
+    pages::{self, AnswerPage, PageEnd},
     properties::Question,
     resource::{DavResource, ResourceKind},
     session::{DavReader, DavSession},
@@ -22,7 +22,9 @@ const MAX_MATCHES: usize = 200;
 /// Accounts that are examined for one page.
 const BATCH: usize = 50;
 /// The most octets of properties in the answer to expand-property, whose size grows exponentially with its depth.
-const MAX_EXPANSION: usize = 1 << 20;
+const MAX_EXPANSION: usize = 4 << 20;
+/// What each property counts for at least, since it takes reads of the store.
+const MIN_COST: usize = 2 << 10;
 
 /// The properties that can be searched, and their descriptions.
 const SEARCHABLE: [(&str, &str, &str); 4] = [
@@ -35,7 +37,7 @@ const SEARCHABLE: [(&str, &str, &str); 4] = [
 pub(super) fn searchable() -> Response {
     let properties = SEARCHABLE.map(|(namespace, name, description)| {
         element("principal-search-property")
-            .with(element("prop").with(Element::new(namespace, name)))
+            .with(element("prop").with(Xml::new(namespace, name)))
             .with(
                 element("description")
                     .with_attribute("xml:lang", "en")
@@ -52,7 +54,7 @@ pub(super) fn searchable() -> Response {
 pub(super) async fn search(
     session: &DavSession,
     question: Question,
-    mut terms: Vec<(Vec<Element>, String)>,
+    mut terms: Vec<(Vec<Xml>, String)>,
     any_of: bool,
     limit: usize,
 ) -> Result<Response> {
@@ -89,7 +91,7 @@ pub(super) async fn search(
         }
         after = accounts.next;
         Ok(if after.is_some() {
-            Paging::More
+            PageEnd::More
         } else {
             page.end(None)
         })
@@ -97,7 +99,7 @@ pub(super) async fn search(
     pages::multistatus(session, fill).await
 }
 
-fn contains(value: &Element, text: &str) -> bool {
+fn contains(value: &Xml, text: &str) -> bool {
     value.text().to_lowercase().contains(text) || value.children().any(|child| contains(child, text))
 }
 
@@ -123,13 +125,13 @@ fn expanded(
     resource: &DavResource,
     names: &[PropertyExpansion],
     room: &mut usize,
-) -> Result<Element> {
+) -> Result<Xml> {
     if !resource.exists()
         || resource
             .collection()
             .is_some_and(|it| it.access < AccessLevel::Read)
     {
-        return Ok(multistatus::status(resource.url.clone(), Outcome::NotFound));
+        return Ok(multistatus::status(resource.url.clone(), DavStatus::NotFound));
     }
     let (mut found, mut missing) = (Vec::new(), Vec::new());
     for PropertyExpansion { property, nested } in names {
@@ -141,13 +143,13 @@ fn expanded(
                 element("number-of-matches-within-limits").into(),
             )
         };
-        *room = room.checked_sub(size).ok_or_else(too_large)?;
+        *room = room.checked_sub(size.max(MIN_COST)).ok_or_else(too_large)?;
         let Some(mut value) = value else {
             missing.push(property.clone());
             continue;
         };
         for content in value.content.iter_mut().filter(|_| !nested.is_empty()) {
-            if let Content::Child(url) = content
+            if let XmlNode::Child(url) = content
                 && url.is(DAV, "href")
                 && url.text().starts_with('/')
             {

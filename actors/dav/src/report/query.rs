@@ -8,7 +8,7 @@ use message::MailboxId;
 
 use crate::{
     error::Result,
-    pages::{AnswerPage, Filler, Paging},
+    pages::{AnswerPage, Filler, PageEnd},
     properties::{Question, unanswerable},
     resource::DavResource,
     session::DavReader,
@@ -48,7 +48,7 @@ pub(super) fn matching(
                 Err(error) => page.add(&unanswerable(resource.member(&collection, item).url, error)?),
             }
             if page.is_full() {
-                return Ok(Paging::More);
+                return Ok(PageEnd::More);
             }
         }
         Ok(page.end(None))

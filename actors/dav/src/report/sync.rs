@@ -6,7 +6,7 @@ use std::{
 };
 
 use dav::{
-    multistatus::{self, Outcome},
+    multistatus::{self, DavStatus},
     path,
 };
 use groupware::{Collection, RemovedItem, SyncPoint};
@@ -14,7 +14,7 @@ use message::{MailboxId, mailbox::Uid};
 
 use crate::{
     error::Result,
-    pages::{AnswerPage, Filler, Paging},
+    pages::{AnswerPage, Filler, PageEnd},
     properties::Question,
     resource::{DavResource, sync_point, sync_token},
     session::DavReader,
@@ -61,7 +61,7 @@ pub(super) fn changes(
 }
 
 impl ChangeListing {
-    fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<Paging> {
+    fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<PageEnd> {
         let collection = Arc::new(reader.store.collection(self.collection)?);
         loop {
             let token = || self.since.map(|point| sync_token(&collection, point));
@@ -82,7 +82,7 @@ impl ChangeListing {
                 self.next_batch(reader, &collection, page)?;
             }
             if page.is_full() {
-                return Ok(Paging::More);
+                return Ok(PageEnd::More);
             }
         }
     }
@@ -101,7 +101,7 @@ impl ChangeListing {
         for RemovedItem { parent, name, .. } in batch.removed {
             if !reader.store.has_name(collection, parent, &name)? && !self.removed.contains(&name) {
                 let url = self.resource.url.clone() + &path::encode(&name);
-                page.add(&multistatus::status(url, Outcome::NotFound));
+                page.add(&multistatus::status(url, DavStatus::NotFound));
                 self.removed.insert(name);
                 self.limit = self.limit.saturating_sub(1);
             }

@@ -9,20 +9,20 @@ use jiff::tz::Offset;
 use super::{BadReport, DataForm, bounded};
 use crate::{
     Malformed,
-    xml::{CALDAV, CARDDAV, Element},
+    xml::{CALDAV, CARDDAV, Xml},
 };
 
 /// Of a text to search for, in octets.
 const MAX_TEXT: usize = 1024;
 const INVALID: BadReport = BadReport::Precondition(CALDAV, "valid-filter");
 
-pub(super) fn of_calendar(filter: Option<&Element>) -> Result<CompFilter, BadReport> {
+pub(super) fn of_calendar(filter: Option<&Xml>) -> Result<CompFilter, BadReport> {
     let root = filter.and_then(|filter| filter.child(CALDAV, "comp-filter"));
     let root = component(root.ok_or(INVALID)?)?;
     (root.name == "VCALENDAR").then_some(root).ok_or(INVALID)
 }
 
-pub(super) fn of_cards(filter: Option<&Element>) -> Result<CompFilter, BadReport> {
+pub(super) fn of_cards(filter: Option<&Xml>) -> Result<CompFilter, BadReport> {
     let properties = filter.into_iter().flat_map(|it| it.all(CARDDAV, "prop-filter"));
     let props: Vec<_> = properties.map(property).collect::<Result<_, _>>()?;
     Ok(CompFilter {
@@ -33,7 +33,7 @@ pub(super) fn of_cards(filter: Option<&Element>) -> Result<CompFilter, BadReport
     })
 }
 
-fn component(filter: &Element) -> Result<CompFilter, BadReport> {
+fn component(filter: &Xml) -> Result<CompFilter, BadReport> {
     Ok(CompFilter {
         name: name(filter)?,
         not_defined: is_not_defined(filter),
@@ -44,7 +44,7 @@ fn component(filter: &Element) -> Result<CompFilter, BadReport> {
     })
 }
 
-fn property(filter: &Element) -> Result<PropFilter, BadReport> {
+fn property(filter: &Xml) -> Result<PropFilter, BadReport> {
     Ok(PropFilter {
         name: name(filter)?,
         not_defined: is_not_defined(filter),
@@ -55,7 +55,7 @@ fn property(filter: &Element) -> Result<PropFilter, BadReport> {
     })
 }
 
-fn parameter(filter: &Element) -> Result<ParamFilter, BadReport> {
+fn parameter(filter: &Xml) -> Result<ParamFilter, BadReport> {
     Ok(ParamFilter {
         name: name(filter)?,
         not_defined: is_not_defined(filter),
@@ -63,7 +63,7 @@ fn parameter(filter: &Element) -> Result<ParamFilter, BadReport> {
     })
 }
 
-fn text_match(element: &Element) -> Result<TextMatch, BadReport> {
+fn text_match(element: &Xml) -> Result<TextMatch, BadReport> {
     let (namespace, default) = match &*element.namespace {
         CARDDAV => (CARDDAV, Collation::UnicodeCasemap),
         _ => (CALDAV, Collation::AsciiCasemap),
@@ -88,35 +88,31 @@ fn text_match(element: &Element) -> Result<TextMatch, BadReport> {
     })
 }
 
-fn each<T>(
-    parent: &Element,
-    name: &str,
-    convert: fn(&Element) -> Result<T, BadReport>,
-) -> Result<Vec<T>, BadReport> {
+fn each<T>(parent: &Xml, name: &str, convert: fn(&Xml) -> Result<T, BadReport>) -> Result<Vec<T>, BadReport> {
     parent.all(&parent.namespace, name).map(convert).collect()
 }
 
-fn name(element: &Element) -> Result<String, BadReport> {
+fn name(element: &Xml) -> Result<String, BadReport> {
     let name = element.attribute("name").map(str::to_ascii_uppercase);
     Ok(name.ok_or(Malformed("a filter, comp or prop has no name"))?)
 }
 
-fn is_not_defined(filter: &Element) -> bool {
+fn is_not_defined(filter: &Xml) -> bool {
     filter.child(&filter.namespace, "is-not-defined").is_some()
 }
 
-fn is_any_of(filter: &Element) -> bool {
+fn is_any_of(filter: &Xml) -> bool {
     let test = filter.attribute("test");
     test.map_or(filter.namespace == CARDDAV, |test| test == "anyof")
 }
 
-fn time_range(filter: &Element) -> Result<Option<TimeRange>, BadReport> {
+fn time_range(filter: &Xml) -> Result<Option<TimeRange>, BadReport> {
     let given = filter.child(CALDAV, "time-range");
     given.map(|it| range(it).ok_or(INVALID)).transpose()
 }
 
 /// Times must be in UTC. Some clients leave out the `Z`.
-fn range(element: &Element) -> Option<TimeRange> {
+fn range(element: &Xml) -> Option<TimeRange> {
     let instant = |name, open| match element.attribute(name) {
         None => Some(open),
         Some(text) => {
@@ -129,11 +125,11 @@ fn range(element: &Element) -> Option<TimeRange> {
     (start < end).then_some(TimeRange { start, end })
 }
 
-pub(super) fn closed_range(element: &Element) -> Option<TimeRange> {
+pub(super) fn closed_range(element: &Xml) -> Option<TimeRange> {
     range(element).filter(|range| range.start != i64::MIN && range.end != i64::MAX)
 }
 
-pub(super) fn data_form(data: &Element) -> Result<DataForm, BadReport> {
+pub(super) fn data_form(data: &Xml) -> Result<DataForm, BadReport> {
     bounded(Some(data))?;
     let media_type = data.attribute("content-type");
     if data.namespace == CARDDAV {
@@ -167,7 +163,7 @@ pub(super) fn data_form(data: &Element) -> Result<DataForm, BadReport> {
 }
 
 /// An empty `comp` stands for the whole component, as VTIMEZONE does in the example of RFC 4791 §7.8.1.
-fn selection(comp: &Element) -> Result<Selection, BadReport> {
+fn selection(comp: &Xml) -> Result<Selection, BadReport> {
     let is_empty = comp.children().next().is_none();
     let has_all = |name| is_empty || comp.child(CALDAV, name).is_some();
     let (props, comps) = (selected_properties(comp)?, each(comp, "comp", selection)?);
@@ -178,7 +174,7 @@ fn selection(comp: &Element) -> Result<Selection, BadReport> {
     })
 }
 
-fn selected_properties(parent: &Element) -> Result<Option<Vec<(String, bool)>>, BadReport> {
+fn selected_properties(parent: &Xml) -> Result<Option<Vec<(String, bool)>>, BadReport> {
     let props = each(parent, "prop", |it| {
         Ok((name(it)?, it.attribute("novalue") == Some("yes")))
     })?;

@@ -9,7 +9,7 @@ use quick_xml::{
     name::{NamespaceResolver, ResolveResult},
 };
 
-use super::{Content, Element, PREFIXES};
+use super::{PREFIXES, Xml, XmlNode};
 use crate::Malformed;
 
 /// The largest body of a request, in octets.
@@ -23,8 +23,9 @@ const OCTETS_PER_NODE: usize = 32;
 
 const XML: &str = "http://www.w3.org/XML/1998/namespace";
 const SYNTAX: Malformed = Malformed("the XML is not well-formed");
+const BAD_NAMESPACE: Malformed = Malformed("a namespace is invalid, reserved or too long");
 
-impl Element {
+impl Xml {
     /// The root of a document of at most [`MAX_SIZE`] octets.
     ///
     /// # Errors
@@ -44,6 +45,10 @@ impl Element {
         let xml = str::from_utf8(xml).map_err(|_| Malformed("the XML is not in UTF-8"))?;
         let mut reader = NsReader::from_str(xml);
         reader.config_mut().expand_empty_elements = true;
+        // What is written declares a namespace for each element and attribute.
+        reader
+            .resolver_mut()
+            .set_max_namespace_bindings(MAX_DEPTH * (MAX_ATTRIBUTES + 2));
         let (mut open, mut root, mut nodes) = (Vec::<Self>::new(), None, 0);
         loop {
             match reader.read_event().map_err(|_| SYNTAX)? {
@@ -60,7 +65,7 @@ impl Element {
                     open.push(element);
                 }
                 Event::End(_) => match (open.pop().ok_or(SYNTAX)?, open.last_mut()) {
-                    (element, Some(parent)) => parent.content.push(Content::Child(element)),
+                    (element, Some(parent)) => parent.content.push(XmlNode::Child(element)),
                     (element, None) => root = Some(element),
                 },
                 Event::Text(text) => append(open.last_mut(), &text.xml10_content())?,
@@ -75,8 +80,8 @@ impl Element {
 
     /// An empty element with a name that a client has chosen.
     pub(crate) fn named(namespace: &str, name: &str) -> Result<Self, Malformed> {
-        if namespace.len() > MAX_NAME || namespace == XML || namespace == "http://www.w3.org/2000/xmlns/" {
-            return Err(Malformed("a namespace is too long or reserved"));
+        if !is_namespace(namespace) || namespace == XML {
+            return Err(BAD_NAMESPACE);
         }
         let known = PREFIXES.iter().find(|(known, _)| *known == namespace);
         Ok(Self {
@@ -87,9 +92,9 @@ impl Element {
     }
 }
 
-fn start(tag: &BytesStart<'_>, resolver: &NamespaceResolver) -> Result<Element, Malformed> {
+fn start(tag: &BytesStart<'_>, resolver: &NamespaceResolver) -> Result<Xml, Malformed> {
     let (bound, name) = resolver.resolve_element(tag.name());
-    let mut element = Element::named(&namespace(bound)?, name.into_inner())?;
+    let mut element = Xml::named(&namespace(bound)?, name.into_inner())?;
     let mut seen = Vec::new();
     for attribute in tag.attributes() {
         let attribute = attribute.map_err(|_| SYNTAX)?;
@@ -102,7 +107,10 @@ fn start(tag: &BytesStart<'_>, resolver: &NamespaceResolver) -> Result<Element, 
         }
         let (bound, name) = resolver.resolve_attribute(attribute.key);
         let (uri, name) = (namespace(bound)?, checked(name.into_inner())?);
-        if uri.len() > MAX_NAME || seen.len() == MAX_ATTRIBUTES || seen.contains(&(uri.clone(), name)) {
+        if !is_namespace(&uri) {
+            return Err(BAD_NAMESPACE);
+        }
+        if seen.len() == MAX_ATTRIBUTES || seen.contains(&(uri.clone(), name)) {
             return Err(Malformed("an element has too many or repeated attributes"));
         }
         let key = match &*uri {
@@ -128,6 +136,12 @@ fn namespace(bound: ResolveResult<'_>) -> Result<Cow<'_, str>, Malformed> {
     }
 }
 
+/// Whether a URI can be declared again when its element is written.
+fn is_namespace(uri: &str) -> bool {
+    let is_unfit = |c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}');
+    uri.len() <= MAX_NAME && !uri.contains(is_unfit) && uri != "http://www.w3.org/2000/xmlns/"
+}
+
 /// Names are written back to the client, and quick-xml does not check them. XML 1.0 §2.3
 fn checked(name: &str) -> Result<&str, Malformed> {
     let is_first = |c: char| c.is_ascii_alphabetic() || c == '_' || (c >= '\u{c0}' && c.is_alphabetic());
@@ -145,14 +159,14 @@ fn resolve(reference: &BytesRef<'_>) -> Result<String, Malformed> {
     }
 }
 
-fn append(parent: Option<&mut Element>, text: &str) -> Result<(), Malformed> {
+fn append(parent: Option<&mut Xml>, text: &str) -> Result<(), Malformed> {
     let Some(parent) = parent else {
         return text.trim_ascii().is_empty().then_some(()).ok_or(SYNTAX);
     };
     match parent.content.last_mut() {
-        Some(Content::Text(before)) => before.push_str(text),
+        Some(XmlNode::Text(before)) => before.push_str(text),
         _ if text.is_empty() => {}
-        _ => parent.content.push(Content::Text(text.to_owned())),
+        _ => parent.content.push(XmlNode::Text(text.to_owned())),
     }
     Ok(())
 }
