@@ -12,6 +12,7 @@ mod kill_local_queue_after_accept;
 mod kill_mailbox_during_append;
 mod kill_mailbox_while_idle;
 mod kill_process_during_expunge;
+mod kill_process_during_put;
 mod kill_process_under_load;
 mod kill_process_with_deep_queue;
 mod kill_queue_mid_delivery;
@@ -48,6 +49,7 @@ scenarios! {
     kill_mailbox_while_idle: "kills the feed, the mailbox actor and IMAP sessions in IDLE while the mailbox changes",
     kill_session_during_append: "kills an IMAP session during APPEND, REPLACE, COPY and MOVE",
     kill_process_during_expunge: "kills the process during EXPUNGE",
+    kill_process_during_put: "kills the process while DAV clients race to replace and delete the same items",
     kill_process_under_load: "kills the process twenty times while 16 sessions send",
     kill_queue_mid_delivery: "kills the queue of another domain while it sends",
     kill_after_remote_250: "kills the queue of another domain when the server there has just accepted a message",

@@ -47,6 +47,7 @@ tests! {
     kill_mailbox_while_idle,
     kill_session_during_append,
     kill_process_during_expunge,
+    kill_process_during_put,
     kill_process_under_load,
     kill_process_with_deep_queue,
     kill_queue_mid_delivery,

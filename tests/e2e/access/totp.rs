@@ -107,6 +107,10 @@ async fn mail_programs_need_app_passwords_until_a_reset() -> Result<()> {
     alice.delete(&format!("{account}/totp")).await?.expect(403)?;
     assert_eq!(mail_logins(&node).await?, ["535", "535"]);
     node.submission(ALICE, app_password).await?;
+    for (password, status) in [(PASSWORD, 401), (app_password, 207)] {
+        let dav = node.web()?.basic(ALICE, password).header("depth", "0");
+        assert_eq!(dav.send("PROPFIND", "/dav/", "").await?.status, status);
+    }
 
     let home = node.home.clone();
     node.stop().await?;

@@ -169,3 +169,24 @@ async fn the_queue_moves_with_the_leader() -> Result<()> {
     })
     .await
 }
+
+#[tokio::test]
+async fn dav_clients_can_change_nodes() -> Result<()> {
+    let cluster = TestCluster::start(PROGRAM, &[]).await?;
+    let path = format!("/dav/files/{ALICE}/file");
+    // In the record of its item, and in several chunks.
+    for (node, size) in [(0, 100), (1, 300_000), (2, 200)] {
+        let client = |node: usize| anyhow::Ok(cluster.nodes[node % 3].web()?.basic(ALICE, PASSWORD));
+        let (writer, reader, data) = (client(node)?, client(node + 1)?, vec![node as u8; size]);
+        retry("a file is on the next node", async || {
+            let written = writer.send("PUT", &path, &data).await?;
+            ensure!(written.status < 300, "{}", written.text());
+            let read = reader.get(&path).await?;
+            ensure!(read.status < 500, "{}", read.text());
+            assert!(read.body == data && read.header("etag") == written.header("etag"));
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
