@@ -78,6 +78,7 @@ enum CommandResult {
 /// # Errors
 /// Why it is refused.
 pub fn respond(site: &Site, request: Request) -> BoxFuture<'_, Result<Response, Problem>> {
+    let mark = request.waiting.clone();
     // Boxed, so that the request and the work on it take no memory while it waits.
     let (draining, begun) = (request.draining(), begin(site, request).boxed());
     Box::pin(async move {
@@ -85,11 +86,12 @@ pub fn respond(site: &Site, request: Request) -> BoxFuture<'_, Result<Response, 
             Ok(waiting) => waiting,
             Err(response) => return Ok(response),
         };
+        mark.set();
         let end = tokio::select! {
             end = wait::until_changed(&client, &waiting.folders, waiting.heartbeat) => end?,
             () = draining => WaitEnd::Nothing,
         };
-        finish(*client, waiting.sync, end).boxed().await
+        finish(&client, waiting.sync, end).boxed().await
     })
 }
 
@@ -272,17 +274,17 @@ fn of_sync(answer: SyncAnswer) -> CommandResult {
 }
 
 /// The response to a request that has waited.
-async fn finish(client: Client, sync: Option<SyncRequest>, end: WaitEnd) -> Result<Response, Problem> {
+async fn finish(client: &Client, sync: Option<SyncRequest>, end: WaitEnd) -> Result<Response, Problem> {
     let turn = client.service()?.turn(client.account).await?;
     let result = match (sync, end) {
         (None, end) => CommandResult::Whole(Some(wait::ping_answer(end))),
-        (Some(request), WaitEnd::Changed(_)) => of_sync(sync::run(&client, request, &[]).await?),
+        (Some(request), WaitEnd::Changed(_)) => of_sync(sync::run(client, request, &[]).await?),
         (Some(_), WaitEnd::FoldersChanged) => {
             CommandResult::Whole(Some(sync::refusal(sync::FOLDERS_CHANGED, None)))
         }
         (Some(_), WaitEnd::Nothing) => CommandResult::Whole(None),
     };
-    response(&client, result, turn)
+    response(client, result, turn)
 }
 
 /// The octets of a large response count until the client has read them.

@@ -1,6 +1,14 @@
 //! Requests and responses, as handlers see them.
 
-use std::{borrow::Cow, io, net::SocketAddr};
+use std::{
+    borrow::Cow,
+    io,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -32,6 +40,27 @@ pub struct Request {
     pub is_secure: bool,
     /// Becomes true when the connection is to end.
     pub(crate) is_draining: watch::Receiver<bool>,
+    /// For a handler that may wait for minutes.
+    pub waiting: WaitingMark,
+}
+
+/// Says that the handler of a POST has dropped its request and waits, so that the connection can free its buffers.
+#[derive(Clone, Default)]
+pub struct WaitingMark(Arc<AtomicBool>);
+
+impl WaitingMark {
+    /// Sets it, until the next request.
+    pub fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 /// A response.

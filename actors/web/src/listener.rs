@@ -6,6 +6,8 @@
 
 mod activity;
 mod exchange;
+mod http1;
+mod socket;
 mod transport;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

@@ -20,6 +20,8 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
+use crate::http::WaitingMark;
+
 /// A client must send or read so many bytes of a body within `web.timeout`.
 const PIECE: usize = 16 << 10;
 
@@ -27,6 +29,7 @@ const PIECE: usize = 16 << 10;
 pub(super) struct Activity {
     requests: Mutex<Requests>,
     pub(super) is_draining: watch::Sender<bool>,
+    pub(super) waiting: WaitingMark,
 }
 
 struct Requests {
@@ -45,6 +48,7 @@ impl Activity {
                 last_end: Instant::now(),
             }),
             is_draining: watch::Sender::new(false),
+            waiting: WaitingMark::default(),
         })
     }
 

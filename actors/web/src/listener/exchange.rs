@@ -63,6 +63,7 @@ pub(super) async fn answer(
         peer: state.peer,
         is_secure: state.security.tls().is_some(),
         is_draining: state.activity.is_draining.subscribe(),
+        waiting: state.activity.waiting.clone(),
     };
     find_client(&mut request, &site.config.web.proxies);
     let (is_secure, is_head) = (request.is_secure, request.head.method == Method::HEAD);

@@ -1,20 +1,10 @@
 //! The task of a connection: TLS, HTTP/1.1 or HTTP/2, and closing.
 
-use std::{
-    convert::Infallible,
-    io,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::{convert::Infallible, io, pin::pin, sync::Arc, time::Duration};
 
 use connection::tls::ListenerTls;
 use futures_util::FutureExt as _;
-use hyper::{
-    server::conn::{http1, http2},
-    service::service_fn,
-};
+use hyper::{server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use supervision::Address;
 use telemetry::{
@@ -22,17 +12,18 @@ use telemetry::{
     WEB_CONNECTIONS_OPEN, WEB_CONNECTIONS_OPENED,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf},
+    io::AsyncWriteExt as _,
     net::TcpStream,
     sync::oneshot,
     time::{Instant, timeout},
 };
 use tokio_rustls::{LazyConfigAcceptor, rustls::server::Acceptor, server::TlsStream};
 
-use super::{GRACE, Msg, State, exchange};
+use super::{
+    GRACE, Msg, State, exchange, http1,
+    socket::{Duplex, LentSocket, MAX_BUFFER, drive},
+};
 
-/// The largest header of a request, and the most output that waits for a response, in bytes.
-const MAX_BUFFER: u32 = 32 << 10;
 /// Requests at the same time on a connection of HTTP/2. RFC 9113 §6.5.2 recommends no fewer.
 const MAX_STREAMS: u32 = 100;
 /// Streams that a client may reset before they are handled (CVE-2023-44487), and streams with protocol errors.
@@ -71,7 +62,11 @@ async fn serve(socket: TcpStream, state: &Arc<State>, actor: Address<Msg>) -> io
         }
     };
     let (back, returned) = oneshot::channel();
-    let served = http(LentSocket(Some((socket, back))), is_http2, state, actor).await;
+    let socket = LentSocket::new(socket, back);
+    let served = match is_http2 {
+        true => Box::pin(http2(socket, state, actor)).await,
+        false => http1::serve(socket, state, actor).await,
+    };
     tokio::select! {
         () = close(returned) => {}
         () = state.activity.draining() => {}
@@ -105,7 +100,7 @@ async fn handshake(
     Ok(Box::new(secured))
 }
 
-async fn http(socket: LentSocket, is_http2: bool, state: &Arc<State>, actor: Address<Msg>) -> io::Result<()> {
+async fn http2(socket: LentSocket, state: &Arc<State>, actor: Address<Msg>) -> io::Result<()> {
     let shared = Arc::clone(state);
     // Boxed, so that a connection does not keep the memory of a request after it.
     let service = service_fn(move |request| {
@@ -113,50 +108,18 @@ async fn http(socket: LentSocket, is_http2: bool, state: &Arc<State>, actor: Add
             .map(Ok::<_, Infallible>)
             .boxed()
     });
-    if is_http2 {
-        let connection = Box::pin(
-            http2::Builder::new(TokioExecutor::new())
-                .max_header_list_size(MAX_BUFFER)
-                .max_send_buf_size(MAX_BUFFER as usize)
-                .max_concurrent_streams(MAX_STREAMS)
-                .max_pending_accept_reset_streams(MAX_RESETS)
-                .max_local_error_reset_streams(MAX_RESETS)
-                .initial_connection_window_size(WINDOW)
-                .initial_stream_window_size(WINDOW)
-                .serve_connection(TokioIo::new(socket), service),
-        );
-        drive(connection, http2::Connection::graceful_shutdown, state).await
-    } else {
-        let connection = Box::pin(
-            http1::Builder::new()
-                .max_buf_size(MAX_BUFFER as usize)
-                .header_read_timeout(None)
-                .serve_connection(TokioIo::new(socket), service)
-                .with_upgrades(),
-        );
-        drive(connection, http1::UpgradeableConnection::graceful_shutdown, state).await
-    }
-}
-
-/// Answers requests until the client is too slow or the listener ends. Requests that have begun are finished then.
-async fn drive<C: Future<Output = hyper::Result<()>>>(
-    mut connection: Pin<Box<C>>,
-    shut_down: fn(Pin<&mut C>),
-    state: &State,
-) -> io::Result<()> {
-    let limit = state.listener.site.load().config.web.timeout;
-    tokio::select! {
-        biased;
-        ended = &mut connection => return ended.map_err(io::Error::other),
-        () = state.activity.stalled(limit) => {}
-        () = state.activity.draining() => {}
-    }
-    shut_down(connection.as_mut());
-    tokio::select! {
-        biased;
-        ended = connection => ended.map_err(io::Error::other),
-        () = state.activity.stalled(GRACE) => Err(io::ErrorKind::TimedOut.into()),
-    }
+    let connection = pin!(
+        http2::Builder::new(TokioExecutor::new())
+            .max_header_list_size(MAX_BUFFER)
+            .max_send_buf_size(MAX_BUFFER as usize)
+            .max_concurrent_streams(MAX_STREAMS)
+            .max_pending_accept_reset_streams(MAX_RESETS)
+            .max_local_error_reset_streams(MAX_RESETS)
+            .initial_connection_window_size(WINDOW)
+            .initial_stream_window_size(WINDOW)
+            .serve_connection(TokioIo::new(socket), service)
+    );
+    drive(connection, http2::Connection::graceful_shutdown, state).await
 }
 
 /// Closing with unread input resets the connection, and the client may lose the response that says why. RFC 9112 §9.6
@@ -169,64 +132,4 @@ async fn close(returned: oneshot::Receiver<Box<dyn Duplex>>) {
         tokio::io::copy(&mut socket, &mut tokio::io::sink()).await
     };
     drop(timeout(LINGER, linger).await);
-}
-
-trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Duplex for S {}
-
-type SocketReturn = oneshot::Sender<Box<dyn Duplex>>;
-
-/// The socket while hyper or a WebSocket has it. It returns to the task when it is dropped, so that an upgraded connection
-/// still counts for the limits. Its input ends when the task does.
-struct LentSocket(Option<(Box<dyn Duplex>, SocketReturn)>);
-
-impl LentSocket {
-    fn socket(&mut self) -> io::Result<Pin<&mut Box<dyn Duplex>>> {
-        let (socket, _) = self.0.as_mut().ok_or(io::ErrorKind::NotConnected)?;
-        Ok(Pin::new(socket))
-    }
-}
-
-impl Drop for LentSocket {
-    fn drop(&mut self) {
-        if let Some((socket, back)) = self.0.take() {
-            drop(back.send(socket));
-        }
-    }
-}
-
-impl AsyncRead for LentSocket {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        if self
-            .0
-            .as_mut()
-            .is_some_and(|(_, back)| back.poll_closed(context).is_ready())
-        {
-            return Poll::Ready(Ok(()));
-        }
-        self.socket()?.poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for LentSocket {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        data: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.socket()?.poll_write(context, data)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.socket()?.poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.socket()?.poll_shutdown(context)
-    }
 }
