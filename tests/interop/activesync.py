@@ -47,7 +47,7 @@ class Site:
         self.start()
 
     def start(self):
-        self.server = Server(self.program, self.directory, [], *SETTINGS, listeners=("https",))
+        self.server = Server(self.program, self.directory, [], *SETTINGS, listeners=("mx", "pop3", "https"))
 
     def user(self):
         self.users += 1
