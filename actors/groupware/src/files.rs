@@ -17,7 +17,7 @@ use store::{
 use crate::{
     error::{GroupwareError, Result},
     reader::Collection,
-    target::{Target, WriteOptions, Written},
+    target::{WriteOptions, WriteTarget, Written},
     user::{User, retry},
 };
 
@@ -85,7 +85,7 @@ impl User {
         collection: &Collection,
         path: &str,
         options: &WriteOptions,
-    ) -> Result<Target> {
+    ) -> Result<WriteTarget> {
         require_files(collection)?;
         let target = self.target(collection, path, options).await?;
         match &target.item {
@@ -155,7 +155,7 @@ impl User {
             ItemContent::Blob(blob) => blob,
         };
         let (node, account) = (self.groupware.node.clone(), self.account);
-        let download = Download {
+        let download = BlobRange {
             reader: node.store.blob_reader(self.tenant, blob),
             range,
             chunk_octets: None,
@@ -183,14 +183,14 @@ fn part(data: &Bytes, range: &Range<u64>) -> Bytes {
 }
 
 /// What is left to read of a blob.
-struct Download {
+struct BlobRange {
     reader: BlobReader,
     range: Range<u64>,
     /// The size of all chunks but the last. It was a setting when the blob was written.
     chunk_octets: Option<u64>,
 }
 
-impl Download {
+impl BlobRange {
     /// The next piece. Blocks.
     fn next(mut self) -> Result<Option<(Bytes, Self)>, BlobError> {
         if self.range.is_empty() {

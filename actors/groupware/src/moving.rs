@@ -16,7 +16,7 @@ use store::{
 use crate::{
     error::{GroupwareError, Result},
     reader::{Collection, Reader},
-    target::{Target, WriteOptions, Written, removal},
+    target::{WriteOptions, WriteTarget, Written, removal},
     user::{User, retry},
     write::{STEP, check_component, check_uid},
 };
@@ -115,7 +115,7 @@ impl User {
         to: ItemPath<'_>,
         is_move: bool,
         options: &WriteOptions,
-    ) -> Result<Target> {
+    ) -> Result<WriteTarget> {
         let is_same = from.0.key == to.0.key;
         let is_nested =
             to.0.kind == CollectionKind::Files && (is_within(to.1, from.1) || is_within(from.1, to.1));
@@ -128,7 +128,7 @@ impl User {
         check_component(to.0, item)?;
         let (key, path, item) = (to.0.key, to.1.to_owned(), item.clone());
         let target = self.read(move |reader| {
-            let target = Target::read(reader, key, &path)?;
+            let target = WriteTarget::read(reader, key, &path)?;
             let leaving = if is_same && is_move {
                 &item.name
             } else {
@@ -143,7 +143,7 @@ impl User {
     }
 
     /// Empties what is at a destination, and returns the first commands of the move or copy.
-    async fn make_room(&self, target: &Target, overwrite: bool) -> Result<Vec<Command>> {
+    async fn make_room(&self, target: &WriteTarget, overwrite: bool) -> Result<Vec<Command>> {
         if target.item.is_some() && !overwrite {
             return Err(GroupwareError::Exists);
         }
@@ -155,7 +155,7 @@ impl User {
         Ok(target.locks.unchanged()?.into_iter().chain(removal).collect())
     }
 
-    async fn commit_at(&self, target: &Target, commands: Vec<Command>, item: &Item) -> Result<Written> {
+    async fn commit_at(&self, target: &WriteTarget, commands: Vec<Command>, item: &Item) -> Result<Written> {
         Ok(Written {
             is_new: target.item.is_none(),
             ..Written::of(&self.commit(commands, None).await?, item.etag)?

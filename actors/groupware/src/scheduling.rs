@@ -23,7 +23,7 @@ pub use self::mail::Mailing;
 use crate::{
     error::{GroupwareError, Result},
     outgoing,
-    target::{Precondition, Sending, Target, WriteOptions},
+    target::{Precondition, Sending, WriteOptions, WriteTarget},
     user::User,
 };
 
@@ -156,7 +156,7 @@ impl User {
     /// What a client's change of an item causes. `new` is the valid item with its data; `None` removes it.
     pub(crate) async fn schedule(
         &self,
-        target: &Target,
+        target: &WriteTarget,
         new: Option<(&Item, &Bytes)>,
         options: &WriteOptions,
     ) -> Result<Scheduled> {

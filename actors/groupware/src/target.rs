@@ -107,7 +107,7 @@ impl Written {
 }
 
 /// A path that the user may write to, as it was read.
-pub(crate) struct Target {
+pub(crate) struct WriteTarget {
     pub(crate) collection: Collection,
     pub(crate) parent: Uid,
     pub(crate) name: String,
@@ -116,7 +116,7 @@ pub(crate) struct Target {
     pub(crate) locks: LockTable,
 }
 
-impl Target {
+impl WriteTarget {
     /// Reads it, with the user's access of this moment.
     pub(crate) fn read(reader: &Reader<'_>, key: MailboxKey, path: &str) -> Result<Self> {
         let collection = reader.open(key)?;
@@ -165,9 +165,11 @@ impl User {
         collection: &Collection,
         path: &str,
         options: &WriteOptions,
-    ) -> Result<Target> {
+    ) -> Result<WriteTarget> {
         let (key, owned) = (collection.key, path.to_owned());
-        let target = self.read(move |reader| Target::read(reader, key, &owned)).await?;
+        let target = self
+            .read(move |reader| WriteTarget::read(reader, key, &owned))
+            .await?;
         options.condition.check(target.item.as_ref())?;
         match target.item {
             Some(_) => target.locks.check(path, &options.lock_tokens)?,
@@ -182,7 +184,7 @@ impl User {
         collection: &Collection,
         path: &str,
         options: &WriteOptions,
-    ) -> Result<(Target, Item)> {
+    ) -> Result<(WriteTarget, Item)> {
         let target = match self.target(collection, path, options).await {
             Err(GroupwareError::NoParent | GroupwareError::BadName) => return Err(GroupwareError::NotFound),
             target => target?,

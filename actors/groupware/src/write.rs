@@ -15,7 +15,7 @@ use crate::{
     error::{GroupwareError, Result},
     reader::{BUSY_TYPES, Collection, PropertyChanges, Reader},
     scheduling::Mailing,
-    target::{Target, WriteOptions, Written, removal},
+    target::{WriteOptions, WriteTarget, Written, removal},
     user::{User, retry},
 };
 
@@ -131,7 +131,7 @@ impl User {
     }
 
     /// Stores an item, unless the locks have changed.
-    pub(crate) async fn commit_put(&self, target: &Target, put: PutItem) -> Result<Outcome> {
+    pub(crate) async fn commit_put(&self, target: &WriteTarget, put: PutItem) -> Result<Outcome> {
         let mut commands = vec![Command::PutItem(Box::new(put))];
         commands.extend(target.locks.unchanged()?);
         self.commit(commands, None).await
@@ -152,7 +152,7 @@ impl User {
     }
 
     /// Removes all below a target, if that is a folder.
-    pub(crate) async fn empty(&self, target: &Target) -> Result<()> {
+    pub(crate) async fn empty(&self, target: &WriteTarget) -> Result<()> {
         let Some(folder) = target.item.as_ref().filter(|item| item.children > 0) else {
             return Ok(());
         };

@@ -56,6 +56,7 @@ pub const CLASSES: &[&str] = &[
     "cluster_peer",
     "cluster_settings",
     "connection_pool",
+    "dav_push",
     "directory",
     "dmarc_reporter",
     "event_hub",

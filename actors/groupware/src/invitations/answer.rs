@@ -10,7 +10,7 @@ use super::{CalendarPart, stored::StoredEvent};
 use crate::{
     Collection, GroupwareError, Item, Reader, Result, Sending, User,
     scheduling::{Mailing, Scheduling},
-    target::Target,
+    target::WriteTarget,
     user::retry,
 };
 
@@ -43,7 +43,7 @@ impl User {
     pub async fn answer(&self, collection: &Collection, name: &str, rsvp: Rsvp) -> Result<Item> {
         let (key, name) = (collection.key, name.to_owned());
         let find = move |_: &Self, reader: &Reader<'_>| {
-            let Target { collection, item, .. } = Target::read(reader, key, &name)?;
+            let WriteTarget { collection, item, .. } = WriteTarget::read(reader, key, &name)?;
             let item = item.ok_or(GroupwareError::NotFound)?;
             let calendar = Component::parse(&reader.data(&collection, &item)?)?;
             let stored = StoredEvent {

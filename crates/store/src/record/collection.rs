@@ -437,8 +437,6 @@ pub struct Device {
     pub first_use: Timestamp,
     /// About when it last connected.
     pub last_use: Timestamp,
-    /// The key of the policy that it has accepted; 0 without one.
-    pub policy_key: u32,
     /// Whether it is refused.
     pub blocked: bool,
     /// Whether it is to remove the account's data.
