@@ -120,13 +120,13 @@ pub(crate) async fn add(
     let name = format!("{id}.{}", if class == ItemClass::Contact { "vcf" } else { "ics" });
     let (context, id, data) = (context(client, Some(collection)), id.to_owned(), data.clone());
     let created = client.user.read(move |_| {
-        let (object, must_resend) = class.create(&id, &data, &context).map_err(refusal)?;
-        Ok((object.to_bytes(), object.uid(), must_resend))
+        let object = class.create(&id, &data, &context).map_err(refusal)?;
+        Ok((object.to_bytes(), object.uid()))
     });
-    let (octets, uid, must_resend) = created.await?;
+    let (octets, uid) = created.await?;
     let options = write_options(client, Precondition::Absent);
     let (id, modseq, must_resend) = match client.user.put(collection, &name, octets.into(), options).await {
-        Ok(written) => (written.id, written.modseq, must_resend),
+        Ok(written) => (written.id, written.modseq, false),
         // If it has changed since the first request, the client gets it again.
         Err(GroupwareError::ConditionFailed) => {
             let collection = collection.clone();
@@ -135,11 +135,7 @@ pub(crate) async fn add(
                 .read(move |reader| reader.item(&collection, &name))
                 .await?;
             let first = first.ok_or(ItemRefusal::Conflict)?;
-            (
-                first.id,
-                first.modseq,
-                first.created != first.modified || must_resend,
-            )
+            (first.id, first.modseq, first.created != first.modified)
         }
         Err(GroupwareError::UidConflict(_)) => return Err(ItemRefusal::Conflict),
         Err(why) => return Err(why.into()),

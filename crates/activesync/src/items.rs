@@ -8,6 +8,7 @@ mod contact;
 mod edit;
 mod event;
 mod event_change;
+mod exceptions;
 mod fields;
 mod invitation;
 mod note;
@@ -22,9 +23,9 @@ use calendar::{Component, EntryKind, Property, When};
 use self::edit::ItemEdit;
 pub use self::{
     edit::{ItemContext, ItemError, supported},
+    exceptions::{change_instance, instance_id, remove_instance},
     fields::body_text,
     invitation::invitation,
-    series::{change_instance, instance_id, remove_instance},
     times::parse_time,
 };
 use crate::{Element, Version, tags::calendar as cal};
@@ -75,13 +76,8 @@ impl ItemClass {
         Some(elements)
     }
 
-    /// The object for an `Add`. It gets `uid` unless the client has chosen one. The flag is that of [`change`](Self::change).
-    pub fn create(
-        self,
-        uid: &str,
-        data: &Element,
-        context: &ItemContext,
-    ) -> Result<(Component, bool), ItemError> {
+    /// The object for an `Add`. It gets `uid` unless the client has chosen one.
+    pub fn create(self, uid: &str, data: &Element, context: &ItemContext) -> Result<Component, ItemError> {
         let chosen = [cal::UID, cal::ClientUid]
             .into_iter()
             .filter_map(|tag| data.text_of(tag));
@@ -96,8 +92,8 @@ impl ItemClass {
             object = Component::calendar();
             object.components.push(entry);
         }
-        let must_resend = self.change(&mut object, data, context)?;
-        Ok((object, must_resend))
+        self.change(&mut object, data, context)?;
+        Ok(object)
     }
 
     /// Applies a `Change`. Returns whether the client must be sent the item, because exceptions have changed too, or a

@@ -241,6 +241,13 @@ fn change_lines(card: &mut Component, name: &str, slots: &[ContactSlot], edit: &
         !(line.name().starts_with("X-AB") && removed.iter().any(|gone| is_label_of(line, gone)))
     });
     for (_, types, values) in wanted {
+        // The client may have added it in a later slot than the one in which it is shown.
+        let is_it = |line: &Property| {
+            read(line, values.len()) == values && types.iter().all(|kind| line.has_param("TYPE", kind))
+        };
+        if card.all(name).any(is_it) {
+            continue;
+        }
         let mut line = Property::new(name, "");
         change_types(&mut line, &[], types);
         write(&mut line, &values);

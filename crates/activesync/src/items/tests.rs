@@ -154,7 +154,7 @@ fn run(case: &str) -> Result<(), String> {
             },
             "add" => class
                 .create("u", &data(), &context)
-                .map(|(new, resend)| (object = new, resend).1),
+                .map(|new| (object = new, false).1),
             "change" => class.change(&mut object, &data(), &context),
             "instance" => change_instance(&mut object, id, &data(), &context).map(|()| false),
             "delete-instance" => remove_instance(&mut object, id, &context).map(|()| false),
