@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Old mail in SeaweedFS, an S3 server that checks signatures, over TLS.
+"""Old mail and files in SeaweedFS, an S3 server that checks signatures, over TLS.
 
 Usage: bucket.py PROGRAM. $WEED is the program of SeaweedFS.
 """
@@ -19,6 +19,7 @@ import tempfile
 import time
 
 from server import PASSWORD, Server, run_checks, until
+from webdav import Dav
 
 ALICE = "alice@example.org"
 # SeaweedFS needs fixed ports, so it gets a loopback address of its own.
@@ -26,8 +27,9 @@ HOST = f"127.83.{random.randrange(256)}.{random.randrange(1, 255)}"
 BUCKET = f"https://{HOST}:8333/mail"
 SIZES = [random.randrange(20_000) for _ in range(200)] + [300_000, 7_000_000]
 MESSAGES = [b"Subject: old\r\n\r\n" + base64.encodebytes(random.randbytes(size)).replace(b"\n", b"\r\n") for size in SIZES]
-# The largest message has three.
-OBJECTS = len(MESSAGES) + 2
+FILE, FILE_PATH = random.randbytes(300_000), f"/dav/files/{ALICE}/old"
+# The largest message has three, and the file one.
+OBJECTS = len(MESSAGES) + 2 + 1
 
 
 class Site:
@@ -82,12 +84,14 @@ class Site:
 
     def has_all_mail(self):
         result, data = self.imap().fetch("1:*", "BODY.PEEK[]")
-        return result == "OK" and [item[1] for item in data if isinstance(item, tuple)] == MESSAGES
+        has_messages = result == "OK" and [item[1] for item in data if isinstance(item, tuple)] == MESSAGES
+        return has_messages and Dav(self.server, ALICE)("GET", FILE_PATH).body == FILE
 
     def delete_all_mail(self):
         client = self.imap()
         client.store("1:*", "+FLAGS.SILENT", "\\Deleted")
         client.expunge()
+        Dav(self.server, ALICE)("DELETE", FILE_PATH, status=204)
         until("the objects are deleted", lambda: (status := self.status())["objects"] == status["unused"] == 0)
 
 
@@ -96,6 +100,7 @@ def mail_is_moved_although_the_server_is_killed(site):
     client = site.imap()
     for message in MESSAGES:
         assert client.append("INBOX", None, None, message)[0] == "OK"
+    Dav(site.server, ALICE)("PUT", FILE_PATH, FILE, 201)
     for _ in range(5):
         site.restart()
         time.sleep(random.uniform(0, 0.2))
