@@ -155,6 +155,10 @@ impl Described {
             response.headers.remove("content-length");
             shown = answer.to_string();
         }
+        // It is a hash of the answer, which may repeat the request.
+        if changed == "attendees" {
+            response.headers.remove("etag");
+        }
         let shown = format!("{} {:?} {shown}", response.status, response.headers);
         Ok(other
             .iter()

@@ -12,7 +12,7 @@ VALUES = {
     "actor": ["/", "/feed"],
     "address": [*ACCOUNTS, "info@acme.example", "jörg@example.org", "a@[127.0.0.1]"],
     "alias": ["info@acme.example"],
-    "collection": ["calendar", "contacts", "tasks"],
+    "collection": ["Calendar", "Contacts", "Tasks"],
     "domain": ["acme.example", "example.org", "bücher.example"],
     "duration": ["0s", "1ms"],
     "etag": ["0" * 32],

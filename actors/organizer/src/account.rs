@@ -27,6 +27,11 @@ pub(crate) const fn permanent(name: &'static str, why: &'static str) -> Spec {
     Spec::permanent(name, why).on(Server::Running)
 }
 
+/// The beginning of a text, for a list. An item may have a megabyte in one line.
+pub(crate) fn shortened(text: String) -> String {
+    format!("{text:.200}")
+}
+
 /// Names an event, a contact or a task.
 #[derive(Clone, Copy)]
 pub(crate) struct ItemId(MailboxId, Uid);
@@ -176,7 +181,7 @@ impl OpenAccount {
         &self,
         kind: CollectionKind,
         is_wanted: impl Fn(&Item) -> bool + Send + 'static,
-        add: impl Fn(&mut Vec<T>, &Collection, &Item, Component) -> groupware::Result<()> + Send + 'static,
+        mut add: impl FnMut(&mut Vec<T>, &Collection, &Item, Component) -> groupware::Result<()> + Send + 'static,
     ) -> Result<Vec<T>, Problem> {
         let collections = Vec::from_iter(self.collections.iter().filter(|it| holds(it, kind)).cloned());
         self.read(move |reader| {

@@ -69,7 +69,7 @@ pub(crate) fn link_url(context: &AdminContext, token: &str) -> String {
 /// A calendar, a task list, an address book, or a folder of notes.
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("x-records" = true))]
-pub struct CollectionRow {
+pub struct ListedCollection {
     name: String,
     /// calendar, tasks, contacts or notes.
     kind: &'static str,
@@ -95,7 +95,7 @@ struct ShareRow {
 
 /// List the calendars, task lists and address books of an account, also those that are shared with it
 #[derive(Deserialize, JsonSchema)]
-pub struct CollectionList {
+pub struct ListCollections {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
@@ -103,9 +103,9 @@ pub struct CollectionList {
     kind: Option<KindWord>,
 }
 
-impl Operation for CollectionList {
+impl Operation for ListCollections {
     const SPEC: Spec = reading("collection list");
-    type Answer = Vec<CollectionRow>;
+    type Answer = Vec<ListedCollection>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
@@ -116,7 +116,7 @@ impl Operation for CollectionList {
                 user: account.address_of(user),
                 access: access_word(access),
             });
-            CollectionRow {
+            ListedCollection {
                 name: it.display_name().to_owned(),
                 kind: it.kind.word(),
                 id: it.id().to_string(),
@@ -249,7 +249,7 @@ pub(crate) async fn make(
 
 /// Change the name or the colour of a collection; of a shared one, only for this account
 #[derive(Deserialize, JsonSchema)]
-pub struct CollectionChange {
+pub struct EditCollection {
     #[serde(flatten)]
     target: NamedCollection,
     /// Its new name
@@ -258,7 +258,7 @@ pub struct CollectionChange {
     colour: Option<String>,
 }
 
-impl Operation for CollectionChange {
+impl Operation for EditCollection {
     const SPEC: Spec = changing("collection change", "collection change");
     type Answer = Changed;
 

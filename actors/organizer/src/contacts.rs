@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     account::{
         ChangedItem, ItemId, OpenAccount, OpenItem, SeenEtag, changing, permanent, reading, set_texts,
+        shortened,
     },
     times::Moment,
 };
@@ -264,10 +265,10 @@ impl Operation for ContactList {
                 let is_group = card.is("KIND", "group") || card.is("X-ADDRESSBOOKSERVER-KIND", "group");
                 if !is_group && search.split_whitespace().all(|word| text.contains(word)) {
                     rows.push(ContactRow {
-                        name: card_name(&card),
-                        email: card.get("EMAIL").map(plain),
-                        phone: card.get("TEL").map(plain),
-                        organization: part(&card, "ORG", 0),
+                        name: shortened(card_name(&card)),
+                        email: card.get("EMAIL").map(plain).map(shortened),
+                        phone: card.get("TEL").map(plain).map(shortened),
+                        organization: part(&card, "ORG", 0).map(shortened),
                         id: ItemId::of(collection, item).to_string(),
                     });
                 }

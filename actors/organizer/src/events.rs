@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     account::{
         ChangedItem, ItemId, OpenAccount, OpenItem, SeenEtag, changing, check_writing, permanent, reading,
+        shortened,
     },
     event_editor::{EventEdit, EventFields, end_of, exclude, find_instance, last_day, reminder_of},
     times::{ListedPeriod, Moment, NamedZone},
@@ -26,8 +27,6 @@ use crate::{
 
 /// Instances in one list.
 const MAX_INSTANCES: usize = 20_000;
-/// Characters of a title or a location in a list, where each instance repeats them.
-const MAX_LISTED_TEXT: usize = 200;
 
 /// The addresses of the owners of collections. Finding them takes long on a large server, so it is done once, when needed.
 struct OwnerAddresses(Directory, RefCell<HashMap<AccountId, Vec<String>>>);
@@ -99,7 +98,7 @@ impl EventRows<'_> {
             When::Zoned(..) => self.zones.instant(when),
             _ => Moment::Clock(when.civil()).instant(&NamedZone::UTC),
         });
-        let text = |name| entry.text(name).map(|text| format!("{text:.MAX_LISTED_TEXT$}"));
+        let text = |name| entry.text(name).map(shortened);
         EventRow {
             start: self.zone.show(&self.zones, start),
             end: self.zone.show(&self.zones, end),

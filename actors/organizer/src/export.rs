@@ -57,11 +57,6 @@ impl Operation for CollectionDownload {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {
         let (account, collection) = self.target.find(context, call).await?;
-        let subtype = if collection.kind == CollectionKind::Contacts {
-            "vcard"
-        } else {
-            "calendar"
-        };
         let file_name = Some(format!(
             "{:.100}.{}",
             collection.display_name(),
@@ -79,7 +74,7 @@ impl Operation for CollectionDownload {
             ))
         });
         call.download(Download {
-            content_type: format!("text/{subtype}; charset=utf-8"),
+            content_type: "application/octet-stream".to_owned(),
             file_name,
             content: pieces.boxed(),
         })

@@ -22,11 +22,11 @@ pub struct AttendeeTimes {
     attendee: String,
     /// False for somebody outside of the tenant.
     known: bool,
-    busy: Vec<BusyRow>,
+    busy: Vec<BusyTime>,
 }
 
 #[derive(Serialize, JsonSchema)]
-struct BusyRow {
+struct BusyTime {
     start: String,
     end: String,
     /// busy, busy-tentative or busy-unavailable.
@@ -65,7 +65,7 @@ impl Operation for EventBusy {
                 .free_busy(&attendee, range)
                 .await
                 .map_err(GroupwareError::problem)?;
-            let busy = periods.iter().flatten().map(|period| BusyRow {
+            let busy = periods.iter().flatten().map(|period| BusyTime {
                 start: zone.show_instant(period.start),
                 end: zone.show_instant(period.end),
                 kind: period.kind.name().to_lowercase(),

@@ -282,9 +282,7 @@ impl DavClient {
         let wanted = Xml::new(DAV, "prop")
             .with(Xml::new(DAV, "getetag"))
             .with(Xml::new(service.namespace, service.data));
-        let hrefs = page
-            .iter()
-            .map(|it| Xml::new(DAV, "href").with_text(&it.href));
+        let hrefs = page.iter().map(|it| Xml::new(DAV, "href").with_text(&it.href));
         let body = Xml::new(service.namespace, service.multiget)
             .with(wanted)
             .with_all(hrefs);
@@ -307,18 +305,10 @@ impl DavClient {
         depth: &str,
         names: &[(&'static str, &'static str)],
     ) -> Result<Option<Vec<RemoteResource>>, Problem> {
-        let wanted = Xml::new(DAV, "prop").with_all(
-            names
-                .iter()
-                .map(|(namespace, name)| Xml::new(namespace, name)),
-        );
-        self.request(
-            "PROPFIND",
-            url,
-            depth,
-            &Xml::new(DAV, "propfind").with(wanted),
-        )
-        .await
+        let wanted =
+            Xml::new(DAV, "prop").with_all(names.iter().map(|(namespace, name)| Xml::new(namespace, name)));
+        self.request("PROPFIND", url, depth, &Xml::new(DAV, "propfind").with(wanted))
+            .await
     }
 
     /// Follows redirects, each with the checks of its address. `None` if the URL is not for DAV.

@@ -18,8 +18,10 @@ use crate::{
 
 /// How far the next instance of a task is looked for, in days: first near, because a frequent rule has many.
 const SEARCHED_DAYS: [i64; 2] = [40, 3660];
+/// Of all tasks in a list, which has their descriptions.
+const MAX_LISTED_OCTETS: u64 = 64 << 20;
 
-/// The values are those of PRIORITY. RFC 5545 §3.8.1.9
+/// The ranges of PRIORITY. RFC 5545 §3.8.1.9
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum TaskPriority {
@@ -197,7 +199,7 @@ pub struct TaskRow {
 
 /// List the open tasks of an account, those that are due first
 #[derive(Deserialize, JsonSchema)]
-pub struct TaskList {
+pub struct ListTasks {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
@@ -208,33 +210,38 @@ pub struct TaskList {
     zone: Option<Arg<NamedZone>>,
 }
 
-impl Operation for TaskList {
+impl Operation for ListTasks {
     const SPEC: Spec = reading("task list");
     type Answer = Vec<TaskRow>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<TaskRow>, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
-        let (zone, done) = (NamedZone::or_utc(self.zone), self.done);
+        let (zone, done, mut octets) = (NamedZone::or_utc(self.zone), self.done, 0);
         let rows = account.rows(
             Tasks,
             |_| true,
             move |rows, collection, item, object| {
-                rows.extend(
-                    object
-                        .main()
-                        .filter(|task| is_done(task) == done)
-                        .map(|task| TaskRow {
-                            title: task.text("SUMMARY").unwrap_or_default(),
-                            due: task.when("DUE").map(|due| zone.show(&zone.zones(&object), &due)),
-                            priority: TaskPriority::of(task),
-                            id: ItemId::of(collection, item).to_string(),
-                            done,
-                            repeats: task.get("RRULE").is_some(),
-                            description: task.text("DESCRIPTION"),
-                            collection: collection.id().to_string(),
-                            etag: item.etag.to_string(),
-                        }),
-                );
+                let Some(task) = object.main().filter(|task| is_done(task) == done) else {
+                    return Ok(());
+                };
+                octets += item.size;
+                if octets > MAX_LISTED_OCTETS {
+                    return Err(Problem::failed(format!(
+                        "these tasks have more than {MAX_LISTED_OCTETS} bytes"
+                    ))
+                    .into());
+                }
+                rows.push(TaskRow {
+                    title: task.text("SUMMARY").unwrap_or_default(),
+                    due: task.when("DUE").map(|due| zone.show(&zone.zones(&object), &due)),
+                    priority: TaskPriority::of(task),
+                    id: ItemId::of(collection, item).to_string(),
+                    done,
+                    repeats: task.get("RRULE").is_some(),
+                    description: task.text("DESCRIPTION"),
+                    collection: collection.id().to_string(),
+                    etag: item.etag.to_string(),
+                });
                 Ok(())
             },
         );
