@@ -21,8 +21,9 @@ async function dav({ origin }, method, path, body) {
   return response.text();
 }
 
-async function begin(tab, server, path) {
-  for (const address of [ALICE, BOB]) await server.addAccount(address);
+async function begin(tab, server, path, role) {
+  await server.addAccount(ALICE, role);
+  await server.addAccount(BOB);
   await tab.logIn(ALICE);
   await tab.page.goto(path);
   await tab.page.locator('[data-connection="live"]').waitFor();
@@ -50,6 +51,7 @@ story('an owner adds a series, changes and deletes instances, and moves the rest
   await open(tab, 'Planning', 1);
   await tab.act('Edit this event', { Title: 'Review', Start: '2098-03-18T14:00' });
   await tab.see('Tuesday 18 March 2098, 14:00 to 15:00');
+  await shows(tab, '09:00 Planning', '14:00 Review', '09:00 Planning', '09:00 Planning');
   await tab.check();
   await open(tab, 'Planning', 1);
   await tab.see('24 March', tab.panel);
@@ -68,7 +70,8 @@ story('an owner adds a series, changes and deletes instances, and moves the rest
 }, BERLIN);
 
 story('changes of other programs appear, and keep what only they know', async (tab, server) => {
-  await begin(tab, server, `${MARCH}&show=week`);
+  // The session of an administrator gets the events of its own calendars, too.
+  await begin(tab, server, `${MARCH}&show=week`, 'tenant-admin');
   tab.expectFailed(/status of 412/);
   const path = `/dav/calendars/${ALICE}/calendar/call.ics`;
   const kept = ['DTSTART;TZID=America/New_York:20980304T090000', 'DURATION:PT45M', 'X-COLOUR;X-WHY=mine:red'];

@@ -9,9 +9,9 @@ use futures_util::future::BoxFuture;
 use message::id::Id;
 use operations::{Scope, Scopes};
 use queue::events::to_json;
-use runtime::clock::Clock;
+use runtime::{admin::Caller, clock::Clock};
 use serde_json::{Value, json};
-use store::record::event::EventType;
+use store::record::event::{EventData, EventType};
 use supervision::{Actor, ActorError, Context, Inspection, Reply, catching};
 use tokio::task::JoinSet;
 
@@ -83,6 +83,7 @@ impl EventSource {
         loop {
             let notice = self.subscription.next().await?;
             let caller = self.credential.current()?;
+            let caller = self.as_owner(&notice).unwrap_or(caller);
             let (id, kind) = match notice {
                 Notice::Ready(id) => (id, "ready"),
                 Notice::Reset(id) => (id, "reset"),
@@ -98,6 +99,16 @@ impl EventSource {
                 json!({"id": id, "type": kind, "at": at, "tenant": null, "data": {}}),
             ));
         }
+    }
+
+    /// The session of an administrator has no scopes for calendars, except for its own.
+    fn as_owner(&self, notice: &Notice) -> Option<Caller> {
+        let Notice::Event(event) = notice else { return None };
+        let (EventType::CollectionChanged, EventData::Mailbox(account, _)) = (event.kind, &event.data) else {
+            return None;
+        };
+        self.credential
+            .as_owner_of(self.directory.snapshot().address(*account)?)
     }
 
     fn has_path(&self, event: &Value) -> bool {

@@ -4,6 +4,7 @@ import { redraw, useEffect, useMemo } from './view.js';
 
 /** However many events arrive, they cause one read in this time. */
 const PAUSE_MS = 1000;
+const PROMPT_PAUSE_MS = 250;
 const RECONNECT_MS = 5000;
 /** Updates pause after so long without input, or they would keep the session of an unattended browser alive. */
 const UNATTENDED_MS = 15 * 60_000;
@@ -152,16 +153,16 @@ class List extends Resource {
 
 /** @param {Resource} resource @param {Updates} updates */
 function follow(resource, { on = [], isPrompt, every }) {
-  let [timer, lastPrompt] = [0, -Infinity];
+  let [timer, lastRead] = [0, -Infinity];
   const reload = () => {
-    timer = 0;
+    [timer, lastRead] = [0, performance.now()];
     resource.reload();
   };
   const listener = (/** @type {string} */ type) => {
     const isWanted = on.some((beginning) => type.startsWith(beginning));
-    if (isWanted && isPrompt && performance.now() - lastPrompt > PAUSE_MS) {
-      lastPrompt = performance.now();
-      resource.reload();
+    if (isWanted && isPrompt) {
+      clearTimeout(timer);
+      timer = setTimeout(reload, lastRead + PROMPT_PAUSE_MS - performance.now());
     } else if (type === 'refresh') {
       clearTimeout(timer);
       timer = setTimeout(reload);
