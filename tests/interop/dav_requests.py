@@ -3,11 +3,12 @@
 
 import itertools
 import re
+import subprocess
 import sys
 import tempfile
 import urllib.parse
 
-from server import PASSWORD, Server, run_checks
+from server import PASSWORD, Server, run_checks, until
 from webdav import Dav, card, document, event, in_range, lines, prop
 
 numbers = itertools.count()
@@ -235,6 +236,40 @@ def a_public_link_shows_a_calendar_until_it_ends(server):
     nobody("GET", link, status=404)
 
 
+def a_restored_backup_refuses_newer_sync_tokens(server):
+    dav = user(server)
+    dav("PUT", dav.calendar + "kept", event("kept"), 201)
+    with tempfile.TemporaryDirectory() as directory:
+        server.shell("backup", directory + "/backups")
+        dav("PUT", dav.calendar + "lost", event("lost"), 201)
+        [token] = dav.sync(dav.calendar).texts("d:sync-token")
+        subprocess.run([server.program, "restore", directory + "/backups", "--data", directory + "/data"], check=True, capture_output=True)
+        restored = Server(server.program, directory, [])
+        try:
+            dav = Dav(restored, dav.user)
+            for name in "a", "b":
+                dav("PUT", dav.calendar + name, event(name), 201)
+            assert dav.sync(dav.calendar, token, status=403).all("d:valid-sync-token")
+            assert dav.sync(dav.calendar).members() == ["a", "b", "kept"]
+        finally:
+            restored.end()
+
+
+def an_erased_tenant_leaves_no_items(server):
+    server.shell("tenant", "add", "gone")
+    server.shell("domain", "add", "gone.example", "--tenant", "gone")
+    server.shell("account", "add", "user@gone.example", input=PASSWORD + "\n")
+    dav = Dav(server, "user@gone.example")
+    dav("PUT", dav.calendar + "a", event("a"), 201)
+    dav("PUT", dav.files + "a", bytes(300_000), 201)
+    link = re.search(r"/dav/public/[\w-]+\.ics", str(server.shell("collection", "publish", dav.user, "Calendar")))[0]
+    server.shell("tenant", "delete", "gone")
+    Dav(server, None)("GET", link, status=404)
+    server.shell("tenant", "erase", "gone")
+    until("the tenant is erased", lambda: any(report["finished"] for report in server.shell("tenant", "erasures")))
+    server.shell("check", "store")
+
+
 CHECKS = [
     ios_finds_the_account,
     ios_keeps_tasks_apart,
@@ -247,6 +282,8 @@ CHECKS = [
     a_shared_calendar_is_in_the_home_of_the_grantee,
     shared_files_count_for_the_quota_of_their_owner,
     a_public_link_shows_a_calendar_until_it_ends,
+    a_restored_backup_refuses_newer_sync_tokens,
+    an_erased_tenant_leaves_no_items,
 ]
 
 with tempfile.TemporaryDirectory() as directory:
