@@ -19,7 +19,7 @@ const IMPURE: [&str; 8] = [
 fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
     match (folder, name) {
         ("supervision", _) | ("crates", "message") => Some(&[]),
-        ("crates", "activesync") => Some(&["calendar", "message"]),
+        ("crates", "activesync" | "dav") => Some(&["calendar", "message"]),
         ("crates", "senders") => Some(&["dkim", "message", "search"]),
         ("crates", "classifier" | "sieve") => Some(&["message", "search"]),
         ("crates", "imap") => Some(&["auth", "message", "search"]),
