@@ -169,9 +169,9 @@ def a_repeated_add_makes_one_event_on_the_right_day(server):
     data = xml("calendar", Timezone=AUCKLAND, AllDayEvent=1, StartTime="20300109T110000Z", EndTime="20300110T110000Z", Subject="Holiday")
     key, first = old.phone.keys[old.id], old.add(data)
     old.phone.keys[old.id] = key
-    assert old.add(data) == first and not old.find("Subject", "Holiday")
+    assert old.add(data.replace("Holiday", "Holiday at sea")) == first and not old.find("Subject", "Holiday")
     [stored] = server.stored("calendar", "Holiday")
-    assert "DTSTART;VALUE=DATE:20300110\r\n" in stored, stored
+    assert "DTSTART;VALUE=DATE:20300110\r\n" in stored and "at sea" in stored, stored
     assert new.one("Subject", "Holiday")[1].findtext("StartTime") == "20300110T000000Z"
 
 
@@ -180,8 +180,22 @@ def a_change_of_an_old_version_is_a_conflict(server):
     server.dav("PUT", path, calendar("conflict", "SUMMARY:First|DTSTART:20300501T100000Z"))
     id, _ = folder.one("UID", "conflict")
     server.dav("PUT", path, calendar("conflict", "SUMMARY:Second|DTSTART:20300501T100000Z"))
-    folder.change(id, xml("calendar", Subject="Third"), status="7")
+    # The phone's own later writes do not hide that, neither in an earlier request nor in the same.
+    add = "<Add><ClientId>{}</ClientId><ApplicationData>" + xml("calendar", Subject="Own") + "</ApplicationData></Add>"
+    own = folder.phone.sync(folder.id, add.format(1), more="<GetChanges>0</GetChanges>").findtext("Responses/Add/ServerId")
+    change = f"<Change><ServerId>{id}</ServerId><ApplicationData>{xml('calendar', Subject='Third')}</ApplicationData></Change>"
+    assert folder.sync(add.format(2) + change).findtext("Responses/Change/Status") == "7"
     assert folder.items[id].findtext("Subject") == "Second" and "Second" in server.dav("GET", path)
+    # After a lost answer, the phone's first change is no conflict for its second.
+    key = folder.phone.keys[folder.id]
+    for subject in "Mine", "Mine again":
+        folder.phone.keys[folder.id] = key
+        folder.change(own, xml("calendar", Subject=subject))
+    assert server.stored("calendar", "Mine again")
+    # A change of somebody else after the phone's is one.
+    [row] = [it for it in server.rest("GET", "events") if it["title"] == "Mine again"]
+    server.rest("PATCH", f"events/{row['id']}", {"title": "Theirs"})
+    folder.change(own, xml("calendar", Subject="Mine at last"), status="7")
 
     server.dav("MKCALENDAR", f"/dav/calendars/{ANN}/other/")
     other = folder.phone.folders()["other"]

@@ -6,18 +6,16 @@ use activesync::{
     tags::calendar as cal,
 };
 use calendar::{CalendarError, Component, Zones, jiff::tz::TimeZone};
-use groupware::{Collection, GroupwareError, Item, Precondition, Reader, Sending, TIME_ZONE, WriteOptions};
-use message::mailbox::Uid;
+use groupware::{
+    Collection, GroupwareError, Item, Precondition, Reader, Sending, TIME_ZONE, WRITER, WriteOptions,
+};
+use message::mailbox::{ModSeq, Uid};
 use operations::Problem;
 
 use crate::{
-    client::Client,
+    client::{Client, hex},
     folders::{Class, Folder, ItemRefusal, ItemWritten},
 };
-
-pub(crate) fn supported(_: Class, supported: Option<&Element>) -> u64 {
-    supported.map_or(0, items::supported)
-}
 
 /// What the conversion needs to know. Without a collection, the user's own addresses count.
 pub(crate) fn context(client: &Client, collection: Option<&Collection>) -> ItemContext {
@@ -67,6 +65,15 @@ fn refusal(error: ItemError) -> GroupwareError {
     }
 }
 
+fn writer(client: &Client) -> String {
+    hex(client.hash("writer", &[]).into_iter().take(8))
+}
+
+/// Whether the content of an item is what this device has written.
+pub(crate) fn is_writer(client: &Client, item: &Item) -> bool {
+    item.properties.get(WRITER) == Some(&writer(client))
+}
+
 /// Before 16.0 the client itself mails invitations, answers and cancellations.
 fn write_options(client: &Client, condition: Precondition) -> WriteOptions {
     let sending = if client.version >= Version::V16_0 {
@@ -77,6 +84,7 @@ fn write_options(client: &Client, condition: Precondition) -> WriteOptions {
     WriteOptions {
         condition,
         sending,
+        writer: Some(writer(client)),
         ..WriteOptions::default()
     }
 }
@@ -118,35 +126,55 @@ pub(crate) async fn add(
 ) -> Result<ItemWritten, ItemRefusal> {
     let (class, collection) = parts(folder)?;
     let name = format!("{id}.{}", if class == ItemClass::Contact { "vcf" } else { "ics" });
-    let (context, id, data) = (context(client, Some(collection)), id.to_owned(), data.clone());
+    let (context, id, sent) = (context(client, Some(collection)), id.to_owned(), data.clone());
     let created = client.user.read(move |_| {
-        let object = class.create(&id, &data, &context).map_err(refusal)?;
+        let object = class.create(&id, &sent, &context).map_err(refusal)?;
         Ok((object.to_bytes(), object.uid()))
     });
     let (octets, uid) = created.await?;
-    let options = write_options(client, Precondition::Absent);
-    let (id, modseq, must_resend) = match client.user.put(collection, &name, octets.into(), options).await {
-        Ok(written) => (written.id, written.modseq, false),
-        // If it has changed since the first request, the client gets it again.
+    let put = client.user.put(
+        collection,
+        &name,
+        octets.into(),
+        write_options(client, Precondition::Absent),
+    );
+    let mut written = match put.await {
+        Ok(written) => item_written(written.id, written.modseq, false),
         Err(GroupwareError::ConditionFailed) => {
             let collection = collection.clone();
-            let first = client
-                .user
-                .read(move |reader| reader.item(&collection, &name))
-                .await?;
-            let first = first.ok_or(ItemRefusal::Conflict)?;
-            (first.id, first.modseq, first.created != first.modified)
+            let first = client.user.read(move |reader| reader.item(&collection, &name));
+            let first = first.await?.ok_or(ItemRefusal::Conflict)?;
+            // The user may have edited it since the first request. A change of somebody else wins.
+            match is_writer(client, &first) {
+                true => {
+                    change(
+                        client,
+                        folder,
+                        first.id.get(),
+                        None,
+                        data,
+                        &SyncOptions::default(),
+                    )
+                    .await?
+                }
+                false => item_written(first.id, first.modseq, true),
+            }
         }
         Err(GroupwareError::UidConflict(_)) => return Err(ItemRefusal::Conflict),
         Err(why) => return Err(why.into()),
     };
     let uid = uid.filter(|_| class == ItemClass::Event && client.version >= Version::V16_0);
-    Ok(ItemWritten {
+    written.response.extend(uid.map(|uid| cal::UID.text(uid)));
+    Ok(written)
+}
+
+fn item_written(id: Uid, modseq: ModSeq, must_resend: bool) -> ItemWritten {
+    ItemWritten {
         uid: id.get(),
         modseq: modseq.get(),
         must_resend,
-        response: Vec::from_iter(uid.map(|uid| cal::UID.text(uid))),
-    })
+        response: Vec::new(),
+    }
 }
 
 /// Changes an item, or one instance of an event.
@@ -246,12 +274,7 @@ async fn edit(
         },
         None => item.modseq,
     };
-    Ok(Some(ItemWritten {
-        uid,
-        modseq: modseq.get(),
-        must_resend,
-        response: Vec::new(),
-    }))
+    Ok(Some(item_written(item.id, modseq, must_resend)))
 }
 
 /// Moves an item to another collection of its kind, and returns its id there.

@@ -17,9 +17,9 @@ use crate::client::Client;
 const MAX_RECIPIENTS: usize = 100;
 /// Seconds for each digit of `MergedFreeBusy`.
 const SLOT: i64 = 1800;
-const DAY: i64 = 86_400;
+const SLOTS_PER_DAY: i64 = 48;
 /// The longest time that Exchange has ever answered for.
-const MAX_AVAILABILITY: i64 = 62 * DAY;
+const MAX_AVAILABILITY: i64 = 62 * SLOTS_PER_DAY * SLOT;
 
 const SUCCESS: u8 = 1;
 const AMBIGUOUS: u8 = 2;
@@ -128,7 +128,7 @@ fn time_range(availability: &Element) -> Option<TimeRange> {
     let start = parse_time(availability.text_of(resolve::StartTime)?)?;
     let end = availability
         .text_of(resolve::EndTime)
-        .map_or(Some(start + 7 * DAY), parse_time)?;
+        .map_or(Some(start + 7 * SLOTS_PER_DAY * SLOT), parse_time)?;
     (SLOT..=MAX_AVAILABILITY)
         .contains(&(end - start))
         .then_some(TimeRange { start, end })

@@ -32,6 +32,8 @@ pub const DESCRIPTION: &str = "description";
 pub const TIME_ZONE: &str = "{urn:ietf:params:xml:ns:caldav}calendar-timezone";
 /// A calendar with this property does not count for free-busy.
 pub const TRANSPARENT: &str = "transparent";
+/// Of an item: which device has written its content, so that its next change is no conflict with that one.
+pub const WRITER: &str = "writer";
 
 /// Properties to set, and with `None` to remove.
 pub type PropertyChanges = Vec<(String, Option<String>)>;

@@ -29,6 +29,8 @@ pub struct WriteOptions {
     pub lock_tokens: Vec<String>,
     /// Whether attendees or the organizer are told.
     pub sending: Sending,
+    /// `put` keeps it as the item's property [`WRITER`](crate::WRITER), until the content is changed again.
+    pub writer: Option<String>,
     /// A `put` that is repeated with this id returns the first result. The time in it must be about now.
     pub command: Option<CommandId>,
 }

@@ -13,7 +13,7 @@ use store::{
 
 use crate::{
     error::{GroupwareError, Result},
-    reader::{BUSY_TYPES, Collection, PropertyChanges, Reader},
+    reader::{BUSY_TYPES, Collection, PropertyChanges, Reader, WRITER},
     scheduling::Mailing,
     target::{WriteOptions, WriteTarget, Written, removal},
     user::{User, retry},
@@ -48,6 +48,8 @@ impl User {
             if let Some(data) = scheduled.data {
                 put = prepare(data).await?;
             }
+            let writer = options.writer.clone().map(|writer| (WRITER.to_owned(), writer));
+            put.item.properties.extend(writer);
             let mailing = Mailing::of(self, scheduled.drafts).await?;
             self.commit(mailing.after(Command::PutItem(Box::new(put))), options.command)
                 .await
@@ -94,6 +96,7 @@ impl User {
                 return Err(GroupwareError::UidConflict(old.name.clone()));
             }
             item.properties = old.properties.clone();
+            item.properties.remove(WRITER);
             if keeps_schedule_tag {
                 item.schedule_tag = old.schedule_tag.or(item.schedule_tag);
             }

@@ -5,10 +5,10 @@ use base64ct::{Base64UrlUnpadded, Encoding as _};
 
 use crate::options::SyncOptions;
 
-/// Octets of the MAC. With it a key has 64 characters, which is the limit. MS-ASCMD §2.2.3.181.4
+/// Octets of the MAC. With it a key has 58 characters; the limit is 64. MS-ASCMD §2.2.3.181.4
 const MAC: usize = 8;
 /// The octets of each number in a key.
-const WIDTHS: [usize; 9] = [1, 5, 4, 4, 4, 2, 2, 4, 5];
+const WIDTHS: [usize; 8] = [1, 5, 4, 4, 4, 2, 2, 4];
 
 /// What a client has of a folder. Dates are days since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,8 +30,6 @@ pub struct SyncState {
     pub previous: u16,
     /// The highest UID that the client has added itself.
     pub added: u32,
-    /// The MODSEQ of its own last change.
-    pub written: u64,
     /// Its last options.
     pub options: SyncOptions,
 }
@@ -72,7 +70,6 @@ impl SyncState {
             self.since.into(),
             self.previous.into(),
             self.added.into(),
-            self.written,
         ];
         let mut octets = self.options.pack().to_vec();
         for (number, width) in numbers.into_iter().zip(WIDTHS) {
@@ -93,17 +90,7 @@ impl SyncState {
         let (options, mut rest) = signed
             .split_first_chunk()
             .filter(|_| u64::from_le_bytes(*mac) == expected)?;
-        let [
-            serial,
-            modseq,
-            after,
-            uid_next,
-            position,
-            since,
-            previous,
-            added,
-            written,
-        ] = WIDTHS.map(|width| {
+        let [serial, modseq, after, uid_next, position, since, previous, added] = WIDTHS.map(|width| {
             let octets = rest.split_off(..width).unwrap_or_default().iter();
             octets.rfold(0, |number, octet| (number << 8) | u64::from(*octet))
         });
@@ -116,7 +103,6 @@ impl SyncState {
             since: since as u16,
             previous: previous as u16,
             added: added as u32,
-            written,
             options: SyncOptions::unpack(*options),
         })
     }
@@ -133,15 +119,11 @@ mod tests {
             position: 70_000,
             since: 20_000,
             added: 9,
-            written: 1 << 39,
             ..SyncState::first(1 << 33, 1 << 31)
         };
         let key = state.seal(&[1; 32]);
         // Phones keep their keys when the server is upgraded.
-        assert_eq!(
-            key,
-            "AAAA________AwAAAAAC_____wAAAIBwEQEAIE7__wkAAAAAAAAAgPXoMfSOk-FR"
-        );
+        assert_eq!(key, "AAAA________AwAAAAAC_____wAAAIBwEQEAIE7__wkAAAB7FZ01gHBy-Q");
         assert_eq!(SyncState::open(&key, &[1; 32]), Some(state));
         assert_eq!(SyncState::open(&key, &[2; 32]), None);
         for index in 0..key.len() {
