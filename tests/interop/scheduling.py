@@ -102,13 +102,20 @@ class Scheduling(Server):
         path, text = self.sees(user, uid)
         self.put(user, path, answered(text, address or user, answer))
 
+    def submit(self, user, to, text):
+        """Sends a calendar as a mail program does. Returns what `trail` does."""
+        with smtplib.SMTP_SSL("localhost", self.ports["submissions"], context=self.tls) as smtp:
+            smtp.login(user, PASSWORD)
+            smtp.mail(user), smtp.rcpt(to)
+            return self.trail(*smtp.data(f"From: {user}\r\nContent-Type: text/calendar; charset=utf-8\r\n\r\n{text}".encode()))
+
     def receive(self, sender, to, text, client=HONEST, as_file=False):
-        """Sends a mail from outside. Returns what its trail says, once it is in the mailbox."""
+        """Sends a mail from outside. Returns what `trail` does."""
         mail = email.message.EmailMessage(email.policy.SMTP)
         mail["From"], mail["To"], mail["Subject"] = sender, to, "Invitation"
         mail.set_content("Please come.")
         if as_file:
-            mail.add_attachment(text.encode(), "application", "octet-stream", filename="invite.ics")
+            mail.add_attachment(text.encode(), "application", "octet-stream", filename="invite.Ics")
         else:
             mail.add_alternative(text, "calendar", cte="quoted-printable")
         with smtplib.SMTP("127.0.0.1", self.ports["mx"]) as smtp:
@@ -116,7 +123,10 @@ class Scheduling(Server):
             assert smtp.docmd(f"XCLIENT ADDR={client}")[0] == 220
             smtp.ehlo("mail.far.test")
             smtp.mail(sender), smtp.rcpt(to)
-            code, reply = smtp.data(mail.as_bytes())
+            return self.trail(*smtp.data(mail.as_bytes()))
+
+    def trail(self, code, reply):
+        """What the trail of an accepted mail says, once it is in the mailbox."""
         assert code == 250, reply
         trail = lambda: str(self.shell("trail", reply.decode().split()[-1]))
         return until("the delivery", lambda: "stored in" in (told := trail()) and told, 60)
@@ -198,7 +208,7 @@ def invitations_from_outside_need_a_proven_and_known_sender(server):
         return event(uid, organizer, (to, "ACCEPTED"), more=more, method=method)
 
     assert "not in the contacts" in server.receive(FAY, BOB, request())
-    server.put(BOB, f"/dav/contacts/{BOB}/contacts/fay.vcf", f"BEGIN:VCARD\r\nVERSION:3.0\r\nUID:f\r\nFN:Fay\r\nEMAIL:{FAY.upper()}\r\nEND:VCARD\r\n")
+    server.put(BOB, f"/dav/contacts/{BOB}/contacts/fay.vcf", f"BEGIN:VCARD\r\nVERSION:3.0\r\nUID:f\r\nFN:Fay\r\nEMAIL:FAY@F\r\n AR.TEST\r\nEND:VCARD\r\n")
     assert "not proven" in server.receive(FAY, BOB, request(), FORGER)
     assert "not an attendee" in server.receive(FAY, BOB, request(to=CYD))
     assert "was not changed" in server.receive(FAY, BOB, request().replace("END:VEVENT", ""))
@@ -248,6 +258,15 @@ def a_room_is_booked_once(server):
     server.sees(ROOM, "next", "STATUS:CANCELLED")
     # A rule that is too expensive to expand does not keep others out.
     assert book("costly", start="20910101T010000", more="RRULE:FREQ=DAILY EXRULE:FREQ=SECONDLY;COUNT=4000000000") == "DECLINED"
+    # Those that it can expand share one budget: the last ones are taken to fill all of their time.
+    costly = f"/dav/calendars/{CYD}/costly/"
+    assert server.dav(CYD, "MKCALENDAR", costly).status == 201
+    for n in range(12):
+        text = event(f"costly{n}", CYD, start="20000101T000000", more="RRULE:FREQ=HOURLY;COUNT=9000000").replace("PT1H", "PT1M")
+        server.put(CYD, f"{costly}{n}.ics", text)
+    day = '<time-range start="20450101T000000Z" end="20450102T000000Z"/>'
+    found = server.dav(CYD, "REPORT", costly, f'<free-busy-query xmlns="urn:ietf:params:xml:ns:caldav">{day}</free-busy-query>', Depth="1")
+    assert "FBTYPE=BUSY:" in found.text and "FBTYPE=BUSY-TENTATIVE:" in found.text, found.text
     assert book("again", start="20920506T113000") == "ACCEPTED"
     assert "only users of its tenant" in server.receive(FAY, ROOM, event("far", FAY, ROOM, method="REQUEST"))
 
@@ -263,6 +282,7 @@ def a_room_is_booked_once(server):
 
 
 def many_answers_at_once_are_all_entered(server):
+    """More than may wait for one calendar."""
     guests = [f"guest{n}@far.test" for n in range(16)]
     server.create(ANN, event("many", ANN, *guests))
     server.sent()
@@ -287,6 +307,53 @@ def a_delegate_acts_for_the_owner(server):
     assert (mail["From"], mail["To"]) == (BOB, EVE) and "METHOD:REQUEST" in text
     server.sees(ANN, "four", "DELEGATED-FROM.*eve")
     assert "answer was entered" in server.receive(EVE, ANN, event("four", ANN, (EVE, "ACCEPTED"), method="REPLY"))
+
+
+def sent_by_needs_the_right_to_act(server):
+    def request(uid, organizer, sender):
+        return event(uid, organizer, BOB, method="REQUEST").replace("ORGANIZER", f'ORGANIZER;SENT-BY="mailto:{sender}"')
+
+    assert "not the organizer" in server.receive(FAY, BOB, request("forged", ANN, FAY))
+    assert "may not write" in server.submit(ROOM, BOB, request("forged", ANN, ROOM))
+    assert "invitation was entered" in server.submit(CYD, BOB, request("by-delegate", ANN, CYD))
+    assert "invitation was entered" in server.receive(FAY, BOB, request("by-assistant", "boss@far.test", FAY))
+
+
+def an_alias_without_identity_is_not_in_from(server):
+    alias, other = "ceo@example.org", "ceo@example.net"
+    server.shell("domain", "add", "example.net")
+    for it in alias, other:
+        server.shell("alias", "add", it, BOB)
+    server.create(BOB, event("elsewhere", other, FAY), status=[403])
+    path = server.create(BOB, event("alias", alias, ANN, FAY))
+    mail, text = server.sent()
+    assert mail["From"] == BOB and f'SENT-BY="mailto:{BOB}":mailto:{alias}' in text, (mail, text)
+    server.answer(ANN, "alias", "ACCEPTED")
+    server.sees(BOB, "alias", "ACCEPTED")
+    server.dav(BOB, "DELETE", path)
+    assert server.sent()[0]["From"] == BOB
+    server.sees(ANN, "alias", "STATUS:CANCELLED")
+
+    # A reply may come from it. Its recipient does not become a known sender.
+    spammer = "spam@far.test"
+    server.create(BOB, event("spam", spammer, (alias, "DECLINED")))
+    assert server.sent()[0]["From"] == alias
+    assert "not in the contacts" in server.receive(spammer, BOB, event("more", spammer, BOB, method="REQUEST"))
+
+
+def a_task_is_assigned_and_completed(server):
+    def task(user, pattern):
+        listing = server.dav(user, "PROPFIND", f"/dav/calendars/{user}/tasks/", Depth="1").text
+        copies = ((it, unfolded(server.dav(user, "GET", it).text)) for it in re.findall(r">(/dav/[^<]*\.ics)<", listing))
+        return next((it for it in copies if re.search(pattern, it[1])), None)
+
+    path = f"/dav/calendars/{ANN}/tasks/task.ics"
+    server.put(ANN, path, event("task", ANN, BOB).replace("VEVENT", "VTODO"))
+    own, text = until("the task", lambda: task(BOB, "BEGIN:VTODO"), 60)
+    server.put(BOB, own, answered(text, BOB, "COMPLETED"))
+    until("the answer", lambda: task(ANN, "COMPLETED.*bob"), 60)
+    server.dav(ANN, "DELETE", path)
+    until("the cancellation", lambda: task(BOB, "STATUS:CANCELLED"), 60)
 
 
 def change_and_mail_happen_both_or_not_at_all(server):
@@ -336,6 +403,9 @@ def main():
                 a_room_is_booked_once,
                 many_answers_at_once_are_all_entered,
                 a_delegate_acts_for_the_owner,
+                sent_by_needs_the_right_to_act,
+                an_alias_without_identity_is_not_in_from,
+                a_task_is_assigned_and_completed,
             ]
             return run_checks(checks, server)
         finally:

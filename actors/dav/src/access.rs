@@ -39,7 +39,7 @@ const PRIVILEGES: [(&str, &str, &str, AccessLevel); 14] = [
 
 pub(crate) const NOT_OWNER: GroupwareError = GroupwareError::Forbidden("only the owner may do this");
 
-/// The user's access. What is outside of collections has no secrets.
+/// The user's access. Every user of the tenant may read principals and homes, which list only what is shared with that user.
 pub(crate) fn level(session: &DavSession, resource: &DavResource) -> AccessLevel {
     match resource.collection() {
         Some(collection) => collection.access,

@@ -2,7 +2,7 @@
 
 use calendar::{BusyPeriod, Component, MAX_OBJECT_SIZE, Property, TimeRange, Zones, vfreebusy};
 use dav::xml::{CALDAV, Xml, href};
-use groupware::GroupwareError;
+use groupware::{GroupwareError, scheduling::calendar_account};
 use hyper::StatusCode;
 use message::EmailAddress;
 use web::http::Response;
@@ -70,7 +70,7 @@ fn parse(session: &DavSession, body: &[u8]) -> Result<BusyRequest> {
         .filter(|_| calendar.is("METHOD", "REQUEST"))
         .ok_or_else(invalid)?;
     let organizer = asked.get("ORGANIZER").and_then(address);
-    if organizer.and_then(|it| session.directory.local_user(&it)) != Some(session.user.account) {
+    if organizer.and_then(|it| calendar_account(&session.directory, &it)) != Some(session.user.account) {
         return Err(refused("valid-organizer"));
     }
     let zones = Zones::of(&calendar);

@@ -63,15 +63,15 @@ impl AnswerPage {
     }
 }
 
-/// Fills pages. It must make progress on each, even on one that is full.
-pub(crate) trait Filler:
+/// Writes the pages of an answer. It must make progress on each, even on one that is full.
+pub(crate) trait PageWriter:
     FnMut(DavReader<'_>, &mut AnswerPage) -> Result<PageEnd> + Send + 'static
 {
 }
 
-impl<F: FnMut(DavReader<'_>, &mut AnswerPage) -> Result<PageEnd> + Send + 'static> Filler for F {}
+impl<F: FnMut(DavReader<'_>, &mut AnswerPage) -> Result<PageEnd> + Send + 'static> PageWriter for F {}
 
-pub(crate) async fn multistatus(session: &DavSession, fill: impl Filler) -> Result<Response> {
+pub(crate) async fn multistatus(session: &DavSession, fill: impl PageWriter) -> Result<Response> {
     let mut response = respond(session, XML, multistatus::begin(), Box::new(fill)).await?;
     *response.status_mut() = StatusCode::MULTI_STATUS;
     Ok(response)
@@ -82,7 +82,7 @@ pub(crate) async fn respond(
     session: &DavSession,
     media_type: &str,
     start: String,
-    fill: Box<dyn Filler>,
+    fill: Box<dyn PageWriter>,
 ) -> Result<Response> {
     let (first, rest) = next(session, start, (fill, Duration::ZERO)).await?;
     if rest.is_none() {
@@ -106,7 +106,7 @@ pub(crate) async fn respond(
 }
 
 /// What makes the remaining pages, and the time spent so far.
-type Rest = (Box<dyn Filler>, Duration);
+type Rest = (Box<dyn PageWriter>, Duration);
 
 async fn next(session: &DavSession, text: String, (mut fill, spent): Rest) -> Result<(Bytes, Option<Rest>)> {
     let read = move |reader: DavReader<'_>| {

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// What a request wants to know about each resource.
-pub(crate) struct Question {
+pub(crate) struct PropertyRequest {
     wanted: WantedProperties,
     data: DataForm,
     /// The zone of floating times, instead of the calendar's.
@@ -33,7 +33,7 @@ pub(crate) struct Question {
     pub(crate) vapid_key: Option<String>,
 }
 
-impl Question {
+impl PropertyRequest {
     pub(crate) const fn new(wanted: WantedProperties, data: DataForm) -> Self {
         Self {
             wanted,
@@ -57,7 +57,7 @@ impl Question {
         }
         match self.properties(&self.subject(reader, resource)) {
             Ok((found, missing)) => Ok(multistatus::properties(url, found, missing)),
-            Err(error) => unanswerable(url, error),
+            Err(error) => error_response(url, error),
         }
     }
 
@@ -104,7 +104,7 @@ impl Question {
 }
 
 /// The `response` for an event that has too many instances to be examined. Other errors are those of the request.
-pub(crate) fn unanswerable(url: String, error: DavError) -> Result<Xml> {
+pub(crate) fn error_response(url: String, error: DavError) -> Result<Xml> {
     let DavError::Groupware(GroupwareError::Invalid(why)) = error else {
         return Err(error);
     };

@@ -11,7 +11,7 @@ use crate::{
     call::DavCall,
     error::{DavError, Result},
     pages::{self, AnswerPage, PageEnd},
-    properties::Question,
+    properties::PropertyRequest,
     push,
     resource::DavResource,
     session::DavReader,
@@ -19,7 +19,7 @@ use crate::{
 
 /// Where a listing continues.
 struct MemberListing {
-    question: Question,
+    requested: PropertyRequest,
     parent: DavResource,
     /// How many of the members that are not items have been listed.
     listed: usize,
@@ -37,12 +37,12 @@ pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
     }
     let is_for_push =
         matches!(&wanted, WantedProperties::Only(names) if names.iter().any(|it| it.is(PUSH, "transports")));
-    let mut question = Question::new(wanted, DataForm::default());
+    let mut requested = PropertyRequest::new(wanted, DataForm::default());
     if is_for_push {
-        question.vapid_key = Some(push::vapid_key(&call.session.user).await?.public());
+        requested.vapid_key = Some(push::vapid_key(&call.session.user).await?.public());
     }
     let mut listing = MemberListing {
-        question,
+        requested,
         parent: call.resource,
         listed: 0,
         after: None,
@@ -50,7 +50,7 @@ pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
     let mut is_first = true;
     let fill = move |reader: DavReader<'_>, page: &mut AnswerPage| {
         if std::mem::take(&mut is_first) {
-            page.add(&listing.question.answer(reader, &listing.parent)?);
+            page.add(&listing.requested.answer(reader, &listing.parent)?);
         }
         if depth == Depth::Zero || is_document || listing.fill(reader, page)? == PageEnd::Done {
             return Ok(page.end(None));
@@ -64,7 +64,7 @@ impl MemberListing {
     fn fill(&mut self, reader: DavReader<'_>, page: &mut AnswerPage) -> Result<PageEnd> {
         let Some(collection) = self.parent.collection() else {
             for member in reader.members(&self.parent)?.iter().skip(self.listed) {
-                page.add(&self.question.answer(reader, member)?);
+                page.add(&self.requested.answer(reader, member)?);
                 self.listed += 1;
                 if page.is_full() {
                     return Ok(PageEnd::More);
@@ -92,7 +92,7 @@ impl MemberListing {
         };
         for item in items {
             let member = self.parent.member(&collection, item?);
-            page.add(&self.question.answer(reader, &member)?);
+            page.add(&self.requested.answer(reader, &member)?);
             if page.is_full() {
                 self.after = member.item().map(|item| (item.id, item.name.clone()));
                 return Ok(PageEnd::More);

@@ -13,7 +13,7 @@ use dav::{
     push::{PUSH, PushRegistration},
     xml::Xml,
 };
-use groupware::{AccessLevel, GroupwareError, User};
+use groupware::{AccessLevel, User, retry};
 use hyper::{
     StatusCode,
     header::{EXPIRES, LOCATION},
@@ -42,8 +42,6 @@ const MAX_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Subscriptions to one collection: of one account, whose oldest is then replaced, and of all.
 const MAX_OF_ACCOUNT: usize = 8;
 const MAX_SUBSCRIPTIONS: usize = 100;
-/// How often a record is read again that somebody else has changed.
-const MAX_ATTEMPTS: usize = 20;
 
 /// Names a collection or subscription without revealing anything. RFC 8030 §5.4 allows 32 characters.
 fn digest(octets: &[u8]) -> String {
@@ -67,33 +65,16 @@ fn target<'t>(url: &'t WebhookUrl, config: &'t Config) -> WebhookTarget<'t> {
 /// The key of the user's tenant, which is made at its first use.
 pub(crate) async fn vapid_key(user: &User) -> Result<VapidKey> {
     let node = &user.groupware.node;
-    for _ in 0..MAX_ATTEMPTS {
+    let key = retry(|| async {
         if let Some(key) = node.read_saved(PUSH_KEYS, user.tenant, "vapid").await? {
-            return Ok(
-                VapidKey::new(&key).ok_or_else(|| Problem::failed("the key for push messages is damaged"))?
-            );
+            return Ok(key);
         }
         let key = VapidKey::generate().ok_or_else(|| Problem::failed("no key can be generated"))?;
-        let save =
-            Save::new(&PUSH_KEYS, user.tenant, "vapid", &key).and_then(|it| it.replacing(None::<&PushKey>));
-        commit(user, save.map_err(GroupwareError::from)?).await?;
-    }
-    Err(GroupwareError::Raced.into())
-}
-
-/// Returns false if the record is not as expected.
-async fn commit(user: &User, save: Save) -> Result<bool> {
-    match user
-        .groupware
-        .node
-        .propose(Command::Save(save))
-        .await
-        .map_err(GroupwareError::from)
-    {
-        Ok(_) => Ok(true),
-        Err(GroupwareError::Raced) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
+        let save = Save::new(&PUSH_KEYS, user.tenant, "vapid", &key)?.replacing(None::<&PushKey>)?;
+        user.commit(vec![Command::Save(save)], None).await?;
+        Ok(key)
+    });
+    Ok(VapidKey::new(&key.await?).ok_or_else(|| Problem::failed("the key for push messages is damaged"))?)
 }
 
 /// Changes the subscriptions to a collection, and drops those that have expired.
@@ -103,18 +84,19 @@ async fn update(
     change: impl Fn(&mut Vec<PushSubscription>) -> Result<()>,
 ) -> Result<()> {
     let (node, name) = (&user.groupware.node, collection.to_string());
-    for _ in 0..MAX_ATTEMPTS {
+    retry(|| async {
         let old = node.read_saved(PUSH_SUBSCRIPTIONS, user.tenant, &name).await?;
         let mut new = old.clone().unwrap_or_default().0;
         new.retain(|it| it.expires > node.clock.timestamp());
-        change(&mut new)?;
-        let save = Save::new(&PUSH_SUBSCRIPTIONS, user.tenant, &name, &PushSubscriptions(new));
-        let save = save.and_then(|save| save.replacing(old.as_ref()));
-        if commit(user, save.map_err(GroupwareError::from)?).await? {
-            return Ok(());
+        if let Err(refusal) = change(&mut new) {
+            return Ok(Err(refusal));
         }
-    }
-    Err(GroupwareError::Raced.into())
+        let save = Save::new(&PUSH_SUBSCRIPTIONS, user.tenant, &name, &PushSubscriptions(new))?;
+        user.commit(vec![Command::Save(save.replacing(old.as_ref())?)], None)
+            .await?;
+        Ok(Ok(()))
+    })
+    .await?
 }
 
 /// The POST that adds or renews a subscription.

@@ -20,8 +20,8 @@ use web::http::{self, Response};
 use crate::{
     call::DavCall,
     error::{DavError, Result},
-    pages::{self, AnswerPage, Filler, PageEnd},
-    properties::{self, Question},
+    pages::{self, AnswerPage, PageEnd, PageWriter},
+    properties::{self, PropertyRequest},
     resource::{DavResource, HomeKind, ResourceKind},
     session::DavReader,
 };
@@ -41,10 +41,10 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
         DavReport::Query(..) => stored_zone(&resource),
         _ => stored_zone(&resource).filter(|_| !data.is_whole()),
     };
-    let mut question = Question::new(wanted, data);
+    let mut requested = PropertyRequest::new(wanted, data);
     if let Some(zone) = zone.map(String::from) {
         let invalid = || DavError::forbidden(Xml::new(CALDAV, "valid-calendar-data"));
-        question.zone = Some(
+        requested.zone = Some(
             session
                 .read(move |_| properties::zone(&zone).ok_or_else(invalid))
                 .await?,
@@ -68,12 +68,12 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
             };
             let collection = resource.collection().filter(|_| home == Some(wanted));
             let id = collection.ok_or_else(unsupported)?.id();
-            pages::multistatus(session, query::matching(question, resource, id, filter, limit)).await
+            pages::multistatus(session, query::matching(requested, resource, id, filter, limit)).await
         }
-        DavReport::Multiget(urls) => pages::multistatus(session, multiget(question, resource, urls)).await,
+        DavReport::Multiget(urls) => pages::multistatus(session, multiget(requested, resource, urls)).await,
         DavReport::Sync(token) => {
             let collection = Arc::clone(resource.synchronized().ok_or_else(unsupported)?);
-            let changes = sync::changes(question, resource, &collection, token.as_deref(), limit)?;
+            let changes = sync::changes(requested, resource, &collection, token.as_deref(), limit)?;
             pages::multistatus(session, changes).await
         }
         DavReport::FreeBusy(range) => {
@@ -91,14 +91,14 @@ pub(crate) async fn report(mut call: DavCall) -> Result<Response> {
                 answer.to_bytes().into(),
             ))
         }
-        DavReport::Expand(names) => principals::expand(session, question, resource, names).await,
+        DavReport::Expand(names) => principals::expand(session, requested, resource, names).await,
         DavReport::PrincipalSearch { terms, any_of } => {
-            principals::search(session, question, terms, any_of, limit).await
+            principals::search(session, requested, terms, any_of, limit).await
         }
         DavReport::SearchableProperties => Ok(principals::searchable()),
         DavReport::OwnPrincipal => {
             let own = vec![session.principal_url(session.user.account)];
-            pages::multistatus(session, multiget(question, resource, own)).await
+            pages::multistatus(session, multiget(requested, resource, own)).await
         }
     }
 }
@@ -108,7 +108,7 @@ fn stored_zone(resource: &DavResource) -> Option<&str> {
 }
 
 /// Each response has the URL as the client wrote it, because clients compare them as text.
-fn multiget(question: Question, parent: DavResource, urls: Vec<String>) -> impl Filler {
+fn multiget(requested: PropertyRequest, parent: DavResource, urls: Vec<String>) -> impl PageWriter {
     let (mut urls, names) = (urls.into_iter(), path::segments(&parent.url).unwrap_or_default());
     move |reader: DavReader<'_>, page: &mut AnswerPage| {
         if page.is_overdue() {
@@ -125,7 +125,7 @@ fn multiget(question: Question, parent: DavResource, urls: Vec<String>) -> impl 
         };
         for url in urls.by_ref() {
             page.add(&match find(&url) {
-                Ok(found) => question.answer(reader, &DavResource { url, ..found })?,
+                Ok(found) => requested.answer(reader, &DavResource { url, ..found })?,
                 Err(DavError::Status(..) | DavError::Groupware(GroupwareError::NotFound)) => {
                     multistatus::status(url, DavStatus::NotFound)
                 }

@@ -26,7 +26,7 @@ struct UploadLimit {
     /// By the settings.
     file: u64,
     /// By the quota.
-    room: u64,
+    quota_left: u64,
 }
 
 impl UploadLimit {
@@ -37,7 +37,7 @@ impl UploadLimit {
                 self.file
             )));
         }
-        (octets <= self.room)
+        (octets <= self.quota_left)
             .then_some(())
             .ok_or(GroupwareError::OverQuota)
     }
@@ -59,8 +59,11 @@ impl User {
         let replaced = self.file_target(collection, path, &options).await?.item;
         let (owner, freed) = (collection.owner(), replaced.map_or(0, |item| item.size));
         let (_, left) = self.read(move |reader| reader.quota(owner)).await?;
-        let room = left.unwrap_or(u64::MAX).saturating_add(freed);
-        let limit = UploadLimit { file: max, room };
+        let quota_left = left.unwrap_or(u64::MAX).saturating_add(freed);
+        let limit = UploadLimit {
+            file: max,
+            quota_left,
+        };
         limit.check(length.unwrap_or(0))?;
         let (content, upload) = self.upload(body, &limit).await?;
         let mut file = Item::new(TOP, "", content);

@@ -9,7 +9,7 @@ mod senders;
 mod stored;
 
 pub use answer::Rsvp;
-pub use arrival::{CalendarEffect, DeliveredMail};
+pub use arrival::{CalendarEffect, DeliveredMail, ProvenPart};
 pub use calendar::itip::{Method, Participation};
 pub use part::{CalendarPart, calendar_part, has_calendar_part};
 pub use store::record::collection::BookableKind;

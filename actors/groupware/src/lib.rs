@@ -28,9 +28,10 @@ pub use store::record::collection::{
 pub use self::{
     error::{GroupwareError, Result},
     reader::{
-        COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT, busy_type,
+        COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT,
+        WRITER, busy_type,
     },
     sync::{ItemChanges, SyncPoint},
     target::{Precondition, Sending, WriteOptions, Written},
-    user::{Groupware, User},
+    user::{Groupware, User, retry},
 };

@@ -52,7 +52,7 @@ impl User {
                 return Ok((written, Some((source, item, tree))));
             }
             let target = self.destination(from, &item, to, true, &options).await?;
-            let mut commands = self.make_room(&target, overwrite).await?;
+            let mut commands = self.clear_destination(&target, overwrite).await?;
             commands.push(moving(from.0.key, &item, to.0.key, target.parent, &target.name));
             commands.extend(source.locks.ending(from.1)?);
             Ok((self.commit_at(&target, commands, &item).await?, None))
@@ -100,7 +100,7 @@ impl User {
             .await?;
         options.condition.check(Some(&item))?;
         let target = self.destination(from, &item, to, false, options).await?;
-        let mut commands = self.make_room(&target, overwrite).await?;
+        let mut commands = self.clear_destination(&target, overwrite).await?;
         commands.push(adding(to.0.key, target.put(item.clone()).item));
         let written = self.commit_at(&target, commands, &item).await?;
         let folders = BTreeMap::from([(item.id, written.id)]);
@@ -143,7 +143,7 @@ impl User {
     }
 
     /// Empties what is at a destination, and returns the first commands of the move or copy.
-    async fn make_room(&self, target: &WriteTarget, overwrite: bool) -> Result<Vec<Command>> {
+    async fn clear_destination(&self, target: &WriteTarget, overwrite: bool) -> Result<Vec<Command>> {
         if target.item.is_some() && !overwrite {
             return Err(GroupwareError::Exists);
         }

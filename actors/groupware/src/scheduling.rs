@@ -9,7 +9,7 @@ use std::{collections::HashMap, sync::Arc};
 use bytes::Bytes;
 use calendar::{
     Component,
-    itip::{self, CalendarUser, ItipError},
+    itip::{self, CalendarUser, ItipError, ItipMessage, Method},
 };
 use directory::{DirectorySnapshot, Resolution};
 use message::{AccountId, EmailAddress, Timestamp};
@@ -107,7 +107,8 @@ impl<'a> Scheduling<'a> {
         old: Option<&Component>,
         mut new: Option<&mut Component>,
     ) -> Result<Vec<MailDraft>> {
-        let messages = self.rule(|user| itip::schedule(old, new.as_deref_mut(), user))?;
+        let mut messages = self.rule(|user| itip::schedule(old, new.as_deref_mut(), user))?;
+        messages.iter_mut().try_for_each(|it| self.check_author(it))?;
         let (mut drafts, mut statuses) = (Vec::new(), HashMap::new());
         for message in &messages {
             let mut recipients = Vec::new();
@@ -130,6 +131,38 @@ impl<'a> Scheduling<'a> {
             itip::set_statuses(new, |address| statuses.get(address).copied());
         }
         Ok(drafts)
+    }
+
+    /// Applies the rule of submission to From. In place of an alias without an identity, the account's address sends, as SENT-BY.
+    /// A reply keeps the alias, because the organizer takes it only from the address that was invited.
+    fn check_author(&self, message: &mut ItipMessage) -> Result<()> {
+        let method = Method::of(&message.calendar);
+        let alias = EmailAddress::parse_utf8(&message.from).ok();
+        let alias = alias.filter(|it| method != Method::Reply && !self.directory.may_send_as(self.owner, it));
+        let Some(alias) = alias else {
+            return Ok(());
+        };
+        let own = self
+            .directory
+            .address(self.owner)
+            .ok_or(GroupwareError::NotFound)?;
+        for entry in message.calendar.entries_mut() {
+            for organizer in entry
+                .all_mut("ORGANIZER")
+                .filter(|it| it.address().as_ref() == Some(&message.from))
+            {
+                // Recipients do not trust a SENT-BY of another domain.
+                if method == Method::Request && alias.domain() != own.domain() {
+                    return Err(GroupwareError::Scheduling {
+                        precondition: "allowed-organizer-scheduling-object-change",
+                        why: format!("the account may not send as {alias}: use {own} as the organizer"),
+                    });
+                }
+                organizer.set_param("SENT-BY", format!("mailto:{own}"));
+            }
+        }
+        message.from = own.to_string();
+        Ok(())
     }
 
     /// How mail gets to an attendee, or the SCHEDULE-STATUS that says why it does not.

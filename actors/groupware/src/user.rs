@@ -89,7 +89,7 @@ impl User {
     }
 
     /// Commits commands, all or none. With the id of an earlier commit it returns the outcome of that.
-    pub(crate) async fn commit(&self, commands: Vec<Command>, id: Option<CommandId>) -> Result<Outcome> {
+    pub async fn commit(&self, commands: Vec<Command>, id: Option<CommandId>) -> Result<Outcome> {
         let node = &self.groupware.node;
         let id = id.unwrap_or_else(|| node.ids.id());
         let proposal = Proposal::new(id, node.clock.timestamp(), Command::Batch(Batch(commands)));
@@ -98,7 +98,7 @@ impl User {
 }
 
 /// Repeats a write until nothing that it has read was changed before its commit.
-pub(crate) async fn retry<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F) -> Result<T> {
+pub async fn retry<T, F: Future<Output = Result<T>>>(mut attempt: impl FnMut() -> F) -> Result<T> {
     for _ in 0..MAX_ATTEMPTS {
         match attempt().await {
             Err(GroupwareError::Raced) => {}

@@ -31,7 +31,7 @@ use telemetry::{QUEUE_DELIVERIES_DIED, QUEUE_WINDOW_ASSIGNED, QUEUE_WINDOW_WAITI
 use tokio::task::JoinSet;
 
 use self::{
-    delivery::{CalendarTurns, CompiledScripts, LocalDelivery, RecentAccounts},
+    delivery::{CalendarLocks, CompiledScripts, LocalDelivery, RecentAccounts},
     window::ActiveWindow,
 };
 use crate::{
@@ -111,7 +111,7 @@ pub struct State {
     reader: JoinSet<()>,
     recent: RecentAccounts,
     scripts: CompiledScripts,
-    calendars: CalendarTurns,
+    calendars: CalendarLocks,
     waiting: GaugeShare,
     assigned: GaugeShare,
 }
@@ -136,7 +136,7 @@ impl Actor for LocalQueue {
             reader: JoinSet::new(),
             recent: RecentAccounts::default(),
             scripts: CompiledScripts::default(),
-            calendars: CalendarTurns::default(),
+            calendars: CalendarLocks::default(),
             waiting: QUEUE_WINDOW_WAITING.share(0),
             assigned: QUEUE_WINDOW_ASSIGNED.share(0),
             args,

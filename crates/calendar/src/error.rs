@@ -59,6 +59,20 @@ impl Default for Budget {
 }
 
 impl Budget {
+    /// The steps of so many objects, for [`Self::share`].
+    pub fn of_objects(count: usize) -> Self {
+        Self(Self::default().0.saturating_mul(count))
+    }
+
+    /// Runs `work` with the steps of one object, or with fewer if fewer are left, and subtracts those that it has used.
+    pub fn share<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let given = self.0.min(Self::default().0);
+        let mut part = Self(given);
+        let result = work(&mut part);
+        self.0 -= given - part.0;
+        result
+    }
+
     pub(crate) fn spend(&mut self, steps: usize) -> Result<()> {
         self.0 = self.0.saturating_sub(steps);
         match self.0 {

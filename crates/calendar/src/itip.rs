@@ -160,8 +160,8 @@ impl CalendarUser<'_> {
         person.address().is_some_and(|address| (self.owns)(&address))
     }
 
-    /// Says in the owner's ORGANIZER or ATTENDEE who acts.
-    fn sign(&self, person: &mut Property) {
+    /// Names the delegate, if there is one, in the owner's ORGANIZER or ATTENDEE.
+    fn set_sent_by(&self, person: &mut Property) {
         match self.sent_by {
             Some(delegate) => person.set_param("SENT-BY", format!("mailto:{delegate}")),
             None => person.remove_param("SENT-BY"),

@@ -1,4 +1,4 @@
-//! The cryptography of Web Push: only the client can read a message (RFC 8291), and the push service can tell who has sent it
+//! The cryptography of Web Push: only the client can read a message (RFC 8291), and the push service can verify who has sent it
 //! (RFC 8292).
 
 use std::time::Duration;

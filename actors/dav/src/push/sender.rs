@@ -36,7 +36,7 @@ use crate::{
     resource::sync_token,
 };
 
-/// Changes within this time after a message are told by one more.
+/// Changes within this time after a message are announced together by the next.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The same for a collection without subscriptions, so that a series of changes does not cost a read each.
 const SHORT_PAUSE: Duration = Duration::from_millis(50);
@@ -51,7 +51,7 @@ const PARALLEL_REQUESTS: usize = 4;
 pub enum Msg {
     /// These collections have changed.
     Changed(BTreeSet<MailboxKey>, Reply<()>),
-    /// The subscribers of a collection were told, or the task has panicked.
+    /// The subscribers of a collection were notified, or the task has panicked.
     Sent(MailboxKey, Result<(), String>),
 }
 
@@ -136,7 +136,7 @@ async fn follow(mut changes: Changes, sender: Address<Msg>) {
 }
 
 impl State {
-    /// Starts the first waiting collection of a tenant that is not running, if there is room.
+    /// Starts the first waiting collection of a tenant that is not running, unless too many are.
     fn start_next(&mut self, ctx: &Context<Msg>, tenant: TenantId) {
         let queue = self.tenants.entry(tenant).or_default();
         let has_room = queue.running.len() < PARALLEL_COLLECTIONS;
@@ -152,14 +152,17 @@ impl State {
         let (groupware, pool, sender) = (self.groupware.clone(), self.pool.clone(), ctx.address());
         let config = ctx.settings().shared_of::<Config>();
         self.tasks.spawn(async move {
-            let told = catching(std::pin::pin!(tell_all(&groupware, &pool, &config, key))).await;
+            let sent = catching(std::pin::pin!(notify_subscribers(
+                &groupware, &pool, &config, key
+            )))
+            .await;
             // An error means that the collection is gone, or the store has a problem that others report.
-            let _ = sender.cast(Msg::Sent(key, told.map(drop)));
+            let _ = sender.cast(Msg::Sent(key, sent.map(drop)));
         });
     }
 }
 
-async fn tell_all(
+async fn notify_subscribers(
     groupware: &Groupware,
     pool: &ConnectionPool,
     config: &Arc<Config>,
@@ -185,7 +188,7 @@ async fn tell_all(
         .iter()
         .filter(|it| it.expires > node.clock.timestamp() && may_read(it.account));
     let requests: Vec<_> = due
-        .map(|it| tell(&owner, pool, config, &collection, &vapid, it))
+        .map(|it| send_push(&owner, pool, config, &collection, &vapid, it))
         .collect();
     stream::iter(requests)
         .buffer_unordered(PARALLEL_REQUESTS)
@@ -196,7 +199,7 @@ async fn tell_all(
 }
 
 /// Sends one message. A subscription is removed if its URL refuses it: it has ended (RFC 8030 §7.3), or is no push service.
-async fn tell(
+async fn send_push(
     owner: &User,
     pool: &ConnectionPool,
     config: &Config,

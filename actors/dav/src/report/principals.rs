@@ -13,7 +13,7 @@ use web::http::Response;
 use crate::{
     error::{self, DavError, Result},
     pages::{self, AnswerPage, PageEnd},
-    properties::Question,
+    properties::PropertyRequest,
     resource::{DavResource, ResourceKind},
     session::{DavReader, DavSession},
 };
@@ -53,7 +53,7 @@ pub(super) fn searchable() -> Response {
 /// Searches the accounts of the user's tenant.
 pub(super) async fn search(
     session: &DavSession,
-    question: Question,
+    requested: PropertyRequest,
     mut terms: Vec<(Vec<Xml>, String)>,
     any_of: bool,
     limit: usize,
@@ -76,7 +76,7 @@ pub(super) async fn search(
             for (names, text) in &terms {
                 let values = names
                     .iter()
-                    .map(|name| question.property(reader, &principal, name));
+                    .map(|name| requested.property(reader, &principal, name));
                 let values: Vec<_> = values.collect::<Result<_>>()?;
                 holding += usize::from(values.iter().flatten().any(|value| contains(value, text)));
             }
@@ -86,7 +86,7 @@ pub(super) async fn search(
             }
             if is_match {
                 limit -= 1;
-                page.add(&question.answer(reader, &principal)?);
+                page.add(&requested.answer(reader, &principal)?);
             }
         }
         after = accounts.next;
@@ -105,12 +105,12 @@ fn contains(value: &Xml, text: &str) -> bool {
 
 pub(super) async fn expand(
     session: &DavSession,
-    question: Question,
+    requested: PropertyRequest,
     resource: DavResource,
     names: Vec<PropertyExpansion>,
 ) -> Result<Response> {
     let fill = move |reader: DavReader<'_>, page: &mut AnswerPage| {
-        page.add(&expanded(reader, &question, &resource, &names, &mut {
+        page.add(&expanded(reader, &requested, &resource, &names, &mut {
             MAX_EXPANSION
         })?);
         Ok(page.end(None))
@@ -118,13 +118,13 @@ pub(super) async fn expand(
     pages::multistatus(session, fill).await
 }
 
-/// The `response` for a resource. `room` is what remains of [`MAX_EXPANSION`].
+/// The `response` for a resource. `octets_left` is what remains of [`MAX_EXPANSION`].
 fn expanded(
     reader: DavReader<'_>,
-    question: &Question,
+    requested: &PropertyRequest,
     resource: &DavResource,
     names: &[PropertyExpansion],
-    room: &mut usize,
+    octets_left: &mut usize,
 ) -> Result<Xml> {
     if !resource.exists()
         || resource
@@ -135,7 +135,7 @@ fn expanded(
     }
     let (mut found, mut missing) = (Vec::new(), Vec::new());
     for PropertyExpansion { property, nested } in names {
-        let value = question.property(reader, resource, property)?;
+        let value = requested.property(reader, resource, property)?;
         let size = resource.url.len() + value.as_ref().unwrap_or(property).fragment().len();
         let too_large = || {
             DavError::Condition(
@@ -143,7 +143,9 @@ fn expanded(
                 element("number-of-matches-within-limits").into(),
             )
         };
-        *room = room.checked_sub(size.max(MIN_COST)).ok_or_else(too_large)?;
+        *octets_left = octets_left
+            .checked_sub(size.max(MIN_COST))
+            .ok_or_else(too_large)?;
         let Some(mut value) = value else {
             missing.push(property.clone());
             continue;
@@ -153,7 +155,13 @@ fn expanded(
                 && url.is(DAV, "href")
                 && url.text().starts_with('/')
             {
-                *url = expanded(reader, question, &reader.locate(&url.text())?, nested, room)?;
+                *url = expanded(
+                    reader,
+                    requested,
+                    &reader.locate(&url.text())?,
+                    nested,
+                    octets_left,
+                )?;
             }
         }
         found.push(value);

@@ -8,27 +8,27 @@ use message::MailboxId;
 
 use crate::{
     error::Result,
-    pages::{AnswerPage, Filler, PageEnd},
-    properties::{Question, unanswerable},
+    pages::{AnswerPage, PageEnd, PageWriter},
+    properties::{PropertyRequest, error_response},
     resource::DavResource,
     session::DavReader,
 };
 
 /// Clients forget the Depth field, so the report on a collection is always about its members.
 pub(super) fn matching(
-    question: Question,
+    requested: PropertyRequest,
     resource: DavResource,
     collection: MailboxId,
     filter: CompFilter,
     mut limit: usize,
-) -> impl Filler {
+) -> impl PageWriter {
     let mut after = TOP;
     move |reader: DavReader<'_>, page: &mut AnswerPage| {
         let collection = Arc::new(reader.store.collection(collection)?);
-        let test = |item: &Item| matches(reader, &collection, item, &filter, question.zone.as_ref());
+        let test = |item: &Item| matches(reader, &collection, item, &filter, requested.zone.as_ref());
         if let Some(item) = resource.item() {
             if test(item)? {
-                page.add(&question.answer(reader, &resource)?);
+                page.add(&requested.answer(reader, &resource)?);
             }
             return Ok(page.end(None));
         }
@@ -43,9 +43,9 @@ pub(super) fn matching(
                 Ok(true) if limit == 0 => return Ok(page.truncate(&resource.url, None)),
                 Ok(true) => {
                     limit -= 1;
-                    page.add(&question.answer(reader, &resource.member(&collection, item))?);
+                    page.add(&requested.answer(reader, &resource.member(&collection, item))?);
                 }
-                Err(error) => page.add(&unanswerable(resource.member(&collection, item).url, error)?),
+                Err(error) => page.add(&error_response(resource.member(&collection, item).url, error)?),
             }
             if page.is_full() {
                 return Ok(PageEnd::More);

@@ -14,8 +14,8 @@ use message::{MailboxId, mailbox::Uid};
 
 use crate::{
     error::Result,
-    pages::{AnswerPage, Filler, PageEnd},
-    properties::Question,
+    pages::{AnswerPage, PageEnd, PageWriter},
+    properties::PropertyRequest,
     resource::{DavResource, sync_point, sync_token},
     session::DavReader,
 };
@@ -26,13 +26,13 @@ const BATCH: usize = 200;
 const MAX_REMOVALS: usize = 5000;
 
 struct ChangeListing {
-    question: Question,
+    requested: PropertyRequest,
     resource: DavResource,
     collection: MailboxId,
     /// The end of the last batch.
     since: Option<SyncPoint>,
     has_more: bool,
-    /// The items of that batch for which the last page had no room.
+    /// The items of that batch that did not fit into the last page.
     pending: VecDeque<Uid>,
     /// How many more changes the client accepts.
     limit: usize,
@@ -41,14 +41,14 @@ struct ChangeListing {
 }
 
 pub(super) fn changes(
-    question: Question,
+    requested: PropertyRequest,
     resource: DavResource,
     collection: &Collection,
     token: Option<&str>,
     limit: usize,
-) -> Result<impl Filler + use<>> {
+) -> Result<impl PageWriter + use<>> {
     let mut listing = ChangeListing {
-        question,
+        requested,
         resource,
         collection: collection.id(),
         since: token.map(|token| sync_point(collection, token)).transpose()?,
@@ -70,7 +70,7 @@ impl ChangeListing {
                 if let Some(item) = reader.store.item_by_id(&collection, id)? {
                     page.add(
                         &self
-                            .question
+                            .requested
                             .answer(reader, &self.resource.member(&collection, item))?,
                     );
                 }
@@ -112,7 +112,7 @@ impl ChangeListing {
             } else {
                 page.add(
                     &self
-                        .question
+                        .requested
                         .answer(reader, &self.resource.member(collection, item))?,
                 );
             }

@@ -12,7 +12,7 @@ use store::{
     record::{collection::Bookable, spool::SpoolMessage},
 };
 
-use super::{part, stored::StoredEvent};
+use super::{CalendarPart, part, stored::StoredEvent};
 use crate::{
     GroupwareError, Reader, Result, User,
     scheduling::{MailDraft, Mailing, Scheduling},
@@ -29,6 +29,12 @@ pub struct DeliveredMail {
     pub is_junk: bool,
     /// Where it is stored.
     pub mailboxes: Vec<MailboxId>,
+}
+
+/// The calendar part of a mail that has a proven sender and is not spam.
+pub struct ProvenPart {
+    part: CalendarPart,
+    from: EmailAddress,
 }
 
 /// A change of a calendar.
@@ -52,15 +58,22 @@ struct Entered {
 }
 
 impl User {
-    /// What a mail changes; `None` if it has no calendar part of its own.
+    /// The calendar part of a mail; `None` if it has none of its own. No calendar is read for this.
+    ///
+    /// # Errors
+    /// Why the mail changes nothing.
+    pub async fn proven_part(&self, mail: DeliveredMail) -> Result<Option<ProvenPart>> {
+        let user = self.clone();
+        self.read(move |reader| user.find_proven(reader, &mail)).await
+    }
+
+    /// What a calendar part changes.
     ///
     /// # Errors
     /// Why it changes nothing.
-    pub async fn calendar_effect(&self, mail: DeliveredMail) -> Result<Option<CalendarEffect>> {
+    pub async fn calendar_effect(&self, part: ProvenPart) -> Result<CalendarEffect> {
         let user = self.clone();
-        let Some(entered) = self.read(move |reader| user.decide(reader, &mail)).await? else {
-            return Ok(None);
-        };
+        let entered = self.read(move |reader| user.decide(reader, part)).await?;
         let note = match (entered.method, entered.booking, &entered.stored) {
             (_, Some((_, true)), _) => "the room or resource is free and has accepted",
             (_, Some((_, false)), _) => "the room or resource is not free and has declined",
@@ -75,14 +88,14 @@ impl User {
             .store_event(entered.stored, &entered.calendar, keeps_tag)
             .await?;
         let counted = entered.booking.map(|(room, _)| self.count_booking(&room));
-        Ok(Some(CalendarEffect {
+        Ok(CalendarEffect {
             commands: [Ok(put)].into_iter().chain(counted).collect::<Result<_>>()?,
             mailing: Mailing::of(self, entered.drafts).await?,
             note,
-        }))
+        })
     }
 
-    fn decide(&self, reader: &Reader<'_>, mail: &DeliveredMail) -> Result<Option<Entered>> {
+    fn find_proven(&self, reader: &Reader<'_>, mail: &DeliveredMail) -> Result<Option<ProvenPart>> {
         let (blob, mut text) = (
             reader.store.blob_reader(self.tenant, &mail.spool.blob),
             Vec::new(),
@@ -95,7 +108,11 @@ impl User {
         let Some(part) = part::find(&text).transpose()? else {
             return Ok(None);
         };
-        let Some(from) = part.from.filter(|from| self.is_proven(&mail.spool.message, from)) else {
+        let Some(from) = part
+            .from
+            .clone()
+            .filter(|from| self.is_proven(&mail.spool.message, from))
+        else {
             return Err(GroupwareError::Forbidden(
                 "its sender is not proven by DMARC or a log-in",
             ));
@@ -103,6 +120,10 @@ impl User {
         if mail.is_junk || self.is_in_junk(reader, &mail.mailboxes)? {
             return Err(GroupwareError::Forbidden("it is spam"));
         }
+        Ok(Some(ProvenPart { part, from }))
+    }
+
+    fn decide(&self, reader: &Reader<'_>, ProvenPart { part, from }: ProvenPart) -> Result<Entered> {
         let (scheduling, stored) = (
             Scheduling::new(self, self.account),
             self.stored_event(reader, &part.calendar)?,
@@ -112,14 +133,21 @@ impl User {
             from.to_string().to_lowercase(),
         );
         let mut calendar = scheduling.rule(|user| itip::receive(old, &part.calendar, &sender, user))?;
+        let organizer =
+            itip::organizer(&calendar).and_then(|it| EmailAddress::parse_utf8(&it.address()?).ok());
+        if let Some(organizer) = organizer.as_ref().filter(|_| part.method != Method::Reply)
+            && !self.may_act_for(reader, &from, organizer)?
+        {
+            return Err(GroupwareError::Forbidden(
+                "its sender may not write to a calendar of the organizer",
+            ));
+        }
 
         let room = saved(reader.view, &RESOURCES, self.tenant, &self.account.to_string())?;
         let (mut booking, mut drafts) = (None, Vec::new());
         let is_cancelled = calendar.entries().all(|it| it.is("STATUS", "CANCELLED"));
         if let Some(room) = room.filter(|_| part.method == Method::Request && !is_cancelled) {
             // The answer goes to the organizer, who need not be the sender.
-            let organizer =
-                itip::organizer(&calendar).and_then(|it| EmailAddress::parse_utf8(&it.address()?).ok());
             if !self.is_colleague(&from) || !organizer.is_some_and(|it| self.is_colleague(&it)) {
                 return Err(GroupwareError::Forbidden(
                     "only users of its tenant can book a room or resource",
@@ -133,13 +161,13 @@ impl User {
                 "its sender is not in the contacts and was not written to",
             ));
         }
-        Ok(Some(Entered {
+        Ok(Entered {
             method: part.method,
             stored,
             calendar,
             booking,
             drafts,
-        }))
+        })
     }
 
     fn is_proven(&self, message: &SpoolMessage, from: &EmailAddress) -> bool {

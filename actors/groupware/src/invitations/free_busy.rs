@@ -14,6 +14,9 @@ use crate::{
 /// Busy periods in one answer, before they are merged.
 const MAX_PERIODS: usize = 200_000;
 
+/// One answer may take as much work as so many of the most expensive events.
+const BUDGET_OBJECTS: usize = 8;
+
 /// The time over which any ordinary series can be expanded, in seconds: five years.
 pub(super) const HORIZON: i64 = 5 * 366 * 24 * 3600;
 
@@ -64,7 +67,7 @@ impl User {
         range: TimeRange,
         except: Option<&str>,
     ) -> Result<Vec<BusyPeriod>> {
-        let mut periods = Vec::new();
+        let (mut periods, mut total) = (Vec::new(), Budget::of_objects(BUDGET_OBJECTS));
         for calendar in calendars {
             let scheduling = Scheduling::new(self, calendar.owner());
             let zone = floating_zone(calendar);
@@ -73,7 +76,7 @@ impl User {
                 let is_counted = item.may_overlap(range.start, range.end) && item.uid.as_deref() != except;
                 match item.outline.as_ref().filter(|_| is_counted) {
                     None => {}
-                    // In one with an organizer, the owner's answer counts.
+                    // An event with an organizer must be read, because the owner may have declined it.
                     Some(outline) if outline.exact && item.schedule_tag.is_none() => {
                         periods.push(BusyPeriod {
                             start: outline.start.max(range.start),
@@ -83,7 +86,9 @@ impl User {
                     }
                     Some(outline) => {
                         let event = Component::parse(&reader.data(calendar, &item)?)?;
-                        periods.extend(expand(&event, outline, zone.clone(), range, &scheduling)?);
+                        periods.extend(total.share(|budget| {
+                            expand(&event, outline, zone.clone(), range, &scheduling, budget)
+                        })?);
                     }
                 }
                 if periods.len() > MAX_PERIODS {
@@ -103,32 +108,37 @@ pub(super) fn floating_zone(calendar: &Collection) -> TimeZone {
     zone.and_then(|it| Zones::first(&it)).unwrap_or(TimeZone::UTC)
 }
 
-/// The periods of one event. One that is too expensive to expand must not hide all others: unless it is declined or cancelled,
-/// it is tentative from its first start to its last end.
+/// The periods of one event. One that exceeds the budget must not hide all others: it is tentative from its first start to its
+/// last end.
 fn expand(
     event: &Component,
     outline: &ItemOutline,
     zone: TimeZone,
     range: TimeRange,
     scheduling: &Scheduling<'_>,
+    budget: &mut Budget,
 ) -> Result<Vec<BusyPeriod>> {
     let (zones, owns) = (Zones::of(event).with_floating(zone), |address: &str| {
         scheduling.owns(address)
     });
-    match busy_periods(event, &zones, range, &owns, &mut Budget::default()) {
-        Err(CalendarError::TooManyInstances) if range.end.saturating_sub(range.start) <= HORIZON => {}
-        periods => return Ok(periods?),
-    }
     let is_free = |entry: &Component| {
         let mut declined = entry
             .all("ATTENDEE")
             .filter(|it| Participation::of(it) == Participation::Declined);
         BusyType::of(entry) == BusyType::Free || declined.any(|it| it.address().is_some_and(|it| owns(&it)))
     };
+    // What a room has declined must not use up the budget of its bookings.
+    if event.entries().all(is_free) {
+        return Ok(Vec::new());
+    }
+    match busy_periods(event, &zones, range, &owns, budget) {
+        Err(CalendarError::TooManyInstances) if range.end.saturating_sub(range.start) <= HORIZON => {}
+        periods => return Ok(periods?),
+    }
     let whole = BusyPeriod {
         start: outline.start.max(range.start),
         end: outline.end.min(range.end),
         kind: BusyType::Tentative,
     };
-    Ok(Vec::from_iter((!event.entries().all(is_free)).then_some(whole)))
+    Ok(vec![whole])
 }

@@ -31,8 +31,9 @@ pub struct CalendarPart {
 /// Whether the IMAP summary of a message names a part that may be a calendar. It takes about as long as copying the summary.
 pub fn has_calendar_part(summary: &[u8]) -> bool {
     let names = |piece: &[u8]| {
-        let mut words = ["\"calendar\"", "\"ics\"", ".ics", ".ICS"].into_iter();
-        words.any(|word| memmem::find(piece, word.as_bytes()).is_some())
+        let piece = piece.to_ascii_lowercase();
+        let mut words = ["\"calendar\"", "\"ics\"", ".ics"].into_iter();
+        words.any(|word| memmem::find(&piece, word.as_bytes()).is_some())
     };
     names(summary) && Summary::read(summary).is_some_and(|summary| summary.body_structure().any(names))
 }

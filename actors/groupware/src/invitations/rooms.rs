@@ -32,7 +32,7 @@ impl Groupware {
         if self.user(account)?.tenant != tenant {
             return Err(GroupwareError::NotFound);
         }
-        // A number that no booking in progress has read.
+        // The counter starts from the time, so that a booking that has read an earlier record is rejected.
         let bookings = self.node.clock.timestamp().as_millis() << 16;
         let record = kind.map(|kind| Bookable { kind, bookings });
         Ok(self
@@ -57,7 +57,7 @@ impl Groupware {
 impl User {
     /// Answers an invitation for this room: a series is declined if one of its instances is taken. Blocks.
     pub(super) fn book(&self, reader: &Reader<'_>, event: &mut Component) -> Result<bool> {
-        // The organizer's choice is about people.
+        // A booking occupies the room, even if the organizer has marked the event as free time.
         for entry in event.entries_mut() {
             entry.set(Property::new("TRANSP", "OPAQUE"));
         }
@@ -78,7 +78,7 @@ impl User {
     fn conflicts(&self, reader: &Reader<'_>, event: &Component) -> Result<BTreeSet<Option<i64>>> {
         let (outline, zones) = (check_calendar(event)?, Zones::of(event));
         let now = self.groupware.node.clock.timestamp().as_secs().cast_signed();
-        // What is over does not keep a running series from being changed.
+        // Conflicts in the past do not count, so that a running series can be changed.
         let start = if outline.end > now {
             outline.start.max(now)
         } else {

@@ -1,10 +1,12 @@
 //! Whose invitations are entered without asking. Calendars attract spam, so a proven sender is not enough.
 
 use calendar::Component;
+use directory::Resolution;
+use memchr::memmem;
 use message::EmailAddress;
 use store::command::correspondents::has_written_to;
 
-use crate::{CollectionKind, Reader, Result, TOP, User, scheduling::calendar_account};
+use crate::{AccessLevel, CollectionKind, Reader, Result, TOP, User, scheduling::calendar_account};
 
 /// Octets of contacts that are searched for one invitation.
 const MAX_SEARCHED_OCTETS: u64 = 64 << 20;
@@ -16,6 +18,30 @@ impl User {
         calendar_account(&directory, address).is_some_and(|it| directory.tenant(it) == Some(self.tenant))
     }
 
+    /// Whether a sender may act for an organizer. Of an organizer on another server, nothing is known here. Blocks.
+    pub(super) fn may_act_for(
+        &self,
+        reader: &Reader<'_>,
+        sender: &EmailAddress,
+        organizer: &EmailAddress,
+    ) -> Result<bool> {
+        let directory = self.groupware.directory.snapshot();
+        let is_remote = matches!(
+            directory.resolve(organizer),
+            Resolution::Foreign | Resolution::Relay
+        );
+        if is_remote || sender.lookup_key() == organizer.lookup_key() {
+            return Ok(true);
+        }
+        let [Some(sender), Some(owner)] = [sender, organizer].map(|it| calendar_account(&directory, it))
+        else {
+            return Ok(false);
+        };
+        let kinds = [CollectionKind::Calendar, CollectionKind::Tasks];
+        let shared = reader.as_owner(sender).collections_of(owner, &kinds)?;
+        Ok(sender == owner || shared.iter().any(|it| it.access >= AccessLevel::Write))
+    }
+
     /// Whether a sender is a colleague, was written to, or is in an address book of the user. Blocks.
     pub(super) fn knows(&self, reader: &Reader<'_>, sender: &EmailAddress) -> Result<bool> {
         if self.is_colleague(sender) || has_written_to(reader.view, self.tenant, self.account, sender)? {
@@ -24,6 +50,12 @@ impl User {
         let (wanted, mut searched) = (sender.lookup_key(), 0);
         let is_wanted =
             |email: &str| EmailAddress::parse_utf8(email.trim()).is_ok_and(|it| it.lookup_key() == wanted);
+        // A card may spell international parts in another way, so only the longest other part is searched for.
+        let parts = wanted.split(|it: char| !it.is_ascii_graphic());
+        let part = parts
+            .filter_map(|it| it.split("xn--").next())
+            .max_by_key(|it| it.len());
+        let part = part.unwrap_or_default().to_ascii_lowercase();
         // Not those of others: anybody in the tenant can share one with the user.
         for book in reader.collections_of(self.account, &[CollectionKind::Contacts])? {
             for item in reader.items(&book, TOP)? {
@@ -32,7 +64,13 @@ impl User {
                 if searched > MAX_SEARCHED_OCTETS {
                     return Ok(false);
                 }
-                let card = Component::parse(&reader.data(&book, &item)?);
+                let data = reader.data(&book, &item)?;
+                let mut unfolded = data.to_ascii_lowercase();
+                unfolded.retain(u8::is_ascii_graphic);
+                if memmem::find(&unfolded, part.as_bytes()).is_none() {
+                    continue;
+                }
+                let card = Component::parse(&data);
                 if card.is_ok_and(|card| card.all("EMAIL").any(|email| is_wanted(&email.text()))) {
                     return Ok(true);
                 }

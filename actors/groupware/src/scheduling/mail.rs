@@ -11,7 +11,7 @@ use message::{
 use operations::Problem;
 use store::{
     blob::PendingBlob,
-    command::{Accept, Addressee, Command, Spooled},
+    command::{Accept, Addressee, Command, Spooled, correspondents::REPLY_PROTOCOL},
     record::spool::Route,
 };
 
@@ -34,6 +34,7 @@ pub(crate) struct MailDraft {
     sender: EmailAddress,
     recipients: Vec<Routed>,
     text: Vec<u8>,
+    protocol: &'static str,
 }
 
 impl MailDraft {
@@ -71,6 +72,11 @@ impl MailDraft {
             from,
             recipients,
             text,
+            protocol: if method == Method::Reply {
+                REPLY_PROTOCOL
+            } else {
+                PROTOCOL
+            },
         })
     }
 
@@ -97,7 +103,7 @@ impl MailDraft {
         spooled.signatures = signer.finish(at)?.unwrap_or_default();
         spooled.reverse_path = ReversePath::Address(self.sender);
         spooled.arrival.login = Some(user.account);
-        spooled.arrival.protocol = PROTOCOL.to_owned();
+        spooled.arrival.protocol = self.protocol.to_owned();
         // From is an address of the calendar's owner, also if the log-in is that of a delegate.
         spooled.screening.is_author_proven = true;
         // The parts are encoded, so only addresses have other characters.

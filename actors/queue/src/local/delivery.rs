@@ -57,7 +57,7 @@ use crate::{
     schedule::must_wait,
 };
 
-pub use invitation::CalendarTurns;
+pub use invitation::CalendarLocks;
 pub use scripts::CompiledScripts;
 
 /// After this many crashes on a message it is appended without its summary and without scripts: they may be the reason.
@@ -111,7 +111,7 @@ pub struct Args {
     /// Shared by all deliveries of the queue.
     pub scripts: CompiledScripts,
     /// Shared by all deliveries of the queue.
-    pub calendars: CalendarTurns,
+    pub calendars: CalendarLocks,
     /// Counts the mail that scripts and rooms send.
     pub limits: Limits,
 }
@@ -198,7 +198,7 @@ struct DeliveryAttempt {
     spool: SpoolView,
     restrictions: Restrictions,
     /// Held from reading the account's calendar until the attempt ends.
-    calendar_turn: OnceCell<Option<OwnedSemaphorePermit>>,
+    calendar_lock: OnceCell<[OwnedSemaphorePermit; 2]>,
 }
 
 /// What the filters say about a message for one account.
@@ -318,7 +318,7 @@ impl State {
             text,
             spool: view,
             restrictions: Restrictions::default(),
-            calendar_turn: OnceCell::new(),
+            calendar_lock: OnceCell::new(),
         })))
     }
 

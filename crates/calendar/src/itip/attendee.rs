@@ -136,7 +136,7 @@ fn replies(
         entry.set_text("COMMENT", comment.unwrap_or_default());
         entry.remove("CATEGORIES");
         attendee.remove_param("RSVP");
-        user.sign(&mut attendee);
+        user.set_sent_by(&mut attendee);
         entry.set(attendee);
         set_stamp(&mut entry, stamp);
         answers.entry(from).or_default().push(entry);

@@ -9,7 +9,7 @@ use super::{
     comparison::{ComparedEntry, ComparedEvent, InstanceKey, copy_parameters, replace_entries},
     organizer, parameter_address, remove_private, set_sequence, set_stamp,
 };
-use crate::{CalendarError, Component, MAX_OBJECT_SIZE, Property, When};
+use crate::{CalendarError, Component, MAX_ATTENDEES, MAX_OBJECT_SIZE, Property, When};
 
 /// Octets of a reply's comment that are kept.
 const MAX_COMMENT_OCTETS: usize = 500;
@@ -52,8 +52,11 @@ pub fn receive(
         ComparedEvent::of(stored),
         ComparedEvent::in_series(Some(message), stored),
     );
-    let is_organizer =
-        [known.address(), parameter_address(known, "SENT-BY")].contains(&Some(from.to_owned()));
+    // In a new event SENT-BY is only the sender's own claim, which must not reach beyond the proven domain.
+    let domain = |address: &str| address.rsplit_once('@').map(|(_, domain)| domain.to_owned());
+    let trusts_sent_by = stored.is_some() || known.address().is_some_and(|it| domain(&it) == domain(from));
+    let sent_by = parameter_address(known, "SENT-BY").filter(|_| trusts_sent_by);
+    let is_organizer = [known.address(), sent_by].contains(&Some(from.to_owned()));
     let is_invited = new.entries.values().any(|entry| entry.own(user).is_some());
     let changed = match method {
         Method::Reply if user.is(known) => reply(&old, &new, from)?,
@@ -116,8 +119,14 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
             old.copy(key)?
         } else if is_taken {
             let keeps_answer = !new.is_rescheduled(old, key);
-            new.copy(key)?
-                .map(|it| personalize(it, old.active(key), keeps_answer, user))
+            let private = old.get(key).map(|it| it.component).filter(|it| it.is_private());
+            new.copy(key)?.map(|mut entry| {
+                // The organizer must not reveal it to those with whom the recipient shares the calendar.
+                if let Some(class) = private.and_then(|it| it.get("CLASS")) {
+                    entry.set(class.clone());
+                }
+                personalize(entry, old.active(key), keeps_answer, user)
+            })
         } else {
             None
         };
@@ -211,6 +220,7 @@ fn cancel(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'
 /// Takes the sender's own answer, with its comment and delegate, and nothing else.
 fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str) -> Result<Entries> {
     let (mut entries, mut why) = (Entries::new(), "it has no answer of its sender");
+    let mut has_delegate = false;
     for (key, entry) in &new.entries {
         let Some(answer) = entry.attendees.get(from) else {
             continue;
@@ -259,13 +269,40 @@ fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str) -> Result
             }
         }
         if let Some(delegate) = &delegate {
+            if attendee.param("DELEGATED-FROM").is_some() {
+                return refuse("a delegate cannot name another delegate");
+            }
             add_delegate(&mut changed, from, delegate);
+            has_delegate = true;
         }
         entries.insert(*key, changed);
+    }
+    if has_delegate {
+        check_delegates(old, &entries, from)?;
     }
     if entries.is_empty() {
         refuse(why)
     } else {
         Ok(entries)
     }
+}
+
+/// The organizer's next change is mailed to all attendees, so an attendee may add only one, in all instances together.
+fn check_delegates(old: &ComparedEvent<'_>, changed: &Entries, from: &str) -> Result<()> {
+    let kept = old.entries.iter().filter(|(key, _)| !changed.contains_key(*key));
+    let (mut all, mut delegates) = (BTreeSet::new(), BTreeSet::new());
+    let entries = kept.map(|(_, it)| it.component).chain(changed.values());
+    for attendee in entries.flat_map(|entry| entry.all("ATTENDEE")) {
+        all.insert(attendee.address());
+        if parameter_address(attendee, "DELEGATED-FROM").as_deref() == Some(from) {
+            delegates.insert(attendee.address());
+        }
+    }
+    if delegates.len() > 1 {
+        return refuse("an attendee can have only one delegate");
+    }
+    if all.len() > MAX_ATTENDEES {
+        return Err(CalendarError::TooManyAttendees.into());
+    }
+    Ok(())
 }

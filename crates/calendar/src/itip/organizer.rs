@@ -73,7 +73,7 @@ pub(super) fn schedule(
                     stamp
                 },
             );
-            entry.all_mut("ORGANIZER").for_each(|it| user.sign(it));
+            entry.all_mut("ORGANIZER").for_each(|it| user.set_sent_by(it));
         }
         let mut message = ItipMessage::new(method, &from, to, source, entries);
         message.is_update = notice.is_update;
@@ -101,11 +101,11 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
             changed.insert(key);
             continue;
         };
-        let is_revived = held(old, key).is_none() && held(&series, key).is_some();
+        let is_revived = not_cancelled(old, key).is_none() && not_cancelled(&series, key).is_some();
         let needs_answers = is_revived || series.is_rescheduled(old, key);
         // RFC 5546 §2.1.4
         let is_significant = !series.has_times_of(old, key)
-            || held(old, key).is_some() != held(&series, key).is_some()
+            || not_cancelled(old, key).is_some() != not_cancelled(&series, key).is_some()
             || before
                 .attendees
                 .keys()
@@ -157,7 +157,9 @@ fn notices(
         return Err(CalendarError::TooManyAttendees.into());
     }
     let keys = new.keys_with(old).into_iter();
-    let instances: Vec<_> = keys.map(|key| (key, [held(old, key), held(new, key)])).collect();
+    let instances: Vec<_> = keys
+        .map(|key| (key, [not_cancelled(old, key), not_cancelled(new, key)]))
+        .collect();
     if instances.len() * attendees.len() > MAX_COMPARISONS {
         return Err(CalendarError::TooLarge.into());
     }
@@ -196,8 +198,9 @@ fn notices(
             // It cancels all instances, so those that remain are sent again.
             cancel.entries = vec![None];
             let remaining = new.entries.keys().copied();
-            let attends =
-                |key: &InstanceKey| held(new, *key).is_some_and(|it| it.attendees.contains_key(address));
+            let attends = |key: &InstanceKey| {
+                not_cancelled(new, *key).is_some_and(|it| it.attendees.contains_key(address))
+            };
             request.entries = remaining.filter(attends).collect();
         }
         cancel.is_cancellation = true;
@@ -209,7 +212,7 @@ fn notices(
 }
 
 /// The entry of an instance that takes place. Organizers' clients cancel a series in its master alone.
-fn held<'s, 'a>(series: &'s ComparedEvent<'a>, key: InstanceKey) -> Option<&'s ComparedEntry<'a>> {
+fn not_cancelled<'s, 'a>(series: &'s ComparedEvent<'a>, key: InstanceKey) -> Option<&'s ComparedEntry<'a>> {
     series.active(key).filter(|_| series.cancellation().is_none())
 }
 

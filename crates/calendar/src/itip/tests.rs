@@ -288,6 +288,14 @@ fn messages_change_a_copy_only_if_they_may() {
             false,
             "REQUEST",
             "eve",
+            by_eve.replace("ann@x", "ann@y"),
+            "the sender is not the organizer",
+        ),
+        (
+            "bob",
+            false,
+            "REQUEST",
+            "eve",
             stored.clone(),
             "the sender is not the organizer",
         ),
@@ -556,6 +564,53 @@ fn both_copies_agree_after_changes_within_one_second() {
         "ann@x invites you to: Plan\r\n\r\nWhen: Monday, 4 January 2027, 10:00 to 11:00 (Europe/Berlin, UTC+01:00)\r\n\
          Repeats: every week, 5 times\r\nOrganizer: ann@x\r\n"
     );
+}
+
+#[test]
+fn an_update_does_not_make_a_private_event_public() {
+    let stored = object("", &format!("{EVENT}|CLASS:PRIVATE"));
+    let update = with_override("Plan", "Plans").replace("SUMMARY", "CLASS:PUBLIC|SEQUENCE:1|SUMMARY");
+    let result = as_user("bob", |user| {
+        receive(Some(&stored), &object("REQUEST", &update), "ann@x", user)
+    });
+    let private: Vec<_> = result.unwrap().entries().map(Component::is_private).collect();
+    assert_eq!(private, [true, true]);
+}
+
+#[test]
+fn an_attendee_adds_at_most_one_delegate() {
+    let delegate = |stored: &Component, from: &str, instances: &[(&str, &str)]| {
+        let entries = instances.iter().map(|(day, to)| {
+            format!("UID:e|RECURRENCE-ID:202701{day}T090000Z|ATTENDEE;PARTSTAT=DELEGATED;DELEGATED-TO=\"mailto:{to}@x\":mailto:{from}")
+        });
+        let reply = object("REPLY", &entries.collect::<Vec<_>>().join("||"));
+        as_user("ann", |user| receive(Some(stored), &reply, from, user)).map_err(|why| why.to_string())
+    };
+    let plain = object("", EVENT);
+    let delegated = delegate(&plain, "bob@x", &[("11", "dan"), ("18", "dan")]).unwrap();
+    let guests: Vec<_> = (3..crate::MAX_ATTENDEES)
+        .map(|n| format!("|ATTENDEE:mailto:{n}@x"))
+        .collect();
+    let full = object("", &(EVENT.to_owned() + &guests.concat()));
+    let (second, chain) = (
+        "an attendee can have only one delegate",
+        "a delegate cannot name another delegate",
+    );
+    let too_many = CalendarError::TooManyAttendees.to_string();
+    for (stored, from, instances, refusal) in [
+        (&plain, "bob@x", &[("11", "dan"), ("18", "eve")][..], Some(second)),
+        (&delegated, "bob@x", &[("25", "eve")], Some(second)),
+        (&delegated, "bob@x", &[("11", "eve"), ("18", "eve")], None),
+        (&delegated, "cyd@x", &[("11", "eve")], None),
+        (&delegated, "dan@x", &[("11", "eve")], Some(chain)),
+        (&full, "bob@x", &[("11", "dan")], Some(&too_many)),
+    ] {
+        assert_eq!(
+            delegate(stored, from, instances).err().as_deref(),
+            refusal,
+            "{from} {instances:?}"
+        );
+    }
 }
 
 /// Exchange names an instance of an all-day series by its midnight in the organizer's zone.

@@ -15,6 +15,9 @@ use crate::{
     view::View,
 };
 
+/// The protocol in the history of an answer to an invitation. Its recipient is not remembered: declining spam must not admit more.
+pub const REPLY_PROTOCOL: &str = "calendar-reply";
+
 /// Digests in each of the 256 records of an account.
 const DIGESTS_PER_RECORD: usize = 16;
 /// Recipients of one message that are remembered. A mailing to many must not displace the others.
@@ -35,7 +38,7 @@ pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<()
     let Some(account) = spooled
         .arrival
         .login
-        .filter(|_| spooled.arrival.protocol != "local")
+        .filter(|_| !["local", REPLY_PROTOCOL].contains(&spooled.arrival.protocol.as_str()))
     else {
         return Ok(());
     };

@@ -95,9 +95,12 @@ impl State {
             tracked: decision.tracked,
             note: String::new(),
         });
-        let (mut commands, entered) = match has_calendar {
+        let entered = match has_calendar {
             true => self.enter(attempt, &mut deliver, is_junk).await,
-            false => Default::default(),
+            false => Some(Default::default()),
+        };
+        let Some((mut commands, entered)) = entered else {
+            return Ok(self.defer_for_calendar(attempt));
         };
         let note = entered.into_iter().chain(notes).collect::<Vec<_>>().join("; ");
         deliver.note = note

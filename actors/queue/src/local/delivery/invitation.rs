@@ -1,74 +1,116 @@
 //! Mail with a calendar part. What it changes in the calendar is committed with its delivery, which never fails because of that.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use groupware::{
-    Groupware, GroupwareError,
-    invitations::{CalendarEffect, DeliveredMail},
+    Groupware, GroupwareError, User,
+    invitations::{DeliveredMail, ProvenPart},
 };
 use message::id::AccountId;
 use runtime::keyed_semaphore::KeyedSemaphore;
 use store::{
     apply::Rejected,
     command::{Command, Deliver},
+    record::{
+        reason::{Reason, ReasonKind},
+        trail::Settlement,
+    },
 };
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Args, AttemptResult, DeliveryAttempt, State};
 
 /// How often an attempt reads the calendar again, after a client has changed it at the same time.
 const MAX_RACES: u32 = 4;
 
+/// Deliveries that hold or wait for the lock of one account. More are deferred, so that workers remain for other mail.
+const MAX_WAITING: usize = 8;
+
+/// After so many attempts, which take about 20 minutes, a mail is delivered without its change of the calendar.
+const MAX_DEFERRALS: u32 = 30;
+
+/// The longest wait after the first attempt. It grows by as much with each.
+const DEFERRAL_STEP: Duration = Duration::from_secs(2);
+
+const BUSY: &str = "too many messages are waiting to change the recipient's calendar";
+
 /// Lets one delivery at a time change the calendars of an account. Else many replies to one invitation would reject each other.
-pub type CalendarTurns = Arc<KeyedSemaphore<AccountId, 1>>;
+#[derive(Clone, Default)]
+pub struct CalendarLocks {
+    waiting: Arc<KeyedSemaphore<AccountId, MAX_WAITING>>,
+    changing: Arc<KeyedSemaphore<AccountId, 1>>,
+}
+
+impl CalendarLocks {
+    /// Fails at once if too many are waiting.
+    async fn lock(&self, account: AccountId) -> Result<[OwnedSemaphorePermit; 2], ()> {
+        let waiting = self.waiting.of(account).try_acquire_owned().map_err(drop)?;
+        let changing = self.changing.of(account).acquire_owned().await.map_err(drop)?;
+        Ok([waiting, changing])
+    }
+}
 
 impl State {
-    /// The commands for the calendar and a note on them. The answer of a room is added to the delivery.
+    /// The commands for the calendar and a note on them, or `None` if the delivery must be deferred. The answer of a room is added
+    /// to the delivery.
     pub(super) async fn enter(
         &self,
         attempt: &DeliveryAttempt,
         deliver: &mut Deliver,
         is_junk: bool,
-    ) -> (Vec<Command>, Option<String>) {
-        let effect = match &attempt.restrictions.no_calendar {
-            Some(why) => Err(why.clone()),
-            None => self
-                .effect(attempt, deliver, is_junk)
-                .await
-                .map_err(|why| why.problem().to_string()),
+    ) -> Option<(Vec<Command>, Option<String>)> {
+        let unchanged = |why: &str| Some((Vec::new(), Some(format!("the calendar was not changed: {why}"))));
+        if let Some(why) = &attempt.restrictions.no_calendar {
+            return unchanged(why);
+        }
+        let (user, part) = match self.proven_part(attempt, deliver, is_junk).await {
+            Ok(Some(found)) => found,
+            Ok(None) => return Some((Vec::new(), None)),
+            Err(why) => return unchanged(&why.problem().to_string()),
         };
-        match effect {
-            Ok(None) => (Vec::new(), None),
-            Ok(Some(effect)) => {
+        let lock = || self.args.calendars.lock(user.account);
+        if attempt.calendar_lock.get_or_try_init(lock).await.is_err() {
+            return unchanged(BUSY).filter(|_| attempt.number > MAX_DEFERRALS);
+        }
+        match user.calendar_effect(part).await {
+            Ok(effect) => {
                 deliver.sent.extend(effect.mailing.0);
-                (effect.commands, Some(format!("calendar: {}", effect.note)))
+                Some((effect.commands, Some(format!("calendar: {}", effect.note))))
             }
-            Err(why) => (Vec::new(), Some(format!("the calendar was not changed: {why}"))),
+            Err(why) => unchanged(&why.problem().to_string()),
         }
     }
 
-    async fn effect(
+    async fn proven_part(
         &self,
         attempt: &DeliveryAttempt,
         deliver: &Deliver,
         is_junk: bool,
-    ) -> Result<Option<CalendarEffect>, GroupwareError> {
+    ) -> Result<Option<(User, ProvenPart)>, GroupwareError> {
         let Args {
             node,
             directory,
             limits,
-            calendars,
             ..
         } = &self.args;
-        let turn = async || calendars.of(deliver.account).acquire_owned().await.ok();
-        attempt.calendar_turn.get_or_init(turn).await;
         let mailboxes = deliver.filings.iter().flat_map(|filing| &filing.mailboxes);
         let mail = DeliveredMail {
             spool: attempt.spool.clone(),
             is_junk,
             mailboxes: mailboxes.map(|(id, _)| *id).collect(),
         };
-        let groupware = Groupware::new(node.clone(), directory.clone(), limits.clone());
-        groupware.user(deliver.account)?.calendar_effect(mail).await
+        let user = Groupware::new(node.clone(), directory.clone(), limits.clone()).user(deliver.account)?;
+        Ok(user.proven_part(mail).await?.map(|part| (user, part)))
+    }
+
+    /// The wait is random, so that messages that have arrived together do not return together.
+    pub(super) fn defer_for_calendar(&self, attempt: &DeliveryAttempt) -> Command {
+        let wait = (DEFERRAL_STEP * attempt.number).mul_f64(rand::random_range(0.25..1.0));
+        let deferred = Settlement::Deferred {
+            next_due: self.args.node.clock.timestamp() + wait,
+            why: Reason::new(ReasonKind::LocalError, BUSY),
+        };
+        self.settle(attempt, deferred, None)
     }
 
     /// What to record when the store has rejected a delivery with a change of the calendar. If the delivery was the reason, it is

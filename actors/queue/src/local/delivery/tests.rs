@@ -63,7 +63,7 @@ impl Delivery {
             node: fixture.node.clone(),
             recent: RecentAccounts::default(),
             scripts: CompiledScripts::default(),
-            calendars: CalendarTurns::default(),
+            calendars: CalendarLocks::default(),
             limits: limits::Limits::new(&fixture.config, fixture.clock),
         };
         let mut delivery = Self {
