@@ -157,11 +157,14 @@ def pings(server):
     # The first ones pay for what all share. Few log-ins of one address may wait for a hash at once.
     for user in users:
         Client(server, user).report(QUERY, "1")
+    # A server that has started reports changes until a Sync has told it what the device has.
     for phone in phones[:DEVICES]:
+        phone.sync()
         phone.ping()
     server.settle()
     before = server.memory_mib("Pss_Anon")
     for phone in phones[DEVICES:]:
+        phone.sync()
         phone.ping()
         # Phones do not all begin at the same moment.
         time.sleep(0.001)

@@ -282,8 +282,10 @@ def shared_mailbox(site):
     same(steps(phone.sync(inbox)), ["Add 1"])
     refused = phone.sync(inbox, change(inbox, 1, "<email:Read>1</email:Read>"))
     same((statuses(refused), refused.findtext("Commands/Change/ApplicationData/Read")), (["7"], "0"))
-    same(steps(phone.sync(inbox, delete(inbox, 1))), ["Add 1"])
+    same(steps(phone.sync(inbox, delete(inbox, 1) * 3)), ["Add 1"])
     same(owner.flags(1), set())
+    owner.append("large", file=FILE * 700)
+    same(phone.sync(inbox, delete(inbox, 2) + delete(inbox, 3), MIME).findtext("Status"), "3")
     owner.imap.deleteacl("INBOX", reader.address)
     same(phone.sync(inbox).findtext("Status"), "12")
 
@@ -305,8 +307,13 @@ def shared_calendar(site):
     same(steps(two.sync(calendar, rename(3, "first"))), ["Add 4"])
     late = one.sync(calendar, rename(3, "second"))
     same((statuses(late), steps(late), late.findtext(".//Subject")), (["7"], ["Change 3"], "first"))
+    lost = one.keys[calendar]
+    one.sync(calendar, add(2096))
+    two.sync(calendar), two.sync(calendar, rename(5, "changed meanwhile"))
+    one.keys[calendar] = lost
+    same([steps(one.sync(calendar, add(2096))), steps(one.sync(calendar))], [[], ["Delete 5", "Add 5"]])
     site.server.shell("collection", "share", user.address, calendar, guest.address, "read")
-    same(len(steps(guest.phone.sync(calendar))), 4)
+    same(len(steps(guest.phone.sync(calendar))), 5)
     refused = guest.phone.sync(calendar, rename(3, "third") + delete(calendar, 4) + add(2095))
     same((statuses(refused), steps(refused), steps(one.sync(calendar))), (["7", "7", "6"], ["Change 3", "Add 4"], []))
 
@@ -340,13 +347,14 @@ def drafts(site):
     data = f'<email:To>"Müller; Jo" &lt;{friend.address}&gt;</email:To><email:Subject>Plan</email:Subject>'
     data += f"<base:Attachments>{file}</base:Attachments><base:Body><Type>1</Type><Data>First</Data></base:Body>"
     lost, add = phone.keys[drafts], f"<Add><ClientId>1</ClientId><ApplicationData>{data}</ApplicationData></Add>"
-    for _ in range(2):
+    for uid, request in (1, add.replace("Plan", "Edited after a lost answer")), (2, add):
         phone.keys[drafts] = lost
-        added = phone.sync(drafts, add)
-        same((steps(added), added.findtext(".//ServerId"), added.findtext(".//FileReference")), ([], f"{drafts}:1", f"{drafts}:1:2"))
-    changed = phone.sync(drafts, change(drafts, 1, "<base:Body><Type>1</Type><Data>Second</Data></base:Body>"))
-    same((steps(changed), changed.findtext(".//IsDraft")), (["Delete 1", "Add 2"], "1"))
-    phone.sync(drafts, f"<Change><ServerId>{drafts}:2</ServerId><email2:Send/></Change>")
+        added = phone.sync(drafts, request)
+        same((steps(added), added.findtext(".//ServerId"), added.findtext(".//FileReference")), ([], f"{drafts}:{uid}", f"{drafts}:{uid}:2"))
+    same([it["Subject"] for it in user.messages("Drafts")], ["Plan"])
+    changed = phone.sync(drafts, change(drafts, 2, "<base:Body><Type>1</Type><Data>Second</Data></base:Body>"))
+    same((steps(changed), changed.findtext(".//IsDraft")), (["Delete 2", "Add 3"], "1"))
+    phone.sync(drafts, f"<Change><ServerId>{drafts}:3</ServerId><email2:Send/></Change>")
     [sent] = friend.delivered(1)
     same((sent["Subject"], sent["To"].addresses[0].display_name, sent.get_body().get_content().strip()), ("Plan", "Müller; Jo", "Second"))
     same([(it.get_filename(), it.get_content()) for it in sent.iter_attachments()], [("ä.bin", FILE)])
@@ -443,7 +451,10 @@ def restarting(site):
     site.start(), user.connect()
     same(phone.send(message, client_id="before the kill"), "118")
     same((len(user.delivered(1)), len(user.messages("Sent"))), (1, 1))
-    same((phone.folder_sync().findtext("Changes/Count"), phone.ping([inbox]).findtext("Status")), ("0", "2"))
+    same(phone.folder_sync().findtext("Changes/Count"), "0")
+    # Twice, in case that the first answer is lost; then a device that does not synchronise must wait.
+    same([phone.ping([inbox]).findtext("Status") for _ in range(2)], ["2", "2"])
+    waiting(phone, lambda: phone.begin_ping([inbox], 600)).close()
     answer = phone.sync(inbox)
     same((steps(answer), answer.findtext(".//Body/Data")), (["Add 1"], "He"))
 

@@ -12,7 +12,7 @@ use smtp_server::direct::with_crlf;
 
 use crate::{
     client::{fact, hex},
-    email::{html_to_text, name_of, text_parts, text_to_html},
+    email::{html_to_text, is_inline, name_of, text_parts, text_to_html},
 };
 
 #[derive(Default)]
@@ -80,8 +80,7 @@ impl Composition {
                         slice(part.body_start, part.body_end),
                     ]
                     .concat(),
-                    is_inline: part.id.is_some()
-                        && part.disposition.as_ref().is_none_or(|it| it.kind != "attachment"),
+                    is_inline: is_inline(part),
                     number: Some(number),
                     client_id: None,
                 }

@@ -4,6 +4,7 @@ use activesync::{
     BodyType, Element, SyncOptions, Version,
     tags::{base, email, email2},
 };
+use groupware::Reader;
 use imap::{
     backend::{MailboxRef, MessageSource as _},
     utf7,
@@ -11,11 +12,12 @@ use imap::{
 use mail::{MailAccount, StoredMail, file_name, is_attachment, parts, unreadable};
 use message::{
     Structure, Timestamp,
-    mailbox::{Flags, Keyword, SpecialUse, SystemFlags},
+    mailbox::{Flags, Keyword, SpecialUse, SystemFlags, Uid},
     structure::{Encoding, ImapAddress, MAX_HEADER, MimePart, PartKind},
 };
 use operations::Problem;
 use search::{decode, transfer::TransferDecoder};
+use store::read::mailbox::{self, Content};
 
 use crate::{client::Client, collections, folders::Folder};
 
@@ -36,6 +38,16 @@ pub(crate) fn find(client: &Client, folder: &Folder, uid: u32) -> Result<Option<
     let account = client.mail(folder.key.account)?;
     let view = account.view(folder.id())?;
     Ok(view.and_then(|view| Some(account.open(folder.id(), &view, view.row(uid)?))))
+}
+
+/// Reads a message for the reason why it cannot be read, which [`OpenMail`] only logs.
+pub(crate) fn check_data(reader: &Reader, folder: &Folder, uid: u32) -> Result<(), Problem> {
+    if let Some(Content { blob, .. }) = mailbox::content(reader.view, folder.key, Uid::new(uid))? {
+        for number in 0..blob.chunks {
+            reader.store.blob_chunk(folder.key.tenant, blob.id, number)?;
+        }
+    }
+    Ok(())
 }
 
 impl OpenMail {
@@ -180,8 +192,7 @@ impl OpenMail {
             } else {
                 part.octets()
             };
-            let is_inline =
-                part.id.is_some() && part.disposition.as_ref().is_none_or(|it| it.kind != "attachment");
+
             let suffix = if is_message { "eml" } else { part.media.sub() };
             Some(
                 base::Attachment.with([
@@ -192,7 +203,7 @@ impl OpenMail {
                     part.id
                         .as_ref()
                         .map(|id| base::ContentId.text(id.to_string().trim_matches(['<', '>']))),
-                    is_inline.then(|| base::IsInline.flag(true)),
+                    is_inline(part).then(|| base::IsInline.flag(true)),
                 ]),
             )
         };
@@ -318,6 +329,11 @@ impl OpenMail {
         ]);
         Ok(data.into_iter().flatten().collect())
     }
+}
+
+/// Whether the HTML may show an attachment.
+pub(crate) fn is_inline(part: &MimePart) -> bool {
+    part.id.is_some() && part.disposition.as_ref().is_none_or(|it| it.kind != "attachment")
 }
 
 pub(crate) fn text_parts<'a>(structure: &'a Structure, media: &'a str) -> impl Iterator<Item = &'a MimePart> {

@@ -1,5 +1,7 @@
 //! The items of any folder: showing one, the commands of Sync, and MoveItems. Rights and conflicts are decided here.
 
+use std::collections::BTreeMap;
+
 use activesync::{
     Element, SyncOptions, SyncState, Version,
     delta::SyncStep,
@@ -7,7 +9,8 @@ use activesync::{
 };
 use groupware::{GroupwareError, Reader};
 use message::mailbox::{Rights, Uid};
-use operations::Problem;
+use operations::{Problem, ProblemKind};
+use store::{blob::BlobError, read::ReadError};
 
 use crate::{
     client::{Client, hex},
@@ -25,12 +28,33 @@ pub(crate) fn render(
     uid: u32,
     options: &SyncOptions,
 ) -> Result<Option<Vec<Element>>, Problem> {
-    match folder.class {
-        Class::Mail => OpenMail::open(client, folder, uid)?
-            .map(|mut mail| mail.render(client, folder, options))
-            .transpose(),
+    let rendered = match folder.class {
+        Class::Mail => OpenMail::open(client, folder, uid)
+            .and_then(|mail| {
+                mail.map(|mut mail| mail.render(client, folder, options))
+                    .transpose()
+            })
+            .or_else(|why| email::check_data(reader, folder, uid).and(Err(why))),
         _ => collections::render(client, reader, folder, uid, options),
+    };
+    match rendered {
+        // Otherwise the device would never get anything that follows it.
+        Err(why) if is_damage(&why) => {
+            tracing::error!(target: "angarium::activesync", item = folder.item_id(uid), %why, "a damaged item is left out");
+            Ok(None)
+        }
+        rendered => rendered,
     }
+}
+
+fn is_damage(problem: &Problem) -> bool {
+    let ProblemKind::Error(error) = &problem.kind else {
+        return false;
+    };
+    matches!(
+        error.downcast_ref(),
+        Some(BlobError::Missing { .. } | BlobError::Damaged { .. })
+    ) || matches!(error.downcast_ref(), Some(ReadError::Damaged(_)))
 }
 
 /// The commands for a step. Blocks.
@@ -69,13 +93,11 @@ pub(crate) struct ClientChanges {
     /// The versions of items that it has because it wrote them.
     pub(crate) own: Vec<(u32, u64)>,
     /// What undoes refused changes on the device.
-    pub(crate) reverts: Vec<(SyncStep, u32)>,
+    pub(crate) reverts: BTreeMap<u32, SyncStep>,
     /// The ids in its Fetch commands.
     pub(crate) fetches: Vec<String>,
     /// The UIDs that it has added.
     pub(crate) added: Vec<u32>,
-    /// The highest MODSEQ that it has written.
-    pub(crate) written: u64,
 }
 
 /// Runs the commands in a `Collection` element.
@@ -115,14 +137,10 @@ impl CommandRunner<'_> {
             };
             if let Some(uid) = uid.filter(|_| status == 7) {
                 let is_removed = command.tag == airsync::Delete && !command.has(base::InstanceId);
-                self.done.reverts.push((
-                    if is_removed {
-                        SyncStep::Add
-                    } else {
-                        SyncStep::Change
-                    },
-                    uid,
-                ));
+                let step = self.done.reverts.entry(uid).or_insert(SyncStep::Change);
+                if is_removed {
+                    *step = SyncStep::Add;
+                }
             }
             self.respond(command, status, written);
         }
@@ -136,7 +154,6 @@ impl CommandRunner<'_> {
             .as_ref()
             .filter(|_| is_add)
             .map(|it| airsync::ServerId.text(self.folder.item_id(it.uid)));
-        self.done.written = self.done.written.max(written.as_ref().map_or(0, |it| it.modseq));
         let data = written.map(|it| it.response).filter(|data| !data.is_empty());
         if is_add || status != 1 || data.is_some() {
             self.done.responses.push(command.tag.with([
@@ -163,17 +180,14 @@ impl CommandRunner<'_> {
             .ok_or(ItemRefusal::Conflict)
     }
 
-    /// Whether the client has this version of an item. One before its own last change counts as seen: it is not known whose it is.
-    fn has_seen(&self, uid: u32, modseq: u64) -> bool {
-        modseq <= self.state.written
-            || (modseq, uid) <= (self.state.modseq, self.state.after)
-            || self.done.own.contains(&(uid, modseq))
+    /// Whether the client has been sent this version of an item.
+    fn has_got(&self, uid: u32, modseq: u64) -> bool {
+        (modseq, uid) <= (self.state.modseq, self.state.after)
     }
 
     /// Leaves a change out of the answer, unless the client has yet to get the item, or what another one changed before.
     fn record(&mut self, uid: u32, before: u64, after: u64) {
-        let is_sent =
-            (before, uid) <= (self.state.modseq, self.state.after) || self.done.own.contains(&(uid, before));
+        let is_sent = self.has_got(uid, before) || self.done.own.contains(&(uid, before));
         if is_sent && uid < self.state.uid_next {
             self.done.own.push((uid, after));
         }
@@ -279,15 +293,11 @@ impl CommandRunner<'_> {
                 .item_by_id(&collection, Uid::new(uid))
                 .map_err(GroupwareError::problem)
         };
-        let modseq = self
-            .client
-            .read(read)
-            .await?
-            .ok_or(ItemRefusal::NotFound)?
-            .modseq
-            .get();
-        let is_allowed =
-            self.state.options.client_wins || self.has_seen(uid, modseq) || modseq <= self.done.written;
+        let item = self.client.read(read).await?.ok_or(ItemRefusal::NotFound)?;
+        let modseq = item.modseq.get();
+        let is_allowed = self.state.options.client_wins
+            || self.has_got(uid, modseq)
+            || collections::is_writer(self.client, &item);
         is_allowed.then_some(modseq).ok_or(ItemRefusal::Conflict)
     }
 }

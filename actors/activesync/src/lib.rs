@@ -49,8 +49,6 @@ use self::{client::Client, memory::SyncRequest, sync::SyncAnswer, wait::WaitEnd}
 
 const WBXML: &str = "application/vnd.ms-sync.wbxml";
 const MULTIPART: &str = "application/vnd.ms-sync.multipart";
-/// MS-ASCMD §2.2.2
-const INVALID_XML: u8 = 103;
 
 /// Whether a request is one of ActiveSync.
 #[must_use]
@@ -200,7 +198,7 @@ async fn run(
     is_multipart: bool,
 ) -> Result<CommandResult, Problem> {
     use tags::{hierarchy as folder, meeting, operations as item, resolve};
-    let invalid = || Ok(CommandResult::Whole(Some(command.refusal(INVALID_XML))));
+    let invalid = || Ok(CommandResult::Whole(Some(command.refusal(send::INVALID_XML))));
     let request = match (command.root, body) {
         (root, Some(body)) if body.tag != root => return invalid(),
         (airsync::Sync, body) => return Ok(of_sync(sync::respond(client, body.as_ref()).await?)),

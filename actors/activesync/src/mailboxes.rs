@@ -22,6 +22,8 @@ use crate::{
 
 /// How often flags are read again when another client has changed them meanwhile.
 const ATTEMPTS: usize = 5;
+/// How often a draft may be added with the same sync key and `ClientId`.
+const MAX_REPETITIONS: u8 = 32;
 
 /// Returns the MODSEQs of the message before and after.
 pub(crate) async fn change_flags(
@@ -134,14 +136,33 @@ pub(crate) async fn write_draft(
     let data = command.child(activesync::tags::airsync::ApplicationData).cloned();
     let data = data.unwrap_or(command.tag.empty());
     let is_sent = command.has(email2::Send) || data.has(email2::Send);
-    let (id, earlier) = client.once(hash).await?;
-    if earlier.is_some() && (is_sent || old.is_some()) {
-        return Ok(None);
+    // A repeated Add may have been edited since, so it replaces what the request before has stored.
+    let (mut id, mut stored) = (None, None);
+    for attempt in 0..MAX_REPETITIONS {
+        match client.once(client.hash("draft", &[&hash, &[attempt]])).await? {
+            (unused, None) => {
+                id = Some(unused);
+                break;
+            }
+            (_, Some(Outcome::Appended(it))) if old.is_none() && it.mailbox == folder.id() => {
+                stored = Some(it.uid.get())
+            }
+            _ => return Ok(None),
+        }
     }
+    let id = id.ok_or(ItemRefusal::Invalid)?;
     let drafts = folder.clone();
-    let (text, numbers, flags) = client
-        .read(move |client, _| compose(client, &drafts, old, &data, is_sent))
-        .await?;
+    let read = client.read(move |client, _| {
+        let stored = stored
+            .map(|uid| email::find(client, &drafts, uid))
+            .transpose()?
+            .flatten();
+        Ok((
+            compose(client, &drafts, old, &data, is_sent)?,
+            old.or(stored.map(|it| it.row.uid)),
+        ))
+    });
+    let ((text, numbers, flags), old) = read.await?;
     if is_sent {
         let removal = old.map(|uid| expunge(folder, vec![Uid::new(uid)]));
         return match submit(client, id, text, true, Vec::from_iter(removal)).await? {
@@ -152,18 +173,12 @@ pub(crate) async fn write_draft(
     if text.len() as u64 > client.site.config.imap.max_message_size.as_bytes() {
         return Err(ItemRefusal::Full);
     }
-    let outcome = match earlier {
-        Some(outcome) => outcome,
-        None => {
-            let mut import = client
-                .mail(folder.key.account)?
-                .upload(folder.id(), &text, flags)
-                .await?;
-            import.replace = old.map(|uid| (folder.key, Uid::new(uid)));
-            client.propose_as(id, Command::ImportMessages(import)).await?
-        }
-    };
-    let Outcome::Appended(appended) = outcome else {
+    let mut import = client
+        .mail(folder.key.account)?
+        .upload(folder.id(), &text, flags)
+        .await?;
+    import.replace = old.map(|uid| (folder.key, Uid::new(uid)));
+    let Outcome::Appended(appended) = client.propose_as(id, Command::ImportMessages(import)).await? else {
         return Err(ItemRefusal::Invalid);
     };
     let (uid, has_attachments) = (appended.uid.get(), !numbers.is_empty());

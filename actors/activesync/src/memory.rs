@@ -2,7 +2,7 @@
 //! request, or to synchronise.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::HashMap,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -36,8 +36,8 @@ pub struct ActiveSyncService {
 #[derive(Default)]
 pub(crate) struct DeviceMemory {
     id: String,
-    /// What the last sync key of each folder says. Ping has no keys.
-    pub(crate) states: BTreeMap<MailboxId, SyncState>,
+    /// What the last sync key of each folder says. Ping has no keys. With it, whether a Ping has reported a change since then.
+    pub(crate) states: HashMap<MailboxId, (SyncState, bool)>,
     /// The heartbeat and the folders of the last Ping.
     pub(crate) ping: (Option<Duration>, Vec<MailboxId>),
     pub(crate) sync: Option<SyncRequest>,

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// MS-ASCMD §2.2.2
-const INVALID_XML: u8 = 103;
+pub(crate) const INVALID_XML: u8 = 103;
 const INVALID_MIME: u8 = 107;
 const OVER_QUOTA: u8 = 113;
 const TOO_LARGE: u8 = 115;

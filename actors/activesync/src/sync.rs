@@ -13,7 +13,6 @@ use operations::Problem;
 
 use crate::{
     client::Client,
-    collections,
     folders::{Class, Folder},
     items::{self, ClientChanges, CommandRunner},
     memory::{FolderRequest, SyncRequest},
@@ -277,14 +276,14 @@ fn issue(client: &Client, folder: &Folder, state: &SyncState) -> Result<String, 
     client
         .service()?
         .remember(client.account, &client.device.id, |it| {
-            it.states.insert(folder.id(), *state)
+            it.states.insert(folder.id(), (*state, false))
         });
     Ok(folder.seal(client, state))
 }
 
 /// `Supported` comes only with the first key. A client sends the same for all folders of a class.
 async fn keep_supported(client: &Client, class: Class, element: Option<&Element>) -> Result<(), Problem> {
-    let supported = collections::supported(class, element);
+    let supported = element.map_or(0, activesync::items::supported);
     if supported == client.supported(class) {
         return Ok(());
     }
@@ -342,24 +341,27 @@ fn answer(
             0
         },
     );
-    for revert in &done.reverts {
-        commands.extend(items::commands(client, reader, &folder, *revert, &options)?);
+    for (uid, step) in &done.reverts {
+        // A key cannot say what is still to be undone, so the client must load the folder again.
+        if space.octets == 0 {
+            return Ok(head("0", &wanted.id, BAD_KEY));
+        }
+        let more = items::commands(client, reader, &folder, (*step, *uid), &options)?;
+        space.octets = space.octets.saturating_sub(more.iter().map(Element::size).sum());
+        commands.extend(more);
     }
     let mut send = |step, uid| {
-        if done.reverts.iter().any(|(_, reverted)| *reverted == uid) && step == SyncStep::Change {
+        if done.reverts.contains_key(&uid) && step == SyncStep::Change {
             return Ok(true);
         }
-        let step = if step == SyncStep::Add && done.added.contains(&uid) {
-            SyncStep::Replace
-        } else {
-            step
-        };
+
         let needed = if step == SyncStep::Replace && !commands.is_empty() {
             2
         } else {
             1
         };
-        if left < needed || space.octets == 0 {
+        // The client learns the id of what it has added from this answer, and may read the commands before that.
+        if left < needed || space.octets == 0 || done.added.contains(&uid) {
             return Ok(false);
         }
         let more = items::commands(client, reader, &folder, (step, uid), &options)?;
@@ -378,10 +380,7 @@ fn answer(
     }
     let is_complete = state.advance(&content, &done.own, &mut send)?;
     let has_more = wanted.get_changes && (!is_complete || state.since != start);
-    (state.added, state.written) = (
-        done.added.into_iter().fold(state.added, u32::max),
-        state.written.max(done.written),
-    );
+    state.added = done.added.into_iter().fold(state.added, u32::max);
     let has_news = has_more || !commands.is_empty() || !done.responses.is_empty();
     state.serial = state.serial.wrapping_add(has_news.into());
 

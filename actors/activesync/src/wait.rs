@@ -173,30 +173,34 @@ async fn check(client: &Client, ids: Vec<MailboxId>) -> Result<Option<WaitEnd>, 
     client.read(check).await
 }
 
-/// Whether a Sync with the last key would have commands. Without a key that is assumed, once. Blocks.
+/// Whether a Sync with the last key would have commands. Without a key that is assumed. Blocks.
 fn has_news(client: &Client, reader: &Reader, folder: &Folder) -> Result<bool, Problem> {
     let (service, id) = (client.service()?, folder.id());
     let known = service.remember(client.account, &client.device.id, |it| {
         it.states.get(&id).copied()
     });
-    let mut state = known.filter(|state| folder.can_continue(state));
-    let has_news = match &mut state {
-        Some(state) if state.is_at(folder.modseq()) && state.since != SyncState::NOTHING => return Ok(false),
-        Some(state) if state.since != SyncState::NOTHING => {
-            !state.advance(&folder.open(client, reader)?, &[], |_, _| Ok(false))?
-        }
-        _ => true,
+    let usable = known.filter(|(state, _)| folder.can_continue(state));
+    let (mut state, was_reported) = usable.unwrap_or((folder.first_state(), false));
+    let is_unknown = state.since == SyncState::NOTHING;
+    if !is_unknown && state.is_at(folder.modseq()) {
+        return Ok(false);
+    }
+    let has_news = is_unknown || !state.advance(&folder.open(client, reader)?, &[], |_, _| Ok(false))?;
+    // The Sync that follows may go to another node, or not come at all, and Pings must wait nevertheless. They report a change
+    // twice before, because the first answer may have gone to a connection that was dead.
+    let remembered = match has_news && was_reported && (is_unknown || client.node.cluster.is_some()) {
+        true => (
+            SyncState {
+                since: 0,
+                ..folder.first_state()
+            },
+            false,
+        ),
+        false => (state, has_news),
     };
-    // The Sync that follows may go to another node, or not come at all. The next Ping must wait nevertheless.
-    let is_uncertain =
-        client.node.cluster.is_some() || state.is_none_or(|state| state.since == SyncState::NOTHING);
-    let reported = (has_news && is_uncertain).then(|| SyncState {
-        since: 0,
-        ..folder.first_state()
-    });
     service.remember(client.account, &client.device.id, |memory| {
         if memory.states.get(&id) == known.as_ref() {
-            memory.states.extend(reported.or(state).map(|state| (id, state)));
+            memory.states.insert(id, remembered);
         }
     });
     Ok(has_news)

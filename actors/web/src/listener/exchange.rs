@@ -48,12 +48,11 @@ const fn field(name: &'static str, value: &'static str) -> (HeaderName, HeaderVa
 /// The address of a client that a proxy does not name. It is in no network but `0.0.0.0/0`.
 const UNKNOWN: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
-pub(super) async fn answer(
+pub(super) fn answer(
     request: hyper::Request<Incoming>,
     state: Arc<State>,
     actor: Address<Msg>,
-) -> hyper::Response<WatchedBody> {
-    let (open, began) = (state.activity.begin(), Instant::now());
+) -> impl Future<Output = hyper::Response<WatchedBody>> {
     let site = state.listener.site.load_full();
     let (head, body) = request.into_parts();
     let body = Box::pin(body.into_data_stream().map_err(io::Error::other));
@@ -66,6 +65,17 @@ pub(super) async fn answer(
         waiting: state.activity.waiting.clone(),
     };
     find_client(&mut request, &site.config.web.proxies);
+    // Boxed, or each of the futures below would have room for it as long as the handler waits.
+    respond(site, Box::new(request), state, actor)
+}
+
+async fn respond(
+    site: Arc<Site>,
+    request: Box<Request>,
+    state: Arc<State>,
+    actor: Address<Msg>,
+) -> hyper::Response<WatchedBody> {
+    let (open, began) = (state.activity.begin(), Instant::now());
     let (is_secure, is_head) = (request.is_secure, request.head.method == Method::HEAD);
     let is_chunked = request.head.headers.contains_key(header::TRANSFER_ENCODING);
     let handled = handle(&site, request, &state, &actor).await;
@@ -121,7 +131,7 @@ fn find_client(request: &mut Request, proxies: &[Network]) {
 
 async fn handle(
     site: &Site,
-    request: Request,
+    request: Box<Request>,
     state: &State,
     actor: &Address<Msg>,
 ) -> Result<Response, Problem> {
@@ -131,7 +141,7 @@ async fn handle(
     }
     // A request that waits for mail must not delay a shutdown. One that changes something is finished.
     let is_read = request.head.method.is_safe();
-    let mut handler = (state.listener.handler)(site, request);
+    let mut handler = (state.listener.handler)(site, *{ request });
     let handled = tokio::select! {
         biased;
         handled = catching(handler.as_mut()) => handled,
