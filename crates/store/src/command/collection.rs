@@ -6,7 +6,11 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{items::OpenCollection, references::release_blob, require_account};
+use super::{
+    items::{OpenCollection, check_properties},
+    references::release_blob,
+    require_account,
+};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::{
@@ -17,7 +21,7 @@ use crate::{
     record::{
         collection::{
             AccessLevel, CollectionKind, CollectionList, CollectionRow, CollectionState, CollectionTombstone,
-            Item, MAX_COLLECTIONS, MAX_NAME_OCTETS, Properties, RemovedItem, Share, octets_of_properties,
+            Item, MAX_COLLECTIONS, MAX_NAME_OCTETS, Properties, RemovedItem, Share,
         },
         mailbox::ModSeq,
         properties::{MAX_GRANTEES, MAX_SHARED},
@@ -145,10 +149,6 @@ pub fn change_properties(properties: &mut Properties, changes: &[(String, Option
             None => properties.remove(name),
         };
     }
-}
-
-pub(super) fn check_properties(properties: &Properties, limit: usize) -> Result<(), Rejected> {
-    bounded("octets of properties", octets_of_properties(properties), limit)
 }
 
 fn share(

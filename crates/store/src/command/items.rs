@@ -7,10 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{
-    collection::check_properties,
-    references::{add_blob, count_reference, release_blob},
-};
+use super::references::{add_blob, count_reference, release_blob};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     blob::PendingBlob,
@@ -21,7 +18,7 @@ use crate::{
     record::{
         collection::{
             CollectionState, IndexedItem, Item, ItemContent, MAX_DEPTH, MAX_INLINE_OCTETS, MAX_ITEMS,
-            MAX_NAME_OCTETS, RemovedItem, TOP, octets_of_properties,
+            MAX_NAME_OCTETS, Properties, RemovedItem, TOP, octets_of_properties,
         },
         mailbox::{ModSeq, Uid},
         outcome::WrittenItem,
@@ -318,4 +315,8 @@ impl OpenCollection {
         tx.put(account_key, &account)?;
         tx.put(tenant_key, &tenant)
     }
+}
+
+pub(super) fn check_properties(properties: &Properties, limit: usize) -> Result<(), Rejected> {
+    bounded("octets of properties", octets_of_properties(properties), limit)
 }
