@@ -71,7 +71,7 @@ pub(crate) async fn vapid_key(user: &User) -> Result<VapidKey> {
         }
         let key = VapidKey::generate().ok_or_else(|| Problem::failed("no key can be generated"))?;
         let save = Save::new(&PUSH_KEYS, user.tenant, "vapid", &key)?.replacing(None::<&PushKey>)?;
-        user.commit(vec![Command::Save(save)], None).await?;
+        user.commit(vec![Command::Save(save)]).await?;
         Ok(key)
     });
     Ok(VapidKey::new(&key.await?).ok_or_else(|| Problem::failed("the key for push messages is damaged"))?)
@@ -92,7 +92,7 @@ async fn update(
             return Ok(Err(refusal));
         }
         let save = Save::new(&PUSH_SUBSCRIPTIONS, user.tenant, &name, &PushSubscriptions(new))?;
-        user.commit(vec![Command::Save(save.replacing(old.as_ref())?)], None)
+        user.commit(vec![Command::Save(save.replacing(old.as_ref())?)])
             .await?;
         Ok(Ok(()))
     })

@@ -73,7 +73,7 @@ impl User {
                 return Ok(all);
             }
             // Whoever has created them, the next read finds them.
-            match self.commit(missing, None).await {
+            match self.commit(missing).await {
                 Ok(_) | Err(GroupwareError::Exists) => Err(GroupwareError::Raced),
                 Err(error) => Err(error),
             }
@@ -123,7 +123,7 @@ impl User {
         // First, so that the names of the default collections are taken.
         self.collections().await?;
         let id = create.collection.mailbox;
-        self.commit(vec![Command::CreateCollection(create)], None).await?;
+        self.commit(vec![Command::CreateCollection(create)]).await?;
         self.collection(id).await
     }
 
@@ -180,6 +180,6 @@ impl User {
 
     async fn change(&self, collection: MailboxKey, change: CollectionChange) -> Result<()> {
         let change = Command::ChangeCollection(ChangeCollection { collection, change });
-        self.commit(vec![change], None).await.map(drop)
+        self.commit(vec![change]).await.map(drop)
     }
 }

@@ -65,7 +65,7 @@ impl User {
     pub async fn remove_device(&self, id: &str) -> Result<()> {
         self.device(id).await?.ok_or(GroupwareError::NotFound)?;
         let delete = Save::delete(&DEVICES, self.tenant, &self.device_name(id));
-        self.commit(vec![Command::Save(delete), self.wake()], None)
+        self.commit(vec![Command::Save(delete), self.wake()])
             .await
             .map(drop)
     }
@@ -90,7 +90,7 @@ impl User {
             Some(_) => commands.push(self.wake()),
             None => commands.extend(self.room_for_device().await?.into_iter().chain([self.wake()])),
         }
-        self.commit(commands, None).await.map(drop)
+        self.commit(commands).await.map(drop)
     }
 
     /// Commands that forget the devices that were used least recently: Outlook has a new id at each start.

@@ -161,7 +161,7 @@ impl User {
             change(&mut locks)?;
             let save = table.replaced(locks)?;
             let save = save.ok_or(GroupwareError::Forbidden("only files can be locked"))?;
-            self.commit(vec![save], None).await.map(drop)
+            self.commit(vec![save]).await.map(drop)
         })
         .await
     }

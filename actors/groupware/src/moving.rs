@@ -158,7 +158,7 @@ impl User {
     async fn commit_at(&self, target: &WriteTarget, commands: Vec<Command>, item: &Item) -> Result<Written> {
         Ok(Written {
             is_new: target.item.is_none(),
-            ..Written::of(&self.commit(commands, None).await?, item.etag)?
+            ..Written::of(&self.commit(commands).await?, item.etag)?
         })
     }
 
@@ -205,7 +205,7 @@ impl User {
 
     /// Commits a later part of a move or copy, which cannot begin again.
     async fn commit_step(&self, commands: Vec<Command>) -> Result<Outcome> {
-        match self.commit(commands, None).await {
+        match self.commit(commands).await {
             Err(why @ GroupwareError::Raced) => Err(why.problem().into()),
             done => done,
         }

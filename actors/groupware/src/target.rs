@@ -31,8 +31,6 @@ pub struct WriteOptions {
     pub sending: Sending,
     /// `put` keeps it as the item's property [`WRITER`](crate::WRITER), until the content is changed again.
     pub writer: Option<String>,
-    /// A `put` that is repeated with this id returns the first result. The time in it must be about now.
-    pub command: Option<CommandId>,
 }
 
 /// What must hold for an item at the moment at which it is written.
@@ -95,7 +93,7 @@ impl Written {
     /// The result of a command that has written an item; `given` is the ETag of the client's octets.
     pub(crate) fn of(outcome: &Outcome, given: Etag) -> Result<Self> {
         let Outcome::ItemWritten(item) = outcome else {
-            return Err(Problem::failed("the id was used for another command").into());
+            return Err(Problem::failed("the store has written no item").into());
         };
         Ok(Self {
             id: item.id,

@@ -170,21 +170,6 @@ async fn of_writers_with_the_same_condition_one_succeeds() {
 }
 
 #[tokio::test]
-async fn a_repeated_put_returns_the_first_result() {
-    let Users { alice, fixture, .. } = Users::new().await;
-    let calendar = alice.default_collection(CollectionKind::Calendar).await.unwrap();
-    let options = WriteOptions {
-        command: Some(fixture.ids.id()),
-        ..when(Precondition::Absent)
-    };
-    let put = |name| alice.put(&calendar, name, event(name, "SUMMARY:x"), options.clone());
-    let first = put("a").await.unwrap();
-    assert_eq!(put("a").await.unwrap(), first);
-    assert_eq!(put("b").await.unwrap().id, first.id);
-    assert_eq!(alice.collection(calendar.id()).await.unwrap().items, 1);
-}
-
-#[tokio::test]
 async fn grantees_and_guests_can_do_only_what_they_may() {
     let users = Users::new().await;
     let Users { alice, bob, .. } = &users;

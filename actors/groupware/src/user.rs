@@ -2,11 +2,11 @@
 
 use directory::Directory;
 use limits::Limits;
-use message::id::{AccountId, CommandId, TenantId};
+use message::id::{AccountId, TenantId};
 use runtime::node::Node;
 use store::{
     apply::Outcome,
-    command::{Batch, Command, Proposal},
+    command::{Batch, Command},
     key::mailbox::MailboxKey,
 };
 
@@ -88,12 +88,13 @@ impl User {
         read.await?
     }
 
-    /// Commits commands, all or none. With the id of an earlier commit it returns the outcome of that.
-    pub async fn commit(&self, commands: Vec<Command>, id: Option<CommandId>) -> Result<Outcome> {
-        let node = &self.groupware.node;
-        let id = id.unwrap_or_else(|| node.ids.id());
-        let proposal = Proposal::new(id, node.clock.timestamp(), Command::Batch(Batch(commands)));
-        Ok(node.store.propose(proposal).await?)
+    /// Commits commands, all or none.
+    pub async fn commit(&self, commands: Vec<Command>) -> Result<Outcome> {
+        Ok(self
+            .groupware
+            .node
+            .propose(Command::Batch(Batch(commands)))
+            .await?)
     }
 }
 

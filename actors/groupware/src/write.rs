@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use calendar::{CalendarError, Component, MAX_OBJECT_SIZE};
-use message::{id::CommandId, mailbox::Uid};
+use message::mailbox::Uid;
 use store::{
     apply::Outcome,
     command::{Command, PutItem, collection::change_properties},
@@ -36,10 +36,6 @@ impl User {
         }
         let given = Etag::of(&data);
         let outcome = retry(|| async {
-            // Before the precondition, which the first write has made false.
-            if let Some(outcome) = self.outcome(options.command).await? {
-                return Ok(outcome);
-            }
             let target = self.target(collection, name, &options).await?;
             let old = target.item.as_ref();
             let prepare = |data| self.prepare(&target.collection, name, data, old, false);
@@ -51,27 +47,11 @@ impl User {
             let writer = options.writer.clone().map(|writer| (WRITER.to_owned(), writer));
             put.item.properties.extend(writer);
             let mailing = Mailing::of(self, scheduled.drafts).await?;
-            self.commit(mailing.after(Command::PutItem(Box::new(put))), options.command)
-                .await
+            self.commit(mailing.after(Command::PutItem(Box::new(put)))).await
         });
         let written = Written::of(&outcome.await?, given)?;
         telemetry::GROUPWARE_ITEMS_WRITTEN.count(1);
         Ok(written)
-    }
-
-    /// The item that a [`put`](Self::put) with this id has written, if there was one.
-    pub async fn earlier(&self, command: CommandId) -> Result<Option<Uid>> {
-        Ok(match self.outcome(Some(command)).await? {
-            Some(Outcome::ItemWritten(item)) => Some(item.id),
-            _ => None,
-        })
-    }
-
-    async fn outcome(&self, command: Option<CommandId>) -> Result<Option<Outcome>> {
-        match command {
-            Some(id) => Ok(self.groupware.node.store.outcome(id).await?),
-            None => Ok(None),
-        }
     }
 
     /// Validates an object, and makes the command that stores it in place of exactly `old`.
@@ -137,7 +117,7 @@ impl User {
     pub(crate) async fn commit_put(&self, target: &WriteTarget, put: PutItem) -> Result<Outcome> {
         let mut commands = vec![Command::PutItem(Box::new(put))];
         commands.extend(target.locks.unchanged()?);
-        self.commit(commands, None).await
+        self.commit(commands).await
     }
 
     /// Removes an item. A folder is emptied first, by several commands.
@@ -149,7 +129,7 @@ impl User {
             let mailing = Mailing::of(self, self.schedule(&target, None, &options).await?.drafts).await?;
             let mut commands = mailing.after(removal(collection.key, &item));
             commands.extend(target.locks.ending(path)?);
-            self.commit(commands, None).await.map(drop)
+            self.commit(commands).await.map(drop)
         })
         .await
     }
@@ -168,7 +148,7 @@ impl User {
                 return Ok(());
             }
             commands.extend(target.locks.unchanged()?);
-            self.commit(commands, None).await?;
+            self.commit(commands).await?;
         }
     }
 }

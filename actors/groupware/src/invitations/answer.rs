@@ -144,7 +144,7 @@ impl User {
             let (stored, calendar, drafts) = answered.await?;
             let (put, collection, name) = self.store_event(stored, &calendar, false).await?;
             let mailing = Mailing::of(self, drafts).await?;
-            self.commit(mailing.after(put), None).await?;
+            self.commit(mailing.after(put)).await?;
             Ok((collection, name))
         })
         .await?;
