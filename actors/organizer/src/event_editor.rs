@@ -79,7 +79,7 @@ impl EventEdit {
             if let Some(old_start) = old_start {
                 move_exceptions(calendar, &zones, &old_start);
             }
-            drop_lost_instances(calendar, &zones).map_err(invalid)?;
+            calendar::remove_stray_overrides(calendar, &zones).map_err(invalid)?;
         }
         let attendees = fields.attendees.as_deref().map(parse_attendees).transpose()?;
         let needs_organizer = attendees.as_ref().is_some_and(|it| !it.is_empty());
@@ -285,23 +285,6 @@ fn forget_day(rule: &mut Rrule, day: Date) {
         }
         _ => {}
     }
-}
-
-/// Removes the changed instances that the series no longer has.
-fn drop_lost_instances(calendar: &mut Component, zones: &Zones) -> calendar::Result<()> {
-    let is_changed = |entry: &mut Component| entry.get("RECURRENCE-ID").is_some();
-    let changed = Vec::from_iter(calendar.components.extract_if(.., is_changed));
-    let (mut kept, mut budget) = (Vec::new(), Budget::default());
-    for entry in changed {
-        if let Some(id) = entry.when("RECURRENCE-ID")
-            && let Some(found) = calendar::instance(calendar, zones, zones.instant(&id), &mut budget)?
-            && found.recurrence_id.is_some()
-        {
-            kept.push(entry);
-        }
-    }
-    calendar.components.extend(kept);
-    Ok(())
 }
 
 /// The last day on which the rule of an entry allows an instance to start.

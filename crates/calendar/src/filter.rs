@@ -112,7 +112,7 @@ impl CompFilter {
     /// Whether a VCALENDAR or VCARD matches.
     pub fn matches(&self, root: &Component, zones: &Zones, budget: &mut Budget) -> Result<bool> {
         let series = Series::new(root, zones, budget)?;
-        Matcher {
+        FilterMatcher {
             series,
             zones,
             budget,
@@ -121,7 +121,7 @@ impl CompFilter {
     }
 }
 
-struct Matcher<'a> {
+struct FilterMatcher<'a> {
     series: Series<'a, 'a>,
     zones: &'a Zones,
     budget: &'a mut Budget,
@@ -132,7 +132,7 @@ fn passes(results: &[bool], any_of: bool) -> bool {
     results.iter().all(|result| *result) || (any_of && results.contains(&true))
 }
 
-impl Matcher<'_> {
+impl FilterMatcher<'_> {
     fn components(
         &mut self,
         filter: &CompFilter,

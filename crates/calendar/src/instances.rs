@@ -1,5 +1,7 @@
 //! Finding, changing and removing single instances of a calendar object.
 
+use std::collections::BTreeSet;
+
 use crate::series::{Series, align, start_of};
 use crate::{Budget, Component, Instance, Property, Result, TimeRange, When, Zones};
 
@@ -86,6 +88,37 @@ pub fn exclude_instance(calendar: &mut Component, zones: &Zones, recurrence_id: 
             master.push(exception);
         }
     }
+}
+
+/// Removes the overrides of instances that the series no longer has.
+pub fn remove_stray_overrides(calendar: &mut Component, zones: &Zones) -> Result<()> {
+    let Some(master) = calendar.master().cloned() else {
+        return Ok(());
+    };
+    let id = |entry: &Component| {
+        Some(recurrence_instant(
+            entry.when("RECURRENCE-ID")?,
+            Some(&master),
+            zones,
+        ))
+    };
+    let ids = BTreeSet::from_iter(calendar.entries().filter_map(id));
+    let Some((&start, last)) = ids.first().zip(ids.last()) else {
+        return Ok(());
+    };
+    let (mut series, end) = (Component::calendar(), last.saturating_add(1));
+    series.components.push(master.clone());
+    let found = instances(&series, zones, TimeRange { start, end }, &mut Budget::default())?;
+    let kept = BTreeSet::from_iter(
+        found
+            .iter()
+            .filter(|it| it.recurrence_id.is_some())
+            .map(|it| it.start),
+    );
+    calendar
+        .components
+        .retain(|entry| id(entry).is_none_or(|id| kept.contains(&id)));
+    Ok(())
 }
 
 /// The instant by which a RECURRENCE-ID or EXDATE names an instance of a master's series. It need not be that of the

@@ -12,7 +12,6 @@ mod file;
 mod filter;
 mod instances;
 pub mod itip;
-
 mod property;
 mod recurrence;
 mod rrule;
@@ -30,12 +29,14 @@ pub use component::Component;
 pub use error::{Budget, CalendarError, Result};
 pub use file::{Export, split};
 pub use filter::{Collation, CompFilter, MatchType, ParamFilter, PropFilter, TextMatch};
-pub use instances::{exclude_instance, instance, instances, override_instance, recurrence_instant};
+pub use instances::{
+    exclude_instance, instance, instances, override_instance, recurrence_instant, remove_stray_overrides,
+};
 pub use jiff;
 pub use property::Property;
 pub use rrule::{Frequency, Rrule};
 pub use series::Instance;
 pub use time::{Length, TimeRange, When};
-pub use view::{Selection, expand, hide_private, limit_free_busy_set, limit_recurrence_set};
+pub use view::{PartialRetrieval, expand, hide_private, limit_free_busy_set, limit_recurrence_set};
 pub use vtimezone::{Zones, vtimezone};
 pub use zone::{Daylight, Onset, YearlyZone, named_zone, windows_name};

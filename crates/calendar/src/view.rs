@@ -25,16 +25,16 @@ const PUBLIC_PROPERTIES: [&str; 13] = [
 
 /// The element `comp` of `calendar-data`; with the name VCARD, the content of `address-data`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Selection {
+pub struct PartialRetrieval {
     /// In upper case.
     pub name: String,
     /// The names of the wanted properties, each with `novalue`; `None` for all.
     pub props: Option<Vec<(String, bool)>>,
     /// The wanted subcomponents; `None` for all.
-    pub comps: Option<Vec<Selection>>,
+    pub comps: Option<Vec<PartialRetrieval>>,
 }
 
-impl Selection {
+impl PartialRetrieval {
     /// Removes what is not wanted.
     pub fn apply(&self, component: &mut Component) {
         if let Some(wanted) = &self.props {

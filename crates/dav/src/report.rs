@@ -2,7 +2,7 @@
 
 mod filter;
 
-use calendar::{CompFilter, Selection, TimeRange};
+use calendar::{CompFilter, PartialRetrieval, TimeRange};
 
 use crate::{
     Malformed,
@@ -80,7 +80,7 @@ pub struct PropertyExpansion {
 #[derive(Debug, Clone, Default)]
 pub struct DataForm {
     /// Only these components and properties.
-    pub selection: Option<Selection>,
+    pub selection: Option<PartialRetrieval>,
     /// Each instance in this range as a component of its own.
     pub expand: Option<TimeRange>,
     /// Only the changed instances in this range.

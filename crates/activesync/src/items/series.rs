@@ -1,8 +1,6 @@
 //! A client's changes of an event with its series.
 
-use std::collections::BTreeSet;
-
-use calendar::{Budget, CalendarError, Component, TimeRange, instances, recurrence_instant};
+use calendar::{CalendarError, Component, remove_stray_overrides};
 
 use super::{
     edit::{ItemContext, ItemEdit, ItemError, has_content},
@@ -60,8 +58,13 @@ pub(super) fn change(
     if let Some(main) = object.main_mut() {
         *main = entry;
     }
-    if is_reset || has_moved || old != new {
-        drop_lost_instances(object, is_reset, context)?;
+    if is_reset {
+        object
+            .components
+            .retain(|entry| entry.get("RECURRENCE-ID").is_none());
+    } else if has_moved || old != new {
+        let zones = context.zones(object);
+        remove_stray_overrides(object, &zones)?;
     }
     if has_new_zone {
         object.add_missing_zones();
@@ -104,39 +107,4 @@ fn inherit(
         has_changed |= *entry != before;
     }
     Ok(has_changed)
-}
-
-/// Removes the changed instances that the series no longer has, or all.
-fn drop_lost_instances(object: &mut Component, all: bool, context: &ItemContext) -> Result<(), ItemError> {
-    let Some(master) = object.master().cloned() else {
-        return Ok(());
-    };
-    let zones = context.zones(object);
-    let id = |entry: &Component| {
-        Some(recurrence_instant(
-            entry.when("RECURRENCE-ID")?,
-            Some(&master),
-            &zones,
-        ))
-    };
-    let mut kept = BTreeSet::from_iter(object.entries().filter_map(id).filter(|_| !all));
-    if let Some((first, last)) = kept.first().zip(kept.last()) {
-        let (mut series, range) = (
-            Component::calendar(),
-            TimeRange {
-                start: *first,
-                end: last + 1,
-            },
-        );
-        series.components.push(master.clone());
-        let found = instances(&series, &zones, range, &mut Budget::default())?.into_iter();
-        kept = found
-            .filter(|it| it.recurrence_id.is_some())
-            .map(|it| it.start)
-            .collect();
-    }
-    object
-        .components
-        .retain(|entry| id(entry).is_none_or(|id| kept.contains(&id)));
-    Ok(())
 }

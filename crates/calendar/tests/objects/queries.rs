@@ -230,14 +230,14 @@ fn views() {
         ("SUMMARY", true),
     ];
     let props = Some(props.map(|(name, no_value)| (name.to_owned(), no_value)).to_vec());
-    let comps = Some(vec![Selection {
+    let comps = Some(vec![PartialRetrieval {
         name: "VEVENT".to_owned(),
         props,
         comps: Some(vec![]),
     }]);
-    Selection {
+    PartialRetrieval {
         comps,
-        ..Selection::default()
+        ..PartialRetrieval::default()
     }
     .apply(&mut expanded);
     assert_eq!(

@@ -2,7 +2,7 @@
 //! own namespace.
 
 use calendar::{
-    Collation, CompFilter, MatchType, ParamFilter, PropFilter, Selection, TextMatch, TimeRange, When,
+    Collation, CompFilter, MatchType, ParamFilter, PartialRetrieval, PropFilter, TextMatch, TimeRange, When,
 };
 use jiff::tz::Offset;
 
@@ -136,7 +136,7 @@ pub(super) fn data_form(data: &Xml) -> Result<DataForm, BadReport> {
         if media_type.is_some_and(|it| it != "text/vcard" && it != "text/x-vcard") {
             return Err(BadReport::Precondition(CARDDAV, "supported-address-data"));
         }
-        let selection = selected_properties(data)?.map(|props| Selection {
+        let selection = selected_properties(data)?.map(|props| PartialRetrieval {
             name: "VCARD".to_owned(),
             props: Some(props),
             comps: None,
@@ -163,11 +163,11 @@ pub(super) fn data_form(data: &Xml) -> Result<DataForm, BadReport> {
 }
 
 /// An empty `comp` stands for the whole component, as VTIMEZONE does in the example of RFC 4791 §7.8.1.
-fn selection(comp: &Xml) -> Result<Selection, BadReport> {
+fn selection(comp: &Xml) -> Result<PartialRetrieval, BadReport> {
     let is_empty = comp.children().next().is_none();
     let has_all = |name| is_empty || comp.child(CALDAV, name).is_some();
     let (props, comps) = (selected_properties(comp)?, each(comp, "comp", selection)?);
-    Ok(Selection {
+    Ok(PartialRetrieval {
         name: name(comp)?,
         props: (!has_all("allprop")).then(|| props.unwrap_or_default()),
         comps: (!has_all("allcomp")).then_some(comps),
