@@ -68,9 +68,9 @@ impl<M: Send + 'static> Address<M> {
     }
 
     /// Sends a message with its subject, which is shown in the tree and in crash reports.
-    pub fn subject(&self, subject: Subject) -> Sending<'_, M> {
+    pub fn subject(&self, subject: Subject) -> AddressWithSubject<'_, M> {
         let subject = Some(subject);
-        Sending {
+        AddressWithSubject {
             address: self,
             subject,
         }
@@ -81,7 +81,7 @@ impl<M: Send + 'static> Address<M> {
     /// # Errors
     /// [`Unavailable`] if the actor is not running.
     pub fn cast(&self, msg: M) -> Result<(), Unavailable> {
-        let sending = Sending {
+        let sending = AddressWithSubject {
             address: self,
             subject: None,
         };
@@ -104,7 +104,7 @@ impl<M: Send + 'static> Address<M> {
         deadline: Duration,
         msg: impl FnOnce(Reply<R>) -> M,
     ) -> Result<R, CallError> {
-        let sending = Sending {
+        let sending = AddressWithSubject {
             address: self,
             subject: None,
         };
@@ -139,12 +139,12 @@ impl<M> fmt::Debug for Address<M> {
 /// An address with the subject of the next message.
 #[derive(Debug)]
 #[must_use = "nothing is sent until `cast` or `call`"]
-pub struct Sending<'a, M> {
+pub struct AddressWithSubject<'a, M> {
     address: &'a Address<M>,
     subject: Option<Subject>,
 }
 
-impl<M: Send + 'static> Sending<'_, M> {
+impl<M: Send + 'static> AddressWithSubject<'_, M> {
     /// As [`Address::cast`].
     pub fn cast(self, msg: M) -> Result<(), Unavailable> {
         let message = SentMessage::new(msg, NanoInstant::now(), self.subject);

@@ -27,7 +27,7 @@ mod supervisor;
 mod tree;
 
 pub use actor::{Actor, ActorError, Drained, START_LIMIT};
-pub use address::{Address, CallError, Reply, Sending, Unavailable};
+pub use address::{Address, AddressWithSubject, CallError, Reply, Unavailable};
 pub use context::{Context, Timer};
 pub use crash::{CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, Subject};
 pub use inspection::Inspection;

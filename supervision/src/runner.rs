@@ -43,7 +43,7 @@ pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &
         Box::pin(async move {
             let ctx = Context::new(run, mailbox);
             let state = A::pre_start(&ctx, args).await?;
-            Ok(Box::new(Instance::<A> { state, ctx }) as Box<dyn AnyActor>)
+            Ok(Box::new(ActorInstance::<A> { state, ctx }) as Box<dyn AnyActor>)
         })
     });
     spawn_runner(Startup {
@@ -86,13 +86,13 @@ trait AnyActor: Send {
     fn inspect(&self) -> Inspection;
 }
 
-struct Instance<A: Actor> {
+struct ActorInstance<A: Actor> {
     state: A::State,
     /// The last field, because dropping it vacates the slot.
     ctx: Context<A::Msg>,
 }
 
-impl<A: Actor> AnyActor for Instance<A> {
+impl<A: Actor> AnyActor for ActorInstance<A> {
     fn handle(&mut self, msg: AnyMessage) -> Callback<'_> {
         match msg.downcast() {
             Ok(msg) => Box::pin(A::handle(&self.ctx, *msg, &mut self.state)),

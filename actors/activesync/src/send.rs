@@ -57,9 +57,9 @@ async fn send(client: &Client, request: Element) -> Result<Option<u8>, Problem> 
 }
 
 /// The message, and the command that marks the original.
-type Prepared = Result<(Vec<u8>, Option<Command>), u8>;
+type PreparedMail = Result<(Vec<u8>, Option<Command>), u8>;
 
-fn prepare(client: &Client, reader: &Reader, request: &Element) -> Result<Prepared, Problem> {
+fn prepare(client: &Client, reader: &Reader, request: &Element) -> Result<PreparedMail, Problem> {
     let text = with_crlf(
         &request
             .child(compose::Mime)

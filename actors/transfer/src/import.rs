@@ -98,7 +98,7 @@ pub(crate) async fn run(
 }
 
 /// A folder of a source.
-pub(crate) struct Folder {
+pub(crate) struct SourceFolder {
     /// Its name there.
     pub(crate) name: String,
     /// The levels of the name, decoded.
@@ -107,7 +107,7 @@ pub(crate) struct Folder {
     pub(crate) is_subscribed: bool,
 }
 
-impl Folder {
+impl SourceFolder {
     /// A subscribed folder, whose special use follows from its name.
     pub(crate) fn new(name: String, levels: Vec<String>) -> Self {
         let has_name = |usual: &&str| matches!(&levels[..], [only] if only.eq_ignore_ascii_case(usual));
@@ -189,7 +189,7 @@ impl Importer {
     }
 
     /// Finds or creates the mailbox for the next messages. Returns false if there cannot be one, which is reported.
-    pub(crate) async fn open(&mut self, folder: &Folder) -> Result<bool, Problem> {
+    pub(crate) async fn open(&mut self, folder: &SourceFolder) -> Result<bool, Problem> {
         self.commit().await?;
         let MailboxKey { tenant, account, .. } = self.key;
         let name = match MailboxName::new(&folder.local_name()) {

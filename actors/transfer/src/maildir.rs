@@ -22,7 +22,7 @@ use serde::Deserialize;
 
 use crate::{
     exporter::{Exporter, file_levels, level_of_file, write_line},
-    import::{self, Folder, Importer, MAX_FOLDERS, MAX_MESSAGE, MAX_MESSAGES, too_many},
+    import::{self, Importer, MAX_FOLDERS, MAX_MESSAGE, MAX_MESSAGES, SourceFolder, too_many},
     report::TransferReport,
 };
 
@@ -83,7 +83,7 @@ async fn import_all(root: &Path, importer: &mut Importer) -> Result<(), Problem>
     let failed = |why| Problem::failed(format!("{}: {why}", root.display()));
     let mut folders = vec![(
         root.to_owned(),
-        Folder::new("INBOX".to_owned(), vec!["INBOX".to_owned()]),
+        SourceFolder::new("INBOX".to_owned(), vec!["INBOX".to_owned()]),
     )];
     let subscribed = read_list(&root.join(SUBSCRIPTIONS))
         .map_err(failed)?
@@ -95,7 +95,8 @@ async fn import_all(root: &Path, importer: &mut Importer) -> Result<(), Problem>
         }
         match name.strip_prefix('.') {
             Some(name) => {
-                let mut folder = Folder::new(name.to_owned(), name.split('.').map(level_of_file).collect());
+                let mut folder =
+                    SourceFolder::new(name.to_owned(), name.split('.').map(level_of_file).collect());
                 folder.is_subscribed = subscribed.is_empty() || subscribed.lines().any(|line| line == name);
                 folders.push((path, folder));
             }
@@ -122,7 +123,7 @@ async fn import_all(root: &Path, importer: &mut Importer) -> Result<(), Problem>
 }
 
 async fn import_folder(
-    folder: &Folder,
+    folder: &SourceFolder,
     files: &[PathBuf],
     keywords: &str,
     importer: &mut Importer,

@@ -22,7 +22,7 @@ use serde::Deserialize;
 
 use crate::{
     exporter::{Exporter, MARKER, file_levels, level_of_file, write_line},
-    import::{self, Folder, Importer, MAX_FOLDERS, MAX_MESSAGE, too_many},
+    import::{self, Importer, MAX_FOLDERS, MAX_MESSAGE, SourceFolder, too_many},
     maildir::{LINK, entries, file_name, flags_of, letters_of},
     report::TransferReport,
 };
@@ -107,7 +107,7 @@ async fn import_all(root: &Path, mut levels: Vec<String>, importer: &mut Importe
         if path.is_symlink() || !(path.is_file() || path.is_dir()) {
             importer.report.omit(path.display(), LINK);
         } else if path.is_file() {
-            import_file(&path, &Folder::new(levels.join("/"), levels), importer).await?;
+            import_file(&path, &SourceFolder::new(levels.join("/"), levels), importer).await?;
         } else {
             let children = entries(&path, room).map_err(|why| importer.report.omit(path.display(), why));
             for child in children.into_iter().flatten().rev() {
@@ -124,7 +124,7 @@ async fn import_all(root: &Path, mut levels: Vec<String>, importer: &mut Importe
     Ok(())
 }
 
-async fn import_file(path: &Path, folder: &Folder, importer: &mut Importer) -> Result<(), Problem> {
+async fn import_file(path: &Path, folder: &SourceFolder, importer: &mut Importer) -> Result<(), Problem> {
     let reader = File::open(path).and_then(|file| MboxReader::new(BufReader::new(file)));
     let Ok(mut reader) = reader.map_err(|why| importer.report.omit(path.display(), why)) else {
         return Ok(());

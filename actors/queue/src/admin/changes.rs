@@ -21,7 +21,7 @@ use store::{
 };
 use tokio::task::JoinSet;
 
-use super::selection::{Filter, QueuedMessage, Reader, Selection};
+use super::selection::{Filter, QueuedMessage, Selection, SelectionReader};
 use crate::{
     attempt::{DueRecipient, Failure, shortened, subject},
     bounce::Settler,
@@ -223,7 +223,7 @@ impl QueueChange {
     }
 
     /// The next messages with the recipients that are concerned; perhaps none, although others follow.
-    async fn part(&self, reader: &mut Reader) -> Result<Option<Vec<QueuedMessage>>, Problem> {
+    async fn part(&self, reader: &mut SelectionReader) -> Result<Option<Vec<QueuedMessage>>, Problem> {
         let Some(mut part) = reader.part(PART).await? else {
             return Ok(None);
         };
@@ -242,7 +242,7 @@ impl QueueChange {
         Ok(Some(part))
     }
 
-    async fn run(self, mut reader: Reader, total: usize) -> Result<Notes, Problem> {
+    async fn run(self, mut reader: SelectionReader, total: usize) -> Result<Notes, Problem> {
         let (mut done, mut notes, mut paused) = (0, Vec::new(), HashSet::new());
         while let Some(part) = self.part(&mut reader).await? {
             done += part.len();

@@ -229,7 +229,7 @@ type NamedTenants = Vec<(TenantId, Option<String>)>;
 
 /// Reads the selected messages in parts, with the selected recipients.
 #[derive(Clone)]
-pub(super) struct Reader {
+pub(super) struct SelectionReader {
     context: AdminContext,
     filter: Arc<Filter>,
     tenants: Arc<NamedTenants>,
@@ -294,7 +294,7 @@ impl Selection {
         [held].into_iter().chain(options).chain(ids).collect()
     }
 
-    pub(super) async fn reader(self, context: &AdminContext) -> Result<Reader, Problem> {
+    pub(super) async fn reader(self, context: &AdminContext) -> Result<SelectionReader, Problem> {
         let mut reader = self.filter.reader(context, None).await?;
         if self.message.is_empty() {
             return Ok(reader);
@@ -319,7 +319,7 @@ impl Filter {
         self,
         context: &AdminContext,
         after: Option<MessageId>,
-    ) -> Result<Reader, Problem> {
+    ) -> Result<SelectionReader, Problem> {
         let filter = Arc::new(self);
         let of = Arc::clone(&filter);
         let (tenants, after) = context
@@ -332,7 +332,7 @@ impl Filter {
                 Ok::<_, Problem>((tenants, after.transpose()?))
             })
             .await?;
-        Ok(Reader {
+        Ok(SelectionReader {
             context: context.clone(),
             filter,
             tenants: Arc::new(tenants),
@@ -350,7 +350,7 @@ fn tenant_of(view: &View, id: MessageId) -> Result<TenantId, Problem> {
     found.ok_or_else(|| Problem::not_found(format!("message {id} is unknown")))
 }
 
-impl Reader {
+impl SelectionReader {
     /// At most `limit` messages; there may be none although others follow. `None` after the last.
     pub(super) async fn part(&mut self, limit: usize) -> Result<Option<Vec<QueuedMessage>>, Problem> {
         let now = self.context.clock.timestamp();

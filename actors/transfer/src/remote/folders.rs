@@ -9,7 +9,7 @@ use super::{
     response::ResponseItem,
 };
 use crate::{
-    import::{Folder, MAX_FOLDERS, SPECIAL_USES, decode_name, too_many},
+    import::{MAX_FOLDERS, SPECIAL_USES, SourceFolder, decode_name, too_many},
     report::TransferReport,
 };
 
@@ -20,7 +20,7 @@ const MAX_NAME: usize = 2048;
 pub(super) struct RemoteFolder {
     /// Its name in commands.
     pub(super) encoded: Vec<u8>,
-    pub(super) folder: Folder,
+    pub(super) folder: SourceFolder,
     /// Whether it shows messages of other folders. RFC 6154, RFC 8457
     pub(super) is_virtual: bool,
 }
@@ -60,9 +60,9 @@ pub(super) async fn list(client: &mut ImapClient, report: &mut TransferReport) -
         };
         let levels =
             own.split(|c| matches!(response.at(3).octets(), [separator] if c == char::from(*separator)));
-        let folder = Folder {
+        let folder = SourceFolder {
             is_subscribed: false,
-            ..Folder::new(name, levels.map(str::to_owned).collect())
+            ..SourceFolder::new(name, levels.map(str::to_owned).collect())
         };
         let special = SPECIAL_USES
             .iter()

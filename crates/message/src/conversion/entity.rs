@@ -1,7 +1,7 @@
 //! The header of an entity, passed on with the Content-Transfer-Encoding that its body will have.
 
 use super::{ConversionFault, ConversionTarget, write_line};
-use crate::structure::budget::Budget;
+use crate::structure::budget::ParseBudget;
 use crate::structure::delimiter::Boundary;
 use crate::structure::header::{HeaderLine, HeaderParser};
 use crate::structure::{Encoding, MimePart};
@@ -22,7 +22,7 @@ pub(super) struct EntityHeader {
     target: ConversionTarget,
     header: HeaderParser,
     part: MimePart,
-    budget: Budget,
+    budget: ParseBudget,
     has_type: bool,
     has_encoding: bool,
     /// Whether a field came: the first line cannot continue one.
@@ -42,7 +42,7 @@ impl EntityHeader {
             target,
             header,
             part: MimePart::beginning(0, 0),
-            budget: Budget::new(),
+            budget: ParseBudget::new(),
             has_type: false,
             has_encoding: false,
             has_field: false,

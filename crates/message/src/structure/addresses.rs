@@ -1,7 +1,7 @@
 //! A lenient parser for address lists in headers (RFC 5322 §3.4), as IMAP reports them: with groups, and nothing decoded or
 //! refused.
 
-use super::budget::Budget;
+use super::budget::ParseBudget;
 use super::envelope::ImapAddress;
 use super::tokens::{Cursor, is_blank};
 use super::{MAX_ADDRESSES, MAX_FIELD};
@@ -12,13 +12,13 @@ pub fn address_list(value: &[u8]) -> Vec<ImapAddress> {
     append(
         value.get(..MAX_FIELD).unwrap_or(value),
         &mut list,
-        &mut Budget::new(),
+        &mut ParseBudget::new(),
     );
     list
 }
 
 /// Parses the list in `value` and appends it to `list`.
-pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut Budget) {
+pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut ParseBudget) {
     let mut reader = ListReader {
         list,
         budget,
@@ -62,7 +62,7 @@ pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut Bud
 
 struct ListReader<'r> {
     list: &'r mut Vec<ImapAddress>,
-    budget: &'r mut Budget,
+    budget: &'r mut ParseBudget,
     in_group: bool,
 }
 

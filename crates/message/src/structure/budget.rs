@@ -5,14 +5,14 @@ use super::{MAX_KEPT, MAX_TEXT};
 
 /// Limits what a structure keeps of a message.
 #[derive(Debug, Clone)]
-pub(crate) struct Budget {
+pub(crate) struct ParseBudget {
     /// Octets that may still be kept.
     left: usize,
     /// Whether something was cut or left out because of a limit.
     pub(crate) is_exceeded: bool,
 }
 
-impl Budget {
+impl ParseBudget {
     /// Octets that one value costs in addition to its own.
     const OVERHEAD: usize = 4;
 

@@ -1,6 +1,6 @@
 //! The header of an entity: gathers the fields that a structure contains and interprets them.
 
-use super::budget::Budget;
+use super::budget::ParseBudget;
 use super::part::{MediaType, MimePart, Parameter};
 use super::raw_text::trim_end;
 use super::{ImapEnvelope, MAX_FIELD, MAX_HEADER};
@@ -50,7 +50,7 @@ impl HeaderParser {
     }
 
     /// Reads a line without its line end; of a very long one, its first octets.
-    pub(crate) fn line(&mut self, line: &[u8], part: &mut MimePart, budget: &mut Budget) -> HeaderLine {
+    pub(crate) fn line(&mut self, line: &[u8], part: &mut MimePart, budget: &mut ParseBudget) -> HeaderLine {
         self.octets = self.octets.saturating_add(line.len());
         if self.octets > MAX_HEADER {
             budget.is_exceeded = true;
@@ -79,7 +79,7 @@ impl HeaderParser {
     }
 
     /// Ends the header: interprets the last field and sets defaults. Returns the ENVELOPE of a message.
-    pub(crate) fn end(&mut self, part: &mut MimePart, budget: &mut Budget) -> Option<ImapEnvelope> {
+    pub(crate) fn end(&mut self, part: &mut MimePart, budget: &mut ParseBudget) -> Option<ImapEnvelope> {
         self.end_field(part, budget);
         if !self.has_content_type {
             if self.in_digest {
@@ -106,13 +106,13 @@ impl HeaderParser {
         };
     }
 
-    fn gather(&mut self, piece: &[u8], budget: &mut Budget) {
+    fn gather(&mut self, piece: &[u8], budget: &mut ParseBudget) {
         let room = MAX_FIELD.saturating_sub(self.value.len());
         budget.is_exceeded |= piece.len() > room;
         self.value.extend_from_slice(piece.get(..room).unwrap_or(piece));
     }
 
-    fn end_field(&mut self, part: &mut MimePart, budget: &mut Budget) {
+    fn end_field(&mut self, part: &mut MimePart, budget: &mut ParseBudget) {
         let Some(field) = self.field.take() else { return };
         let value = self.value.as_slice();
         let envelope = &mut self.envelope;

@@ -1,12 +1,12 @@
 //! Parsers for Content-Type, Content-Disposition, Content-Transfer-Encoding and Content-Language.
 
-use super::budget::Budget;
+use super::budget::ParseBudget;
 use super::part::{Disposition, Encoding, MediaType, Parameter};
 use super::tokens::{Cursor, is_blank, is_token};
 use super::{MAX_PARAMETERS, RawText};
 
 /// Content-Type of RFC 2045 §5.1.
-pub(super) fn content_type(value: &[u8], budget: &mut Budget) -> Option<(MediaType, Vec<Parameter>)> {
+pub(super) fn content_type(value: &[u8], budget: &mut ParseBudget) -> Option<(MediaType, Vec<Parameter>)> {
     let mut cursor = Cursor::new(value);
     cursor.skip_blank();
     let main = cursor.take_while(is_token);
@@ -24,7 +24,7 @@ pub(super) fn content_type(value: &[u8], budget: &mut Budget) -> Option<(MediaTy
 }
 
 /// Content-Disposition of RFC 2183 §2.
-pub(super) fn disposition(value: &[u8], budget: &mut Budget) -> Option<Disposition> {
+pub(super) fn disposition(value: &[u8], budget: &mut ParseBudget) -> Option<Disposition> {
     let mut cursor = Cursor::new(value);
     cursor.skip_blank();
     let kind = cursor.take_while(is_token).to_ascii_lowercase();
@@ -39,7 +39,7 @@ pub(super) fn disposition(value: &[u8], budget: &mut Budget) -> Option<Dispositi
 }
 
 /// Content-Transfer-Encoding of RFC 2045 §6.1.
-pub(super) fn encoding(value: &[u8], budget: &mut Budget) -> Encoding {
+pub(super) fn encoding(value: &[u8], budget: &mut ParseBudget) -> Encoding {
     let mut cursor = Cursor::new(value);
     cursor.skip_blank();
     let token = cursor.take_while(|octet| !is_blank(octet) && !matches!(octet, b'(' | b';'));
@@ -52,7 +52,7 @@ pub(super) fn encoding(value: &[u8], budget: &mut Budget) -> Encoding {
 }
 
 /// Content-Language of RFC 3282 §2.
-pub(super) fn languages(value: &[u8], budget: &mut Budget) -> Vec<RawText> {
+pub(super) fn languages(value: &[u8], budget: &mut ParseBudget) -> Vec<RawText> {
     let mut languages = Vec::new();
     let mut cursor = Cursor::new(value);
     while cursor.peek().is_some() {
@@ -72,7 +72,7 @@ pub(super) fn languages(value: &[u8], budget: &mut Budget) -> Vec<RawText> {
 }
 
 /// All `; name=value` that follow. A value that should have been quoted lasts until the next semicolon.
-fn parameters(cursor: &mut Cursor<'_>, budget: &mut Budget) -> Vec<Parameter> {
+fn parameters(cursor: &mut Cursor<'_>, budget: &mut ParseBudget) -> Vec<Parameter> {
     let mut parameters = Vec::new();
     loop {
         cursor.skip_to(|octet| octet == b';');

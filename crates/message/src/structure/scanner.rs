@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 
-use super::budget::Budget;
+use super::budget::ParseBudget;
 use super::delimiter::{Boundary, Delimiter, MAX_DELIMITER_LINE, MarkedLine, may_begin};
 use super::header::{HeaderLine, HeaderParser};
 use super::part::{MimePart, PartKind};
@@ -15,7 +15,7 @@ use super::{ImapEnvelope, MAX_DEPTH, MAX_FIELD, MAX_PARTS, Structure};
 pub struct StructureScanner {
     parts: Vec<MimePart>,
     envelope: ImapEnvelope,
-    budget: Budget,
+    budget: ParseBudget,
     header: HeaderParser,
     section: ScannedSection,
     /// The open multiparts and messages, outermost first.
@@ -42,7 +42,7 @@ impl StructureScanner {
         Self {
             parts: vec![MimePart::beginning(0, 0)],
             envelope: ImapEnvelope::default(),
-            budget: Budget::new(),
+            budget: ParseBudget::new(),
             header: HeaderParser::new(),
             section: ScannedSection::Header(0),
             containers: Vec::new(),

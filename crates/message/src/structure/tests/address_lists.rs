@@ -2,13 +2,13 @@
 
 use proptest::prelude::*;
 
-use super::super::budget::Budget;
+use super::super::budget::ParseBudget;
 use super::*;
 
 /// `name|mailbox|host`, `-` for no name; `{name` and `}` for a group.
 fn read(value: &[u8]) -> Vec<String> {
     let mut list = Vec::new();
-    addresses::append(value, &mut list, &mut Budget::new());
+    addresses::append(value, &mut list, &mut ParseBudget::new());
     let shown = |address: &ImapAddress| match address {
         ImapAddress::Mailbox { name, mailbox, host } => {
             format!(
@@ -156,7 +156,7 @@ proptest! {
     #[test]
     fn every_group_has_its_end(value in "([ -~]|[\t,;:<>@()\"\\\\.]){0,60}") {
         let mut list = Vec::new();
-        addresses::append(value.as_bytes(), &mut list, &mut Budget::new());
+        addresses::append(value.as_bytes(), &mut list, &mut ParseBudget::new());
         let mut in_group = false;
         for address in &list {
             match address {
