@@ -1,9 +1,6 @@
 //! What all writes of items have in common: their options, the checks before them, and their result.
 
-use message::{
-    id::CommandId,
-    mailbox::{ModSeq, Uid},
-};
+use message::mailbox::{ModSeq, Uid};
 use operations::Problem;
 use store::{
     apply::Outcome,
