@@ -287,16 +287,27 @@ impl RecurrencePattern {
             }
             None => None,
         };
-        let until = entry
-            .value("RRULE")
-            .and_then(|rule| Rrule::parse(rule).ok()?.until);
+        let (stored, shown) = (
+            entry.value("RRULE").and_then(|rule| Rrule::parse(rule).ok()),
+            Self::of(entry, start, zone),
+        );
+        let until = stored.as_ref().and_then(|rule| rule.until.as_ref());
         let is_other_form = until.is_some_and(|until| until.is_date() != start.is_date());
         match new {
             Some(new)
-                if Self::of(entry, start, zone) != Some(new)
+                if shown != Some(new)
                     || (is_other_form && edit.changed_number(cal::AllDayEvent, 0).is_some()) =>
             {
-                entry.set_value("RRULE", new.rule(start, zone).to_string());
+                let mut rule = new.rule(start, zone);
+                // Another end keeps the stored form of the days, which may say more than the pattern.
+                if let Some(stored) = stored.filter(|_| shown.map(Self::endless) == Some(new.endless())) {
+                    rule = Rrule {
+                        count: rule.count,
+                        until: rule.until,
+                        ..stored
+                    };
+                }
+                entry.set_value("RRULE", rule.to_string());
             }
             None if old.is_some() => ["RRULE", "RDATE", "EXDATE"]
                 .into_iter()

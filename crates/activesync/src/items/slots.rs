@@ -228,6 +228,11 @@ fn change_lines(card: &mut Component, name: &str, slots: &[ContactSlot], edit: &
             false
         });
     }
+    // The client has not seen a line of which no part is shown, such as an address that is only a post office box.
+    unused.retain(|(slot, _, place)| {
+        let shown = card.properties.get(*place).zip(slots.get(*slot));
+        shown.is_some_and(|(line, (_, tags))| read(line, tags.len()).iter().any(|it| !it.trim().is_empty()))
+    });
     unused.sort_by_key(|(.., place)| *place);
     let removed: Vec<_> = unused
         .iter()
