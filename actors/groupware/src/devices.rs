@@ -4,7 +4,7 @@ use store::{
     command::{Command, Save, WakeAccount},
     key::collection::DEVICES,
     read::outbound::{saved, saved_after},
-    record::collection::{Device, Wipe},
+    record::collection::Device,
 };
 
 use crate::{
@@ -97,9 +97,10 @@ impl User {
     async fn room_for_device(&self) -> Result<Vec<Command>> {
         let mut devices = self.devices().await?;
         let surplus = (devices.len() + 1).saturating_sub(MAX_DEVICES);
-        devices.retain(|device| !device.blocked && !matches!(device.wipe, Some(Wipe::Requested(_))));
+        devices.retain(|device| !device.blocked && device.wipe.is_none());
         devices.sort_by_key(|device| device.last_use);
-        let too_many = || GroupwareError::TooLarge(format!("the account has {MAX_DEVICES} blocked devices"));
+        let too_many =
+            || GroupwareError::TooLarge(format!("the account has {MAX_DEVICES} blocked or wiped devices"));
         let forget = |device: &Device| {
             let delete = Save::delete(&DEVICES, self.tenant, &self.device_name(&device.id));
             Ok(Command::Save(delete.replacing(Some(device))?))
