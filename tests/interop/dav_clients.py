@@ -22,7 +22,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 
 def run(*command, input=""):
-    environment = {**os.environ, "HOME": str(home), "TZ": "UTC", "LC_ALL": "C.UTF-8", "no_proxy": "127.0.0.1", "GSETTINGS_BACKEND": "memory"}
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("XDG_")}
+    environment |= {"HOME": str(home), "TZ": "UTC", "LC_ALL": "C.UTF-8", "no_proxy": "127.0.0.1", "GSETTINGS_BACKEND": "memory"}
     done = subprocess.run(command, input=input, cwd=home, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", timeout=300)
     assert done.returncode == 0, f"{command}: {done.stdout}"
     return done.stdout
