@@ -77,6 +77,23 @@ async fn exceptions_follow_a_change_of_their_series() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_monthly_series_moves_with_its_added_and_longer_instances() -> Result<()> {
+    const SERIES: &str = "UID:a DTSTART:20270330T090000Z DURATION:PT1H RRULE:FREQ=MONTHLY;COUNT=3 EXDATE:20270430T090000Z \
+        RDATE:20270610T090000Z END:VEVENT BEGIN:VEVENT UID:a RECURRENCE-ID:20270610T090000Z DTSTART:20270610T090000Z DURATION:PT3H";
+    let node = Node::new(&[]).await?;
+    let api = client(&node, "--account alice@example.org").await?;
+    let list = format!("{ALICE}/events?start=2027-03-01&end=2027-08-01");
+    import(&api, "VEVENT", SERIES).await?;
+    let event = format!("{ALICE}/events/{}", column(&api, &list, "id").await?[0]);
+    let change = json!({"start": "2027-04-02T10:00Z"});
+    api.patch(&event, change).await?.expect(200)?;
+    let ends = column(&api, &list, "end").await?;
+    let ends = Vec::from_iter(ends.iter().map(|end| &end[5..13]));
+    assert_eq!(ends, ["04-02T11", "06-02T11", "06-13T13"]);
+    node.stop().await
+}
+
+#[tokio::test]
 async fn a_task_that_repeats_is_done_with_its_last_instance() -> Result<()> {
     let node = Node::new(&[]).await?;
     let (api, list) = (

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use calendar::{
     Budget, CalendarError, Component, Frequency, Instance, Length, Property, Rrule, When, Zones,
-    jiff::{SignedDuration, civil::Date},
+    jiff::{Span, civil::Date},
 };
 use groupware::GroupwareError;
 use message::EmailAddress;
@@ -70,6 +70,9 @@ impl EventEdit {
         let entry = calendar.components.get_mut(place).ok_or_else(no_instance)?;
         let (old_start, is_master) = (entry.when("DTSTART"), entry.get("RECURRENCE-ID").is_none());
         let last_day = last_day(entry, &zones);
+        let old_length = old_start
+            .as_ref()
+            .map_or(0, |start| length_of(entry, &zones, start));
         let is_moved = self.start.is_some() || fields.end.is_some();
         if is_moved {
             self.set_times(entry, &zones)?;
@@ -77,7 +80,7 @@ impl EventEdit {
         if is_master && (is_moved || fields.repeat.is_some() || fields.until.is_some()) {
             self.set_rule(entry, &zones, old_start.as_ref(), last_day)?;
             if let Some(old_start) = old_start {
-                move_exceptions(calendar, &zones, &old_start);
+                move_exceptions(calendar, &zones, &old_start, old_length);
             }
             calendar::remove_stray_overrides(calendar, &zones).map_err(invalid)?;
         }
@@ -309,48 +312,69 @@ fn set_period(entry: &mut Component, start: &When, end: &When) {
     entry.remove("DURATION");
 }
 
-/// Excluded and changed instances are named by their start, so they must follow a series that was moved.
-fn move_exceptions(calendar: &mut Component, zones: &Zones, old: &When) {
+/// Added, excluded and changed instances are named by their start, so they must follow a series that was moved.
+fn move_exceptions(calendar: &mut Component, zones: &Zones, old: &When, old_length: i64) {
     let Some(master) = calendar.master_mut() else {
         return;
     };
     let Some(new) = master.when("DTSTART").filter(|new| new != old) else {
         return;
     };
-    // A rule that names its days keeps them.
-    let days = match master.value("RRULE").is_some_and(|rule| rule.contains("BY")) {
-        true => SignedDuration::ZERO,
-        false => new.civil().date().duration_since(old.civil().date()),
-    };
+    let rule = master.value("RRULE").unwrap_or_default().to_ascii_uppercase();
     let moved = |when: &When| {
         let day = if when.is_date() {
             when.civil()
         } else {
             zones.at(zones.instant(when), old).civil()
         };
-        on_day(&new, day.date().saturating_add(days))
+        on_day(
+            &new,
+            moved_day(day.date(), old.civil().date(), new.civil().date(), &rule),
+        )
     };
-    let length = zones.instant(&end_of(master, zones, &new)) - zones.instant(&new);
-    let excluded = Vec::from_iter(master.all("EXDATE").flat_map(Property::whens));
-    master.remove("EXDATE");
-    master.properties.extend(
-        excluded
-            .iter()
-            .map(|when| Property::from_when("EXDATE", &moved(when))),
-    );
+    let length = length_of(master, zones, &new);
+    // A period has an end of its own, and stays.
+    let is_list = |line: &mut Property| {
+        ["EXDATE", "RDATE"].contains(&line.name()) && !line.has_param("VALUE", "PERIOD")
+    };
+    for line in Vec::from_iter(master.properties.extract_if(.., is_list)) {
+        for when in line.whens() {
+            master.push(Property::from_when(line.name(), &moved(&when)));
+        }
+    }
     for entry in calendar.entries_mut() {
         let Some(id) = entry.when("RECURRENCE-ID") else {
             continue;
         };
-        let start = moved(&id);
+        let (start, own_start) = (moved(&id), entry.when("DTSTART").unwrap_or(id.clone()));
         entry.set(Property::from_when("RECURRENCE-ID", &start));
-        if entry
-            .when("DTSTART")
-            .is_none_or(|own| zones.instant(&own) == zones.instant(&id))
-        {
-            set_period(entry, &start, &zones.at(zones.instant(&start) + length, &start));
+        if zones.instant(&own_start) == zones.instant(&id) {
+            let own = Some(length_of(entry, zones, &own_start));
+            let own = own.filter(|own| *own != old_length && own_start.is_date() == start.is_date());
+            let end = zones.at(zones.instant(&start) + own.unwrap_or(length), &start);
+            set_period(entry, &start, &end);
         }
     }
+}
+
+/// Where an instance is after the first day of its series has moved.
+fn moved_day(day: Date, old: Date, new: Date, rule: &str) -> Date {
+    // A rule that names its days keeps them.
+    if rule.contains("BY") {
+        return day;
+    }
+    let by_days = day.saturating_add(new.duration_since(old));
+    if day.day() != old.day() || !(rule.contains("MONTHLY") || rule.contains("YEARLY")) {
+        return by_days;
+    }
+    let months = |day: Date| i32::from(day.year()) * 12 + i32::from(day.month());
+    let later = Span::new().try_months(months(day) - months(old));
+    later.and_then(|later| new.checked_add(later)).unwrap_or(by_days)
+}
+
+/// In seconds.
+fn length_of(entry: &Component, zones: &Zones, start: &When) -> i64 {
+    zones.instant(&end_of(entry, zones, start)) - zones.instant(start)
 }
 
 /// In lower case, as [`Property::address`] returns them.

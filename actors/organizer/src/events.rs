@@ -27,6 +27,8 @@ use crate::{
 
 /// Instances in one list.
 const MAX_INSTANCES: usize = 20_000;
+/// A list may take as much work as so many of the most expensive events.
+const BUDGET_OBJECTS: usize = 32;
 
 /// The addresses of the owners of collections. Finding them takes long on a large server, so it is done once, when needed.
 struct OwnerAddresses(Directory, RefCell<HashMap<AccountId, Vec<String>>>);
@@ -131,6 +133,7 @@ impl Operation for EventList {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<EventRow>, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
         let ((range, zone), owners) = (self.period.resolve(account.now())?, OwnerAddresses::of(&account));
+        let mut total = Budget::of_objects(BUDGET_OBJECTS);
         let rows = account.rows(
             Calendar,
             move |item| item.may_overlap(range.start, range.end),
@@ -142,7 +145,11 @@ impl Operation for EventList {
                     zone: &zone,
                     zones: zone.zones(&object),
                 };
-                let instances = calendar::instances(&object, &event.zones, range, &mut Budget::default());
+                let instances =
+                    total.share(|budget| calendar::instances(&object, &event.zones, range, budget));
+                if total.is_spent() {
+                    return Err(Problem::usage("the series in this period take too long to compute").into());
+                }
                 // A rule that takes too long must not hide the other events. Its event is listed once, so that it can be deleted.
                 if let Some(main) = object.main().filter(|_| instances.is_err())
                     && let Some(start) = main.when("DTSTART")

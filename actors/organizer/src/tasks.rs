@@ -135,10 +135,18 @@ fn set_due(task: &mut Component, zones: &Zones, due: Moment) {
         (Moment::Day(day), Some(like)) => on_day(&like, day),
         (due, like) => due.to_when(zones, &like.unwrap_or(When::utc(0))),
     };
-    let is_wrong =
-        |start: When| start.is_date() != due.is_date() || zones.instant(&start) > zones.instant(&due);
-    if task.when("DTSTART").is_some_and(is_wrong) {
-        task.set(Property::from_when("DTSTART", &due));
+    if let Some(old) = task.when("DTSTART") {
+        let start = match old.is_date() == due.is_date() {
+            true => old.clone(),
+            false => on_day(&due, old.civil().date()),
+        };
+        let is_late = zones.instant(&start) > zones.instant(&due);
+        if is_late || start != old {
+            task.set(Property::from_when(
+                "DTSTART",
+                if is_late { &due } else { &start },
+            ));
+        }
     }
     task.set(Property::from_when("DUE", &due));
     task.remove("DURATION");
@@ -164,11 +172,17 @@ fn next_instance(calendar: &Component, zones: &Zones) -> Result<Option<Vec<Prope
         };
         let instances =
             calendar::instances(calendar, zones, range, &mut Budget::default()).map_err(invalid)?;
-        if let Some(next) = instances
-            .iter()
-            .find(|it| it.start > start && !is_done(it.component))
+        // By their original starts: an instance that was moved must not move the series.
+        let open = instances.iter().filter(|it| !is_done(it.component));
+        let starts = open.filter_map(|it| it.recurrence_id.as_ref());
+        if let Some(next) = starts
+            .filter(|it| zones.instant(it) > start)
+            .min_by_key(|it| zones.instant(it))
         {
-            let times = [("DTSTART", &next.start_when), ("DUE", &next.end_when)].into_iter();
+            let due = task.when("DUE").unwrap_or(first.clone());
+            let later = next.civil().duration_since(first.civil());
+            let due = due.with_civil(due.civil().saturating_add(later));
+            let times = [("DTSTART", next), ("DUE", &due)].into_iter();
             let times = times
                 .filter(|(name, _)| task.get(name).is_some())
                 .map(|(name, when)| Property::from_when(name, when));

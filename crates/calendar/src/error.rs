@@ -73,6 +73,11 @@ impl Budget {
         result
     }
 
+    /// Whether no step is left.
+    pub const fn is_spent(&self) -> bool {
+        self.0 == 0
+    }
+
     pub(crate) fn spend(&mut self, steps: usize) -> Result<()> {
         self.0 = self.0.saturating_sub(steps);
         match self.0 {
