@@ -232,6 +232,10 @@ impl Export {
         self.head
             .components
             .extend(known_zones(&self.first_years).take(MAX_EXPORTED_ZONES));
+        // The last line of an imported file need not have an end.
+        if self.entries.last().is_some_and(|last| *last != b'\n') {
+            self.entries.extend(b"\r\n");
+        }
         let head = self.head.to_text().into_bytes();
         [head.strip_suffix(END).unwrap_or(&head), &self.entries, END].concat()
     }
