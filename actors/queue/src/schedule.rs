@@ -81,19 +81,30 @@ pub(crate) fn read_due(
     now: Timestamp,
     limit: usize,
 ) -> Result<DuePage, StoreError> {
-    let snapshot = store.snapshot();
-    let indexed = due_rows(&snapshot, tenant, queue, now, limit).and_then(|mut page| {
+    read_due_in(&store.snapshot(), store.is_replica(), tenant, queue, now, limit)
+}
+
+/// The same in a view that the caller uses for many queues.
+pub(crate) fn read_due_in(
+    view: &View,
+    is_replica: bool,
+    tenant: TenantId,
+    queue: &Destination,
+    now: Timestamp,
+    limit: usize,
+) -> Result<DuePage, StoreError> {
+    let indexed = due_rows(view, tenant, queue, now, limit).and_then(|mut page| {
         // Held back by the sender, or deferred while the clock was wrong: the delivery decides.
         page.rows
-            .extend(due_from(&snapshot, tenant, queue, now + LONGEST_RETRY, limit)?);
-        if store.is_replica() && page.next.is_some() {
-            add_misdated(&snapshot, tenant, queue, now, limit, &mut page)?;
+            .extend(due_from(view, tenant, queue, now + LONGEST_RETRY, limit)?);
+        if is_replica && page.next.is_some() {
+            add_misdated(view, tenant, queue, now, limit, &mut page)?;
         }
         Ok(page)
     });
     indexed.or_else(|why| {
         tracing::error!(target: "angarium::queue", %why, "cannot read the due index; reading the whole spool instead");
-        due_without_index(&snapshot, tenant, queue, now, limit)
+        due_without_index(view, tenant, queue, now, limit)
     })
 }
 

@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     remote::{self, RemoteQueue, StartCursors},
-    schedule::{READ_INTERVAL, ReadTimer, due_since, read_due},
+    schedule::{READ_INTERVAL, ReadTimer, due_since, read_due_in},
 };
 
 /// Queues of domains that run at once.
@@ -290,7 +290,7 @@ fn due_domains(
         if let Some(pause) = pause(&view, tenant, &place.1)?.filter(|pause| pause.holds(now)) {
             paused.extend((paused.len() < MAX_PAUSES).then(|| (place.1.clone(), pause.until)));
         } else {
-            let page = read_due(store, tenant, &queue, now, 1)?;
+            let page = read_due_in(&view, store.is_replica(), tenant, &queue, now, 1)?;
             due.extend((!page.rows.is_empty()).then(|| place.clone()));
             next = webhook_of(&place.1).and(page.next).into_iter().chain(next).min();
             next_of_all = page.next.into_iter().chain(next_of_all).min();

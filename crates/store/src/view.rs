@@ -1,7 +1,7 @@
 //! Snapshot reads, and the damaged records that they find.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     iter,
     sync::{
         Arc, Mutex, PoisonError,
@@ -14,7 +14,7 @@ use message::id::TenantId;
 
 use crate::{
     engine::{Row, Scan, Snapshot, StoreError},
-    key::{Damaged, Key, KeyRange, SYSTEM_TENANT, tenant_of},
+    key::{Damaged, Key, KeyRange, Partition, SYSTEM_TENANT, tenant_of},
 };
 
 /// What was committed at one moment. Drop it soon: the engine keeps deleted data for it.
@@ -24,6 +24,8 @@ pub struct View {
     snapshot: Box<dyn Snapshot>,
     damaged: Arc<DamagedRecords>,
     tenant: Option<TenantId>,
+    /// The partitions of the due index, for the tenants whose queues were read in this view.
+    pub(crate) due_partitions: Mutex<BTreeMap<TenantId, Vec<Partition>>>,
 }
 
 impl View {
@@ -36,6 +38,7 @@ impl View {
             snapshot,
             damaged,
             tenant,
+            due_partitions: Mutex::default(),
         }
     }
 

@@ -1,5 +1,7 @@
 //! Reads of the due index: which recipients of a queue are next.
 
+use std::{collections::btree_map::Entry, sync::PoisonError};
+
 use message::{
     address::DomainName,
     id::{MessageId, TenantId},
@@ -182,7 +184,7 @@ pub fn domain_after(
     tenant: TenantId,
     after: Option<&DomainPlace>,
 ) -> Result<Option<DomainPlace>, StoreError> {
-    for partition in DUE.partitions(view, tenant)? {
+    for partition in due_partitions(view, tenant)? {
         let last = match after {
             Some((last, _)) if partition < *last => continue,
             Some((last, domain)) if partition == *last => Destination::Remote(domain.clone()),
@@ -227,13 +229,23 @@ pub fn due_messages(
     Ok(found)
 }
 
+/// The partitions in which a tenant has recipients. They are searched once for each view: the search passes over deleted
+/// records, and repeating it for each of 10,000 domains takes minutes, during which the view keeps all new mail in memory.
+fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
+    let mut known = view.due_partitions.lock().unwrap_or_else(PoisonError::into_inner);
+    Ok(match known.entry(tenant) {
+        Entry::Occupied(found) => found.get().clone(),
+        Entry::Vacant(place) => place.insert(DUE.partitions(view, tenant)?).clone(),
+    })
+}
+
 /// The beginnings of the keys of a queue in the due index, by partition and priority.
 fn due_prefixes(
     view: &View,
     tenant: TenantId,
     destination: &Destination,
 ) -> Result<Vec<Vec<u8>>, StoreError> {
-    let partitions = DUE.partitions(view, tenant)?.into_iter();
+    let partitions = due_partitions(view, tenant)?.into_iter();
     let prefixes = partitions.flat_map(|partition| {
         Priority::ALL.map(|priority| DueKey::all(tenant, partition, destination, priority))
     });
