@@ -8,16 +8,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use angarium::client::Trust;
+use angarium::client::{Trust, pop3::Pop3};
 use anyhow::Context;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use testkit::{Addresses, Client, DOMAIN, Home, Node, Process, arguments, message_id};
+use testkit::{
+    Addresses, Client, DOMAIN, Home, Node, PASSWORD, Process, arguments, message_id, pause, until,
+};
 use tokio::sync::watch;
 
 use crate::{
     SERVER,
     accounts::address,
-    checks::{SeenUids, Violation, check_mailboxes, memory_limit, percentile},
+    checks::{SeenUids, UniqueId, Violation, check_mailboxes, memory_limit, percentile},
     load::{Environment, Errors, Load},
     message::{History, Outcome, TestMessage},
 };
@@ -425,4 +427,22 @@ pub(crate) async fn send(
     }
     client.ask("QUIT", "221").await?;
     Ok(reply)
+}
+
+/// Deletes the first message of account 0, as soon as there is one. No other session uses POP3.
+pub(crate) async fn delete_first(addresses: &Addresses) -> anyhow::Result<(u64, UniqueId)> {
+    let deleted = until(Duration::from_secs(30), async || {
+        let mut pop3 = Pop3::login(addresses.of("pop3")?, &address(0), PASSWORD).await?;
+        let uids: Vec<UniqueId> = pop3.uids().await?;
+        let Some(uid) = uids.first() else {
+            pop3.quit().await?;
+            pause(Duration::from_millis(20)).await;
+            return Ok(None);
+        };
+        let number = TestMessage::number_of(&pop3.retrieve(1).await?).context("no number")?;
+        pop3.delete(1).await?;
+        pop3.quit().await?;
+        Ok(Some((number, *uid)))
+    });
+    deleted.await?.context("a message is not delivered")
 }

@@ -10,14 +10,12 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
     sync::Arc,
-    time::Duration,
 };
 
-use angarium::client::pop3::Pop3;
 use anyhow::{Context, bail, ensure};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use rustix::process::{Pid, Signal, kill_process};
-use testkit::{Addresses, Home, PASSWORD, Process, Shell, arguments, message_id, pause, until};
+use testkit::{Addresses, Home, Process, Shell, arguments, message_id};
 use tokio::task::JoinSet;
 
 use super::{
@@ -29,7 +27,7 @@ use crate::{
     accounts::address,
     checks::UniqueId,
     message::{History, Outcome, TestMessage},
-    run::send,
+    run::{delete_first, send},
 };
 
 /// What strace records: calls that change files or say where the next write goes, and those that answer clients.
@@ -59,7 +57,7 @@ pub(super) async fn record(program: &Path, home: &Home, seed: u64) -> anyhow::Re
             add_accounts(&mut shell).await?;
             // One message by itself, from MAIL to its mailbox and out of it.
             sent.push(send_new(&server, &history, 0, seed).await?);
-            deleted.extend([delete(&server).await?]);
+            deleted.extend([delete_first(&server).await?]);
         }
         let mut senders = JoinSet::new();
         for session in 0..SESSIONS {
@@ -73,7 +71,7 @@ pub(super) async fn record(program: &Path, home: &Home, seed: u64) -> anyhow::Re
             });
         }
         for _ in 0..DELETIONS {
-            deleted.extend([delete(&server).await?]);
+            deleted.extend([delete_first(&server).await?]);
         }
         while let Some(session) = senders.join_next().await {
             sent.extend(session??);
@@ -157,24 +155,6 @@ fn message(number: u64, seed: u64) -> TestMessage {
     let least = 1 << (17 - number % 8);
     let length = rng.random_range(least..2 * least);
     TestMessage::of_length(number, length, &mut rng)
-}
-
-/// Deletes the first message of account 0, as soon as there is one. No other session uses POP3.
-async fn delete(addresses: &Addresses) -> anyhow::Result<(u64, UniqueId)> {
-    let deleted = until(Duration::from_secs(30), async || {
-        let mut pop3 = Pop3::login(addresses.of("pop3")?, &address(0), PASSWORD).await?;
-        let uids: Vec<UniqueId> = pop3.uids().await?;
-        let Some(uid) = uids.first() else {
-            pop3.quit().await?;
-            pause(Duration::from_millis(20)).await;
-            return Ok(None);
-        };
-        let number = TestMessage::number_of(&pop3.retrieve(1).await?).context("no number")?;
-        pop3.delete(1).await?;
-        pop3.quit().await?;
-        Ok(Some((number, *uid)))
-    });
-    deleted.await?.context("a message is not delivered")
 }
 
 /// What was recorded. A moment in it is a number of calls that have returned.

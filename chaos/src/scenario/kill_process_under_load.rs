@@ -6,7 +6,11 @@ use anyhow::Context;
 use rand::RngExt;
 use testkit::pause;
 
-use crate::{load::Tolerance, run::Run};
+use crate::{
+    load::Tolerance,
+    message::{Outcome, TestMessage},
+    run::{Run, delete_first},
+};
 
 /// How long a process runs under load.
 const LIFETIME: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(600));
@@ -16,7 +20,8 @@ const EARLY_IN: u32 = 5;
 const EARLY: Duration = Duration::from_millis(60);
 
 pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
-    let mut process = run.start_process(4).await?;
+    kill_after_deletion(run).await?;
+    let mut process = run.start_process(0).await?;
     let mut load = run.load();
     load.senders(16, 0..4, Tolerance::Anything, &mut run.rng);
     load.reader(0, Tolerance::Anything);
@@ -40,4 +45,16 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     process.kill().await?;
     run.fault(None);
     run.finish_process().await
+}
+
+/// Deletes the message with the highest UID and kills the server. Later messages must not get that UID.
+async fn kill_after_deletion(run: &mut Run) -> anyhow::Result<()> {
+    let process = run.start_process(4).await?;
+    run.send_many(&process, 1, TestMessage::random).await?;
+    run.check(&process).await?;
+    let (number, _) = delete_first(&process).await?;
+    run.history.set(number, Outcome::Deleted);
+    run.mark_server_down();
+    run.fault(None);
+    process.kill().await
 }
