@@ -18,7 +18,7 @@ const IMPURE: [&str; 8] = [
 /// What a package may depend on: `None` for everything below it.
 fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
     match (folder, name) {
-        ("supervision", _) | ("crates", "message") => Some(&[]),
+        ("supervision", _) | ("crates", "message") | ("chaos", "ledger") => Some(&[]),
         ("crates", "activesync" | "dav" | "jscalendar") => Some(&["calendar", "message"]),
         ("crates", "senders") => Some(&["dkim", "message", "search"]),
         ("crates", "classifier" | "jmap" | "sieve") => Some(&["message", "search"]),
