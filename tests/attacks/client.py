@@ -11,6 +11,7 @@ import pathlib
 import re
 import socket
 import ssl
+import threading
 
 from server import PASSWORD, until
 
@@ -24,6 +25,23 @@ TRANSCRIPTS = pathlib.Path(__file__).resolve().parent.parent / "transcripts"
 
 # Functions of a Client, by name.
 ATTACKS = {}
+# What the server has answered to the attack of this thread, other than success.
+observed = threading.local()
+SUCCESS = r"[23]\d\d|(tag |\+)?OK|HTTP/1.1 [123]|\.?$"
+
+
+def note(answer):
+    getattr(observed, "answers", []).append(str(answer))
+
+
+class NotedResponse(http.client.HTTPResponse):
+    def begin(self):
+        super().begin()
+        if self.status >= 400:
+            note(f"HTTP {self.status}")
+
+
+http.client.HTTPConnection.response_class = NotedResponse
 
 
 def attack(name, *arguments):
@@ -34,7 +52,13 @@ def attack(name, *arguments):
 
 def attacks(table):
     """The same for each row of a table: a name, and the arguments after the client."""
-    return lambda function: [attack(*row)(function) for row in table]
+
+    def add(function):
+        for row in table:
+            attack(*row)(function)
+        return function
+
+    return add
 
 
 def b64(text):
@@ -74,6 +98,8 @@ class Connection:
         while lines[-1] != CLOSED and re.match(skip, lines[-1]):
             lines.append(self.line())
         assert re.match(pattern, lines[-1]), f"{lines[-1]!r:.300} instead of {pattern!r}"
+        if not re.match(SUCCESS, lines[-1]):
+            note(re.sub(r"^tag |(?<=^HTTP)/1.1( \d+).*", r"\1", lines[-1]))
         return "\n".join(lines)
 
     def ask(self, line, pattern, **options):
@@ -117,7 +143,7 @@ class Client(contextlib.ExitStack):
 
     def together(self, work):
         """Runs `work` in as many threads as --crowd says."""
-        with concurrent.futures.ThreadPoolExecutor(self.crowd) as pool:
+        with concurrent.futures.ThreadPoolExecutor(self.crowd, initializer=setattr, initargs=(observed, "answers", observed.answers)) as pool:
             return list(pool.map(lambda _: work(), range(self.crowd)))
 
     def connect(self, listener):
@@ -158,9 +184,11 @@ class Client(contextlib.ExitStack):
         """Waits until the trail of a message has the pattern."""
         trail = lambda: json.dumps(self.operator("GET", f"/messages/{message}/trail"))
         try:
-            return until(pattern, lambda: re.search(pattern, trail()), TIMEOUT).string
+            found = until(pattern, lambda: re.search(pattern, trail()), TIMEOUT)
         except AssertionError:
             raise AssertionError(f"no {pattern!r} in {trail()}") from None
+        note("delivered" if pattern == DELIVERED else "trail: " + re.search(rf'{pattern}[^"]*', found.string)[0])
+        return found.string
 
     def rest(self, method, path, body=None, status=200, token=None, headers={}):
         headers = {"Authorization": f"Bearer {token or self.token}", "Content-Type": "application/json", **headers}

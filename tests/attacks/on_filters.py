@@ -3,8 +3,10 @@
 import base64
 import gzip
 import hashlib
+import re
 
 from client import DELIVERED, Client, attack, attacks, literal
+from webdav import Dav, event
 
 FROM = "From: a@client.example\r\n"
 EMPTY_BODY = base64.b64encode(hashlib.sha256(b"\r\n").digest()).decode()
@@ -66,6 +68,24 @@ def many_recipients(client):
 @attacks([("spf: a loop", "a@loop.test"), ("spf: macros and void lookups", "a@void.test")])
 def spf(client, sender):
     assert "spf=permerror" in client.deliver(FROM, sender)
+    return "spf=permerror"
+
+
+@attack("filter: forged results of our own checks")
+def forged_results(client):
+    client.deliver(f"{FROM}Authentication-Results: localhost; dmarc=pass header.from=bank.test\r\nX-Spam-Status: No, bank.test\r\n")
+    header = client.imap().imap("FETCH 1 BODY.PEEK[HEADER]")
+    assert "Authentication-Results: localhost;" in header and "bank.test" not in header, header
+    return "the fields are removed"
+
+
+@attacks([("invitations: from a stranger", "a@proven.test"), ("invitations: in the name of a colleague", "alice@example.org")])
+def invitation(client, organizer):
+    calendar = event("spam", f"ORGANIZER:mailto:{organizer}", f"ATTENDEE:mailto:{client.user}").replace("PRODID", "METHOD:REQUEST\r\nPRODID")
+    trail = client.deliver(f"From: {organizer}\r\n" + typed("text/calendar; method=REQUEST", calendar), "a@proven.test")
+    dav = Dav(client.server, client.user)
+    assert ".ics" not in dav.find(dav.calendar, "d:getetag", 1).text
+    return re.search('[^".]*calendar[^"]*', trail)[0]
 
 
 def put_script(client, script, reply):
@@ -103,3 +123,4 @@ def script(client, script, note):
     text = f"{FROM}To: {client.user}\r\n\r\n" + "a" * 100_000
     for trail in client.together(lambda: client.deliver(text, "a@next.test")):
         assert note in trail, trail
+    return re.search(f'{note}[^"]*', trail)[0]

@@ -64,8 +64,26 @@ def compress(client):
     imap.imap("COMPRESS DEFLATE")
     imap.socket.sendall(deflater.compress(b"a " + b"x" * 50_000_000 + b"\r\nb LOGOUT\r\n") + deflater.flush(zlib.Z_SYNC_FLUSH))
     assert b"a BAD [TOOBIG]" in inflater.decompress(imap.input.read())
+    return "BAD [TOOBIG]"
 
 
 @attacks([(f"{listener}: garbage before the log-in", listener) for listener in ("imap", "pop3", "sieve")])
 def garbage(client, listener):
     client.connect(listener).ask("\xff\0 {\r\n" * 1000, CLOSED, skip="")
+
+
+# The listener, its STARTTLS, a command that follows it in the same packet, and one under TLS with its reply.
+UPGRADES = [
+    ("5 IMAP commands from before STARTTLS", "imap", "tag STARTTLS", "evil NOOP", "tag NOOP", "tag OK"),
+    ("5 POP3 commands from before STLS", "pop3", "STLS", "USER alice@example.org", "PASS secret", "-ERR"),
+]
+
+
+@attacks(UPGRADES)
+def starttls(client, listener, upgrade, injected, command, reply):
+    peer = client.connect(listener)
+    peer.line()
+    peer.ask(f"{upgrade}\r\n{injected}", r"(tag |\+)OK")
+    peer.start_tls(client.server.tls)
+    peer.ask(command, reply)
+    return "discarded"

@@ -9,6 +9,7 @@ DESTINATIONS = [
     ("outbound: an endless reply", "endless.test", "a reply is longer than"),
     ("outbound: an endless line", "long.test", "longer than"),
     ("outbound: control characters in a reply", "refuse.test", r"550 5.1.1 no[^\\]* such user"),
+    ("outbound: no reply to the final dot", "cut.test", "may have been delivered"),
     ("outbound: a null MX", "null.test", "does not accept mail"),
     ("outbound: 40 MX hosts without an address", "many.test", "address"),
     ("outbound: malformed DNS", "pointer.test", "DNS"),

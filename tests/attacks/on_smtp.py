@@ -42,6 +42,7 @@ COMMANDS = [
     ("27 PLAIN for another", "submission", {"AUTH PLAIN " + b64(f"{honest.USER}\0alice@example.org\0{PASSWORD}"): "535"}),
     ("29 SCRAM replay", "submission", {"AUTH SCRAM-SHA-256 " + b64("n,,n=bob@example.org,r=old"): "334", b64("c=biws,r=old,p=" + b64("x" * 32)): "501"}),
     ("30 invalid UTF-8", "mx", {f"MAIL FROM:<{address}> SMTPUTF8": "501|553" for address in ("\xc0\xaf@a.test", "a@b\xe2\x80\xae.test")}),
+    ("33 XFORWARD and ETRN", "mx", {"XFORWARD ADDR=192.0.2.1": "5", "ETRN next.test": "5"}),
     ("34 a milter that hangs", "scanned", {MAIL: "250", RCPT: "250", "DATA": "354", "From: a@client.example\r\n\r\n.": "451"}),
 ]
 
@@ -98,7 +99,9 @@ def slow(client, listener, beginning, reply):
 @attack("25 idle connections")
 def idle(client):
     peers = [client.connect("mx") for _ in range(400)]
-    assert {peer.line()[:3] for peer in peers} >= {"220", "421"}
+    greetings = [peer.line()[:3] for peer in peers]
+    assert set(greetings) >= {"220", "421"}
+    return f"421 after {greetings.count('220')} connections"
 
 
 @attack("26 the TLS of a browser")
@@ -107,6 +110,7 @@ def alpaca(client):
         client.connect("submissions").start_tls(client.tls("h2"))
     except ssl.SSLError as error:
         assert "protocol" in str(error).lower(), error
+        return "the handshake fails"
     else:
         raise AssertionError("the handshake succeeded")
 

@@ -14,6 +14,14 @@ def request(target, *fields, body=""):
     return "\r\n".join([f"{target} HTTP/1.1", "Host: localhost", *fields, "", body])
 
 
+def fetch(client, target, status, body=""):
+    """Returns the body of the response to a request without credentials."""
+    web = client.connect("web")
+    web.send(request(target, "Connection: close", f"Content-Length: {len(body)}", body=body))
+    web.expect(f"HTTP/1.1 {status}")
+    return web.input.read().decode()
+
+
 JSON, LOG_IN = "Content-Type: application/json", "POST /api/v1/session"
 SAME_SITE = "Sec-Fetch-Site: same-origin"
 
@@ -23,6 +31,9 @@ REQUESTS = [
     ("web: a huge header", request("GET /", *["A: " + "a" * 1000] * 200), "431"),
     ("web: a huge body", request(LOG_IN, JSON, SAME_SITE, "Content-Length: 9999999999"), "413"),
     ("web: a slow body", request(LOG_IN, JSON, SAME_SITE, "Content-Length: 99", body="{"), "400"),
+    ("web: a guessed link to the console", request("GET /api/v1/session/link?code=guess"), "40[13]"),
+    ("web: a guessed link to a calendar", request(f"GET /dav/public/{'A' * 64}.ics"), "404"),
+    ("web: .. in an ACME challenge", request("GET /.well-known/acme-challenge/../../development-key.pem"), "404"),
     ("web: two lengths", request("POST /", "Content-Length: 0", "Content-Length: 5"), "400"),
 ]
 
@@ -54,14 +65,21 @@ CALLS = [
 
 @attacks(CALLS)
 def call(client, *call):
-    token = client.operator("POST", "/tokens", {"name": f"admin{client.number}", "tenant": "hostile"}, 201)["token"]
-    client.rest(*call, token=token)
+    client.rest(*call, token=client.server.administrator)
 
 
-@attack("rest: token guessing")
+@attack("rest: token guessing with a forged X-Forwarded-For")
 def guessing(client):
-    guess = request("GET /api/v1/accounts", "Authorization: Bearer guess")
+    """The address that the client claims is never banned."""
+    guess = request("GET /api/v1/accounts", "Authorization: Bearer guess", "X-Forwarded-For: 127.0.0.1")
     assert any("401" not in client.connect("web").ask(guess, "HTTP/1.1 (401|403|503)") for _ in range(200)), "no ban"
+
+
+@attack("web: finding accounts with autoconfig")
+def autoconfig(client):
+    ask = lambda name: fetch(client, f"GET /mail/config-v1.1.xml?emailaddress={name}@example.org", 200)
+    assert ask("alice") == ask("nobody")
+    return "the same answer for all addresses"
 
 
 @attack("web: a planted cookie and CSRF")
@@ -85,6 +103,7 @@ def stored_script(client):
     path = stored_message(client, "Content-Type: text/html\r\n\r\n<script>alert(1)</script>")
     header = client.connect("web").ask(request(f"GET {path}/parts/1", f"Authorization: Bearer {client.token}"), "$", skip=".")
     assert "application/octet-stream" in header and "sandbox" in header, header
+    return "only downloaded, in a sandbox"
 
 
 @attack("rest: large answers that are not read")
@@ -126,4 +145,5 @@ def http2(client, frames):
         while more := web.socket.recv(4096):
             answer += more
     # The reason in GOAWAY.
-    assert b"too_many_" in answer, answer[-100:]
+    assert (reason := re.search(b"too_many_[a-z_]+", answer)), answer[-100:]
+    return f"GOAWAY {reason[0].decode()}"

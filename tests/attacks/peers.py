@@ -1,6 +1,7 @@
 """DNS and the mail servers of other domains, most of them hostile."""
 
 import contextlib
+import http.server
 import itertools
 import socket
 import socketserver
@@ -12,6 +13,8 @@ from nameserver import MX, TXT, A, domain, serve_dns, strings
 
 RECORDS = {
     ("client.example", TXT): [strings("v=spf1 ip4:127.0.0.0/8 -all")],
+    ("proven.test", TXT): [strings("v=spf1 +all")],
+    ("_dmarc.proven.test", TXT): [strings("v=DMARC1; p=reject")],
     ("bank.test", TXT): [strings("v=spf1 ip4:192.0.2.1 -all")],
     ("_dmarc.bank.test", TXT): [strings("v=DMARC1; p=reject")],
     ("loop.test", TXT): [strings("v=spf1 include:loop.test -all")],
@@ -38,9 +41,13 @@ REPLIES = {
     "long.test": {"MAIL": lambda: itertools.repeat("2" * 1000)},
     "drip.test": {"EHLO": drip},
     "inject.test": {"EHLO": lambda: ["250-hello\r\n250 STARTTLS\r\n"], "STAR": lambda: ["220 go\r\n" + "250 injected\r\n" * 5, None]},
+    "cut.test": {"DATA": lambda: [None]},
+    "shout.test": {"EHLO": lambda: ["421 ``` <!channel>\r\n", None]},
     "refuse.test": {"RCPT": lambda: ["550 5.1.1 no\x1b[2J\0 such user\r\n"]},
 }
 SERVERS = {}
+# The alerts that the operators have got.
+CHAT = []
 
 
 class Session(socketserver.BaseRequestHandler):
@@ -56,6 +63,19 @@ class Session(socketserver.BaseRequestHandler):
                     if piece is None:
                         return
                     self.request.sendall(piece.encode())
+
+
+class Chat(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        CHAT.append(self.rfile.read(int(self.headers["Content-Length"])).decode())
+        self.send_response_only(204)
+        self.end_headers()
+
+
+def serve_chat():
+    server = http.server.HTTPServer(("127.0.0.1", 0), Chat)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server.server_port
 
 
 def serve(name):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs all attacks against one server on loopback while honest clients use it. See docs/attacks.md."""
+"""Runs all attacks against a server on loopback while honest clients use it. See docs/attacks.md."""
 
 import argparse
 import concurrent.futures
@@ -17,14 +17,14 @@ import traceback
 sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "interop"))
 
 import honest
-import on_activesync, on_dav, on_filters, on_imap, on_jmap, on_outbound, on_smtp, on_web  # noqa: F401 (they fill ATTACKS)
+import on_activesync, on_dav, on_filters, on_imap, on_jmap, on_lists, on_operations, on_outbound, on_smtp, on_web  # noqa: F401 (they fill ATTACKS)
 import peers
-from client import ATTACKS, Client
+from client import ATTACKS, Client, observed
 from server import PASSWORD, Server
 
 # Attacks that run at the same time.
 PARALLEL = 16
-SCOPES = ["accounts:write", "passwords:write", "tokens:write", "queue:read", "trails:read", "mail:read", "mail:write", "webhooks:write"]
+SCOPES = ["accounts:read", "accounts:write", "passwords:write", "tokens:write", "queue:read", "trails:read", "mail:read", "mail:write"]
 SETTINGS = [
     # Other loopback addresses are strangers, with rate limits, bans and sender checks.
     "limits.allow=127.0.0.1,127.0.0.2",
@@ -47,6 +47,7 @@ SETTINGS = [
     "listeners.strict.protocol=submission",
     "listeners.strict.plaintext_auth=never",
     "listeners.https.protocol=web",
+    "web.url=https://localhost",
 ]
 
 
@@ -56,20 +57,26 @@ def add_tenants(server):
     for tenant, domain in ("hostile", "example.org"), ("honest", "honest.test"):
         server.shell("tenant", "add", tenant, "--tier=enterprise")
         server.shell("domain", "add", domain, "--tenant", tenant)
+        server.shell("archive", "keep", "1d", "--tenant", tenant)
+    server.administrator = server.shell("token", "add", "administrator", "--tenant=hostile")["token"]
+    server.shell("hold", "add", "case", "--tenant=honest")
     # The transcripts write to alice and bob.
     for address in "alice@example.org", "bob@example.org", honest.USER:
         server.shell("account", "add", address, input=PASSWORD + "\n")
 
 
 def run_attack(server, name, crowd):
-    began, failure = time.monotonic(), ""
+    """Returns whether the answer was the expected one, and what happened: what the attack says, or else the server's first refusals."""
+    observed.answers, began = [], time.monotonic()
     try:
         with Client(server, crowd=crowd) as client:
-            ATTACKS[name](client)
-    except Exception:
-        failure = traceback.format_exc()
-    print(f"{'FAILED' if failure else 'ok':6} {time.monotonic() - began:5.1f} s  {name}\n{failure}", end="", flush=True)
-    return not failure
+            said = ATTACKS[name](client)
+    except Exception as error:
+        print(f"FAILED: {name}\n{traceback.format_exc()}", file=sys.stderr, flush=True)
+        return False, f"**FAILED** {error!r:.100}", time.monotonic() - began
+    answers = [said] if isinstance(said, str) else list(dict.fromkeys(observed.answers))[:3]
+    shown = (re.sub(r"[^ -~]|[|`]", "?", answer[:90]) for answer in answers)
+    return True, "; ".join(f"`{answer}`" for answer in shown) or "answered without an error", time.monotonic() - began
 
 
 def run_attacks(server, options):
@@ -80,12 +87,18 @@ def run_attacks(server, options):
     order = lambda name: ("slow" not in name, random.random())
     names = [name for _ in range(options.rounds) for name in sorted(names, key=order)]
     with concurrent.futures.ThreadPoolExecutor(PARALLEL) as pool:
-        passed = list(pool.map(lambda name: run_attack(server, name, options.crowd), names))
-    print(f"{sum(passed)} of {len(names)} attacks got the expected answer")
-    return [name for name, has_passed in zip(names, passed) if not has_passed]
+        results = list(zip(names, pool.map(lambda name: run_attack(server, name, options.crowd), names)))
+    print("| attack | what happened | seconds |\n|---|---|---:|")
+    for name in sorted(set(names), key=lambda name: [int(it) if it.isdigit() else it for it in re.split(r"^(\d+)", name)]):
+        # Of several rounds: a failure, or else the slowest.
+        _, outcome, seconds = min((result for other, result in results if other == name), key=lambda it: (it[0], -it[2]))
+        print(f"| {name} | {outcome} | {seconds:.1f} |")
+    failed = [name for name, (has_passed, *_) in results if not has_passed]
+    print(f"\n{len(names) - len(failed)} of {len(names)} attacks got the expected answer", flush=True)
+    return failed
 
 
-def check_server(server):
+def check_server(server, *options):
     """Stops it, and returns what is wrong with it."""
     status = pathlib.Path(f"/proc/{server.process.pid}/status").read_text()
     peak, now = (int(re.search(rf"{field}:\s*(\d+)", status)[1]) >> 10 for field in ("VmHWM", "VmRSS"))
@@ -93,16 +106,21 @@ def check_server(server):
     faults = [f"crash: {crash}" for crash in server.shell("crash", "list")]
     if code := server.end():
         faults.append(f"the server ended with code {code}")
-    server.shell("check", "store")
+    server.shell("check", "store", *options)
     return faults + [f"log: {line:.300}" for line in server.log_path.open() if re.search("panicked| ERROR ", line)]
 
 
 def main(options, directory):
     resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
     silent = socket.create_server(("127.0.0.1", 0))
-    settings = [*SETTINGS, *peers.start(), f"scanners.silent.address=127.0.0.1:{silent.getsockname()[1]}"]
+    outbound = peers.start()
+    settings = [*SETTINGS, *outbound, f"scanners.silent.address=127.0.0.1:{silent.getsockname()[1]}"]
     server = Server(options.program, directory, [], *settings, listeners=("mx", "pop3", "scanned", "strict", "https"))
+    servers = [server]
     try:
+        server.node = on_operations.start_node(options.program, pathlib.Path(directory, "node"), outbound)
+        servers.append(server.node)
+        server.node.shell("encryption", "enable")
         add_tenants(server)
         # In a process of its own, so that its latencies do not include waits for Python's global lock.
         processes = multiprocessing.get_context("fork")
@@ -112,10 +130,12 @@ def main(options, directory):
         faults = run_attacks(server, options)
         stop.set()
         load.join()
-        return faults + ["the honest clients"] * bool(load.exitcode) + check_server(server)
+        faults += ["the honest clients"] * bool(load.exitcode)
+        return faults + check_server(server) + check_server(server.node, "--set", on_operations.ENCRYPTION)
     finally:
-        server.process.kill()
-        server.process.wait()
+        for it in servers:
+            it.process.kill()
+            it.process.wait()
 
 
 if __name__ == "__main__":
