@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
 
@@ -62,6 +62,10 @@ type Bounces = BTreeMap<(User, Number), u32>;
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let (accounts, path) = (options.common.accounts()?, &options.common.book);
     let book = Book::read(path, &accounts).with_context(|| format!("cannot use {}", path.display()))?;
+    ensure!(
+        book.with(|model| model.counts.accepted) > 0,
+        "the book has no accepted message"
+    );
     let mut readers = Reader::all(&book, &accounts);
     let (deadline, mut pause) = (Instant::now() + options.late, Duration::from_millis(250));
     let mut late = BTreeSet::new();

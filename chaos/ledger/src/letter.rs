@@ -95,10 +95,16 @@ impl Run {
         }
     }
 
-    /// Reads a message that quotes one of ours; `text` is its body up to our mark.
+    /// Reads a message with our mark in its body; `text` is the body up to there.
     fn report(&self, number: Number, header: &[u8], text: &[u8]) -> Content {
         let lower = |bytes| String::from_utf8_lossy(bytes).to_ascii_lowercase();
         let (header, text) = (lower(header), lower(text));
+        if !["return-path: <>", "multipart/report", "mailer-daemon"]
+            .iter()
+            .any(|sign| header.contains(sign))
+        {
+            return Content::Changed(number);
+        }
         let is_warning =
             |line: &str| line.starts_with("subject:") && (line.contains("delay") || line.contains("warning"));
         let failures: Vec<&str> = if text.contains("\nfinal-recipient:") {

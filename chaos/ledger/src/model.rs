@@ -23,12 +23,13 @@ pub(crate) const DELETED: u8 = 3;
 /// Takes the place of UIDVALIDITY, which is never 0, for the ids of POP3.
 pub(crate) const POP3: u32 = 0;
 
-#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
     Accepted,
     Refused,
     /// The connection failed before the end of the message was sent.
+    #[default]
     NotSent,
     NoReply,
 }

@@ -1,16 +1,18 @@
 //! `ledger proxy`: relays SMTP, but answers 250 to some messages itself and drops them.
 
 use std::{
+    mem::take,
     net::{SocketAddr, TcpListener},
     sync::atomic::{AtomicU64, Ordering::SeqCst},
     thread,
 };
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 
 use crate::{
-    smtp::{connect, expect, reply},
-    wire::{Network, Server, Wire, stuff},
+    letter::Random,
+    smtp::{Progress, Smtp},
+    wire::{Network, Server, Wire},
 };
 
 #[derive(clap::Args)]
@@ -44,42 +46,53 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     })
 }
 
+/// Takes any envelope, and passes a message on when it is complete. Unless the server accepts it for all recipients, the client
+/// gets no reply, so that only the dropped messages are lost.
 fn relay(options: &Options, mut client: Wire, count: &AtomicU64) -> Result<()> {
-    let mut server = connect(&options.network, &options.smtp)?;
-    client.send("220 ledger.invalid\r\n")?;
+    let mut server = Smtp::open(&options.network, &options.smtp, None)?;
+    let (mut addresses, mut replies) = (Vec::new(), String::from("220 ledger.invalid\r\n"));
     loop {
-        let command = client.line()? + "\r\n";
-        let verb = command.get(..4).unwrap_or_default().to_ascii_uppercase();
-        if verb == "DATA" {
-            client.send("354 Go on\r\n")?;
-            let message = client.dotted()?;
-            if count.fetch_add(1, SeqCst) % options.drop_one_in == options.drop_one_in / 2 {
-                expect(&mut server, "RSET\r\n", "250")?;
-                let text = String::from_utf8_lossy(&message);
-                println!(
-                    "dropped {}",
-                    text.lines()
-                        .find(|line| line.starts_with("X-Ledger:"))
-                        .unwrap_or("a message")
-                );
-                client.send("250 Accepted\r\n")?;
-                continue;
+        if !client.has_input() {
+            client.send(take(&mut replies))?;
+        }
+        let command = client.line()?;
+        let reply = match command.get(..4).unwrap_or_default().to_ascii_uppercase().as_str() {
+            "EHLO" => "250-ledger.invalid\r\n250 PIPELINING\r\n",
+            "MAIL" | "RCPT" => {
+                addresses.extend(command.split(['<', '>']).nth(1).map(str::to_owned));
+                "250 OK\r\n"
             }
-            expect(&mut server, &command, "354")?;
-            server.send(stuff(&message))?;
-        } else {
-            server.send(&command)?;
-        }
-        let reply = reply(&mut server)?;
-        // The proxy must see where a message ends, so it offers neither STARTTLS nor CHUNKING.
-        let is_hello = verb == "EHLO" && reply.starts_with("250");
-        client.send(if is_hello {
-            "250-ledger.invalid\r\n250 AUTH PLAIN\r\n"
-        } else {
-            &reply
-        })?;
-        if verb == "QUIT" {
-            return Ok(());
-        }
+            "DATA" => {
+                client.send(take(&mut replies) + "354 Go on\r\n")?;
+                let (message, addresses) = (client.dotted()?, take(&mut addresses));
+                let position = count.fetch_add(1, SeqCst);
+                if position % options.drop_one_in == options.drop_one_in / 2 {
+                    let text = String::from_utf8_lossy(&message);
+                    println!(
+                        "dropped {}",
+                        text.lines()
+                            .find(|line| line.starts_with("X-Ledger:"))
+                            .unwrap_or_default()
+                    );
+                } else {
+                    let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
+                    let (sender, recipients) = addresses.split_first().context("no sender")?;
+                    ensure!((1..=64).contains(&recipients.len()), "not 1 to 64 recipients");
+                    let mut progress = Progress::default();
+                    server.send(
+                        sender,
+                        recipients,
+                        &message,
+                        &mut Random::new(&[position]),
+                        &mut progress,
+                    )?;
+                    ensure!(progress.refused == 0, "the server refused a recipient");
+                }
+                "250 Accepted\r\n"
+            }
+            "QUIT" => return client.send("221 Bye\r\n").and(server.quit()),
+            _ => "502 Not implemented\r\n",
+        };
+        replies += reply;
     }
 }

@@ -13,7 +13,7 @@ use crate::{
 const EHLO: &str = "EHLO ledger.invalid\r\n";
 
 /// All lines of a reply, with their ends.
-pub(crate) fn reply(wire: &mut Wire) -> Result<String> {
+fn reply(wire: &mut Wire) -> Result<String> {
     let mut reply = String::new();
     loop {
         let line = wire.line()?;
@@ -24,27 +24,15 @@ pub(crate) fn reply(wire: &mut Wire) -> Result<String> {
     }
 }
 
-pub(crate) fn expect(wire: &mut Wire, command: &str, code: &str) -> Result<String> {
+fn expect(wire: &mut Wire, command: &str, code: &str) -> Result<String> {
     wire.send(command)?;
     let reply = reply(wire)?;
     ensure!(reply.starts_with(code), "{}", reply.trim_end());
     Ok(reply)
 }
 
-/// Connects, up to the point where EHLO is due.
-pub(crate) fn connect(network: &Network, server: &Server) -> Result<Wire> {
-    network.connect(
-        server,
-        |wire| expect(wire, "", "220").map(drop),
-        |wire| {
-            expect(wire, EHLO, "250")
-                .and_then(|_| expect(wire, "STARTTLS\r\n", "220"))
-                .map(drop)
-        },
-    )
-}
-
 /// What is known of a message so far.
+#[derive(Default)]
 pub(crate) struct Progress {
     pub(crate) outcome: Outcome,
     /// A bit for each recipient that RCPT refused.
@@ -58,7 +46,11 @@ pub(crate) struct Smtp {
 
 impl Smtp {
     pub(crate) fn open(network: &Network, server: &Server, account: Option<&Account>) -> Result<Self> {
-        let mut wire = connect(network, server)?;
+        let starttls = |wire: &mut Wire| {
+            expect(wire, EHLO, "250")?;
+            expect(wire, "STARTTLS\r\n", "220").map(drop)
+        };
+        let mut wire = network.connect(server, |wire| expect(wire, "", "220").map(drop), starttls)?;
         let extensions = expect(&mut wire, EHLO, "250")?.to_ascii_uppercase();
         if let Some(Account { login, password, .. }) = account {
             let plain = Base64::encode_string(format!("\0{login}\0{password}").as_bytes());
@@ -118,7 +110,7 @@ impl Smtp {
             false => stuff(letter),
             true if random.below(4) > 0 => chunk(letter, " LAST"),
             true => {
-                let (first, rest) = letter.split_at(random.below(letter.len()) + 1);
+                let (first, rest) = letter.split_at(random.below(letter.len() + 1));
                 progress.refuse(self.ask(&chunk(first, ""))?)?;
                 chunk(rest, " LAST")
             }

@@ -133,6 +133,10 @@ impl Wire {
         Ok(self.0.get_mut().flush()?)
     }
 
+    pub(crate) fn has_input(&self) -> bool {
+        !self.0.buffer().is_empty()
+    }
+
     fn append_line(&mut self, to: &mut Vec<u8>) -> Result<()> {
         let length = self.0.read_until(b'\n', to).context("no reply")?;
         ensure!(length > 0 && to.ends_with(b"\n"), "the connection was closed");
