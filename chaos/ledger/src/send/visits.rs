@@ -102,12 +102,13 @@ impl Load<'_> {
         let mut random = Random::new(&[self.book.run.seed, self.visits.load(SeqCst), 4]);
         let flag = random.below(DELETED.into()) as u8;
         for add in [false, true] {
-            let fits = |copy: &Copy| if add { !copy.tried } else { copy.must } & (1 << flag) != 0;
-            let chosen = copies
-                .iter()
-                .rev()
-                .filter(|(_, copy)| fits(copy) && random.below(4) == 0);
-            let chosen: Vec<_> = chosen.take(if add { 16 } else { 4 }).copied().collect();
+            // Most flags must stay, or their loss would not show.
+            let fits = |(number, copy): &&(Number, Copy)| match add {
+                true => copy.tried & (1 << flag) == 0,
+                false => copy.must & (1 << flag) != 0 && number % 4 == 0,
+            };
+            let chosen = copies.iter().rev().filter(fits).filter(|_| random.below(4) == 0);
+            let chosen: Vec<_> = chosen.take(16).copied().collect();
             if !chosen.is_empty() {
                 self.store(imap, user, &chosen, flag, add)?;
             }
