@@ -17,7 +17,7 @@ mod take;
 
 use std::{
     collections::BTreeSet,
-    fs::{self, OpenOptions, TryLockError},
+    fs::{self, File, OpenOptions, TryLockError},
     io::{self, ErrorKind},
     os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
@@ -195,7 +195,14 @@ impl BackupDir {
         let path = dir.join("lock");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false).mode(0o600);
-        let file = options.open(&path).map_err(BackupError::io(&path))?;
+        let file = match options.open(&path) {
+            // Backups are restored from read-only snapshots and media, too. A copy may lack the empty file.
+            Err(why) if why.kind() == ErrorKind::ReadOnlyFilesystem => {
+                File::open(&path).or_else(|_| File::open(dir))
+            }
+            opened => opened,
+        };
+        let file = file.map_err(BackupError::io(&path))?;
         let lock = Lock::try_take(file).map_err(|(_, why)| match why {
             TryLockError::WouldBlock => BackupError::unusable(dir, "another process is using these backups"),
             TryLockError::Error(error) => BackupError::io(&path)(error),
