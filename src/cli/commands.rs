@@ -14,7 +14,7 @@ use operations::{
     protocol::{End, JsonAnswer, Request},
 };
 use runtime::admin::{AdminContext, Call, Caller, Output};
-use rustix::process::geteuid;
+use rustix::{io::Errno, process::geteuid};
 use shell::table;
 
 use super::{
@@ -146,7 +146,17 @@ fn on_server(
             Err(why) => return Ok(why.problem(&target.data).into()),
         };
     }
-    Ok(client.ask(&request, &mut |frame| printer.frame(frame))?)
+    let mut end = client.ask(&request, &mut |frame| printer.frame(frame))?;
+    // The caller, often root, may well have the right that the server lacks.
+    let denials = [Errno::ACCESS, Errno::ROFS].map(|errno| io::Error::from(errno).to_string());
+    if let Some(error) = &mut end.error
+        && denials.iter().any(|denial| error.ends_with(denial))
+    {
+        error.push_str(
+            "; the server opens files itself, as its own user. Its systemd unit hides /home, /root and /tmp, and lets it write to /var/backups/angarium",
+        );
+    }
+    Ok(end)
 }
 
 /// Runs an operation with the code that a running server uses.

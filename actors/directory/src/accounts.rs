@@ -413,7 +413,7 @@ impl Operation for AccountShow {
     }
 }
 
-/// Delete an account with all its mail, and end its sessions
+/// Delete an account with all its mail at once, and end its sessions; account erase also gives a receipt
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountDelete {
     /// Address of the account

@@ -199,7 +199,7 @@ fn always_remaining(config: &Config, finished: Timestamp) -> [RemainingData; 9] 
     ]
 }
 
-/// Erase an account with all its data; the receipt says what stays, why and until when
+/// Delete an account like account delete, with a receipt that says what stays, why and until when; waits for legal holds
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountErase {
     /// Address of the account

@@ -218,7 +218,7 @@ async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> R
     }
     let valid = rows
         .iter()
-        .filter(|row| matches!(row.state, "valid" | "expiring"))
+        .filter(|row| matches!(row.state, "valid" | "expiring") && row.source != "self-signed")
         .count();
     report.check(
         "Certificates",
