@@ -74,12 +74,10 @@ impl Site {
             let site = Site::new();
             site.send_until("--delete 40", |counts, mailboxes| {
                 let is_used = |mailbox: &Mailbox| mailbox.deleted.len() > 2 && !mailbox.refused.is_empty();
-                let is_flagged = mailboxes[IMAP]
-                    .entries
-                    .values()
-                    .filter(|entry| entry.flags.len() == 3)
-                    .count()
-                    > 2;
+                // So many take several STOREs, of which one at least was answered.
+                let keeps_flag =
+                    |entry: &&Entry| !entry.flags.is_empty() && !number(&entry.text).is_multiple_of(4);
+                let is_flagged = mailboxes[IMAP].entries.values().filter(keeps_flag).count() > 20;
                 counts["accepted"].as_u64() > Some(150) && is_flagged && mailboxes[1..].iter().all(is_used)
             });
             (site.server.mailboxes().clone(), site.book())
@@ -115,8 +113,9 @@ impl Site {
     /// Sends and reads until the condition holds; then SIGTERM must end it cleanly.
     fn send_until(&self, more: &str, is_done: impl Fn(&Value, &Mailboxes) -> bool) {
         let Server { smtp, imap, pop3, .. } = &self.server;
+        // More sessions would outrun the readers on a busy machine.
         let options = format!(
-            "--imap {imap} --pop3 {pop3} --readers 3 --rate 200 --hold 0s --pause 5ms --progress 0s {more}"
+            "--imap {imap} --pop3 {pop3} --readers 3 --sessions 1 --rate 200 --hold 0s --pause 5ms --progress 0s {more}"
         );
         let mut send = self.send(smtp, &options);
         for lines in 0.. {
