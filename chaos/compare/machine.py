@@ -77,12 +77,13 @@ class Machine:
         return found
 
     def kill(self, then=lambda: None):
-        """All processes are stopped first, so that none can react to the end of another. One that still runs can be in
-        the middle of a fork."""
+        """All processes are stopped first, so that none can react to the end of another."""
         pids = set()
         while new := self.processes() - pids:
             send_signal(new, signal.SIGSTOP)
             pids |= new
+            # One that has not stopped yet can be in a fork. After vfork, a parent stays in state D.
+            until(lambda: not {"R", "D"} & set(map(state, new)), 1, 0.001)
             assert until(lambda: "R" not in map(state, new), 120, 0.001), "a process does not stop"
         send_signal(pids, signal.SIGKILL)
         then()

@@ -15,7 +15,7 @@ class Server(typing.NamedTuple):
     flush: str
     # Prints nothing if no accepted mail is queued.
     queued: str
-    # Runs before the check, so that mail which only a damaged index hides does not count as lost.
+    # Runs before a second check if mail is missing: what only a damaged index hides is not lost.
     repair: str = ""
 
 
@@ -46,10 +46,11 @@ protocols = imap lmtp
 listen = 127.0.0.1
 log_path = /var/log/dovecot
 auth_username_format = %Ln
-# Debian's default is mbox, which is not safe in a crash.
+# A file for each message, instead of Debian's default, mbox.
 mail_location = maildir:~/Maildir
 END"""
-RESYNC = "for name in $NAMES; do doveadm force-resync -u $name INBOX; done"
+# It fails when it finds a damaged log, and rebuilds that the next time.
+RESYNC = 'for name in $NAMES; do resync="doveadm force-resync -u $name INBOX"; $resync || $resync || $resync; done'
 
 POSTFIX = Server(
     title="Postfix, Dovecot",

@@ -19,7 +19,7 @@ SEND = "send --book book --users users --smtp 127.0.0.1:25 --imap 127.0.0.1:143 
 SEND += " --readers 1 --pause 300ms --progress 20ms"
 CHECK = "check --book book --users users --imap 127.0.0.1:143 --late 5s --timeout 5m --json"
 # For a start, for the next messages and for the queue. Dovecot waits two minutes for a lock that may be stale.
-PATIENCE_SECONDS = 300
+PATIENCE_SECONDS = 900
 
 
 class ServerFailure(Exception):
@@ -111,10 +111,16 @@ class Trial:
     def check(self):
         """Only with an empty queue is a missing message lost and not late, and has every duplicate arrived."""
         self.wait(self.is_drained, "does not empty its queue", 0)
-        shell(self.server.repair)
-        done = subprocess.run([os.environ["LEDGER"], *CHECK.split()], stdout=subprocess.PIPE)
-        assert done.returncode in (0, 1), "ledger check has failed"
-        return json.loads(done.stdout)
+        if (result := ledger_check())["findings"]["lost"] and self.server.repair:
+            shell(self.server.repair)
+            return ledger_check()
+        return result
+
+
+def ledger_check():
+    done = subprocess.run([os.environ["LEDGER"], *CHECK.split()], stdout=subprocess.PIPE)
+    assert done.returncode in (0, 1), "ledger check has failed"
+    return json.loads(done.stdout)
 
 
 def main(name, fault, seed, count):
