@@ -1,4 +1,4 @@
-//! Small file systems in memory that can be filled. Only root may mount them.
+//! Small file systems in memory that can be filled or shut down. Only root may mount them.
 
 use std::{
     fs::{self, File},
@@ -8,17 +8,24 @@ use std::{
 };
 
 use anyhow::{Context, ensure};
-use rustix::fs::statvfs;
-use testkit::retry;
+use rustix::{
+    fs::{FallocateFlags, fallocate, major, minor, stat, statvfs},
+    io::Errno,
+};
 
 use crate::run::Run;
 
 /// The file that fills the disk.
 const FILLER: &str = "filler";
 
+const IMAGE: &str = "image";
+
 /// A small file system. Its content is lost when it is dropped.
 pub(crate) struct SmallDisk {
     path: PathBuf,
+    mebibytes: u32,
+    /// For ext4, the disk with its image.
+    pub(crate) storage: Option<Box<Self>>,
 }
 
 impl SmallDisk {
@@ -34,7 +41,69 @@ impl SmallDisk {
         let mounted = mount.status().is_ok_and(|status| status.success());
         Ok(mounted.then(|| Self {
             path: path.to_owned(),
+            mebibytes,
+            storage: None,
         }))
+    }
+
+    /// The same with ext4 on a loop device, whose image has `storage` MiB to grow in. `format` has the options of mkfs.ext4.
+    pub(crate) fn mount_ext4(
+        path: &Path,
+        mebibytes: u32,
+        storage: u32,
+        format: &str,
+    ) -> anyhow::Result<Option<Self>> {
+        let Some(storage) = Self::mount(&path.with_extension("storage"), storage)? else {
+            return Ok(None);
+        };
+        fs::create_dir_all(path)?;
+        let image = storage.path.join(IMAGE);
+        File::create(&image)?.set_len(u64::from(mebibytes) << 20)?;
+        let mounted = succeed(Command::new("mkfs.ext4").args(format.split(' ')).arg(&image))
+            .and_then(|()| mount_image(&image, path));
+        Ok(mounted.is_ok().then(|| Self {
+            path: path.to_owned(),
+            mebibytes,
+            storage: Some(Box::new(storage)),
+        }))
+    }
+
+    /// The image of ext4. Fails unless that is what is mounted, so that no fault can hit a disk of the machine.
+    pub(crate) fn image(&self) -> anyhow::Result<PathBuf> {
+        let image = self.storage.as_ref().context("not ext4")?.path.join(IMAGE);
+        let device = stat(&self.path)?.st_dev;
+        let backing = format!(
+            "/sys/dev/block/{}:{}/loop/backing_file",
+            major(device),
+            minor(device)
+        );
+        let is_mounted = fs::read_to_string(backing).is_ok_and(|file| {
+            fs::canonicalize(&image).is_ok_and(|image| image == Path::new(file.trim_end()))
+        });
+        ensure!(is_mounted, "{} is not mounted", image.display());
+        Ok(image)
+    }
+
+    /// Ext4 writes nothing more, not even its journal: `EXT4_IOC_SHUTDOWN` with `NOLOGFLUSH`.
+    pub(crate) fn shut_down(&self) -> anyhow::Result<()> {
+        self.image()?;
+        succeed(
+            Command::new("xfs_io")
+                .args(["-x", "-c", "shutdown"])
+                .arg(&self.path),
+        )?;
+        ensure!(
+            File::create(self.path.join(FILLER)).is_err(),
+            "the file system still works"
+        );
+        Ok(())
+    }
+
+    /// Empties the page cache of ext4, as a reboot does.
+    pub(crate) fn remount(&self) -> anyhow::Result<()> {
+        let image = self.storage.as_ref().context("not ext4")?.path.join(IMAGE);
+        succeed(Command::new("umount").arg(&self.path))?;
+        mount_image(&image, &self.path)
     }
 
     /// Takes space until only this much is free.
@@ -60,42 +129,63 @@ impl SmallDisk {
         fs::remove_file(self.path.join(FILLER)).context("the space cannot be freed")
     }
 
-    /// Makes it so small that only this much is free, which is faster than filling it.
-    pub(crate) async fn shrink(&self, free: u64) -> anyhow::Result<()> {
-        // It fails if more was written meanwhile.
-        retry("the disk shrinks", async || {
-            let stat = statvfs(&self.path)?;
-            self.resize((stat.f_blocks - stat.f_bfree) * stat.f_frsize + free)
-        })
-        .await
+    /// Leaves at most this much free, without the time and the memory that filling takes. A tmpfs fails if more is written meanwhile.
+    pub(crate) fn shrink(&self, free: u64) -> anyhow::Result<()> {
+        let stat = statvfs(&self.path)?;
+        let excess = (stat.f_bavail * stat.f_frsize).saturating_sub(free);
+        if excess == 0 {
+            return Ok(());
+        }
+        if self.storage.is_none() {
+            return self.resize(stat.f_blocks * stat.f_frsize - excess);
+        }
+        self.image()?;
+        let filler = File::options()
+            .create(true)
+            .append(true)
+            .open(self.path.join(FILLER))?;
+        match fallocate(&filler, FallocateFlags::empty(), filler.metadata()?.len(), excess) {
+            Err(Errno::NOSPC) => Ok(()),
+            allocated => Ok(allocated?),
+        }
     }
 
-    /// Changes its size.
-    pub(crate) fn resize(&self, octets: u64) -> anyhow::Result<()> {
+    /// Undoes that.
+    pub(crate) fn restore(&self) -> anyhow::Result<()> {
+        match self.storage {
+            Some(_) => self.clear(),
+            None => self.resize(u64::from(self.mebibytes) << 20),
+        }
+    }
+
+    fn resize(&self, octets: u64) -> anyhow::Result<()> {
         let options = format!("remount,size={octets}");
-        let mount = Command::new("mount")
-            .args(["--options-mode=ignore", "-o", &options])
-            .arg(&self.path)
-            .output()?;
-        ensure!(
-            mount.status.success(),
-            "{}",
-            String::from_utf8_lossy(&mount.stderr)
-        );
-        Ok(())
+        succeed(
+            Command::new("mount")
+                .args(["--options-mode=ignore", "-o", &options])
+                .arg(&self.path),
+        )
     }
 
     /// Copies the content beside it, so that a failure can be examined.
     pub(crate) fn save(&self) -> anyhow::Result<()> {
         let copy = self.path.with_extension("saved");
-        let copied = Command::new("cp").arg("-a").args([&self.path, &copy]).status()?;
-        ensure!(
-            copied.success(),
-            "the data cannot be copied to {}",
-            copy.display()
-        );
-        Ok(())
+        succeed(Command::new("cp").arg("-a").args([&self.path, &copy]))
     }
+}
+
+fn mount_image(image: &Path, path: &Path) -> anyhow::Result<()> {
+    succeed(Command::new("mount").args(["-o", "loop"]).args([image, path]))
+}
+
+fn succeed(command: &mut Command) -> anyhow::Result<()> {
+    let output = command.output()?;
+    ensure!(
+        output.status.success(),
+        "{command:?}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
 }
 
 impl Drop for SmallDisk {

@@ -16,7 +16,7 @@ use rand::{
     seq::{IndexedRandom as _, SliceRandom as _},
 };
 
-use super::testbed::Testbed;
+use super::{ledger::Ledger, testbed::Testbed};
 
 /// A kind of fault.
 #[derive(Clone, Copy)]
@@ -56,6 +56,9 @@ impl Fault {
         machines::slow_syncs_of_two: 2,
         machines::failed_sync: 5,
         machines::full_disk: 5,
+        machines::power_cut: 20,
+        machines::power_cut_of_two: 8,
+        machines::power_cut_of_all: 8,
         members::fall_behind: 1,
         members::fall_behind_of_two: 1,
         members::lose_store: 1,
@@ -69,10 +72,22 @@ impl Fault {
         Self::ALL.iter().copied().filter(is_named).collect()
     }
 
+    pub(super) fn cuts_power(&self) -> bool {
+        self.name.starts_with("power_cut")
+    }
+
     /// Injects the fault, and waits until all nodes accept mail again. Returns the role that its target had.
-    pub(super) async fn inject(self, testbed: &mut Testbed, seed: u64) -> anyhow::Result<&'static str> {
+    pub(super) async fn inject(
+        self,
+        testbed: &mut Testbed,
+        seed: u64,
+        load: Option<&mut Ledger>,
+    ) -> anyhow::Result<&'static str> {
         testbed.rng = StdRng::seed_from_u64(seed);
         let leader = testbed.cluster.settle().await?;
+        if let Some(ledger) = load {
+            ledger.wait_for(0).await?;
+        }
         let (role, target) = match testbed.rng.random_range(0..5) {
             after @ (1 | 2) => ("follower", (leader + after) % 3),
             _ => ("leader", leader),

@@ -1,15 +1,21 @@
 //! The cluster of one round. Each node has its own network, disk and clock.
 
-use std::{fs, sync::Arc, time::Duration};
+use std::{env, fs, path::Path, process::Command, sync::Arc, time::Duration};
 
 use anyhow::{Context, bail, ensure};
 use futures_util::future::try_join_all;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
+use rustix::process::Signal;
 use serde_json::Value;
-use testkit::{Addresses, TestCluster, TestMember, pause, retry};
+use testkit::{Addresses, DOMAIN, TestCluster, TestMember, eventually, pause, retry};
 use tokio::sync::watch;
 
-use super::network::{self, ROUTER};
+use super::{
+    ClusterFaults, absolute,
+    faults::Fault,
+    ledger,
+    network::{self, ROUTER},
+};
 use crate::{
     accounts::address,
     disk::SmallDisk,
@@ -20,11 +26,13 @@ use crate::{
 
 pub(super) const ACCOUNTS: usize = 4;
 
-/// How much log the nodes keep, in MiB.
-pub(super) const RETENTION: usize = 3;
+pub(super) const WEB_USERS: [&str; 2] = ["web0", "web1"];
 
 /// The size of each disk, in MiB. Only what is used takes memory.
-pub(super) const DISK: u32 = 2048;
+const DISK: u32 = 4096;
+
+/// Options of mkfs.ext4: no space is reserved for root.
+const FORMAT: &str = "-q -m 0 -N 16384 -J size=16";
 
 /// SMTP sessions on each node.
 const SENDERS: u32 = 3;
@@ -53,30 +61,46 @@ pub(super) struct Testbed {
     pub(super) history: Arc<History>,
     /// The build under test.
     pub(super) program: String,
+    /// How much log the nodes keep, in MiB: that of about half a minute.
+    pub(super) retention: usize,
+    has_ledger: bool,
     pub(super) rng: StdRng,
 }
 
 impl Testbed {
-    pub(super) fn new(program: &str, seed: u64) -> anyhow::Result<Self> {
+    /// Shifted clocks and ext4 cost CPU time, so the nodes only have them for faults of these kinds.
+    pub(super) fn new(options: &ClusterFaults, kinds: &[Fault], seed: u64) -> anyhow::Result<Self> {
         network::create()?;
+        let program = absolute(&options.program)?;
+        let needs_ext4 =
+            kinds.iter().any(Fault::cuts_power) && Command::new("xfs_io").arg("-V").output().is_ok();
         let (mut nodes, mut disks) = (Vec::new(), Vec::new());
         for (index, name) in ["one", "two", "three"].into_iter().enumerate() {
-            let mut node = TestMember::new(program, name, network::ip(index), &SETTINGS)?;
+            let mut node = TestMember::new(&program, name, network::ip(index), &SETTINGS)?;
             node.program.launcher.extend(network::enter(index));
-            node.program.launcher.extend(FAKETIME.map(str::to_owned));
+            if kinds.iter().any(|kind| kind.name == "clock_offset") {
+                node.program.launcher.extend(FAKETIME.map(str::to_owned));
+            }
             let home = &node.program.home;
             home.set(&[
                 &format!("inbound.trusted={ROUTER}"),
                 &format!("limits.allow={ROUTER}"),
+                &format!("web.proxies={ROUTER}"),
             ]);
-            disks.push(SmallDisk::mount(home.data(), DISK)?.context("cannot mount a file system")?);
+            let ext4 = needs_ext4.then(|| SmallDisk::mount_ext4(home.data(), DISK, DISK + 1, FORMAT));
+            disks.push(match ext4.transpose()?.flatten() {
+                Some(disk) => disk,
+                None => SmallDisk::mount(home.data(), DISK)?.context("cannot mount a file system")?,
+            });
             nodes.push(node);
         }
         let testbed = Self {
             disks,
             cluster: TestCluster { nodes },
             history: Arc::default(),
-            program: program.to_owned(),
+            program,
+            retention: if options.ledger.is_some() { 24 } else { 3 },
+            has_ledger: options.ledger.is_some(),
             rng: StdRng::seed_from_u64(seed),
         };
         (0..3).try_for_each(|node| testbed.set_clock(node, 0))?;
@@ -90,6 +114,12 @@ impl Testbed {
         first.start().await?;
         for account in 0..ACCOUNTS {
             first.run(&format!("account add {}", address(account))).await?;
+        }
+        for name in WEB_USERS {
+            first.run(&format!("account add {name}@{DOMAIN}")).await?;
+        }
+        if self.has_ledger {
+            ledger::add_accounts(first).await?;
         }
         let program = match first
             .program
@@ -109,7 +139,7 @@ impl Testbed {
             node.program.path.clone_from(&program);
             node.program
                 .home
-                .set(&[&format!("cluster.log_retention={RETENTION}MiB")]);
+                .set(&[&format!("cluster.log_retention={}MiB", self.retention)]);
         }
         self.cluster.form().await
     }
@@ -137,6 +167,25 @@ impl Testbed {
 
     pub(super) fn node(&mut self, node: usize) -> &mut TestMember {
         &mut self.cluster.nodes[node]
+    }
+
+    pub(super) fn can_cut_power(&self) -> bool {
+        self.disks.iter().all(|disk| disk.storage.is_some())
+    }
+
+    /// Sends SIGSTOP to these nodes at the same time, and waits until it has taken effect.
+    pub(super) async fn suspend(&mut self, nodes: &[usize]) -> anyhow::Result<()> {
+        for node in nodes {
+            self.node(*node).process()?.signal(Signal::STOP)?;
+        }
+        for node in nodes {
+            let process = self.node(*node).process()?;
+            eventually("the process is stopped", async || {
+                Ok(process.status("State")?.starts_with('T'))
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     pub(super) fn set_clock(&self, node: usize, seconds: i64) -> anyhow::Result<()> {
@@ -233,6 +282,12 @@ impl Testbed {
                 node.name,
                 node.program.home.keep().display()
             );
+        }
+        if Path::new(ledger::BOOK).exists() {
+            fs::copy(ledger::BOOK, env::temp_dir().join("book"))?;
+        }
+        if self.can_cut_power() {
+            self.disks.iter().try_for_each(SmallDisk::remount)?;
         }
         self.disks.iter().try_for_each(SmallDisk::save)
     }

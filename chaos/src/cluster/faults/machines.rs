@@ -1,4 +1,4 @@
-//! Clocks that are wrong, and disks that are slow, broken or full.
+//! Clocks that are wrong, disks that are slow, broken or full, and power cuts.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use rand::RngExt as _;
 use rustix::process::{Pid, Signal, kill_process};
 use testkit::{TestCluster, TestMember, pause, retry};
 
-use crate::cluster::testbed::{DISK, Testbed};
+use crate::cluster::testbed::Testbed;
 
 /// The clock jumps by an offset that is only reported, then by one at which the node takes no mail, and back.
 pub(super) async fn clock_offset(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
@@ -96,11 +96,11 @@ async fn change_syncs(node: &mut TestMember, change: &str, mark: &str) -> Result
 
 /// Little or no space is left. The node reports it, or exits because a write has failed; the others go on.
 pub(super) async fn full_disk(testbed: &mut Testbed, [target, others @ ..]: [usize; 3]) -> Result<()> {
-    testbed.disks[target]
-        .shrink(if testbed.rng.random() { 1 << 20 } else { 0 })
-        .await?;
-    let node = testbed.node(target);
+    let free = if testbed.rng.random() { 1 << 20 } else { 0 };
+    let (node, disk) = (&mut testbed.cluster.nodes[target], &testbed.disks[target]);
     retry("the node notices its full disk", async || {
+        // Again each time, because the node may have deleted files.
+        disk.shrink(free)?;
         if node.process()?.has_ended()?.is_none() {
             let status = node.run("cluster status").await?;
             let row = TestCluster::row(&status, &node.name);
@@ -111,7 +111,7 @@ pub(super) async fn full_disk(testbed: &mut Testbed, [target, others @ ..]: [usi
     .await?;
     testbed.accept(&others).await?;
     pause(testbed.duration()).await;
-    testbed.disks[target].resize(u64::from(DISK) << 20)?;
+    testbed.disks[target].restore()?;
     // The node may still be about to exit.
     retry("the node accepts mail again", async || {
         if let Some(status) = testbed.node(target).process()?.has_ended()? {
@@ -124,4 +124,47 @@ pub(super) async fn full_disk(testbed: &mut Testbed, [target, others @ ..]: [usi
         testbed.offer(target, 100).await
     })
     .await
+}
+
+/// The node falls silent, and loses what it has not synced.
+pub(super) async fn power_cut(testbed: &mut Testbed, [target, others @ ..]: [usize; 3]) -> Result<()> {
+    cut_power(testbed, &[target]).await?;
+    if testbed.rng.random_ratio(2, 3) {
+        testbed.accept(&others).await?;
+    }
+    boot(testbed, target).await
+}
+
+/// The third node accepts nothing until the second is back. The two must have all mail without the help of the target.
+pub(super) async fn power_cut_of_two(
+    testbed: &mut Testbed,
+    [target, second, third]: [usize; 3],
+) -> Result<()> {
+    cut_power(testbed, &[target, second]).await?;
+    let time = testbed.duration();
+    testbed.refuses_during(third, pause(time)).await?;
+    boot(testbed, second).await?;
+    testbed.accept(&[second, third]).await?;
+    boot(testbed, target).await
+}
+
+/// Only what was synced is left. The target comes back last.
+pub(super) async fn power_cut_of_all(testbed: &mut Testbed, nodes: [usize; 3]) -> Result<()> {
+    cut_power(testbed, &nodes).await?;
+    boot(testbed, nodes[1]).await?;
+    boot(testbed, nodes[2]).await?;
+    testbed.accept(&nodes[1..]).await?;
+    boot(testbed, nodes[0]).await
+}
+
+/// The servers are stopped first, so that they see no error of their disks. Their connections stay open until they boot.
+async fn cut_power(testbed: &mut Testbed, nodes: &[usize]) -> Result<()> {
+    testbed.suspend(nodes).await?;
+    nodes.iter().try_for_each(|node| testbed.disks[*node].shut_down())
+}
+
+async fn boot(testbed: &mut Testbed, node: usize) -> Result<()> {
+    testbed.node(node).kill().await?;
+    testbed.disks[node].remount()?;
+    testbed.node(node).start().await
 }

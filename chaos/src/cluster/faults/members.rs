@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 use testkit::{Process, pause, retry};
 
-use crate::cluster::testbed::{RETENTION, Testbed};
+use crate::cluster::testbed::Testbed;
 
 /// What a node logs when it has built its store from that of another.
 const REBUILT: &str = "received a snapshot";
@@ -30,7 +30,7 @@ async fn miss_log(
 ) -> Result<()> {
     for attempt in 1..=4 {
         testbed.node(target).kill().await?;
-        for _ in 0..RETENTION + 2 {
+        for _ in 0..testbed.retention + 2 {
             testbed.deliver(second, 1 << 20).await?;
         }
         pause(PURGE * attempt).await;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join_all;
 use rand::{RngExt as _, seq::SliceRandom as _};
 use rustix::process::Signal;
-use testkit::{TestMember, eventually, pause, retry};
+use testkit::{TestMember, pause, retry};
 
 use crate::cluster::testbed::Testbed;
 
@@ -58,12 +58,7 @@ pub(super) async fn kill_actors(testbed: &mut Testbed, [target, ..]: [usize; 3])
 
 /// A leader that continues after SIGSTOP does not know yet that it was replaced.
 pub(super) async fn freeze(testbed: &mut Testbed, [target, others @ ..]: [usize; 3]) -> Result<()> {
-    let process = testbed.node(target).process()?;
-    process.signal(Signal::STOP)?;
-    eventually("the process is stopped", async || {
-        Ok(process.status("State")?.starts_with('T'))
-    })
-    .await?;
+    testbed.suspend(&[target]).await?;
     testbed.accept(&others).await?;
     pause(testbed.duration()).await;
     testbed.node(target).process()?.signal(Signal::CONT)
