@@ -33,9 +33,9 @@ const PRIVATE: [&str; 8] = [
 const MECHANISMS: &str = "PLAIN LOGIN CRAM-MD5 DIGEST-MD5 SCRAM-SHA-1 SCRAM-SHA-1-PLUS SCRAM-SHA-256 \
     SCRAM-SHA-256-PLUS EXTERNAL OAUTHBEARER XOAUTH2";
 
-/// A command line without passwords.
+/// The first line of a command without passwords. A session may take more with it, such as the text after a DATA that it refuses.
 pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
-    let text = String::from_utf8_lossy(line);
+    let text = String::from_utf8_lossy(split_line(line).0);
     let text = text.trim_end_matches(['\r', '\n']);
     let mut words = text.split_ascii_whitespace();
     let verb = words.next().unwrap_or_default();
@@ -186,6 +186,7 @@ mod tests {
                 "mail FROM:<a@example.org> SIZE=5\r\n",
                 "mail FROM:<a@example.org> SIZE=5",
             ),
+            ("DATA\r\nSubject: private\r\nAUTH PLAIN AGEAYg==\r\n", "DATA"),
             ("AUTH\r\n", "AUTH"),
             ("AUTH PLAIN\r\n", "AUTH PLAIN"),
             ("AUTH PLAIN AGEAYg==\r\n", "AUTH PLAIN ***"),
