@@ -31,6 +31,10 @@ impl HeaderCleaner {
             let kept = Vec::from_iter(fields().filter(|field| !is_forged(field, hostname))).concat();
             text.splice(..length, kept);
         }
+        // Such a first line would continue our Received field. RFC 5322 §2.2.3
+        if matches!(text.first(), Some(b' ' | b'\t')) {
+            text.splice(..0, *b"X-Malformed:");
+        }
         text.into()
     }
 }
@@ -47,6 +51,12 @@ fn is_forged(field: &[u8], hostname: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sender_cannot_continue_our_last_field() {
+        let stored = HeaderCleaner::default().feed(" (trusted)\r\n\r\n".into(), true, "mx.test");
+        assert_eq!(stored, "X-Malformed: (trusted)\r\n\r\n");
+    }
 
     #[test]
     fn only_our_fields_are_removed_from_any_chunks() {
