@@ -113,6 +113,8 @@ pub struct Server {
     pub store: Store,
     /// The addresses of its listeners at the start.
     pub addresses: BTreeMap<String, Vec<SocketAddr>>,
+    /// The traces of its sessions.
+    pub traces: SessionTraces,
     reloads: Reloads,
     admin: AdminContext,
     passwords: VerifiedPasswords,
@@ -208,6 +210,7 @@ impl Server {
         ));
         Ok(Self {
             addresses: ports.addresses(),
+            traces: parts.traces,
             tree,
             store,
             reloads: Reloads {

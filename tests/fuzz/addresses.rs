@@ -31,7 +31,6 @@ fn addresses() {
         same(octets, utf8, MAX_PATH);
         if let Ok(address) = EmailAddress::parse_utf8(text) {
             assert_eq!(address.base().base(), address.base());
-            check_rewriting(&address);
             assert!(!address.shown().to_string().contains(char::is_control));
             let key = address.lookup_key();
             assert!(!key.contains(char::is_control), "{key:?}");
@@ -41,17 +40,26 @@ fn addresses() {
     });
 }
 
-/// SRS: a bounce for a rewritten return path goes to the sender, unless that was a rewritten one already.
-fn check_rewriting(sender: &EmailAddress) {
+/// SRS: a bounce for a rewritten return path goes to the sender. If that was a rewritten one already, it goes only to another such
+/// address, or a sender could have us sign a way to any mailbox.
+#[test]
+fn srs() {
     let (srs, now) = (SenderRewriter::new(&[7; 16]), Timestamp::EPOCH);
-    let is_ordinary = srs.restore(sender.local(), now) == Err(RewriteError::Ordinary);
-    if let Ok(rewritten) = srs.rewrite(sender, &"example.org".parse().unwrap(), now) {
-        let restored = srs.restore(rewritten.local(), now);
-        assert!(
-            !is_ordinary || restored.as_ref() == Ok(sender),
-            "{rewritten}: {restored:?}"
-        );
-    }
+    let domain = "example.org".parse().unwrap();
+    fuzz("addresses srs", |octets, _| {
+        let Ok(sender) = EmailAddress::parse_utf8(&String::from_utf8_lossy(octets)) else {
+            return;
+        };
+        let is_ordinary = srs.restore(sender.local(), now) == Err(RewriteError::Ordinary);
+        let Ok(rewritten) = srs.rewrite(&sender, &domain, now) else {
+            return;
+        };
+        match srs.restore(rewritten.local(), now) {
+            Ok(restored) if restored == sender => {}
+            Ok(restored) => assert!(!is_ordinary && restored.local().as_str().starts_with("SRS0")),
+            Err(why) => assert!(!is_ordinary, "{rewritten}: {why}"),
+        }
+    });
 }
 
 /// A path, if nothing follows it.

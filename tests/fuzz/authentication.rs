@@ -148,6 +148,7 @@ fn forged_fields() {
         let stored = same_in_any_pieces(octets, cuts, clean);
         let key = search::TextKey::new(search::Scope::Field(b"x-spam".into()), "");
         assert!(!search::Text::of(&stored.0).contains(&key), "{stored:?}");
+        assert!(!matches!(stored.0.first(), Some(b' ' | b'\t')), "{stored:?}");
         assert_eq!(clean(&stored.0, cuts), stored);
     });
 }

@@ -6,7 +6,7 @@ use std::io::Write;
 use smtp::SmtpSettings;
 
 use crate::commands::check_replies;
-use crate::corpus::{Cuts, Octets, fuzz};
+use crate::corpus::{Cuts, Octets, fuzz, same_in_any_pieces};
 use crate::smtp_peer::SmtpPeer;
 
 const ENVELOPE: &[u8] =
@@ -15,9 +15,7 @@ const ENVELOPE: &[u8] =
 #[test]
 fn bdat() {
     fuzz("data", |octets, cuts| {
-        for packets in [cuts, &Cuts::whole(), &Cuts::octets()] {
-            check(octets, cuts, packets);
-        }
+        same_in_any_pieces(octets, cuts, |octets, packets| check(octets, cuts, packets));
     });
 }
 

@@ -174,7 +174,10 @@ pub(crate) fn same_in_any_pieces<T: fmt::Debug + PartialEq>(
 ) -> T {
     let whole = result(octets, &Cuts::whole());
     assert_eq!(result(octets, cuts), whole);
-    assert_eq!(result(octets, &Cuts::octets()), whole);
+    // This is the slowest by far, and the cuts of libFuzzer's inputs have single octets too.
+    if !cfg!(feature = "libfuzzer") || octets.len() < 128 {
+        assert_eq!(result(octets, &Cuts::octets()), whole);
+    }
     whole
 }
 

@@ -14,6 +14,8 @@ mod bdat;
 #[cfg(test)]
 mod calendars;
 #[cfg(test)]
+mod cluster_port;
+#[cfg(test)]
 mod commands;
 #[cfg(test)]
 mod content;
@@ -23,6 +25,8 @@ mod corpus;
 mod data;
 #[cfg(test)]
 mod dav;
+#[cfg(test)]
+mod dns;
 #[cfg(test)]
 mod headers;
 #[cfg(test)]
@@ -44,6 +48,8 @@ mod jscalendar;
 #[cfg(test)]
 #[cfg(feature = "libfuzzer")]
 mod libfuzzer;
+#[cfg(test)]
+mod lists;
 #[cfg(test)]
 mod managesieve;
 #[cfg(test)]
@@ -68,6 +74,8 @@ mod reports;
 mod sasl;
 #[cfg(test)]
 mod scripts;
+#[cfg(test)]
+mod sessions;
 #[cfg(test)]
 #[path = "../../crates/sieve/tests/scripts/account.rs"]
 mod sieve_account;

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Runs the fuzz targets with libFuzzer, all at once, and continues where the last run ended (docs/fuzzing.md)."""
+"""Brings each fuzz target to a CPU time with libFuzzer, and continues where the last run ended (docs/fuzzing.md)."""
 
 import argparse
 import contextlib
+import ctypes
+import fcntl
 import json
 import os
 import re
@@ -10,26 +12,28 @@ import shutil
 import signal
 import subprocess
 import sys
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
-PARSERS = "activesync auth calendar classifier dav dkim imap jmap jscalendar mail-parser managesieve message pop3 safe-html search senders sieve smtp".split()
-INSTRUMENTED = PARSERS + "access connection fuzz inbound operations outbound queue web".split()
-OPTIMISED = PARSERS + "fuzz icu_normalizer idna miniz_oxide regex-lite".split()
-OPTIONS = "-max_len=4096 -timeout=120 -report_slow_units=120 -rss_limit_mb=1024 -artifact_prefix=findings/ -print_final_stats=1 -reload=0"
-# A target stops after this many findings in one run: more would probably be the same bug.
+PARSERS = "activesync auth calendar classifier dav dkim imap jmap jscalendar managesieve message pop3 safe-html search senders sieve smtp".split()
+PARSERS += "fuzz html5gum mail-parser quick-xml".split()
+INSTRUMENTED = PARSERS + "access connection directory groupware inbound jmap-submission operations outbound peers queue web".split()
+OPTIMISED = PARSERS + """base64ct bytes data-encoding encoding_rs http httparse icu_collections icu_normalizer idna imap-codec imap-types jiff jiff-core
+    miniz_oxide nom psl regex-lite ring serde_json tokio zstd-sys""".split()
+OPTIONS = "-max_len=4096 -dict=dictionary -report_slow_units=1200 -rss_limit_mb=1024 -artifact_prefix=findings/ -print_final_stats=1 -reload=0"
+# Only these need an account. All other targets read what a stranger can send, and come first.
+NEED_ACCOUNT = "dav imap_commands jmap_drafts jmap_requests jscalendar_json sieve_scripts texts vcard wbxml".split()
+# A target rests while it has this many findings: more would probably be the same bug.
 MAX_FINDINGS = 3
-COLUMNS = ("wall s", "CPU s", "last new edge at CPU s", "executions", "edges")
-stopping = threading.Event()
+COLUMNS = ("CPU s", "last new edge at CPU s", "executions", "edges")
+PR_SET_PDEATHSIG = 1
 
 
 def build(state):
     """Builds with the dev profile, which checks overflows and debug assertions, and returns the program."""
-    command = ["cargo", "test", "-p", "fuzz", "--features=libfuzzer", "--no-run", "--message-format=json-render-diagnostics"]
+    command = ["cargo", "test", "-p", "fuzz", "--features=libfuzzer", "--no-run", "--message-format=json-render-diagnostics", "--config=profile.dev.debug=0"]
     command += [f"--config=profile.dev.package.{name}.opt-level=2" for name in OPTIMISED]
     env = os.environ | {
         "CARGO_TARGET_DIR": str(state / "target"),
@@ -41,106 +45,138 @@ def build(state):
     return next(message["executable"] for message in messages if message.get("executable"))
 
 
+def dictionary(module):
+    """The short strings in the crates that a module of targets names: libFuzzer cannot guess keywords that are compared without case."""
+    names = {module, *re.findall(r'\w+(?=::|")', (HERE / f"{module}.rs").read_text())} - {"config", "runtime", "store"}
+    files = (file for name in names for file in HERE.parents[1].glob(f"*/{name.replace('_', '-')}/src/**/*.rs") if "tests" not in file.name)
+    code = "".join(file.read_text().split("#[cfg(test)]\nmod tests {")[0] for file in files)
+    return "\n".join(sorted({'"\\x0d\\x0a"', *re.findall(r'"[\w$%&*+./:<=>?@-]{2,40}"', code, re.ASCII)})) + "\n"
+
+
+def detach():
+    """A target does not get Ctrl-C, which would look like a finding, but ends with this script, even after SIGKILL."""
+    os.setpgid(0, 0)
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
 class Target:
     """A test of the program, and its directory."""
 
-    def __init__(self, directory):
-        self.directory = directory
-        self.file = directory / "totals.json"
+    def __init__(self, directory, test=None):
+        self.directory, self.test, self.file = directory, test, directory / "totals.json"
         self.totals = json.loads(self.file.read_text()) if self.file.exists() else dict.fromkeys(COLUMNS, 0)
+        self.needs_account = directory.name in NEED_ACCOUNT
+        # In memory, so that targets with a server do not wait for syncs.
+        self.temporary = Path("/dev/shm", "-".join(directory.parts[1:]))
 
-    def start(self, program, test, env):
-        shutil.rmtree(self.directory / "tmp", ignore_errors=True)
-        for name in ("corpus", "findings", "tmp"):
-            (self.directory / name).mkdir(parents=True, exist_ok=True)
-        env = os.environ | env | {"TMPDIR": str(self.directory / "tmp")}
-        with open(self.directory / "log", "w") as output:
-            command = [program, "--exact", test, "--nocapture"]
-            return subprocess.Popen(command, cwd=self.directory, env=env, stdout=output, stderr=output)
+    def findings(self):
+        return len(list(self.directory.glob("findings/*.log")))
 
-    def fuzz(self, program, test, env):
-        for _ in range(MAX_FINDINGS):
-            self.watch(self.start(program, test, env))
-            if stopping.is_set():
-                return
+    def start(self, program, env, goal):
+        """A turn doubles the CPU time: all targets advance together, and little time goes into reading corpora again."""
+        self.before, self.end = dict(self.totals), min(goal, 2 * self.totals["CPU s"] + 30)
+        shutil.rmtree(self.temporary, ignore_errors=True)
+        for directory in (self.directory / "corpus", self.directory / "findings", self.temporary):
+            directory.mkdir(parents=True, exist_ok=True)
+        (self.directory / "dictionary").write_text(dictionary(self.test.split("::")[0]))
+        with open(self.directory / "log", "w") as log:
+            self.process = subprocess.Popen(
+                [program, "--exact", self.test, "--nocapture"], cwd=self.directory, env=os.environ | env | {"TMPDIR": str(self.temporary)},
+                stdout=log, stderr=log, preexec_fn=detach,
+            )
+
+    def poll(self, must_stop):
+        """Saves the totals, ends the turn if it is over, and returns whether it continues."""
+        totals, status = self.totals, Path(f"/proc/{self.process.pid}/stat").read_text().split()
+        totals["CPU s"] = self.before["CPU s"] + (int(status[13]) + int(status[14])) / os.sysconf("SC_CLK_TCK")
+        if self.process.poll() is not None:
             shutil.copy(self.directory / "log", self.directory / f"findings/{time.time():.0f}.log")
+        elif must_stop or totals["CPU s"] >= self.end:
+            self.process.terminate()
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.process.wait(10)
+            self.process.kill()
+            self.process.wait()
+        with open(self.directory / "log", "rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - 50000))
+            log = file.read()
+        if counts := re.findall(rb"(?m)^(?:#|stat::number_of_executed_units: )(\d+)", log):
+            totals["executions"] = self.before["executions"] + int(counts[-1])
+        if edges := re.findall(rb"(?:INITED|NEW|REDUCE) +cov: (\d+)", log):
+            if int(edges[-1]) > totals["edges"]:
+                totals["last new edge at CPU s"] = totals["CPU s"]
+            totals["edges"] = int(edges[-1])
+        self.file.with_suffix(".new").write_text(json.dumps(totals))
+        self.file.with_suffix(".new").replace(self.file)
+        if self.process.returncode is not None:
+            shutil.rmtree(self.temporary, ignore_errors=True)
+        return self.process.returncode is None
 
-    def watch(self, process):
-        """Adds the work of the process to the totals until it ends."""
-        totals, before, started = self.totals, dict(self.totals), time.monotonic()
-        has_ended = False
-        while not has_ended:
-            if stopping.wait(15):
-                os.kill(process.pid, signal.SIGTERM)
-                time.sleep(3)
-            status = Path(f"/proc/{process.pid}/stat").read_text().split()
-            has_ended = status[2] == "Z" or stopping.is_set()
-            totals["wall s"] = before["wall s"] + time.monotonic() - started
-            totals["CPU s"] = before["CPU s"] + (int(status[13]) + int(status[14])) / os.sysconf("SC_CLK_TCK")
-            log = (self.directory / "log").read_bytes()[-20000:]
-            if counts := re.findall(rb"(?m)^(?:#|stat::number_of_executed_units: )(\d+)", log):
-                totals["executions"] = before["executions"] + int(counts[-1])
-            if edges := re.findall(rb"(?:INITED|NEW|REDUCE) +cov: (\d+)", log):
-                if int(edges[-1]) > totals["edges"]:
-                    totals["last new edge at CPU s"] = totals["CPU s"]
-                totals["edges"] = int(edges[-1])
-            self.file.with_suffix(".new").write_text(json.dumps(totals))
-            self.file.with_suffix(".new").replace(self.file)
-            is_growing = totals["CPU s"] < 20 + 1.25 * totals["last new edge at CPU s"]
-            # Only root can raise a priority again.
-            with contextlib.suppress(OSError):
-                for thread in os.listdir(f"/proc/{process.pid}/task"):
-                    os.setpriority(os.PRIO_PROCESS, int(thread), 10 if is_growing else 17)
-        process.kill()
-        process.wait()
+
+def fuzz(targets, program, options):
+    goal, running, signals = 60 * options.cpu_minutes, [], []
+    deadline = time.monotonic() + 60 * options.minutes
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: signals.append(True))
+    # The targets inherit this: see libfuzzer.rs.
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
+    while True:
+        must_stop = bool(signals) or time.monotonic() > deadline
+        running = [target for target in running if target.poll(must_stop)]
+        waiting = [t for t in targets if t not in running and t.totals["CPU s"] < goal and t.findings() < MAX_FINDINGS]
+        if must_stop or not running + waiting:
+            return
+        for target in sorted(waiting, key=lambda t: (t.needs_account, t.totals["CPU s"]))[: options.jobs - len(running)]:
+            # The timeout is wall time, of which a process with idle priority may get very little.
+            env = {"FUZZ_OPTIONS": f"{OPTIONS} -timeout={1200 if options.idle else 120}"}
+            target.start(program, {"FUZZ_REPEAT": f"../../{target.directory.name}/corpus"} if options.repeat else env, goal)
+            running.append(target)
+        time.sleep(3)
 
 
 def print_table(state):
     """Returns whether there are findings."""
-    rows = [("target", *COLUMNS, "findings"), ("---",) + ("---:",) * (len(COLUMNS) + 1)]
-    for file in sorted(state.glob("*/totals.json")):
-        totals, findings = Target(file.parent).totals, list(file.parent.glob("findings/*.log"))
-        rows.append((file.parent.name, *(f"{totals[column]:,.0f}" for column in COLUMNS), str(len(findings))))
-    widths = [max(map(len, column)) for column in zip(*rows)]
-    for name, *numbers in rows:
-        print("|", " | ".join([name.ljust(widths[0]), *map(str.rjust, numbers, widths[1:])]), "|")
-    return any(state.glob("*/findings/*"))
+    targets = [Target(file.parent) for file in sorted(state.glob("*/totals.json"))]
+    print("| target | stranger |", " | ".join(COLUMNS), "| findings |\n|---|---|" + "---:|" * (len(COLUMNS) + 1))
+    for t in targets:
+        print("|", t.directory.name, "|", "no" if t.needs_account else "yes", *(f"| {t.totals[c]:,.0f}" for c in COLUMNS), "|", t.findings(), "|")
+    return any(target.findings() for target in targets)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("filters", nargs="*", help="parts of the names of targets (default: all)")
-    parser.add_argument("--minutes", type=float, default=60, help="wall time (default: 60); 0 only builds")
+    parser.add_argument("--cpu-minutes", type=float, default=60, help="for each target, earlier runs included (default: 60); 0 only builds")
+    parser.add_argument("--minutes", type=float, default=float("inf"), help="stop after this wall time, not counting the build")
+    parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)), help="targets at a time (default: one for each core)")
+    parser.add_argument("--idle", action="store_true", help="use only CPU time that no other process wants")
     parser.add_argument("--state", type=Path, default=CACHE / "angarium-fuzz", help="default: %(default)s")
-    parser.add_argument("--program", type=Path, help="use the program that an earlier run has built")
+    parser.add_argument("--no-build", action="store_true", help="use the program of the last run")
     parser.add_argument("--repeat", action="store_true", help="look for superlinear time instead, with the inputs of earlier runs")
     parser.add_argument("--table", action="store_true", help="only print the table")
     options = parser.parse_args()
     state = options.state.resolve()
-    results = state / "repeat" if options.repeat else state
+    results, program = state / "repeat" if options.repeat else state, state / "program"
     if options.table:
         return print_table(results)
-    program = options.program.resolve() if options.program else build(state)
-    print(program, flush=True)
-    if not options.minutes:
+    if not options.no_build:
+        Path(shutil.copy(build(state), state / "program.new")).replace(program)
+    if not options.cpu_minutes:
         return False
+    try:
+        fcntl.flock(os.open(state, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return f"another run is using {state}"
+    if options.idle:
+        os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+        # Linux first shares the cores between sessions. Lower ours, unless it is the one of the user's shell.
+        if os.getsid(0) == os.getpid():
+            with contextlib.suppress(OSError):
+                Path("/proc/self/autogroup").write_text("19")
     tests = re.findall(r"(\S+): test", subprocess.check_output([program, "--list", *options.filters], text=True))
     if not tests:
         return "no target has such a name"
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: stopping.set())
-    # The targets inherit this: see libfuzzer.rs.
-    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGALRM])
-    with ThreadPoolExecutor(len(tests)) as pool:
-        runs = []
-        for test in tests:
-            name = test.split("::")[-1]
-            env = {"FUZZ_REPEAT": str(state / name / "corpus")} if options.repeat else {"FUZZ_OPTIONS": OPTIONS}
-            runs.append(pool.submit(Target(results / name).fuzz, program, test, env))
-        stopping.wait(60 * options.minutes)
-        stopping.set()
-    for run in runs:
-        run.result()
+    fuzz([Target(results / test.split("::")[-1], test) for test in tests], program, options)
     return print_table(results)
 
 
