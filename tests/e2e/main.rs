@@ -19,6 +19,7 @@ mod bounces;
 mod bucket;
 mod cluster;
 mod command_line;
+mod compatibility;
 mod config;
 mod events;
 mod fairness;
