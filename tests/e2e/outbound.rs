@@ -256,6 +256,37 @@ async fn mail_that_is_to_be_sent_later_keeps_its_time() -> Result<()> {
 }
 
 #[tokio::test]
+async fn mail_that_a_suspended_account_has_scheduled_is_held() -> Result<()> {
+    let (node, mut other) = servers(|_| None).await?;
+    let mut alice = node.submission(ALICE, PASSWORD).await?;
+    alice
+        .dialogue(&format!(
+            "MAIL FROM:<{ALICE}> HOLDFOR=86400 => 250\nRCPT TO:<{FRIEND}> => 250\nRCPT TO:<bob@example.org> => 250\nDATA => 354"
+        ))
+        .await?;
+    let release = format!(
+        "queue release {}",
+        message_id(&alice.command(&format!("{TEXT}.")).await?)?
+    );
+    let mut shell = node.shell().await?;
+    shell.run(&format!("account suspend {ALICE}")).await?;
+    // Makes it due, as its time would.
+    shell.run(&release).await?;
+    eventually("both recipients are held", async || {
+        let why = shell.run("queue why").await?.to_string();
+        Ok(why.matches("its sender was suspended").count() == 2)
+    })
+    .await?;
+    shell.run(&format!("account resume {ALICE}")).await?;
+    // The first ends only the hold, because its time has not come.
+    shell.run(&release).await?;
+    shell.run(&release).await?;
+    other.next().await?;
+    node.has("bob", 1).await?;
+    node.stop().await
+}
+
+#[tokio::test]
 async fn mail_to_other_servers_is_signed() -> Result<()> {
     let (node, mut other) = servers(|_| None).await?;
     let mut shell = node.shell().await?;

@@ -148,6 +148,24 @@ async fn an_event_survives_a_kill_and_does_not_delay_mail() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_shutdown_does_not_wait_for_a_silent_webhook() -> Result<()> {
+    let mut silent = Receiver::start(SILENT).await?;
+    let program = crate::program(&[
+        "server.drain_deadline=5m",
+        &format!("webhooks.url={}", silent.url),
+    ])?;
+    program.home.add_accounts(["alice".to_owned()]).await?;
+    let server = program.serve().await?;
+    server.smtp().await?.deliver(ALICE, TEXT).await?;
+    silent.next().await?;
+    server.stop().await?;
+    // Had it waited until the request timed out, there would be a failed attempt.
+    let queue = program.json("queue list --domain config.webhook.invalid").await?;
+    assert_eq!(queue["items"][0]["attempts"], 0, "{queue}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn an_event_is_retried_held_released_and_sent_again() -> Result<()> {
     let (node, mut receiver) = (
         Node::new(&["webhooks.retry=1s"]).await?,

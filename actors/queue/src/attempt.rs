@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use directory::Directory;
 use message::{
     dsn::{Diagnosis, EnhancedCode},
     id::{MessageId, TenantId},
@@ -14,7 +15,7 @@ use store::{
     read::spool::{self, SpoolView},
     record::{
         reason::{Reason, ReasonKind},
-        spool::{MAX_FACT_OCTETS, RecipientNumber},
+        spool::{MAX_FACT_OCTETS, RecipientNumber, SpoolMessage},
         trail::Settlement,
     },
 };
@@ -143,6 +144,18 @@ impl Crashes {
             why: Reason::new(ReasonKind::Crashed, shortened(why)),
         }
     }
+}
+
+/// Holds mail that was to be sent later if its sender is suspended now. Whoever had the password may have scheduled it, so it does not
+/// leave by itself when the account is resumed.
+pub(crate) fn hold_of_suspended(message: &SpoolMessage, directory: &Directory) -> Option<Settlement> {
+    let sender = message.login.filter(|_| message.options.hold.is_some())?;
+    directory.is_suspended(sender).then(|| Settlement::Held {
+        why: Reason::new(
+            ReasonKind::Operator,
+            "it was to be sent later, and its sender was suspended meanwhile",
+        ),
+    })
 }
 
 pub(crate) fn discarded() -> Settlement {

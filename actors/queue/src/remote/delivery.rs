@@ -19,10 +19,17 @@ use message::{
     id::{MessageId, TenantId},
 };
 use runtime::node::{Node, SendPermit};
-use store::record::{spool::Pause, trail::Settlement, webhook::webhook_of};
+use store::record::{
+    spool::{Pause, Route},
+    trail::Settlement,
+    webhook::webhook_of,
+};
 use supervision::{ActorError, Address, catching};
 use telemetry::QUEUE_ATTEMPTS_TIME;
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
 
 use self::{mail::DueMail, record::Proposed};
 use super::{
@@ -30,13 +37,16 @@ use super::{
     pool::{ConnectionPool, Lease},
     target::{NextHop, RouteFacts, Unreachable},
 };
-use crate::attempt::{Crashes, Failure, discarded};
+use crate::attempt::{Crashes, Failure, discarded, hold_of_suspended};
 
 /// A message on which deliveries have crashed so often is held for an administrator.
 const MAX_CRASHES: u32 = 2;
 
 /// Messages that were read longer ago are read again before they are sent, as an administrator may have changed them.
 const FRESH_TIME: Duration = Duration::from_secs(1);
+
+/// How long a shutdown waits for the response to a webhook. Events may arrive twice, so the next process repeats the request.
+const WEBHOOK_GRACE: Duration = Duration::from_secs(1);
 
 /// Delivers messages to one domain, one after the other.
 pub(super) struct Delivery {
@@ -129,10 +139,11 @@ impl Delivery {
                 read = Instant::now();
                 continue;
             }
-            // The envelope of the next message is pipelined, unless that message is large, may have changed, or has caused a crash.
+            // The envelope of the next message is pipelined, unless that message is large, may have changed, or may have to be held.
             let next = mails
                 .front()
-                .filter(|next| is_fresh && next.text.is_some() && !self.crashes.contains_key(&next.id));
+                .filter(|next| is_fresh && next.text.is_some() && !self.crashes.contains_key(&next.id))
+                .filter(|next| next.message.options.hold.is_none());
             let attempted = catching(pin!(self.attempt(&mail, next, &mut progress))).await;
             match attempted {
                 Ok(Attempted::Proposed(proposed)) => tried.push((mail, proposed)),
@@ -183,10 +194,17 @@ impl Delivery {
         let outcomes = if let Some(crashes) = crashes.filter(|it| it.count >= MAX_CRASHES) {
             mail.for_all(Ok(crashes.hold()))
         } else if let Some(id) = webhook_of(&self.domain) {
-            if !progress.permit.confirm().await {
+            if !progress.permit.confirm().await || *self.is_draining.borrow() {
                 return Attempted::Stopped;
             }
-            Box::pin(self.call_webhook(id, mail)).await
+            tokio::select! {
+                outcomes = Box::pin(self.call_webhook(id, mail)) => outcomes,
+                () = self.draining_for(WEBHOOK_GRACE) => return Attempted::Stopped,
+            }
+        } else if let Some(hold) = hold_of_suspended(&mail.message, &self.directory)
+            && !matches!(mail.recipients.first(), Some((_, it)) if matches!(it.route, Route::Archive(_)))
+        {
+            mail.for_all(Ok(hold))
         } else if let Some(pause) = &self.pause {
             self.settle_late(mail, &pause.why)
         } else {
@@ -206,6 +224,12 @@ impl Delivery {
         let proposed = self.record(mail, outcomes, lacks_dsn).await;
         QUEUE_ATTEMPTS_TIME.took(started.elapsed());
         Attempted::Proposed(proposed)
+    }
+
+    /// Ends so long after the queue has begun to shut down.
+    async fn draining_for(&self, time: Duration) {
+        drop(self.is_draining.clone().wait_for(|is| *is).await);
+        sleep(time).await;
     }
 
     fn next_hop(&self, mail: &DueMail) -> Result<NextHop, Unreachable> {
