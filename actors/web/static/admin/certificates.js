@@ -7,7 +7,7 @@ import { html } from '../ui/view.js';
 import { amount, ListPage, Panel } from './list.js';
 import { Action, change } from './page.js';
 
-const LEVELS = { expiring: 'warning', 'not in DNS': 'warning', expired: 'error', failed: 'error' };
+const LEVELS = { expiring: 'warning', expired: 'error', failed: 'error' };
 const SOURCES = { acme: 'ACME, renewed automatically', file: 'A file', 'self-signed': 'Self-signed' };
 const stateOf = ({ state }) => badge(capital(state), LEVELS[state]);
 

@@ -81,6 +81,7 @@ function Sidebar({ pages, current, openPalette }) {
           <p class="truncate" title=${user.name}>${user.name}</p>
           <p class="muted">${ROLES[user.role]}</p>
           <p class="muted truncate">${user.tenant ? `Tenant ${user.tenant}` : user.hostname}</p>
+          ${user.address && html`<p><a href="/mail">Open the webmail</a></p>`}
           <${Action} label="Log out" run=${logOut} />
         </div>
       </div>
