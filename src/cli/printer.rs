@@ -59,6 +59,10 @@ impl<'i> Printer<'i> {
             let rows = part.as_array().into_iter().flatten();
             return rows.into_iter().try_for_each(|row| print(&format!("{row}\n")));
         }
+        // The end of the answer has no rows, which must not be printed as "none" below those before.
+        if self.has_heading && part.as_array().is_some_and(Vec::is_empty) {
+            return Ok(());
+        }
         // The next rows may be wider, so columns are not fitted to the terminal.
         let style = match style() {
             Style::Terminal { colour, .. } => Style::Terminal {

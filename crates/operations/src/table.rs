@@ -125,7 +125,7 @@ fn fit(columns: &mut Vec<Column>, limit: usize) -> Vec<String> {
 fn narrow(columns: &mut [Column], limit: usize) -> bool {
     loop {
         let widths: usize = columns.iter().map(|column| column.width + GAP).sum();
-        let excess = widths.saturating_sub(GAP + limit);
+        let excess = widths.saturating_sub(GAP).saturating_sub(limit);
         if excess == 0 {
             return true;
         }

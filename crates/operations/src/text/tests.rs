@@ -77,6 +77,11 @@ fn texts_are_cut_before_columns_are_left_out() {
         let text = print(&rows(), terminal(width));
         assert_eq!(text.lines().collect::<Vec<_>>(), expected, "{width}");
     }
+    // Rows that are printed as they come have no limit.
+    assert_eq!(
+        print(&rows(), terminal(usize::MAX)),
+        print(&rows(), terminal(200))
+    );
     assert!(print(&Vec::<Row>::new(), terminal(200)).ends_with("none\n"));
 }
 
