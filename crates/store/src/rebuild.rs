@@ -12,6 +12,8 @@ mod spool;
 
 use std::{ops::ControlFlow, time::Duration};
 
+use message::time::Timestamp;
+
 use crate::{
     engine::{Engine, Group, StoreError},
     key::{
@@ -24,7 +26,7 @@ use crate::{
         directory::{DOMAIN_NAMES, MAINTENANCE_JOBS, TENANT_NAMES},
         jmap::UPLOADED_BLOBS,
         mailbox::{self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, MailboxKey, SHARED, STATES, VANISHED},
-        retention::ARCHIVED,
+        retention::{ARCHIVED, LEGAL_HOLDS},
         spool::DUE,
     },
     record::{
@@ -33,6 +35,7 @@ use crate::{
         encode,
         jmap::UploadedBlobs,
         mailbox::{DocumentId, MailboxState, ModSeq, Uid, UidValidity},
+        retention::{LegalHold, LegalHolds},
         state::AccountState,
     },
     verify::{Finding, verify_records},
@@ -223,11 +226,25 @@ impl Rebuild<'_> {
                 .filter(|_| finding.is_damaged && deleted.is_ok())
             {
                 (self.lost)(finding.to_string());
-                deleted = self.delete(key);
+                deleted = match LEGAL_HOLDS.has(&key) {
+                    true => self.hold_all(&key),
+                    false => self.delete(key),
+                };
             }
         };
         verify_records(&self.view(), &mut found, &mut |_| ControlFlow::Continue(()))?;
         deleted
+    }
+
+    /// Replaces damaged legal holds by one on the whole tenant, because it is unknown what they have kept.
+    fn hold_all(&self, key: &Key) -> Result<(), StoreError> {
+        let hold = LegalHold {
+            name: "salvage".to_owned(),
+            account: None,
+            since: Timestamp::EPOCH,
+        };
+        (self.lost)("the legal holds of a tenant; all its mail is now under the hold salvage".to_owned());
+        self.put(key, &LegalHolds(vec![hold]))
     }
 }
 

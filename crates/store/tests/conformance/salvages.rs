@@ -56,6 +56,23 @@ fn nothing_is_lost_of_a_whole_store() {
     assert_eq!(rebuilt(&rows(), &[]), Vec::<String>::new());
 }
 
+#[test]
+fn damaged_legal_holds_become_a_hold_on_the_whole_tenant() {
+    let (rows, engine) = (rows(), MemoryEngine::default());
+    let is_hold = |row: &Row| (row.0, row.1[PREFIX_OCTETS - 1]) == (Keyspace::Directory, b'j');
+    let copied = rows.iter().filter(|row| !is_derived(&key(row)));
+    let copied = copied.map(|row| match is_hold(row) {
+        true => (key(row), changed(&row.2).map(Bytes::from)),
+        false => (key(row), Some(row.2.clone())),
+    });
+    engine.write(Group::new(copied.collect(), false)).unwrap();
+    rebuild(&engine, &|_| {}).unwrap();
+    let damaged = rows.iter().find(|row| is_hold(row)).unwrap();
+    let (tenant, _) = key::retention::LEGAL_HOLDS.parse(&damaged.1).unwrap();
+    let holds = read::retention::holds(&engine.snapshot().into(), tenant).unwrap();
+    assert_eq!(holds.on(&[]).unwrap().name, "salvage");
+}
+
 type Damage = (usize, Option<Vec<u8>>);
 
 /// Rebuilds a damaged store, checks it, and returns what was lost.
