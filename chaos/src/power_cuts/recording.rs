@@ -40,6 +40,8 @@ const SESSIONS: usize = 4;
 const MESSAGES: usize = 10;
 /// Messages that are deleted meanwhile.
 const DELETIONS: usize = 5;
+/// The changes of names with which the creation of a store begins. Among all others, cuts would seldom hit them.
+const FIRST_CHANGES: usize = 16;
 
 /// A message that was accepted: its number, its account, and the id that the server gave it.
 type Sent = (u64, usize, String);
@@ -248,10 +250,11 @@ impl Recording {
         let accepted = self.promises.choose(rng).map_or(0, |promise| promise.accepted);
         match rng.random_range(0..8) {
             // Just before or after the change.
-            0 | 1 => self
-                .changes
-                .choose(rng)
-                .map_or(0, |call| call - rng.random_range(0..2)),
+            kind @ (0 | 1) => {
+                let first = self.changes.get(..FIRST_CHANGES).filter(|_| kind == 0);
+                let change = first.unwrap_or(&self.changes).choose(rng);
+                change.map_or(0, |call| call - rng.random_range(0..2))
+            }
             2 | 3 => rng.random_range(self.first.clone()),
             // All of the message is written and nothing is synced yet.
             4 | 5 => {
