@@ -60,7 +60,7 @@ impl SmallDisk {
         let image = storage.path.join(IMAGE);
         File::create(&image)?.set_len(u64::from(mebibytes) << 20)?;
         let mounted = succeed(Command::new("mkfs.ext4").args(format.split(' ')).arg(&image))
-            .and_then(|()| mount_image(&image, path));
+            .and_then(|()| storage.mount_image(path, mebibytes));
         Ok(mounted.is_ok().then(|| Self {
             path: path.to_owned(),
             mebibytes,
@@ -101,9 +101,23 @@ impl SmallDisk {
 
     /// Empties the page cache of ext4, as a reboot does.
     pub(crate) fn remount(&self) -> anyhow::Result<()> {
-        let image = self.storage.as_ref().context("not ext4")?.path.join(IMAGE);
+        let storage = self.storage.as_ref().context("not ext4")?;
         succeed(Command::new("umount").arg(&self.path))?;
-        mount_image(&image, &self.path)
+        storage.mount_image(&self.path, self.mebibytes)
+    }
+
+    /// Mounts the image that is on this disk. Deleted files give their memory back, unless the storage is meant to run out.
+    fn mount_image(&self, path: &Path, mebibytes: u32) -> anyhow::Result<()> {
+        let options = if self.mebibytes < mebibytes {
+            "loop"
+        } else {
+            "loop,discard"
+        };
+        succeed(
+            Command::new("mount")
+                .args(["-o", options])
+                .args([&self.path.join(IMAGE), path]),
+        )
     }
 
     /// Takes space until only this much is free.
@@ -172,10 +186,6 @@ impl SmallDisk {
         let copy = self.path.with_extension("saved");
         succeed(Command::new("cp").arg("-a").args([&self.path, &copy]))
     }
-}
-
-fn mount_image(image: &Path, path: &Path) -> anyhow::Result<()> {
-    succeed(Command::new("mount").args(["-o", "loop"]).args([image, path]))
 }
 
 fn succeed(command: &mut Command) -> anyhow::Result<()> {
