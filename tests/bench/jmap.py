@@ -1,19 +1,18 @@
-#!/usr/bin/env python3
-"""The requests of the webmail in one large mailbox. Messages have 1 KiB; two of three are replies."""
+"""The requests of the webmail in one mailbox with 500,000 messages. Messages have 1 KiB; two of three are replies."""
 
-import argparse
 import base64
 import http.client
 import json
-import pathlib
+import os
 import random
+import re
 import smtplib
 import statistics
-import tempfile
+import subprocess
 import time
 
 import imap
-from servers import USERS, Angarium, milliseconds
+from servers import HERE, MESSAGES, USERS, milliseconds
 
 LISTED = ["threadId", "mailboxIds", "keywords", "from", "to", "subject", "receivedAt", "size", "preview", "hasAttachment"]
 ROUNDS = 21
@@ -134,27 +133,17 @@ def measure(server):
     yield "search without a result, ms", median(lambda: client.ids({"text": random.choice(words) + "zz"}))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="a release build")
-    parser.add_argument("--messages", type=int, default=500_000)
-    parser.add_argument("--keep", metavar="DIRECTORY", help="keep the data there, and use it if it is there already")
-    options = parser.parse_args()
-    server = Angarium("Angarium", options.program, [])
-    with tempfile.TemporaryDirectory() as temporary:
-        server.directory = pathlib.Path(options.keep or temporary)
-        server.directory.mkdir(parents=True, exist_ok=True)
-        is_new = not (server.directory / "data").exists()
-        server.start(USERS[:1] if is_new else [])
-        try:
-            if is_new:
-                fill(server, options.messages)
-            print(f"| {server.delivered():,} messages | median |\n|---|---|")
-            for name, figure in measure(server):
-                print(f"| {name} | {figure:,.1f} |", flush=True)
-        finally:
-            server.stop()
+def in_browser(server):
+    """The script starts a server of its own on the same data."""
+    server.stop()
+    command = ["node", HERE.parent / "web/mail-speed.mjs", server.server.data, USERS[0], server.password]
+    report = subprocess.check_output(command, env=os.environ | {"ANGARIUM": server.program}, text=True)
+    for name, middle, high in re.findall(r"(.*): median (\d+) ms, 95 % (\d+)", report):
+        yield f"in Chromium: {name}, median, ms", int(middle)
+        yield f"in Chromium: {name}, 95 %, ms", int(high)
 
 
-if __name__ == "__main__":
-    main()
+def webmail(server):
+    fill(server, MESSAGES // 2)
+    yield from measure(server)
+    yield from in_browser(server)

@@ -1,14 +1,13 @@
-"""A server with 1,000,000 messages, in mailboxes or in its queue, beside an empty one. MESSAGES sets another number."""
+"""Servers with millions of messages, in mailboxes or in the queue."""
 
-import os
+import shutil
 import statistics
 import time
 
 import imap
 import smtp
-from servers import SINK_PORT, USERS, Angarium, Load, milliseconds
+from servers import MESSAGES, SINK_PORT, USERS, Angarium, Load, milliseconds, until
 
-MESSAGES = int(os.environ.get("MESSAGES", 1_000_000))
 DOMAINS = 10_000
 # Nothing listens on port 1.
 SETTINGS = [*smtp.route("*", 1), *smtp.route("live.example", SINK_PORT), *smtp.UNLIMITED]
@@ -25,18 +24,39 @@ def compare(server, benchmark, prepare=lambda _: None):
         yield f"{name}, as % of an empty server", 100 * full / fresh
 
 
+def disk_gib(server):
+    return sum(path.stat().st_blocks for path in server.directory.rglob("*")) / (1 << 21)
+
+
 def stored(server):
     yield "rate while one mailbox is filled, messages/s", server.send(f"-s 200 -P -n {MESSAGES} -r {USERS[0]}")["rate"]
     assert server.delivered() == MESSAGES
     yield "memory (PSS), MiB", server.memory_mib()
-    yield "size on disk, GiB", sum(path.stat().st_blocks for path in server.directory.rglob("*")) / (1 << 21)
+    yield "size on disk, GiB", disk_gib(server)
     yield from compare(server, smtp.delivery)
-    Load("smtp", server.ports["mx"], "-s 50 -k 0 -D 1").result()
+    Load("smtp", server.ports["mx"], "-s 50 -D 1").result()
     yield "start after SIGKILL, s", server.restart(kill=True)
     yield "start after a clean stop, s", server.restart()
     server.settle()
     for name in "the first SELECT of that mailbox, ms", "the next SELECT, ms":
         yield name, milliseconds(imap.Session(server).ask, "SELECT INBOX")
+
+
+def start(server):
+    """5,000,000 messages in 20 mailboxes. A start ends with the line "ready"."""
+    count = 5 * MESSAGES
+    assert shutil.disk_usage(server.directory).free > 5000 * count, "each message needs 5 KB on the disk"
+    yield "rate while the mailboxes are filled, messages/s", server.send(f"-s 200 -k 1000 -P -n {count}")["rate"]
+    until("all messages are delivered", lambda: server.delivered() == count, 3600)
+    yield "messages", count
+    yield "memory (PSS), MiB", server.memory_mib()
+    yield "size on disk, GiB", disk_gib(server)
+    # The first start follows the stop of a server that was busy.
+    yield "start after a clean stop, the slowest of three, s", max(server.restart() for _ in range(3))
+    yield "the same with the data not in the page cache, s", server.restart(cold=True)
+    yield "the reply to the first message after that, ms", server.send("-n 1")["p99_ms"]
+    Load("smtp", server.ports["mx"], "-s 50 -D 1").result()
+    yield "start after SIGKILL, s", server.restart(kill=True)
 
 
 def stop_signing(server):
@@ -50,8 +70,11 @@ def queued(server):
     yield "memory (PSS) when empty, MiB", server.memory_mib()
     stop_signing(server)
     # The server limits the messages of one connection.
-    options = f"-s 100 -k 1000 -P -n {MESSAGES} {smtp.submission(server, 'example')} -u {DOMAINS} -r friend@d%d.example"
-    yield "rate while the queue is filled, messages/s", Load("smtp", server.ports["submission"], options).result()["rate"]
+    options = f"-s 100 -k 1000 -P {smtp.submission(server, 'example')} -u {DOMAINS} -r friend@d%d.example"
+    Load("smtp", server.ports["submission"], f"{options} -n {MESSAGES // 10}").result()
+    yield "memory with a tenth of the messages, MiB", server.memory_mib()
+    rest = Load("smtp", server.ports["submission"], f"{options} -n {MESSAGES - MESSAGES // 10}")
+    yield "rate while the queue is filled, messages/s", rest.result()["rate"]
     yield "memory at the end of that, MiB", server.memory_mib()
     time.sleep(15)
     yield "memory 15 s later, MiB", server.memory_mib()

@@ -1,12 +1,12 @@
-"""The memory of a fresh process, and what each of 10,000 idle connections adds to it, without the buffers of the kernel."""
+"""The memory of an idle process, and what each of 10,000 idle connections adds to it, without the buffers of the kernel."""
 
 import time
 
 import imap
 import smtp
+from groupware import COUNT
 from servers import USERS, Connection, milliseconds
 
-COUNT = 10_000
 UPGRADE = "Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
 
 
@@ -24,11 +24,25 @@ def read_event(stream, name):
         received += more
 
 
-def memory(server):
+def idle(server):
+    """PSS has the pages of the program in full, and a share of those of the C library."""
+
+    def figures(name, seconds):
+        time.sleep(seconds)
+        yield f"{name}: PSS, MiB", server.memory_mib()
+        yield f"{name}: of that not from files, MiB", server.memory_mib("Pss_Anon")
+
     server.restart()
-    time.sleep(2)
-    yield "a fresh process without the program's code, MiB", server.memory_mib("Pss_Anon")
-    yield "a fresh process (PSS), MiB", server.memory_mib()
+    yield from figures("2 s after the start", 2)
+    yield from figures("5 minutes later", 300)
+    yield "5 minutes later: RSS, MiB", server.memory_mib("Rss")
+    server.send("-n 1")
+    yield from figures("after the first message", 15)
+    imap.Session(server, tls=True).ask("SELECT INBOX")
+    yield from figures("after the first IMAP session with TLS", 15)
+
+
+def memory(server):
     token = server.command("token", "add", "bench")["token"]
     server.send("-s 20 -n 1000")
 

@@ -3,35 +3,45 @@
 
 A benchmark is a function that takes a server and yields pairs of a name and a figure. In each round it runs once on every server that it
 is meant for, each freshly started, so that other work on the machine affects all alike.
+
+It needs root, 25 GB in the directory for temporary files, and what docs/performance.md lists. MESSAGES=10000 and BENCH_COUNT=100 in the
+environment make the large benchmarks small, to try the run.
 """
 
 import argparse
 import collections
+import os
+import pathlib
 import resource
+import shutil
 import statistics
+import subprocess
 import sys
+import tempfile
 import traceback
 
 import groupware
 import imap
 import inbound
+import jmap
 import large
 import logins
 import memory
 import push
 import smtp
 import web
-from servers import Angarium, Peer
+from peers import Dovecot, Postfix
+from servers import HERE, Angarium
 
 # Columns: the function, the settings of Angarium, and the servers that it is compared with.
 BENCHMARKS = [
-    (smtp.intake, smtp.DISCARD, [Peer("postfix", "discard")]),
-    (smtp.delivery, [], [Peer("postfix", "maildir")]),
-    (smtp.relay, smtp.RELAY, [Peer("postfix", "relay")]),
+    (smtp.intake, smtp.DISCARD, [Postfix("discard")]),
+    (smtp.delivery, [], [Postfix("maildir")]),
+    (smtp.relay, smtp.RELAY, [Postfix("relay")]),
     (smtp.signing, smtp.SMART_HOST, []),
     (smtp.busy, smtp.DISCARD, []),
-    (imap.commands, [], [Peer("dovecot", "sdbox"), Peer("dovecot", "maildir")]),
-    (imap.listing, [], [Peer("dovecot", "sdbox")]),
+    (imap.commands, [], [Dovecot("sdbox"), Dovecot("maildir")]),
+    (imap.listing, [], [Dovecot("sdbox")]),
     (logins.logins, [], []),
     (logins.hashing, ["auth.remember=0s"], []),
     (inbound.checks, inbound.SETTINGS, [inbound.Rspamd()]),
@@ -40,31 +50,43 @@ BENCHMARKS = [
 ]
 # These run one round only: they vary little, or take minutes.
 SINGLE = [
+    (memory.idle, [], []),
     (memory.memory, web.SETTINGS, []),
     (groupware.pings, groupware.CHEAP_PASSWORDS, []),
     (push.streams, push.SETTINGS, []),
+    (jmap.webmail, [], []),
     (large.stored, [], []),
     (large.queued, large.SETTINGS, []),
+    (large.start, [], []),
 ]
+# These print their own reports. Those with cargo compile for many minutes first.
+COMMANDS = {
+    "restart": 'tests/bench/restart.py "$ANGARIUM" --rounds 5 --compare',
+    "io_uring": 'tests/bench/io_uring.py "$ANGARIUM"',
+    "tenants": 'python3 tests/bench/tenants.py "$ANGARIUM"',
+    "console": "node tests/web/speed.mjs",
+    "cluster": 'cargo run --quiet -p chaos -- cluster-figures "$ANGARIUM"',
+    "replication": "cargo bench --quiet -p peers && cargo bench --quiet -p peers -- alone",
+    "supervision": "cargo bench --quiet -p supervision",
+    "tree": "cargo bench --quiet -p tree --bench shell",
+}
 
 
-def measure(benchmark, servers, rounds):
-    """Returns the figures of all rounds, by their name and their server."""
-    figures = collections.defaultdict(lambda: collections.defaultdict(list))
+def measure(benchmark, servers, rounds, figures):
+    """Adds the figures of all rounds, by their name and their server."""
     for server in servers * rounds:
         with server.running():
             for name, figure in benchmark(server):
                 figures[name][server].append(figure)
-    return figures
 
 
 def number(value):
     return f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}"
 
 
-def print_table(figures, ours, others):
+def table(figures, ours, others):
     """A cell has the median, and behind it our lowest and highest figure, or the ratio of ours to the other's."""
-    print("| | " + " | ".join(server.name for server in [ours, *others]) + " |\n|---|---|" + "---|" * len(others))
+    yield "| | " + " | ".join(server.name for server in [ours, *others]) + " |\n|---|---|" + "---|" * len(others)
     for name, rounds in figures.items():
         medians = {server: statistics.median(values) for server, values in rounds.items()}
         cells = {server: number(median) for server, median in medians.items()}
@@ -73,29 +95,58 @@ def print_table(figures, ours, others):
         for other in others:
             if ours in medians and medians.get(other):
                 cells[other] += f" ({number(medians[ours] / medians[other])}×)"
-        print(f"| {name} | " + " | ".join(cells.get(server, "") for server in [ours, *others]) + " |", flush=True)
+        yield f"| {name} | " + " | ".join(cells.get(server, "") for server in [ours, *others]) + " |"
+
+
+def run_benchmark(row, options):
+    """Returns its table, with the figures from before a failure, and whether it has succeeded."""
+    benchmark, settings, peers = row
+    ours = Angarium("Angarium", options.program, settings)
+    others = [Angarium("before", options.before, settings)] if options.before else peers
+    figures, has_succeeded = collections.defaultdict(lambda: collections.defaultdict(list)), True
+    try:
+        measure(benchmark, [ours, *others], 1 if row in SINGLE else options.rounds, figures)
+    except (Exception, SystemExit):
+        traceback.print_exc()
+        has_succeeded = False
+    return "\n".join(table(figures, ours, others)), has_succeeded
+
+
+def run_command(command, options):
+    environment = os.environ | {"ANGARIUM": options.program}
+    done = subprocess.run(command, shell=True, cwd=HERE.parent.parent, env=environment, stdout=subprocess.PIPE, text=True)
+    return f"```text\n$ {command}\n{done.stdout}```", done.returncode == 0
 
 
 def main():
-    rows = {row[0].__name__: row for row in BENCHMARKS + SINGLE}
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="a release build")
-    parser.add_argument("--only", nargs="+", choices=rows, default=rows, help="run only these benchmarks")
-    parser.add_argument("--before", metavar="PROGRAM", help="compare with this build instead of other servers")
+    rows = {row[0].__name__: row for row in BENCHMARKS + SINGLE} | COMMANDS
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", type=os.path.abspath, help="a release build")
+    parser.add_argument("--only", nargs="+", choices=rows, default=rows, metavar="NAME", help=f"run only these: {' '.join(rows)}")
+    parser.add_argument("--skip", nargs="+", choices=rows, default=[], metavar="NAME", help="leave these out")
+    parser.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of other servers")
     parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--state", type=pathlib.Path, metavar="DIRECTORY", help="keep temporary files and tables there, and continue an earlier run")
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    if options.state:
+        tempfile.tempdir = os.environ["TMPDIR"] = str(options.state.resolve() / "temporary")
+        shutil.rmtree(tempfile.tempdir, ignore_errors=True)
+        os.makedirs(tempfile.tempdir)
     failed = []
-    for name in options.only:
-        benchmark, settings, peers = rows[name]
-        ours = Angarium("Angarium", options.program, settings)
-        others = [Angarium("before", options.before, settings)] if options.before else peers
-        print(f"\n## {name}\n")
-        try:
-            print_table(measure(benchmark, [ours, *others], 1 if rows[name] in SINGLE else options.rounds), ours, others)
-        except Exception:
-            traceback.print_exc()
+    for name in (name for name in options.only if name not in options.skip):
+        print(f"\n## {name}\n", flush=True)
+        saved = options.state and options.state / f"{name}.md"
+        if saved and saved.exists():
+            print(saved.read_text(), flush=True)
+            continue
+        report, has_succeeded = (run_command if name in COMMANDS else run_benchmark)(rows[name], options)
+        print(report if has_succeeded else f"{report}\n\nFailed.", flush=True)
+        if not has_succeeded:
             failed.append(name)
+        elif saved:
+            saved.with_suffix(".new").write_text(report)
+            saved.with_suffix(".new").replace(saved)
     sys.exit(f"failed: {', '.join(failed)}" if failed else 0)
 
 

@@ -1,14 +1,10 @@
-"""The servers that are measured, and the load generator. All have the accounts u0@bench.test to u19@bench.test.
-
-The generator and the configurations of Postfix and Dovecot are those of the mail bench, whose directory is named by BENCH.
-"""
+"""Starts and measures servers, and runs the load generator. All servers have the accounts u0@bench.test to u19@bench.test."""
 
 import contextlib
 import functools
 import os
 import pathlib
 import re
-import shlex
 import socket
 import ssl
 import subprocess
@@ -16,41 +12,40 @@ import sys
 import tempfile
 import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parent.parent / "interop"))
-from server import PASSWORD, Server  # noqa: E402
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "interop"))
+from server import PASSWORD, Server, until  # noqa: E402, F401
 
 USERS = [f"u{number}@bench.test" for number in range(20)]
 # The duration of one load, in seconds.
 SECONDS = 1.5
+# The size of the large stores is a multiple of this.
+MESSAGES = int(os.environ.get("MESSAGES", 1_000_000))
 PEER_PORT = 21000
 SINK_PORT = PEER_PORT + 9
 TLS = ssl.create_default_context()
 TLS.check_hostname, TLS.verify_mode = False, ssl.CERT_NONE
 
 
-def bench_shell(script):
-    """Runs a script with the functions of the mail bench. Its servers get the same priority as ours."""
-    assert "BENCH" in os.environ, "set BENCH to the directory of the mail bench"
-    return subprocess.check_output(["bash", "-c", f'MB_PRIO=; . "$BENCH/lib.sh"; {script}'], text=True).strip()
-
-
 @functools.cache
 def generator():
-    return bench_shell('mb_build && mb_install >&2 && echo "$MB_BIN/mailgen"')
+    """Compiles the load generator into a directory, which exists as long as this process."""
+    directory = tempfile.TemporaryDirectory()
+    subprocess.run(["cc", "-O2", "-pthread", "-o", "load", HERE / "load.c", "-lssl", "-lcrypto"], cwd=directory.name, check=True)
+    return directory
 
 
 class Load:
-    """A run of the load generator in the background."""
+    """A run of the load generator in the background. load.c explains its options."""
 
     def __init__(self, mode, port, options):
-        words = [generator(), mode, "-a", f"127.0.0.1:{port}", "-u", str(len(USERS)), *options.split()]
+        words = [f"{generator().name}/load", mode, str(port), "-u", str(len(USERS)), *options.split()]
         self.process = subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
 
     def result(self):
         output = self.process.communicate()[0]
-        result = {name: float(value) for name, value in re.findall(r"(\w+)=([\d.]+)", output)}
-        assert result.get("ok") and not result["err"], (self.process.args, output)
-        return result
+        assert self.process.returncode == 0, self.process.args
+        return {name: float(value) for name, value in re.findall(r"(\w+)=([\d.]+)", output)}
 
 
 class Connection:
@@ -102,8 +97,11 @@ def wait_for_port(port):
 class MeasuredServer:
     """Subclasses have `start`, which sets `pid` and `ports`, and `stop`."""
 
+    password = PASSWORD
+
     @contextlib.contextmanager
     def running(self):
+        generator()
         with tempfile.TemporaryDirectory() as directory:
             self.directory = pathlib.Path(directory)
             self.directory.chmod(0o755)
@@ -136,12 +134,11 @@ class MeasuredServer:
     def send(self, options, listener="mx"):
         """Sends mail. The result includes the CPU time that a message has caused, also after it was accepted."""
         before = self.cpu_ms()
-        result = Load("smtp", self.ports[listener], f"-k 0 {options}").result()
+        result = Load("smtp", self.ports[listener], options).result()
         return {**result, "cpu_ms": (self.settle() - before) / result["ok"]}
 
 
 class Angarium(MeasuredServer):
-    password = PASSWORD
     SETTINGS = ["log.level=warn", "server.max_connections=16384"]
     SETTINGS += [f"listeners.{name}.max_connections=16384" for name in ("mx", "imap", "pop3", "sieve", "web")]
 
@@ -158,11 +155,16 @@ class Angarium(MeasuredServer):
     def stop(self):
         self.server.end()
 
-    def restart(self, kill=False):
-        """Returns the seconds that the start has taken."""
+    def restart(self, kill=False, cold=False):
+        """Returns the seconds that the start has taken. `cold` removes the data from the page cache."""
         if kill:
             self.server.process.kill()
         self.stop()
+        if cold:
+            os.sync()
+            for path in filter(pathlib.Path.is_file, self.directory.rglob("*")):
+                with path.open() as file:
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         return milliseconds(self.start, []) / 1000
 
     def command(self, *words):
@@ -173,25 +175,3 @@ class Angarium(MeasuredServer):
 
     def memory_mib(self, kind="Pss"):
         return int(re.search(rf"{kind}: +(\d+)", pathlib.Path(f"/proc/{self.pid}/smaps_rollup").read_text())[1]) / 1024
-
-
-class Peer(MeasuredServer):
-    password = "pw"
-
-    def __init__(self, program, variant):
-        self.name = f"Dovecot, {variant}" if program == "dovecot" else "Postfix"
-        self.script, self.variant = f'"$BENCH/peers/{program}.sh"', variant
-
-    def start(self):
-        generator()
-        bench_shell(f"{self.script} start {self.directory} {self.variant} {PEER_PORT} >&2")
-        self.env = dict(word.split("=", 1) for word in shlex.split((self.directory / "env").read_text()))
-        names = {"SMTP": "mx", "IMAP": "imap", "POP3": "pop3"}
-        self.ports = {names[name]: int(self.env[name].split(":")[1]) for name in names if name in self.env}
-        self.pid = int(self.env["PID"])
-
-    def stop(self):
-        bench_shell(f"{self.script} stop {self.directory}")
-
-    def delivered(self):
-        return int(subprocess.check_output(self.env["COUNT"], shell=True))

@@ -48,7 +48,7 @@ def intake(server):
 
 def delivery(server, seconds=2 * SECONDS):
     before, stored, started = server.settle(), server.delivered(), time.monotonic()
-    count = Load("smtp", server.ports["mx"], f"-s 50 -k 0 -D {seconds}").result()["ok"]
+    count = Load("smtp", server.ports["mx"], f"-s 50 -D {seconds}").result()["ok"]
     while server.delivered() < stored + count:
         assert time.monotonic() < started + seconds + 120, "mail was not delivered"
         time.sleep(0.05)
@@ -57,10 +57,10 @@ def delivery(server, seconds=2 * SECONDS):
 
 
 def pass_on(server, listener, count, options=""):
-    sink = Load("sink", SINK_PORT, f"-n {count} -D 60")
+    sink = Load("sink", SINK_PORT, f"-n {count} -D 600")
     wait_for_port(SINK_PORT)
     before, started = server.settle(), time.monotonic()
-    Load("smtp", server.ports[listener], f"-s 50 -k 0 -n {count} {options}").result()
+    Load("smtp", server.ports[listener], f"-s 50 -n {count} {options}").result()
     assert sink.result()["ok"] == count
     yield "accepted and at the next server, messages/s", count / (time.monotonic() - started)
     yield "CPU time of a message, ms", (server.settle() - before) / count
@@ -86,7 +86,7 @@ def busy(server):
     quiet = server.send(f"-s 50 -D {SECONDS}")["rate"]
     idle = [Session(server.ports["mx"]) for _ in range(10_000)]
     yield "intake beside 10,000 idle connections, % of that without", 100 * server.send(f"-s 50 -D {SECONDS}")["rate"] / quiet
-    load, times = Load("smtp", server.ports["mx"], f"-s 10 -k 0 -D {SECONDS}"), []
+    load, times = Load("smtp", server.ports["mx"], f"-s 10 -D {SECONDS}"), []
     while load.process.poll() is None:
         session = idle[len(times) // 4 % len(idle)]
         times += [milliseconds(session.ask, line) for line in ("NOOP", "MAIL FROM:<a@peer.test>", f"RCPT TO:<{USERS[0]}>", "RSET")]

@@ -24,7 +24,7 @@ def rest(server):
     peak = server.send(f"-s 200 -D {SECONDS}")["rate"]
     # The generator cannot be given a rate, so it gets more sessions until it reaches half of the peak.
     for sessions in 30, 45, 70, 100, 150, 200:
-        mail = Load("smtp", server.ports["mx"], f"-s {sessions} -k 0 -D {SECONDS}")
+        mail = Load("smtp", server.ports["mx"], f"-s {sessions} -D {SECONDS}")
         figures = reads("while mail flows")
         if (share := mail.result()["rate"] / peak) >= 0.5:
             break

@@ -1,5 +1,5 @@
 // Measures the webmail at 40 ms latency over HTTP/1.1: mail-speed.mjs [DATA ADDRESS PASSWORD]. DATA is a data directory with a large
-// mailbox, as tests/bench/jmap.py makes it; the messages that are opened become read. Without it there are 400 messages.
+// mailbox, as tests/bench/run.py makes one; the messages that are opened become read. Without it there are 400 messages.
 import { launch, Tab } from './browser.mjs';
 import { webmail } from './mail-tab.mjs';
 import { PASSWORD, Server } from './server.mjs';
