@@ -13,12 +13,12 @@ pub(crate) fn words(mut text: &str) -> impl Iterator<Item = &str> {
             text = rest;
             return word.get(..word.len() - rest.strip_prefix(is_unspaced).unwrap_or(rest).len());
         }
-        let mut rest = word.trim_start_matches(is_in_word);
+        let mut rest = after_letters(word);
         while let Some(more) = rest
             .strip_prefix(['.', '\'', '’', '-'])
             .filter(|more| more.starts_with(is_in_word))
         {
-            rest = more.trim_start_matches(is_in_word);
+            rest = after_letters(more);
         }
         rest = rest.strip_prefix(['%', '!']).unwrap_or(rest);
         let start = before.strip_suffix(['$', '€', '£']).unwrap_or(before).len();
@@ -26,6 +26,16 @@ pub(crate) fn words(mut text: &str) -> impl Iterator<Item = &str> {
         text = rest;
         word
     })
+}
+
+/// The rest of a text after the characters of a word. Most are ASCII, which need not be decoded.
+fn after_letters(text: &str) -> &str {
+    let ascii = text.bytes().take_while(u8::is_ascii_alphanumeric).count();
+    let rest = text.split_at(ascii).1;
+    match rest.bytes().next() {
+        Some(0x80..) => rest.trim_start_matches(is_in_word),
+        _ => rest,
+    }
 }
 
 fn is_in_word(character: char) -> bool {

@@ -23,6 +23,10 @@ fn is_utf8(name: &[u8]) -> bool {
 
 /// Octets that are not UTF-8 are taken as Latin-1.
 pub(crate) fn utf8(octets: &[u8]) -> String {
+    // Many times as fast as the loop.
+    if let Ok(text) = str::from_utf8(octets) {
+        return text.to_owned();
+    }
     let mut text = String::with_capacity(octets.len());
     for chunk in octets.utf8_chunks() {
         text.push_str(chunk.valid());

@@ -162,12 +162,14 @@ pub fn make_durable(path: &Path) -> io::Result<()> {
 
 fn write_differences(cached: &File, stored: &File) -> io::Result<()> {
     let length = cached.metadata()?.len();
-    let mut memory = vec![0; ALIGN + 2 * BLOCK];
+    // The allocator of an idle server keeps these pages, so a small file gets small buffers.
+    let block = (length.clamp(1, BLOCK as u64) as usize).next_multiple_of(ALIGN);
+    let mut memory = vec![0; ALIGN + 2 * block];
     let aligned = memory.as_ptr().align_offset(ALIGN);
-    let (cache, disk) = memory.split_at_mut(aligned).1.split_at_mut(BLOCK);
-    let disk = disk.split_at_mut(BLOCK).0;
-    for at in (0..length).step_by(BLOCK) {
-        let (octets, rest) = cache.split_at_mut(BLOCK.min((length - at) as usize));
+    let (cache, disk) = memory.split_at_mut(aligned).1.split_at_mut(block);
+    let disk = disk.split_at_mut(block).0;
+    for at in (0..length).step_by(block) {
+        let (octets, rest) = cache.split_at_mut(block.min((length - at) as usize));
         cached.read_exact_at(octets, at)?;
         rest.fill(0);
         // On ext4, the read can fail where a write has failed.

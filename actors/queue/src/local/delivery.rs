@@ -293,12 +293,14 @@ impl State {
         let (node, started) = (&self.args.node, Instant::now());
         let (now, mut text) = (node.clock.timestamp(), None);
         let view = if let Some(spooled) = spooled {
-            if spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY && deaths == 0 {
+            let view = spooled.view(recipient.number);
+            let view = view.ok_or_else(|| ActorError::because("the message has no such recipient"))?;
+            let is_in_memory = spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY;
+            if is_in_memory && deaths == 0 && !matches!(view.recipient.route, Route::Discard) {
                 // After an error it is read again on the thread pool, which reports the error.
                 text = node.store.blob_chunk(self.args.tenant, spooled.blob.id, 0).ok();
             }
-            let view = spooled.view(recipient.number);
-            view.ok_or_else(|| ActorError::because("the message has no such recipient"))?
+            view
         } else {
             match recipient.read(node, self.args.tenant).await {
                 Ok(Some(view)) if !must_wait(&view.message, &view.recipient, node.clock.timestamp()) => view,
