@@ -10,7 +10,7 @@ from servers import MESSAGES, SINK_PORT, USERS, Angarium, Load, milliseconds, un
 
 DOMAINS = 10_000
 # Nothing listens on port 1.
-SETTINGS = [*smtp.route("*", 1), *smtp.route("live.example", SINK_PORT), *smtp.UNLIMITED]
+SETTINGS = [*smtp.route("*", 1), *smtp.route("live.example", SINK_PORT), *smtp.UNLIMITED, "auth.remember=1h"]
 
 
 def compare(server, benchmark, prepare=lambda _: None):
