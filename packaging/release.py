@@ -15,6 +15,7 @@ import subprocess
 import tarfile
 import tempfile
 import time
+import tomllib
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PACKAGING = ROOT / "packaging"
@@ -45,7 +46,9 @@ def build(target_directory, is_static):
     cargo_home = os.environ.get("CARGO_HOME") or pathlib.Path.home() / ".cargo"
     # The last match counts, and the target directory is usually in the source directory.
     paths = [f"{run('rustc', '--print', 'sysroot')}=/rust", f"{cargo_home}=/cargo", f"{ROOT}=/angarium", f"{target_directory}=/target"]
-    flags = [f"--remap-path-prefix={path}" for path in paths]
+    # These flags replace those of the configuration.
+    flags = tomllib.loads((ROOT / ".cargo/config.toml").read_text())["build"]["rustflags"]
+    flags += [f"--remap-path-prefix={path}" for path in paths]
     if is_static:
         flags += ["-Ctarget-feature=+crt-static", f"-Clink-arg={PACKAGING}/static.c", "-Clink-arg=-l:libc.a"]
     environment = os.environ | {
