@@ -67,6 +67,7 @@ def stop_signing(server):
 
 def queued(server):
     """The messages are unsigned, for 10,000 domains behind a smart host that refuses connections."""
+    time.sleep(2)
     yield "memory (PSS) when empty, MiB", server.memory_mib()
     stop_signing(server)
     # The server limits the messages of one connection.
