@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes functions.order, from which build.rs tells the linker what to put together. It runs a release build under Valgrind for three
+"""Writes functions.order, from which build.rs tells the linker what to put together. It runs a release build under Valgrind for twelve
 minutes, and notes which functions run while the server idles, for the first mail, and at the start.
 
 A list that is out of date costs only memory. Renew it when `tests/bench/run.py --only idle` shows more than 10 MiB."""
@@ -23,7 +23,7 @@ from server import PASSWORD, Server  # noqa: E402
 
 USER = "user@example.test"
 # Most timers of the server expire in this time.
-IDLE_SECONDS = 130
+IDLE_SECONDS = 670
 # A pattern is cut off as early as it matches at most so many octets of other functions.
 MAX_OTHER_OCTETS = 128
 

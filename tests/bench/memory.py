@@ -36,6 +36,7 @@ def idle(server):
     yield from figures("2 s after the start", 2)
     yield from figures("5 minutes later", 300)
     yield "5 minutes later: RSS, MiB", server.memory_mib("Rss")
+    yield from figures("11 minutes after the start", 360)
     server.send("-n 1")
     yield from figures("after the first message", 15)
     imap.Session(server, tls=True).ask("SELECT INBOX")
