@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
 
 use consensus::{
     Consensus,
-    log::{Log, LogPosition, MAX_RECORD_OCTETS},
+    log::{Log, LogPosition},
 };
 use message::id::NodeId;
 use peers::{PeerNetwork, PeerStream};
@@ -181,14 +181,8 @@ pub(crate) fn repair_log(data: &Path, options: Options) -> bool {
     repaired.is_ok()
 }
 
-/// Verifies a log, and returns the index after which it begins; `None` if it was never used. Blocks.
 fn start_of_log(directory: &Path) -> io::Result<Option<u64>> {
-    let log = Log::open(directory)?;
-    let mut next = 0;
-    while let Some(record) = log.read(next..u64::MAX, MAX_RECORD_OCTETS)?.pop() {
-        next = record.position.index + 1;
-    }
-    Ok(log.purged().map(|purged| purged.index))
+    Log::open(directory)?.verify()
 }
 
 async fn fetch_from_any(

@@ -5,14 +5,15 @@ use std::{collections::BTreeSet, fmt, io};
 use bytes::Bytes;
 use message::id::NodeId;
 use openraft::{
-    EmptyNode, EntryPayload, LogId,
+    EmptyNode, EntryPayload, LogId, Vote,
+    impls::leader_id_std::LeaderId,
     type_config::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, VoteOf},
 };
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use store::replica::{EvaluatedGroup, TaskAnswers};
 
-use crate::log::{LogPosition, LogRecord};
+use crate::log::{Log, LogPosition, LogRecord};
 
 openraft::declare_raft_types!(
     /// One leader for each term, as in the paper. Addresses are left to the transport.
@@ -21,7 +22,7 @@ openraft::declare_raft_types!(
         R = (),
         NodeId = NodeId,
         Node = EmptyNode,
-        LeaderId = openraft::impls::leader_id_std::LeaderId<u64, NodeId>,
+        LeaderId = LeaderId<u64, NodeId>,
 );
 
 /// The first octet of everything that is encoded.
@@ -66,10 +67,13 @@ pub(crate) struct Members {
 
 /// A vote for a node.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Ballot {
-    pub(crate) term: u64,
-    pub(crate) node: NodeId,
-    pub(crate) is_elected: bool,
+pub struct Ballot {
+    /// The term of the election.
+    pub term: u64,
+    /// The candidate.
+    pub node: NodeId,
+    /// Whether it has won.
+    pub is_elected: bool,
 }
 
 /// What one node asks of another.
@@ -188,8 +192,8 @@ impl From<Members> for Membership {
     }
 }
 
-impl From<VoteOf<Types>> for Ballot {
-    fn from(vote: VoteOf<Types>) -> Self {
+impl From<Vote<LeaderId<u64, NodeId>>> for Ballot {
+    fn from(vote: Vote<LeaderId<u64, NodeId>>) -> Self {
         Self {
             term: vote.leader_id.term,
             node: vote.leader_id.voted_for,
@@ -199,6 +203,28 @@ impl From<VoteOf<Types>> for Ballot {
 }
 
 impl Ballot {
+    /// For a simulation: the vote that the sender of a request has cast; with an answer, that of the node that answers.
+    pub fn on_the_wire(request: &[u8], answer: Option<&[u8]>) -> io::Result<Option<Self>> {
+        Ok(match (decode(request)?, answer) {
+            (
+                Request::Vote {
+                    is_pre_vote: true, ..
+                },
+                _,
+            ) => None,
+            (Request::Vote { vote, .. }, Some(answer)) => {
+                decode::<VoteAnswer>(answer)?.is_granted.then_some(vote)
+            }
+            (Request::Vote { vote, .. } | Request::Append { vote, .. }, None) => Some(vote),
+            _ => None,
+        })
+    }
+
+    /// The vote that a log has.
+    pub fn saved_in(log: &Log) -> io::Result<Option<Self>> {
+        log.vote().map(|vote| decode(&vote)).transpose()
+    }
+
     pub(crate) fn vote(self) -> VoteOf<Types> {
         let mut vote = VoteOf::<Types>::new(self.term, self.node);
         vote.committed = self.is_elected;

@@ -27,6 +27,7 @@ mod state_machine;
 mod tests;
 
 pub use self::{
+    encoding::Ballot,
     handle::Consensus,
     network::{Lane, MAX_MESSAGE_OCTETS, Transport},
     shared::{RaftFailure, RaftSettings, RaftStatus},

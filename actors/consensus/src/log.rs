@@ -24,6 +24,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use store::simulation::SCHEDULER;
 
 pub use self::format::{LogPosition, LogRecord, MAX_RECORD_OCTETS};
 pub use self::simulated::SimulatedDisk;
@@ -76,16 +77,23 @@ impl Log {
         Ok(Self { shared, thread })
     }
 
-    /// Opens or creates a log on a simulated disk. It has no thread: each change is written during its call.
-    pub fn simulated(disk: &SimulatedDisk) -> io::Result<Self> {
-        let shared = Shared::open(Arc::new(disk.clone()), Sizes::DEFAULT)?;
+    /// Opens or creates a log on a simulated disk, with files and a cache that are so many times smaller than usual. It has
+    /// no thread: a change is written by the [`SCHEDULER`], or else during its call.
+    pub fn simulated(disk: &SimulatedDisk, smaller: u64) -> io::Result<Self> {
+        let sizes = Sizes {
+            file: Sizes::DEFAULT.file / smaller,
+            extent: Sizes::DEFAULT.extent / smaller,
+            fill: Sizes::DEFAULT.fill / smaller,
+            cache: Sizes::DEFAULT.cache / smaller,
+        };
+        let shared = Shared::open(Arc::new(disk.clone()), sizes)?;
         Ok(Self { shared, thread: None })
     }
 
     /// An empty log on a simulated disk of its own.
     #[expect(clippy::expect_used, reason = "a simulated disk fails only on request")]
     pub fn memory() -> Self {
-        Self::simulated(&SimulatedDisk::new(0)).expect("an empty disk without faults")
+        Self::simulated(&SimulatedDisk::new(0), 1).expect("an empty disk without faults")
     }
 
     /// Whether a log was created in `directory`, and still has the file of its vote.
@@ -164,6 +172,15 @@ impl Log {
         }
     }
 
+    /// Reads all records, and returns the index after which they begin; `None` if the log was never used. Blocks.
+    pub fn verify(&self) -> io::Result<Option<u64>> {
+        let mut next = 0;
+        while let Some(record) = self.read(next..u64::MAX, MAX_RECORD_OCTETS)?.pop() {
+            next = record.position.index + 1;
+        }
+        Ok(self.purged().map(|purged| purged.index))
+    }
+
     /// The index up to which records must be purged so that the rest takes at most `retention` octets.
     pub fn beyond(&self, retention: u64) -> Option<u64> {
         lock(&self.shared.state).manifest.beyond(retention)
@@ -183,9 +200,13 @@ impl Log {
 
     fn change(&self, change: impl FnOnce(&mut LogState)) {
         change(&mut lock(&self.shared.state));
-        match self.thread {
-            Some(_) => self.shared.changed.notify_one(),
-            None => self.shared.write_pending(),
+        if self.thread.is_some() {
+            return self.shared.changed.notify_one();
+        }
+        let shared = Arc::clone(&self.shared);
+        match SCHEDULER.get() {
+            Some(schedule) => schedule("log", Box::new(move || shared.write_pending())),
+            None => shared.write_pending(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The log as openraft wants it.
 
 use std::{
+    any::type_name_of_val,
     fmt::Debug,
     io::{self, ErrorKind},
     ops::{Bound, Range, RangeBounds},
@@ -14,13 +15,14 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage},
     type_config::alias::{EntryOf, LogIdOf, VoteOf},
 };
+use store::simulation::SCHEDULER;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::oneshot,
 };
 
 use crate::{
-    encoding::{Ballot, Types, decode, encode, log_id, position, to_entry, to_record},
+    encoding::{Ballot, Types, encode, log_id, position, to_entry, to_record},
     log::{Log, LogPosition, LogRecord, Synced},
 };
 
@@ -34,10 +36,18 @@ pub(crate) struct LogStorage {
     pub(crate) damage: Arc<OnceLock<String>>,
 }
 
-/// Runs work that blocks on another thread; in a simulation, which has only one, in place.
+/// Runs work that blocks on another thread; in tests that have only one, in place.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
+    if let Some(schedule) = SCHEDULER.get() {
+        // Time can pass before the work, and between it and its caller.
+        let place = type_name_of_val(&work).split('<').next();
+        let (kind, (sender, receiver)) = (place.unwrap_or_default(), oneshot::channel());
+        let finish = move |result| schedule(kind, Box::new(|| drop(sender.send(result))));
+        schedule(kind, Box::new(|| finish(work())));
+        return receiver.await.map_err(io::Error::other)?;
+    }
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => work(),
         _ => tokio::task::spawn_blocking(work).await?,
@@ -143,10 +153,7 @@ impl RaftLogReader<Types> for LogStorage {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
-        self.log
-            .vote()
-            .map(|vote| decode(&vote).map(Ballot::vote))
-            .transpose()
+        Ok(Ballot::saved_in(&self.log)?.map(Ballot::vote))
     }
 }
 

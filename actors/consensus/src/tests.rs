@@ -1,24 +1,19 @@
-//! Raft over the store, in a [`Simulation`]. All waiting is on a paused clock.
+//! Raft over the store, in a [`Simulation`]. All waiting is on a paused clock. Random faults are in `chaos/simulation`.
 
 #[path = "../../../crates/store/tests/engine/fixture.rs"]
 #[expect(dead_code, reason = "these tests need a part of what those of the store need")]
 mod fixture;
 mod simulation;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::time::Duration;
 
 use futures_util::{FutureExt as _, future::join_all};
 use message::id::NodeId;
-use rand::RngExt as _;
 use store::{
     propose::{Answer, ProposeError},
     store::Store,
 };
-use tokio::{task::JoinSet, time::sleep};
+use tokio::time::sleep;
 
 use self::simulation::{NODES, Simulation, until};
 use crate::{
@@ -31,76 +26,6 @@ use crate::{
 async fn accept(store: &Store, n: u64, octets: usize) -> Answer {
     let blob = fixture::write_blob(store, n, &fixture::noise(n, octets)).await;
     store.propose(fixture::accept(n, blob)).await
-}
-
-/// Sends messages to a node without end, and notes the answers.
-async fn send(cluster: Simulation, node: NodeId, answers: Arc<Mutex<BTreeMap<u64, Answer>>>) {
-    loop {
-        let (store, _) = until(|| lock(&cluster.0).running.get(&node).cloned()).await;
-        let n = lock(&answers).len() as u64;
-        lock(&answers).insert(n, Err(ProposeError::Unknown));
-        let answer = accept(&store, n, 100).await;
-        lock(&answers).insert(n, answer);
-        sleep(Duration::from_millis(200)).await;
-    }
-}
-
-async fn random_fault(cluster: &Simulation) {
-    let leader = cluster.leader().await;
-    let random = |limit: usize| lock(&cluster.0).rng.random_range(0..limit);
-    let victim = NODES.get(random(5)).copied().unwrap_or(leader);
-    let mut stopped = Vec::new();
-    match random(6) {
-        0 => stopped.push(victim),
-        1 => stopped.extend(NODES),
-        2 => cluster.isolate(victim),
-        3 => lock(&cluster.0).cut.extend(NODES.map(|from| (from, victim))),
-        4 => lock(&cluster.0).cut.extend(NODES.map(|to| (victim, to))),
-        _ => drop(cluster.consensus(leader).transfer(victim).await),
-    }
-    join_all(stopped.iter().map(|node| cluster.cut_power(*node))).await;
-    sleep(Duration::from_millis(random(9000) as u64)).await;
-    lock(&cluster.0).cut.clear();
-    join_all(stopped.iter().map(|node| cluster.start(*node))).await;
-    sleep(Duration::from_millis(random(4000) as u64)).await;
-    for node in NODES {
-        let failure = cluster.consensus(node).failed().now_or_never();
-        assert!(failure.is_none(), "node {node}: {failure:?}");
-    }
-}
-
-/// `ANGARIUM_SIMULATIONS` sets the number of seeds. They decide the faults, but not yet the timeouts of elections.
-#[tokio::test(start_paused = true)]
-async fn every_answer_is_true_and_no_command_is_applied_twice() {
-    for seed in 0..std::env::var("ANGARIUM_SIMULATIONS").map_or(3, |seeds| seeds.parse().unwrap()) {
-        println!("seed {seed}");
-        let cluster = Simulation::new(seed, u64::MAX).await;
-        let (before, answers) = (cluster.store(NODES[0]).statistics().sequence, Arc::default());
-        lock(&cluster.0).unreliability = 0.01;
-        let mut senders =
-            JoinSet::from_iter(NODES.map(|node| send(cluster.clone(), node, Arc::clone(&answers))));
-        for _ in 0..20 {
-            random_fault(&cluster).await;
-        }
-        assert!(senders.try_join_next().is_none());
-        senders.shutdown().await;
-        lock(&cluster.0).unreliability = 0.0;
-        sleep(Duration::from_secs(20)).await;
-        cluster.compare().await;
-        let (store, mut stored) = (cluster.store(NODES[0]), 0);
-        for (n, answer) in lock(&answers).iter() {
-            let is_stored = fixture::spooled(&store, *n).is_some();
-            assert!(
-                is_stored == answer.is_ok() || *answer == Err(ProposeError::Unknown),
-                "{n}: {answer:?}"
-            );
-            stored += u64::from(is_stored);
-        }
-        assert!(stored > 20);
-        // A command that is applied again gets another number.
-        assert_eq!(store.statistics().sequence - before, stored);
-        join_all(NODES.map(|node| cluster.cut_power(node))).await;
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,8 +126,8 @@ async fn a_leader_whose_reads_hang_is_not_current() {
     let leader = cluster.leader().await;
     let is_current = || cluster.consensus(leader).status().is_current;
     until(|| is_current().then_some(())).await;
-    let (reads, store) = (cluster.reads(leader), cluster.store(leader));
-    let hanging = lock(&reads);
+    let (engine, store) = (cluster.engine(leader), cluster.store(leader));
+    let hanging = lock(&engine.reads);
     tokio::spawn(async move { accept(&store, 0, 100).await });
     until(|| (!is_current()).then_some(())).await;
     drop(hanging);

@@ -16,6 +16,7 @@ use std::{
     task::{Context, Poll, Wake, Waker},
 };
 
+use store::simulation::SCHEDULER;
 use supervision::ActorError;
 use tokio::{
     runtime::Handle,
@@ -165,7 +166,10 @@ impl BlockingPool {
         let runtime = queue.runtime.get_or_insert_with(Handle::current).clone();
         drop(queue);
         let pool = self.clone();
-        runtime.spawn_blocking(move || pool.run_jobs());
+        match SCHEDULER.get() {
+            Some(schedule) => schedule("read", Box::new(move || pool.run_jobs())),
+            None => drop(runtime.spawn_blocking(move || pool.run_jobs())),
+        }
     }
 
     fn run_jobs(&self) {

@@ -28,6 +28,7 @@ pub mod read;
 pub mod record;
 pub mod replica;
 pub mod salvage;
+pub mod simulation;
 pub mod space;
 pub mod statistics;
 pub mod store;

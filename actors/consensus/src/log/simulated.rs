@@ -6,9 +6,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use rand::{RngExt, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{files::LogFiles, lock};
+use super::{LogPosition, files::LogFiles, format::VOTE, lock, recovery};
 
 /// The unit that is written atomically. It is smaller than on real disks, so that headers are torn too.
 const SECTOR_OCTETS: usize = 32;
@@ -22,6 +22,7 @@ struct Volume {
     durable_names: BTreeMap<String, Arc<Mutex<Inode>>>,
     /// How many more changes succeed before one fails.
     until_failure: Option<u32>,
+    is_full: bool,
     random: StdRng,
 }
 
@@ -40,6 +41,7 @@ impl SimulatedDisk {
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             until_failure: None,
+            is_full: false,
             random: StdRng::seed_from_u64(seed),
         })))
     }
@@ -47,6 +49,21 @@ impl SimulatedDisk {
     /// Lets so many writes, syncs and changes of names succeed, and fails the next one. `None` cancels that.
     pub fn fail_after(&self, changes: Option<u32>) {
         lock(&self.0).until_failure = changes;
+    }
+
+    /// While the disk is full, no file can grow.
+    pub fn set_full(&self, is_full: bool) {
+        lock(&self.0).is_full = is_full;
+    }
+
+    /// See [`Log::purge_damaged`](super::Log::purge_damaged).
+    pub fn purge_damaged(&self, up_to: LogPosition) -> io::Result<()> {
+        recovery::purge_damaged(self, up_to)
+    }
+
+    /// See [`Log::discard`](super::Log::discard).
+    pub fn discard(&self) -> io::Result<()> {
+        recovery::discard(self)
     }
 
     /// Loses a random part of the sectors and names that were not synced. The log must be opened again.
@@ -84,6 +101,19 @@ impl SimulatedDisk {
             *octet ^= bit;
         }
         Ok(())
+    }
+
+    /// Damages a file that has been on the disk for some time. The vote is spared, because no node can repair it.
+    pub fn flip_any_bit(&self) -> io::Result<()> {
+        let mut names = self.names()?;
+        names.retain(|name| name != VOTE);
+        let name = names
+            .choose(&mut lock(&self.0).random)
+            .ok_or(io::ErrorKind::NotFound)?;
+        let length = self.length(name)? as usize;
+        lock(&self.0).inode(name)?.write_back(|| true);
+        let offset = lock(&self.0).random.random_range(0..=length);
+        self.flip_bit(name, offset)
     }
 
     /// Counts a change, and fails if that was requested.
@@ -137,17 +167,27 @@ impl LogFiles for SimulatedDisk {
     fn write(&self, name: &str, offset: u64, octets: &[u8]) -> io::Result<()> {
         let volume = self.begin_change()?;
         let (mut inode, offset) = (volume.inode(name)?, offset as usize);
+        let room = inode.cached.len().saturating_sub(offset);
+        let is_short = volume.is_full && room < octets.len();
+        let octets = octets.get(..room).filter(|_| is_short).unwrap_or(octets);
         overwrite(&mut inode.cached, offset, octets);
         inode
             .dirty
             .push(offset / SECTOR_OCTETS..(offset + octets.len()).div_ceil(SECTOR_OCTETS));
-        Ok(())
+        match is_short {
+            true => Err(io::Error::new(io::ErrorKind::StorageFull, "simulated full disk")),
+            false => Ok(()),
+        }
     }
 
-    /// As on Linux, a failed sync leaves the data readable, and a later sync does not write it.
+    /// A failed sync writes some sectors. As on Linux, the others stay readable, and a later sync does not write them.
     fn sync(&self, name: &str) -> io::Result<()> {
         let result = self.begin_change().map(drop);
-        lock(&self.0).inode(name)?.write_back(|| result.is_ok());
+        let mut random = StdRng::from_rng(&mut lock(&self.0).random);
+        let share = random.random::<f64>().sqrt();
+        lock(&self.0)
+            .inode(name)?
+            .write_back(|| result.is_ok() || random.random_bool(share));
         result
     }
 

@@ -7,16 +7,12 @@ use std::{
     time::Duration,
 };
 
+use ::fixture::volatile::VolatileEngine;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use message::id::NodeId;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
-use store::{
-    engine::{Engine, Group, Snapshot, StoreError, Write, memory::MemoryEngine},
-    key::{Key, KeyRange, Keyspace},
-    options::Options,
-    store::Store,
-};
+use store::{options::Options, store::Store};
 use tokio::time::{sleep, timeout};
 
 use super::fixture;
@@ -29,54 +25,10 @@ use crate::{
 
 pub(super) const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 
-/// An engine that remembers how to undo the groups since its last sync. Its reads wait for the second lock.
-#[derive(Clone, Default)]
-struct VolatileEngine(Arc<(MemoryEngine, Mutex<Vec<Vec<Write>>>)>, Arc<Mutex<()>>);
-
-impl VolatileEngine {
-    /// Each keyspace loses another number of groups, as if fjall had flushed them at different times.
-    fn cut_power(&self, rng: &mut StdRng) {
-        let undo = std::mem::take(&mut *lock(&self.0.1));
-        for space in Keyspace::ALL {
-            let lost = undo.iter().rev().take(rng.random_range(0..=undo.len()));
-            let writes = lost.flatten().filter(|(key, _)| key.space == space);
-            self.0
-                .0
-                .write(Group::new(writes.cloned().collect(), true))
-                .unwrap();
-        }
-    }
-}
-
-impl Engine for VolatileEngine {
-    fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        drop(lock(&self.1));
-        self.0.0.get(key)
-    }
-
-    fn write(&self, group: Group) -> Result<(), StoreError> {
-        let old = group
-            .writes
-            .iter()
-            .map(|(key, _)| (key.clone(), self.get(key).unwrap()));
-        match group.sync {
-            true => lock(&self.0.1).clear(),
-            false => lock(&self.0.1).push(old.collect()),
-        }
-        self.0.0.write(group)
-    }
-
-    fn snapshot(&self) -> Box<dyn Snapshot> {
-        self.0.0.snapshot()
-    }
-}
-
 pub(super) struct World {
-    pub(super) rng: StdRng,
+    rng: StdRng,
     /// From which node to which nothing arrives.
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
-    /// The probability with which a message is lost, and with which it arrives again seconds later.
-    pub(super) unreliability: f64,
     /// A node that receives only 750 kB a second.
     pub(super) slow: Option<NodeId>,
     pub(super) running: BTreeMap<NodeId, (Store, Consensus)>,
@@ -96,7 +48,6 @@ impl Simulation {
         let this = Self(Arc::new(Mutex::new(World {
             rng: StdRng::seed_from_u64(seed),
             cut: BTreeSet::new(),
-            unreliability: 0.0,
             slow: None,
             running: BTreeMap::new(),
             disks: disks.into(),
@@ -116,7 +67,7 @@ impl Simulation {
         let (engine, disk) = lock(&self.0).disks[&node].clone();
         (
             Store::replica_over(engine, Options::default()).unwrap(),
-            Log::simulated(&disk).unwrap(),
+            Log::simulated(&disk, 1).unwrap(),
         )
     }
 
@@ -143,15 +94,8 @@ impl Simulation {
     pub(super) async fn rebuild(&self, node: NodeId) {
         let source = self.store(self.leader().await);
         source.barrier().await.unwrap();
-        let (view, engine) = (source.snapshot(), VolatileEngine::default());
-        let keys = Keyspace::ALL
-            .into_iter()
-            .flat_map(|space| view.keys(KeyRange::all(space)));
-        let rows = keys
-            .map(Result::unwrap)
-            .map(|key| (key.clone(), view.get(&key).unwrap()));
-        let writes = rows.chain(snapshot_position(&view).unwrap().1).collect();
-        engine.write(Group::new(writes, true)).unwrap();
+        let view = source.snapshot();
+        let engine = VolatileEngine::copy_of(&view, snapshot_position(&view).unwrap().1);
         lock(&self.0).disks.get_mut(&node).unwrap().0 = engine;
         self.start(node).await;
     }
@@ -162,13 +106,14 @@ impl Simulation {
         // The paused clock advances only when the node's last task has ended.
         sleep(Duration::from_millis(1)).await;
         let world = &mut *lock(&self.0);
-        world.disks[&node].0.cut_power(&mut world.rng);
+        world.disks[&node]
+            .0
+            .cut_power(|groups| world.rng.random_range(0..=groups));
         world.disks[&node].1.cut_power();
     }
 
-    /// The reads of a node hang while this is locked.
-    pub(super) fn reads(&self, node: NodeId) -> Arc<Mutex<()>> {
-        Arc::clone(&lock(&self.0).disks[&node].0.1)
+    pub(super) fn engine(&self, node: NodeId) -> VolatileEngine {
+        lock(&self.0).disks[&node].0.clone()
     }
 
     pub(super) fn isolate(&self, node: NodeId) {
@@ -215,14 +160,9 @@ impl Simulation {
     async fn travel(&self, from: NodeId, to: NodeId) {
         let millis = lock(&self.0).rng.random_range(1..10);
         sleep(Duration::from_millis(millis)).await;
-        if self.is_unlucky() || lock(&self.0).cut.contains(&(from, to)) {
+        if lock(&self.0).cut.contains(&(from, to)) {
             std::future::pending().await
         }
-    }
-
-    fn is_unlucky(&self) -> bool {
-        let world = &mut *lock(&self.0);
-        world.rng.random_bool(world.unreliability)
     }
 
     async fn deliver(self, from: NodeId, to: NodeId, request: Bytes) -> io::Result<Bytes> {
@@ -243,16 +183,7 @@ impl Simulation {
 
 impl Transport for (Simulation, NodeId) {
     fn call(&self, to: NodeId, _: Lane, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
-        let (simulation, from) = self.clone();
-        if simulation.is_unlucky() {
-            let again = simulation.clone().deliver(from, to, request.clone());
-            let delay = Duration::from_millis(lock(&simulation.0).rng.random_range(0..3000));
-            tokio::spawn(async move {
-                sleep(delay).await;
-                again.await
-            });
-        }
-        Box::pin(simulation.deliver(from, to, request))
+        Box::pin(self.0.clone().deliver(self.1, to, request))
     }
 }
 
