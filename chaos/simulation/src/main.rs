@@ -5,6 +5,7 @@
     clippy::expect_used,
     reason = "a panic is reported like any failure"
 )]
+#![expect(clippy::unit_arg, reason = "many actions are closures of one expression")]
 
 mod clients;
 mod faults;
