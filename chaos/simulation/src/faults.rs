@@ -129,15 +129,25 @@ fn inject(world: &mut World, node: NodeId, fault: Fault) -> Result<()> {
             return Ok(());
         }
         Handover => {
-            // There and back, so that a node leads again while work of its last term is unfinished.
-            let other = any_node();
-            world.after(between(20.0, 2000.0), other, move |world, other| {
-                Ok(hand_over(world, other, node))
-            });
-            return Ok(hand_over(world, node, other));
+            // There and back, so that a node leads again while its committer still works for its last term.
+            let committer = machine
+                .slow_until
+                .iter_mut()
+                .find(|(kind, _)| kind.contains("committer"));
+            if let Some((_, until)) = committer {
+                *until = now + between(500.0, 6000.0);
+            }
+            let (other, there) = (any_node(), between(100.0, 1000.0));
+            for (delay, from, to) in [(there, node, other), (there + between(50.0, 1500.0), other, node)] {
+                world.after(delay, from, move |world, from| Ok(hand_over(world, from, to)));
+            }
+            return Ok(());
         }
         LogFails => {
-            machine.disk.fail_after(Some(random_range(0..30)));
+            machine
+                .disk
+                .fail_after(random::<bool>().then(|| random_range(0..30)));
+            machine.disk.fail_after_reuse(Some(random_range(2..8)));
             "fault: write or sync of the log fails"
         }
         StoreFails => {
@@ -203,6 +213,7 @@ pub(crate) fn heal(world: &mut World) {
     (world.is_healed, world.network.cuts_next_voter) = (true, false);
     for machine in world.machines.values() {
         machine.disk.fail_after(None);
+        machine.disk.fail_after_reuse(None);
         machine.engine.is_failing.store(false, Relaxed);
     }
 }

@@ -68,7 +68,7 @@ impl Machine {
             clock_ahead: Duration::ZERO,
             has_flipped_bits: false,
             clock_rate: random_range(0.98..1.02),
-            smaller: 1 << random_range(8..=13),
+            smaller: 1 << random_range(9..=13),
             needs_rebuild: node != NODES[0],
             starts: 0,
         };
@@ -249,7 +249,7 @@ impl World {
     pub(crate) fn plan_job(&mut self, node: NodeId, kind: &'static str, job: Job) -> Result<()> {
         let (now, machine) = (self.now, self.machine(node));
         let slow = machine.slow_until.entry(kind).or_default().saturating_sub(now);
-        let delay = between(0.05, 5.0) + if random_bool(0.8) { slow } else { Duration::ZERO };
+        let delay = between(0.05, 5.0) + if random_bool(0.5) { slow } else { Duration::ZERO };
         let starts = machine.starts;
         self.after(delay, node, move |world, node| {
             world.run_job(node, starts, kind, job)

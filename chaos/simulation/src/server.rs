@@ -56,7 +56,7 @@ pub(crate) async fn run(number: NodeId, store: Store, log: Log) -> RaftFailure {
     let settings = RaftSettings {
         heartbeat: config.cluster.heartbeat,
         election: config.cluster.election_timeout,
-        log_retention: 1 << rand::random_range(14..22),
+        log_retention: 1 << rand::random_range(14..20),
         now: Arc::new(move || clock.timestamp()),
     };
     let consensus = match Consensus::start(number, &store, log, Arc::new(Link), settings).await {

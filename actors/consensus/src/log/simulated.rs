@@ -8,7 +8,12 @@ use std::{
 
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
-use super::{LogPosition, files::LogFiles, format::VOTE, lock, recovery};
+use super::{
+    LogPosition,
+    files::LogFiles,
+    format::{VOTE, file_number},
+    lock, recovery,
+};
 
 /// The unit that is written atomically. It is smaller than on real disks, so that headers are torn too.
 const SECTOR_OCTETS: usize = 32;
@@ -22,6 +27,8 @@ struct Volume {
     durable_names: BTreeMap<String, Arc<Mutex<Inode>>>,
     /// How many more changes succeed before one fails.
     until_failure: Option<u32>,
+    /// What that becomes when the next file is reused.
+    after_reuse: Option<u32>,
     is_full: bool,
     random: StdRng,
 }
@@ -41,6 +48,7 @@ impl SimulatedDisk {
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
             until_failure: None,
+            after_reuse: None,
             is_full: false,
             random: StdRng::seed_from_u64(seed),
         })))
@@ -49,6 +57,11 @@ impl SimulatedDisk {
     /// Lets so many writes, syncs and changes of names succeed, and fails the next one. `None` cancels that.
     pub fn fail_after(&self, changes: Option<u32>) {
         lock(&self.0).until_failure = changes;
+    }
+
+    /// The same, counted from the moment at which a purged file is reused.
+    pub fn fail_after_reuse(&self, changes: Option<u32>) {
+        lock(&self.0).after_reuse = changes;
     }
 
     /// While the disk is full, no file can grow.
@@ -200,6 +213,9 @@ impl LogFiles for SimulatedDisk {
         let mut volume = self.begin_change()?;
         let inode = volume.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
         volume.names.insert(to.to_owned(), inode);
+        if let Some(changes) = volume.after_reuse.take_if(|_| file_number(to).is_some()) {
+            volume.until_failure = Some(changes);
+        }
         Ok(())
     }
 
