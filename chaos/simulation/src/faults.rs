@@ -129,18 +129,7 @@ fn inject(world: &mut World, node: NodeId, fault: Fault) -> Result<()> {
             return Ok(());
         }
         Handover => {
-            // There and back, so that a node leads again while its committer still works for its last term.
-            let committer = machine
-                .slow_until
-                .iter_mut()
-                .find(|(kind, _)| kind.contains("committer"));
-            if let Some((_, until)) = committer {
-                *until = now + between(500.0, 6000.0);
-            }
-            let (other, there) = (any_node(), between(100.0, 1000.0));
-            for (delay, from, to) in [(there, node, other), (there + between(50.0, 1500.0), other, node)] {
-                world.after(delay, from, move |world, from| Ok(hand_over(world, from, to)));
-            }
+            there_and_back(world);
             return Ok(());
         }
         LogFails => {
@@ -190,9 +179,29 @@ fn inject(world: &mut World, node: NodeId, fault: Fault) -> Result<()> {
     Ok(())
 }
 
+/// Makes a node lead again while its committer still works for its last term.
+fn there_and_back(world: &mut World) {
+    let Some(leader) = world.raft.leader() else { return };
+    let other = NODES
+        .into_iter()
+        .filter(|it| *it != leader)
+        .choose(&mut rng())
+        .unwrap_or(leader);
+    let there = between(200.0, 1000.0);
+    let back = there + between(200.0, 1000.0);
+    let end = world.now + back + between(100.0, 1000.0);
+    let kinds = world.machine(leader).slow_until.iter_mut();
+    kinds
+        .filter(|(kind, _)| kind.contains("committer"))
+        .for_each(|(_, until)| *until = end);
+    for (delay, from, to) in [(there, leader, other), (back, other, leader)] {
+        world.after(delay, from, move |world, from| Ok(hand_over(world, from, to)));
+    }
+}
+
 fn hand_over(world: &mut World, from: NodeId, to: NodeId) {
     let transfer = |server: crate::server::Server| async move { drop(server.consensus.transfer(to).await) };
-    if world.raft.leader() == Some(from) && from != to && world.machines[&from].spawn(transfer) {
+    if world.raft.leader() == Some(from) && world.machines[&from].spawn(transfer) {
         world.note_and_count(from, "fault: handover");
     }
 }
