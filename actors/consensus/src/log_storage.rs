@@ -45,7 +45,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
         let place = type_name_of_val(&work).split('<').next();
         let (kind, (sender, receiver)) = (place.unwrap_or_default(), oneshot::channel());
         let finish = move |result| schedule(kind, Box::new(|| drop(sender.send(result))));
-        schedule(kind, Box::new(|| finish(work())));
+        schedule("blocking", Box::new(|| finish(work())));
         return receiver.await.map_err(io::Error::other)?;
     }
     match Handle::current().runtime_flavor() {
