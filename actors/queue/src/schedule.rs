@@ -14,6 +14,7 @@ use store::{
     view::View,
 };
 use supervision::{Context, Timer};
+use tokio::time::Instant;
 
 /// The due index is read at least this often, because notifications may be lost.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_secs(30);
@@ -137,7 +138,8 @@ pub(crate) fn add_misdated(
 /// Tells an actor when to read the due index: at the earliest time that was asked for.
 pub(crate) struct ReadTimer {
     clock: Clock,
-    at: Timestamp,
+    /// Not in wall time: if that is set back, a timer that has expired would seem to be running.
+    at: Instant,
     timer: Timer,
 }
 
@@ -146,18 +148,65 @@ impl ReadTimer {
     pub(crate) fn start<M: Send + 'static>(ctx: &Context<M>, clock: Clock, read: M) -> Self {
         Self {
             clock,
-            at: clock.timestamp(),
+            at: Instant::now(),
             timer: ctx.after(Duration::ZERO, read),
         }
     }
 
     /// Sets the timer to `due` or [`READ_INTERVAL`], whichever comes first, unless it is set to an earlier time.
     pub(crate) fn set<M: Send + 'static>(&mut self, ctx: &Context<M>, due: Timestamp, read: M) {
-        let now = self.clock.timestamp();
-        let due = due.min(now + READ_INTERVAL);
-        if self.at <= now || due < self.at {
-            self.at = due;
-            self.timer = ctx.after(due.since(now), read);
+        let (now, wait) = (
+            Instant::now(),
+            due.since(self.clock.timestamp()).min(READ_INTERVAL),
+        );
+        if self.at <= now || now + wait < self.at {
+            self.at = now + wait;
+            self.timer = ctx.after(wait, read);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+    use supervision::{Actor, ActorError, Settings, alone};
+    use tokio::{sync::mpsc, time::timeout};
+
+    use super::*;
+
+    static SET_BY: AtomicI64 = AtomicI64::new(0);
+
+    /// Sets its timer at each read, and the clock back while the timer runs.
+    struct Reader;
+
+    impl Actor for Reader {
+        const CLASS: &'static str = "reader";
+        type Msg = ();
+        type Args = mpsc::UnboundedSender<()>;
+        type State = (ReadTimer, Self::Args);
+
+        async fn pre_start(ctx: &Context<()>, reads: Self::Args) -> Result<Self::State, ActorError> {
+            Ok((ReadTimer::start(ctx, Clock::set_by(&SET_BY), ()), reads))
+        }
+
+        async fn handle(
+            ctx: &Context<()>,
+            (): (),
+            (timer, reads): &mut Self::State,
+        ) -> Result<(), ActorError> {
+            timer.set(ctx, timer.clock.timestamp() + Duration::from_millis(50), ());
+            SET_BY.fetch_sub(20, Relaxed);
+            reads.send(()).map_err(ActorError::because)
+        }
+    }
+
+    #[tokio::test]
+    async fn the_timer_is_set_again_after_the_clock_was_set_back() {
+        let (sender, mut reads) = mpsc::unbounded_channel();
+        let _reader = alone::<Reader>(Settings::default(), sender);
+        for _ in 0..3 {
+            timeout(READ_INTERVAL, reads.recv()).await.unwrap().unwrap();
         }
     }
 }
