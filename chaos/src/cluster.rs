@@ -23,10 +23,11 @@ use std::{
     env, fs,
     path::{Path, PathBuf},
     process::{self, Command},
+    thread,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use clap::{Args, builder::PossibleValuesParser, value_parser};
 use futures_util::{StreamExt as _, stream};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
@@ -43,7 +44,7 @@ use self::{
     faults::Fault,
     ledger::Ledger,
     record::Record,
-    testbed::{Testbed, WEB_USERS},
+    testbed::{REBUILT, Testbed, WEB_USERS},
     web::{PROTOCOLS, WebUser},
 };
 
@@ -156,7 +157,13 @@ async fn run_rounds(options: &ClusterFaults, chaos: &Path) -> anyhow::Result<boo
 
 /// Runs a round in a process that ends with this one, and returns its result. Its directory is only kept if it fails.
 fn in_namespaces(chaos: &Path, directory: &Path, seed: u64, faults: usize) -> anyhow::Result<Value> {
-    if directory.exists() {
+    let read_result = || serde_json::from_slice::<Value>(&fs::read(directory.join("result")).ok()?).ok();
+    // An earlier call was killed before it recorded this failure. Another attempt must not replace it.
+    if let Some(result) = read_result().filter(|result| result["passed"] != true) {
+        return Ok(result);
+    }
+    let was_interrupted = directory.exists();
+    if was_interrupted {
         fs::remove_dir_all(directory)?;
     }
     fs::create_dir(directory)?;
@@ -171,10 +178,13 @@ fn in_namespaces(chaos: &Path, directory: &Path, seed: u64, faults: usize) -> an
     command.args(env::args_os().skip(1)).env("TMPDIR", directory);
     command.args(["--round", &seed.to_string(), &faults.to_string()]);
     let status = command.status().context("cannot run setpriv")?;
-    let result = match fs::read(directory.join("result")) {
-        Ok(text) => serde_json::from_slice(&text)?,
-        Err(_) => json!({"seed": seed, "error": format!("the round has ended with {status}")}),
+    let mut result = match read_result() {
+        Some(result) => result,
+        None => json!({"seed": seed, "error": format!("the round has ended with {status}")}),
     };
+    if was_interrupted {
+        result["counts"]["rounds begun again after an interruption"] = json!(1);
+    }
     match result["passed"] == true {
         true => fs::remove_dir_all(directory)?,
         false => {
@@ -187,6 +197,11 @@ fn in_namespaces(chaos: &Path, directory: &Path, seed: u64, faults: usize) -> an
 async fn run_round(options: &ClusterFaults, seed: u64, count: usize) -> anyhow::Result<bool> {
     // The first process of a namespace gets only the signals that it handles.
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    // The timeout below cannot interrupt a blocking wait for a program, such as strace.
+    thread::spawn(|| {
+        thread::sleep(ROUND_LIMIT + Duration::from_mins(10));
+        process::exit(1);
+    });
     let (start, mut kinds) = (Instant::now(), Fault::named(&options.only));
     let mut result = json!({
         "seed": seed,
@@ -196,7 +211,9 @@ async fn run_round(options: &ClusterFaults, seed: u64, count: usize) -> anyhow::
     });
     let mut testbed = Testbed::new(options, &kinds, seed)?;
     if !testbed.can_cut_power() && kinds.extract_if(.., |kind| kind.cuts_power()).count() > 0 {
-        result["skipped"] = json!("power cuts, which need root, loop devices, mkfs.ext4 and xfs_io");
+        let skipped = "power cuts, which need root, loop devices, mkfs.ext4 and xfs_io";
+        ensure!(options.only.is_empty(), "--only names {skipped}");
+        result["skipped"] = json!(skipped);
     }
     let schedule = faults::schedule(kinds, count, &mut StdRng::seed_from_u64(seed));
     let round = inject_and_check(&mut testbed, options, seed, schedule, &mut result["counts"]);
@@ -264,9 +281,7 @@ async fn inject_and_check(
         load.stop().await?;
     }
     if let Some(ledger) = ledger {
-        ledger
-            .check(&testbed.cluster.nodes, &mut counts["ledger"])
-            .await?;
+        ledger.check(testbed, &mut counts["ledger"]).await?;
     }
     for user in users.join_all().await {
         let mut user = user?;
@@ -278,6 +293,11 @@ async fn inject_and_check(
     replicas::check_mail(testbed).await?;
     counts["other accepted messages"] = json!(testbed.history.accepted());
     counts["records equal on all nodes"] = json!(replicas::compare_stores(testbed).await?);
+    // A node replaces a damaged store by itself, which no other check shows.
+    for node in &testbed.cluster.nodes {
+        let copies = node.log()?.matches(REBUILT).count();
+        increase(&mut counts["snapshots received"], copies.try_into()?);
+    }
     testbed.check_logs()
 }
 

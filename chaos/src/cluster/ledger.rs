@@ -14,6 +14,8 @@ use serde_json::Value;
 use testkit::{DEADLINE, DOMAIN, PASSWORD, TestMember, retry, run};
 use tokio::{sync::watch, task::spawn_blocking, time::timeout};
 
+use super::{replicas::wait_for_deliveries, testbed::Testbed};
+
 /// In memory, so that the syncs of the book cost nothing.
 pub(super) const BOOK: &str = "/run/book";
 const USERS: &str = "/run/users";
@@ -92,11 +94,14 @@ impl Ledger {
     }
 
     /// Stops sending, and checks every node over IMAP and POP3. `counts` gets the first report, or the one that has findings.
-    pub(super) async fn check(mut self, nodes: &[TestMember], counts: &mut Value) -> Result<()> {
+    pub(super) async fn check(mut self, testbed: &Testbed, counts: &mut Value) -> Result<()> {
+        let nodes = &testbed.cluster.nodes;
         kill_process(Pid::from_child(&self.sender), Signal::TERM)?;
         let status = timeout(DEADLINE * 2, spawn_blocking(move || self.sender.wait())).await???;
         ensure!(status.success(), "ledger send has ended with {status}");
-        super::replicas::wait_for_deliveries(&nodes[0]).await?;
+        testbed
+            .patiently(async || wait_for_deliveries(&nodes[0]).await)
+            .await?;
         for protocol in ["imap", "pop3"] {
             let mut first = None;
             for node in nodes {

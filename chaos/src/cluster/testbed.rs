@@ -28,6 +28,9 @@ pub(super) const ACCOUNTS: usize = 4;
 
 pub(super) const WEB_USERS: [&str; 2] = ["web0", "web1"];
 
+/// What a node logs when it has built its store from that of another.
+pub(super) const REBUILT: &str = "received a snapshot";
+
 /// The size of each disk, in MiB. Only what is used takes memory.
 const DISK: u32 = 4096;
 
@@ -61,7 +64,7 @@ pub(super) struct Testbed {
     pub(super) history: Arc<History>,
     /// The build under test.
     pub(super) program: String,
-    /// How much log the nodes keep, in MiB: that of about half a minute.
+    /// How much log the nodes keep, in MiB. It must hold what arrives while a node copies the store.
     pub(super) retention: usize,
     has_ledger: bool,
     pub(super) rng: StdRng,
@@ -99,7 +102,7 @@ impl Testbed {
             cluster: TestCluster { nodes },
             history: Arc::default(),
             program,
-            retention: if options.ledger.is_some() { 24 } else { 3 },
+            retention: if options.ledger.is_some() { 48 } else { 3 },
             has_ledger: options.ledger.is_some(),
             rng: StdRng::seed_from_u64(seed),
         };
@@ -227,6 +230,20 @@ impl Testbed {
         try_join_all(nodes.iter().map(|node| self.deliver(*node, 100)))
             .await
             .map(drop)
+    }
+
+    /// Gives a step that fails after a minute five attempts if `ledger` runs, because its work grows with the amount of mail.
+    pub(super) async fn patiently(
+        &self,
+        mut step: impl AsyncFnMut() -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let attempts = if self.has_ledger { 5 } else { 1 };
+        for _ in 1..attempts {
+            if step().await.is_ok() {
+                return Ok(());
+            }
+        }
+        step().await
     }
 
     /// Offers messages to a node that has no majority, for as long as a task takes. It must accept none.

@@ -5,10 +5,7 @@ use std::{fs, time::Duration};
 use anyhow::{Context, Result, bail, ensure};
 use testkit::{Process, pause, retry};
 
-use crate::cluster::testbed::Testbed;
-
-/// What a node logs when it has built its store from that of another.
-const REBUILT: &str = "received a snapshot";
+use crate::cluster::testbed::{REBUILT, Testbed};
 
 /// The log is purged after the store was synced, which happens at this interval.
 const PURGE: Duration = Duration::from_secs(5);
@@ -61,8 +58,11 @@ pub(super) async fn lose_store(testbed: &mut Testbed, [target, ..]: [usize; 3]) 
 }
 
 async fn starts_with_rebuild(testbed: &mut Testbed, node: usize) -> Result<bool> {
-    testbed.node(node).start().await?;
-    testbed.accept(&[node]).await?;
+    // `start` would wait only a minute, and a node is not ready while it copies the store.
+    let member = testbed.node(node);
+    let server = Process::spawn(member.program.command("serve")?, &member.program.home)?;
+    member.server = Some(server);
+    testbed.patiently(async || testbed.accept(&[node]).await).await?;
     Ok(testbed.node(node).process()?.log()?.contains(REBUILT))
 }
 
