@@ -16,7 +16,8 @@ CONTROL = "cut-without-syncs"
 FAULTS = {"none": "none", "kill": "SIGKILL", "cut": "power cut", "full": "full disk", CONTROL: "power cut, syncs ignored"}
 
 SEND = "send --book book --users users --smtp 127.0.0.1:25 --imap 127.0.0.1:143 --rate 200 --max-size 5M"
-SEND += " --readers 1 --pause 300ms --progress 20ms"
+# ledger must not give up before PATIENCE_SECONDS: a server that hangs would look like an error of these scripts.
+SEND += " --readers 1 --pause 300ms --progress 20ms --give-up 1h"
 CHECK = "check --book book --users users --imap 127.0.0.1:143 --late 5s --timeout 5m --json"
 # For a start, for the next messages and for the queue. Dovecot waits two minutes for a lock that may be stale.
 PATIENCE_SECONDS = 900
