@@ -96,7 +96,7 @@ impl Session for ImapSession {
         refusals: RefusalReplies {
             too_busy: b"* BYE [UNAVAILABLE] too busy, try again later\r\n",
             banned: b"* BYE [UNAVAILABLE] your address is refused at present\r\n",
-            closing: b"* BYE [UNAVAILABLE] shutting down\r\n",
+            unavailable: b"* BYE [UNAVAILABLE] service not available, try again later\r\n",
         },
         opened: &telemetry::IMAP_CONNECTIONS_OPENED,
         open: &telemetry::IMAP_CONNECTIONS_OPEN,

@@ -104,7 +104,7 @@ impl Session for Pop3Session {
         refusals: RefusalReplies {
             too_busy: b"-ERR [SYS/TEMP] too busy, try again later\r\n",
             banned: b"-ERR [SYS/TEMP] your address is refused at present\r\n",
-            closing: b"-ERR [SYS/TEMP] shutting down\r\n",
+            unavailable: b"-ERR [SYS/TEMP] service not available, try again later\r\n",
         },
         opened: &telemetry::POP3_CONNECTIONS_OPENED,
         open: &telemetry::POP3_CONNECTIONS_OPEN,

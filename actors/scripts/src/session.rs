@@ -96,7 +96,7 @@ impl Session for ManageSieveSession {
         refusals: RefusalReplies {
             too_busy: b"BYE (TRYLATER) \"too busy\"\r\n",
             banned: b"BYE (TRYLATER) \"your address is refused at present\"\r\n",
-            closing: b"BYE (TRYLATER) \"shutting down\"\r\n",
+            unavailable: b"BYE (TRYLATER) \"service not available\"\r\n",
         },
         opened: &telemetry::MANAGESIEVE_CONNECTIONS_OPENED,
         open: &telemetry::MANAGESIEVE_CONNECTIONS_OPEN,

@@ -16,7 +16,7 @@ use super::SmtpSession;
 pub(super) const REFUSALS: RefusalReplies = RefusalReplies {
     too_busy: b"421 4.7.0 Too many connections\r\n",
     banned: b"421 4.7.0 Your address is refused at present\r\n",
-    closing: b"421 4.3.2 Shutting down\r\n",
+    unavailable: b"421 4.3.2 Service not available, try again later\r\n",
 };
 
 impl SmtpSession {

@@ -44,7 +44,7 @@ const UNAVAILABLE: &[u8] =
 pub const REFUSALS: RefusalReplies = RefusalReplies {
     too_busy: UNAVAILABLE,
     banned: b"HTTP/1.1 403 Forbidden\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
-    closing: UNAVAILABLE,
+    unavailable: UNAVAILABLE,
 };
 
 /// Answers requests.

@@ -117,8 +117,8 @@ async fn a_draining_node_sends_clients_away() -> Result<()> {
     .await?;
     idle.expect("421 4.3.2").await?;
     for (listener, reply) in [
-        ("mx", "421 4.3.2"),
-        ("imap", "* BYE"),
+        ("mx", "421 4.3.2 Service not available"),
+        ("imap", "* BYE [UNAVAILABLE] service not available"),
         ("pop3", "-ERR"),
         ("sieve", "BYE"),
     ] {

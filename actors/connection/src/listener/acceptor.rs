@@ -250,7 +250,7 @@ mod tests {
                 replies: RefusalReplies {
                     too_busy: b"",
                     banned: b"",
-                    closing: b"421 closing\r\n",
+                    unavailable: b"421 closing\r\n",
                 },
             })
         });

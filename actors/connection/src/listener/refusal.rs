@@ -21,8 +21,8 @@ pub struct RefusalReplies {
     pub too_busy: &'static [u8],
     /// The address is banned.
     pub banned: &'static [u8],
-    /// The listener is closing.
-    pub closing: &'static [u8],
+    /// The listener is closing, or this node of a cluster is not ready.
+    pub unavailable: &'static [u8],
 }
 
 /// Why a connection was refused.
@@ -40,7 +40,7 @@ pub(super) enum RefusalReason {
 }
 
 impl RefusalReplies {
-    /// Refuses a client in the same way as during a shutdown, so that it tries another node.
+    /// Refuses a client in the same way as a closing listener, so that it tries another node.
     pub fn refuse_unready(self, stream: TcpStream) {
         self.refuse(stream, RefusalReason::Closing);
     }
@@ -53,7 +53,7 @@ impl RefusalReplies {
         let reply = match why {
             RefusalReason::Client(Exceeded::Banned) => self.banned,
             RefusalReason::Client(_) | RefusalReason::ConnectionLimit => self.too_busy,
-            RefusalReason::Closing => self.closing,
+            RefusalReason::Closing => self.unavailable,
         };
         drop(stream.write(reply));
         drop(stream.shutdown(Shutdown::Write));
