@@ -255,9 +255,8 @@ async fn mail_that_is_to_be_sent_later_keeps_its_time() -> Result<()> {
     node.stop().await
 }
 
-#[tokio::test]
-async fn mail_that_a_suspended_account_has_scheduled_is_held() -> Result<()> {
-    let (node, mut other) = servers(|_| None).await?;
+/// Alice schedules a message, which is held after a command that ends her access. Returns the command that releases it.
+async fn schedule_and_hold(node: &Node, command: &str, reason: &str) -> Result<String> {
     let mut alice = node.submission(ALICE, PASSWORD).await?;
     alice
         .dialogue(&format!(
@@ -269,14 +268,29 @@ async fn mail_that_a_suspended_account_has_scheduled_is_held() -> Result<()> {
         message_id(&alice.command(&format!("{TEXT}.")).await?)?
     );
     let mut shell = node.shell().await?;
-    shell.run(&format!("account suspend {ALICE}")).await?;
+    shell.run(&format!("{command} {ALICE}")).await?;
     // Makes it due, as its time would.
     shell.run(&release).await?;
     eventually("both recipients are held", async || {
         let why = shell.run("queue why").await?.to_string();
-        Ok(why.matches("its sender was suspended").count() == 2)
+        Ok(why.matches(reason).count() == 2)
     })
     .await?;
+    Ok(release)
+}
+
+#[tokio::test]
+async fn mail_that_a_deleted_account_has_scheduled_is_held() -> Result<()> {
+    let (node, _other) = servers(|_| None).await?;
+    schedule_and_hold(&node, "account delete", "its sender was deleted").await?;
+    node.stop().await
+}
+
+#[tokio::test]
+async fn mail_that_a_suspended_account_has_scheduled_is_held() -> Result<()> {
+    let (node, mut other) = servers(|_| None).await?;
+    let release = schedule_and_hold(&node, "account suspend", "its sender was suspended").await?;
+    let mut shell = node.shell().await?;
     shell.run(&format!("account resume {ALICE}")).await?;
     // The first ends only the hold, because its time has not come.
     shell.run(&release).await?;

@@ -12,12 +12,16 @@ use operations::Problem;
 use runtime::node::Node;
 use store::{
     command::Settle,
-    read::spool::{self, SpoolView},
+    read::{
+        directory::account as read_account,
+        spool::{self, SpoolView},
+    },
     record::{
         reason::{Reason, ReasonKind},
         spool::{MAX_FACT_OCTETS, RecipientNumber, SpoolMessage},
         trail::Settlement,
     },
+    store::Store,
 };
 use supervision::{Context, CrashReport, Subject};
 use telemetry::{
@@ -146,16 +150,31 @@ impl Crashes {
     }
 }
 
-/// Holds mail that was to be sent later if its sender is suspended now. Whoever had the password may have scheduled it, so it does not
-/// leave by itself when the account is resumed.
-pub(crate) fn hold_of_suspended(message: &SpoolMessage, directory: &Directory) -> Option<Settlement> {
+/// Holds mail that was to be sent later if its sender is suspended or deleted now. Whoever had the password may have scheduled it, so
+/// it does not leave by itself when the account is resumed.
+pub(crate) async fn hold_of_scheduled(
+    node: &Node,
+    directory: &Directory,
+    tenant: TenantId,
+    message: &SpoolMessage,
+) -> Option<Result<Settlement, Failure>> {
     let sender = message.login.filter(|_| message.options.hold.is_some())?;
-    directory.is_suspended(sender).then(|| Settlement::Held {
-        why: Reason::new(
-            ReasonKind::Operator,
-            "it was to be sent later, and its sender was suspended meanwhile",
-        ),
-    })
+    let what = if directory.is_suspended(sender) {
+        "suspended"
+    } else if directory.snapshot().tenant(sender).is_some() {
+        return None;
+    } else {
+        // The directory may not know a new account yet. The store does, because it has the message.
+        let read = move |store: &Store| read_account(&store.snapshot(), tenant, sender);
+        match Box::pin(node.try_read(read)).await {
+            Ok(Some(_)) => return None,
+            Ok(None) => "deleted",
+            Err(why) => return Some(Err(Failure::local_error(why))),
+        }
+    };
+    let why = format!("it was to be sent later, and its sender was {what} meanwhile");
+    let why = Reason::new(ReasonKind::Operator, why);
+    Some(Ok(Settlement::Held { why }))
 }
 
 pub(crate) fn discarded() -> Settlement {

@@ -54,7 +54,7 @@ use tokio::{
 };
 
 use crate::{
-    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded, hold_of_suspended},
+    attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded, hold_of_scheduled},
     local,
     schedule::must_wait,
 };
@@ -328,8 +328,9 @@ impl State {
 
     /// Makes an attempt. Nothing is recorded yet. Rare cases are boxed, so that they do not enlarge the future of each delivery.
     async fn attempt(&self, attempt: &DeliveryAttempt) -> AttemptResult {
-        if let Some(hold) = hold_of_suspended(&attempt.spool.message, &self.args.directory) {
-            return Ok(self.settle(attempt, hold, None));
+        let (args, message) = (&self.args, &attempt.spool.message);
+        if let Some(hold) = hold_of_scheduled(&args.node, &args.directory, args.tenant, message).await {
+            return Ok(self.settle(attempt, hold?, None));
         }
         match &attempt.spool.recipient.route {
             _ if attempt.crashes.count >= MAX_CRASHES => {

@@ -37,7 +37,7 @@ use super::{
     pool::{ConnectionPool, Lease},
     target::{NextHop, RouteFacts, Unreachable},
 };
-use crate::attempt::{Crashes, Failure, discarded, hold_of_suspended};
+use crate::attempt::{Crashes, Failure, discarded, hold_of_scheduled};
 
 /// A message on which deliveries have crashed so often is held for an administrator.
 const MAX_CRASHES: u32 = 2;
@@ -201,10 +201,11 @@ impl Delivery {
                 outcomes = Box::pin(self.call_webhook(id, mail)) => outcomes,
                 () = self.draining_for(WEBHOOK_GRACE) => return Attempted::Stopped,
             }
-        } else if let Some(hold) = hold_of_suspended(&mail.message, &self.directory)
-            && !matches!(mail.recipients.first(), Some((_, it)) if matches!(it.route, Route::Archive(_)))
+        } else if !matches!(mail.recipients.first(), Some((_, it)) if matches!(it.route, Route::Archive(_)))
+            && let Some(hold) =
+                hold_of_scheduled(&self.node, &self.directory, self.tenant, &mail.message).await
         {
-            mail.for_all(Ok(hold))
+            mail.for_all(hold)
         } else if let Some(pause) = &self.pause {
             self.settle_late(mail, &pause.why)
         } else {
