@@ -110,12 +110,12 @@ pub struct BackupProgress {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The operating system refused.
-    #[error("{path}: {source}")]
+    #[error("{path}: {why}")]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The reason.
-        source: io::Error,
+        /// The reason. Not named `source`, or a chain of errors would print it again.
+        why: io::Error,
     },
     /// A file or directory is not as it must be.
     #[error("{path}: {why}")]
@@ -145,7 +145,7 @@ pub enum BackupError {
 impl BackupError {
     fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
-        move |source| Self::Io { path, source }
+        move |why| Self::Io { path, why }
     }
 
     fn unusable(path: &Path, why: impl Into<String>) -> Self {

@@ -1,6 +1,6 @@
 //! Backups of a running store: incremental, interrupted, damaged, restored.
 
-use std::{fs, ops::ControlFlow, time::Duration};
+use std::{error::Error as _, fs, ops::ControlFlow, time::Duration};
 
 use store::{
     backup::{BackupError, BackupProgress, list, prune, restore, verify_backup},
@@ -102,6 +102,7 @@ fn nothing_is_overwritten() {
         restore(&backup, None, &new, go_on).map(drop),
         restore(&data, None, &dir.path().join("other"), go_on).map(drop),
         store.backup(dir.path(), NOW, go_on).map(drop),
+        store.backup(&file.join("below"), NOW, go_on).map(drop),
         verify_backup(&backup, None, &data, None, go_on).map(drop),
         verify_backup(&backup, None, &backup, None, go_on).map(drop),
     ] {
@@ -109,6 +110,10 @@ fn nothing_is_overwritten() {
         assert!(
             matches!(error, BackupError::Unusable { .. } | BackupError::Io { .. }),
             "{error}"
+        );
+        assert!(
+            error.source().is_none(),
+            "its reason would be printed twice: {error}"
         );
     }
     assert!(files(dir.path()) == before);

@@ -164,7 +164,7 @@ fn backs_up_to_a_disk_that_becomes_full() {
                 break;
             }
             Err(BackupError::Unusable { why, .. }) if why.contains("the disk is full") => refused_before += 1,
-            Err(BackupError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {
+            Err(BackupError::Io { why, .. }) if why.kind() == ErrorKind::StorageFull => {
                 refused_by_the_system += 1;
             }
             Err(why) => panic!("{why}"),
