@@ -79,6 +79,10 @@ fn pause(factor: &SecondFactor, now: Timestamp) -> Duration {
     let Some(doublings) = factor.failures.checked_sub(FREE_FAILURES) else {
         return Duration::ZERO;
     };
+    // The clock was set back. The next attempt stores the right time.
+    if factor.last_attempt > now + FIRST_PAUSE {
+        return Duration::ZERO;
+    }
     let pause = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(doublings));
     (factor.last_attempt + pause.min(LONGEST_PAUSE)).since(now)
 }
@@ -255,5 +259,14 @@ mod tests {
         let pauses =
             [4, 5, 6, 7, u32::MAX].map(|failures| pause(&factor(failures), Timestamp::EPOCH).as_secs());
         assert_eq!(pauses, [0, 60, 120, 240, 43_200]);
+    }
+
+    #[test]
+    fn a_pause_that_began_while_the_clock_was_ahead_does_not_count() {
+        let factor = SecondFactor {
+            last_attempt: Timestamp::from_secs(86_400),
+            ..factor(5)
+        };
+        assert_eq!(pause(&factor, Timestamp::EPOCH), Duration::ZERO);
     }
 }

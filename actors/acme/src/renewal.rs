@@ -43,6 +43,8 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How often all names are checked. Also the wait after a failed order, which doubles up to a day: Let's Encrypt allows
 /// five failures an hour.
 const INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// The longest wait that an authority can ask for.
+const LONGEST_WAIT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// How soon a new domain is noticed.
 const DOMAIN_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the authority is asked when to renew. RFC 9773 §4.3
@@ -197,7 +199,7 @@ impl Renewer {
         let (now, config) = (self.context.clock.timestamp(), self.context.config());
         let key = match &managed.record {
             None => None,
-            Some(record) if now < record.next_attempt => return Ok(None),
+            Some(record) if is_waiting(record.next_attempt, now) => return Ok(None),
             Some(record) if self.is_next_key_ready(&managed.name, record).await? => record.next_key.clone(),
             Some(record)
                 if record.renew_at > Some(now) && record.directory == config.acme.directory.to_string() =>
@@ -268,7 +270,7 @@ impl Renewer {
                     if let Some(wait) = authority.retry_after() {
                         record.next_attempt = record
                             .next_attempt
-                            .max(context.clock.timestamp() + wait.min(7 * DAY));
+                            .max(context.clock.timestamp() + wait.min(LONGEST_WAIT));
                     }
                 };
                 return self.shared.edit(context, name, &failed).await.and(Err(why));
@@ -359,8 +361,25 @@ impl Renewer {
     }
 }
 
+/// Whether the next order has to wait. A time beyond the longest wait was stored while the clock was ahead.
+fn is_waiting(next_attempt: Timestamp, now: Timestamp) -> bool {
+    now < next_attempt && next_attempt <= now + LONGEST_WAIT + HOUR
+}
+
 /// After two thirds of its lifetime, but not within the hour: our clock may be wrong.
 fn renewal_time(certificate: &Certificate, now: Timestamp) -> Timestamp {
     let (from, until) = certificate.period();
     (until - until.since(from) / 3).max(now + HOUR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_that_failed_while_the_clock_was_ahead_is_repeated() {
+        let now = Timestamp::from_secs(1_800_000_000);
+        let waiting = [0, 1, 7, 365].map(|days| is_waiting(now + DAY * days, now));
+        assert_eq!(waiting, [false, true, true, false]);
+    }
 }
