@@ -104,9 +104,14 @@ async fn look_up(fixture: &Fixture, config: &Config, helo: &str) -> Vec<String> 
     };
     let domain = ServerChoice::Domain("client.example".parse().unwrap());
     match connector.attempt(&domain, &settings, Timestamp::EPOCH).await {
-        Ok(attempt) => texts.extend(attempt.describe().await),
+        Ok(attempt) => {
+            // Only these: the other texts may quote what the client and DNS have sent.
+            let servers = attempt.describe().await;
+            let is_loopback = |text: &String| text.contains(" [127.") || text.contains(", 127.");
+            assert!(!servers.iter().any(is_loopback), "{servers:?}");
+            texts.extend(servers);
+        }
         Err(why) => texts.push(why.to_string()),
     }
-    assert!(!texts.iter().any(|text| text.contains("[127.")), "{texts:?}");
     texts
 }

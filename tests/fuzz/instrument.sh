@@ -6,4 +6,8 @@ case " $FUZZ_INSTRUMENTED " in *" $CARGO_CRATE_NAME "*)
         -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
         -Cllvm-args=-sanitizer-coverage-trace-compares
 esac
+if [ "$CARGO_CRATE_NAME" = fuzz ]; then
+    set -- "$@" -Clink-arg="$(dirname "$0")/counters.c" -Clink-args="-O3 -march=native -funroll-loops" \
+        -Clink-arg=-Wl,--wrap=__sanitizer_cov_8bit_counters_init,--wrap=__sanitizer_cov_pcs_init
+fi
 exec "$@"

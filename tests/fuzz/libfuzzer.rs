@@ -13,9 +13,15 @@ thread_local! {
     static CHECK: Cell<Option<Check<'static>>> = const { Cell::new(None) };
 }
 
-libfuzzer_sys::fuzz_target!(|octets: &[u8]| CHECK.get().expect("set by run")(octets));
+libfuzzer_sys::fuzz_target!(|octets: &[u8]| {
+    CHECK.get().expect("set by run")(octets);
+    register_reached_counters();
+});
 
 unsafe extern "C" {
+    // These two are in counters.c.
+    safe fn clear_counters();
+    safe fn register_reached_counters();
     fn LLVMFuzzerTestOneInput(octets: *const u8, length: usize) -> c_int;
     fn LLVMFuzzerRunDriver(
         count: *mut c_int,
@@ -43,6 +49,7 @@ pub(crate) fn run(options: &str, seeds: &[PathBuf], check: Check<'_>) -> ! {
     let words = Vec::from_iter(words.map(|word| CString::new(word).unwrap()));
     let arguments = Vec::from_iter(words.iter().map(|word| word.as_ptr()));
     let mut count = c_int::try_from(arguments.len()).unwrap();
+    clear_counters();
     // SAFETY: this function neither returns nor unwinds, so `check` and the arguments live until the process ends.
     process::exit(unsafe {
         CHECK.set(Some(std::mem::transmute::<Check<'_>, Check<'static>>(check)));

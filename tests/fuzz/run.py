@@ -34,6 +34,7 @@ PR_SET_PDEATHSIG = 1
 def build(state):
     """Builds with the dev profile, which checks overflows and debug assertions, and returns the program."""
     command = ["cargo", "test", "-p", "fuzz", "--features=libfuzzer", "--no-run", "--message-format=json-render-diagnostics", "--config=profile.dev.debug=0"]
+    command += ["--config=profile.dev.opt-level=1"]
     command += [f"--config=profile.dev.package.{name}.opt-level=2" for name in OPTIMISED]
     env = os.environ | {
         "CARGO_TARGET_DIR": str(state / "target"),
