@@ -9,7 +9,8 @@ const ORDER: &str = "packaging/functions.order";
 fn main() -> io::Result<()> {
     println!("cargo::rerun-if-changed={ORDER}");
     let variable = |name| env::var(name).unwrap_or_default();
-    if variable("PROFILE") != "release" || variable("CARGO_CFG_TARGET_OS") != "linux" {
+    // Only for this target does Rust link with LLD. With so many patterns, GNU ld is more than fifty times as slow as usual.
+    if variable("PROFILE") != "release" || variable("TARGET") != "x86_64-unknown-linux-gnu" {
         return Ok(());
     }
     // Flags of the user replace those of .cargo/config.toml, and may choose a linker that does not know INSERT.
