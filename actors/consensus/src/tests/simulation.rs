@@ -60,6 +60,11 @@ impl Simulation {
             this.rebuild(node).await;
         }
         first.set_voters(NODES.into()).await.unwrap();
+        // Else the second node would need a snapshot if the third led, whose log begins later.
+        let applied = first.status().applied;
+        for node in NODES {
+            until(|| (this.consensus(node).status().applied >= applied).then_some(())).await;
+        }
         this
     }
 
