@@ -87,13 +87,11 @@ impl Delivery {
     /// Returns whether the command was applied. An overloaded store is asked until it takes the command, because the message
     /// would be sent again otherwise.
     async fn confirm(&self, mail: &DueMail, mut settle: Settle, mut answer: Answer) -> bool {
+        let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
         let why = loop {
             match answer {
                 // It does not count as mail.
-                Ok(_)
-                    if matches!(settle.settlement, Settlement::Delivered { .. })
-                        && webhook_of(&self.domain).is_some() =>
-                {
+                Ok(_) if is_delivered && webhook_of(&self.domain).is_some() => {
                     QUEUE_WEBHOOKS_DELIVERED.count(1);
                     return true;
                 }
@@ -105,15 +103,14 @@ impl Delivery {
                 Err(ProposeError::Overloaded) => sleep(OVERLOAD_PAUSE).await,
                 // If it was applied after all, the repetition is rejected.
                 Err(ProposeError::Unknown) if self.node.cluster.is_some() => sleep(OVERLOAD_PAUSE).await,
-                Err(ProposeError::Rejected(Rejected::Stale(why))) => {
+                Err(why @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
                     // An administrator has released the message meanwhile: it must not be sent again.
-                    let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
                     match self.next_attempt(&settle).await {
-                        Some(next) if is_delivered && next > settle.attempt => settle.attempt = next,
-                        _ => break why.to_owned(),
+                        Some(next) if next > settle.attempt => settle.attempt = next,
+                        _ => break why,
                     }
                 }
-                Err(why) => break why.to_string(),
+                Err(why) => break why,
             }
             answer = self.propose(&settle).await;
         };
@@ -122,7 +119,15 @@ impl Delivery {
             self.node.store.discard_blob(*tenant, blob);
         }
         let (message, recipient) = (mail.id, settle.recipient.get());
-        tracing::error!(target: "angarium::queue", %message, recipient, why, "cannot record the result of an attempt");
+        match why {
+            // Nothing was sent, and the trail has the change: the message was held, released or deleted, or its webhook deleted.
+            ProposeError::Rejected(Rejected::Stale(_)) if !is_delivered => {
+                tracing::info!(target: "angarium::queue", %message, recipient, "the message was changed during an attempt that failed");
+            }
+            why => {
+                tracing::error!(target: "angarium::queue", %message, recipient, %why, "cannot record the result of an attempt");
+            }
+        }
         false
     }
 
