@@ -15,10 +15,9 @@ use crate::{
     book::Book,
     imap::Imap,
     letter::Random,
-    model::{Copy, Counts, Model, Number, Outcome, Record, State, User},
+    model::{Copy, Counts, Kind, Model, Number, Outcome, Record, State, Subject, User},
     pop3::Pop3,
     reader::{Client, Reader},
-    rules::{Kind, Subject},
     warn,
     wire::Server,
 };

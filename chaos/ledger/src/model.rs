@@ -7,8 +7,6 @@ use std::{collections::BTreeMap, ops::Range};
 
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{Kind, Subject};
-
 /// Messages are numbered from 0, in the order of the book.
 pub(crate) type Number = u32;
 /// An index into the accounts.
@@ -34,6 +32,34 @@ pub(crate) enum Outcome {
     NoReply,
 }
 
+/// The kinds of findings. README.md explains them.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    Lost,
+    Doubled,
+    Changed,
+    RefusedButDelivered,
+    Misdelivered,
+    Vanished,
+    Returned,
+    FlagLost,
+    UidReused,
+    UidChanged,
+    UidvalidityChanged,
+    Unknown,
+    Stale,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Subject {
+    Message(Number),
+    /// Something else in a mailbox; the value only tells findings apart.
+    Mailbox(u64),
+}
+
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Store {
     pub(crate) user: User,
@@ -45,7 +71,7 @@ pub(crate) struct Store {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Record {
-    /// The command line of a start.
+    /// The command line with which `send` was started.
     Command(Vec<String>),
     /// Number, size and recipients of a message that is about to be sent.
     Sending(Number, u32, Vec<User>),
@@ -129,7 +155,7 @@ pub(crate) struct Model {
     pub(crate) mailboxes: BTreeMap<User, Mailbox>,
     pub(crate) findings: BTreeMap<(User, Subject, Kind), String>,
     pub(crate) counts: Counts,
-    /// Applied, but not in the file yet.
+    /// Records that are applied, but not yet written to the book.
     pub(crate) unwritten: Vec<Record>,
     /// Set by `check`, when no node may lag any more.
     pub(crate) is_final: bool,

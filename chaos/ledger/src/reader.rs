@@ -9,9 +9,9 @@ use crate::{
     book::Book,
     imap::Imap,
     letter::Content,
-    model::{Id, Number, POP3, Record, User},
+    model::{Id, Kind, Number, POP3, Record, Subject, User},
     pop3::Pop3,
-    rules::{Kind, Listing, Subject},
+    rules::Listing,
 };
 
 pub(crate) enum Client {

@@ -2,37 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
-use crate::model::{Copy, FLAGS, Id, Model, Number, POP3, Record, State, User};
-
-/// The kinds of findings. README.md explains them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "snake_case")]
-#[value(rename_all = "snake_case")]
-pub(crate) enum Kind {
-    Lost,
-    Doubled,
-    Changed,
-    RefusedButDelivered,
-    Misdelivered,
-    Vanished,
-    Returned,
-    FlagLost,
-    UidReused,
-    UidChanged,
-    UidvalidityChanged,
-    Unknown,
-    Stale,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Subject {
-    Message(Number),
-    /// Something else in a mailbox; the value only tells findings apart.
-    Mailbox(u64),
-}
+use crate::model::{Copy, FLAGS, Id, Kind, Model, Number, POP3, Record, State, Subject, User};
 
 /// What a mailbox has.
 #[derive(Default)]
