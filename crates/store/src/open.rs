@@ -284,9 +284,8 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
     let gauge = SpaceGauge::new(dir, options.reserve_octets, options.reserve_file_octets);
     let gauge = gauge.map_err(OpenError::io(dir))?;
     let (mut mark, promised) = Mark::open(&layout.mark).map_err(OpenError::io(&layout.mark))?;
-    if created && layout.store.exists() && !layout.store.join("version").exists() {
-        // A crash interrupted its creation, and the engine cannot open it.
-        fs::remove_dir_all(&layout.store).map_err(OpenError::io(&layout.store))?;
+    if created {
+        remove_unfinished(&layout.store).map_err(OpenError::io(&layout.store))?;
     }
 
     let journals = Journals::check(&layout.store).map_err(OpenError::io(&layout.store))?;
@@ -338,6 +337,20 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
         lock,
         report,
     })
+}
+
+/// Removes the engine's files if a crash came before it had created its first keyspace. They hold no data, and the engine
+/// cannot open them if its file `version` is missing or torn.
+fn remove_unfinished(store: &Path) -> io::Result<()> {
+    let has_keyspace = match fs::read_dir(store.join("keyspaces")) {
+        Ok(mut entries) => entries.next().is_some(),
+        Err(error) if error.kind() == ErrorKind::NotFound => false,
+        Err(error) => return Err(error),
+    };
+    if has_keyspace {
+        return Ok(());
+    }
+    disk::remove_dir_all(store)
 }
 
 fn lost(promised: u64, left: u64) -> String {

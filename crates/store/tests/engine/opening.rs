@@ -290,11 +290,26 @@ fn damage_of_the_engines_files_is_an_error() {
 
 #[test]
 fn an_interrupted_creation_is_repeated() {
-    let dir = TempDir::new().unwrap();
-    fs::create_dir_all(dir.path().join("store/keyspaces")).unwrap();
-    fs::write(journal(dir.path()), [0; 1000]).unwrap();
-    fs::write(dir.path().join("mark"), []).unwrap();
-    assert!(try_open(dir.path()).unwrap().1.created);
-    fs::remove_file(dir.path().join("format")).unwrap();
-    assert!(try_open(dir.path()).unwrap().1.created);
+    for version in [None, Some(""), Some("FJL"), Some("\0\0\0\0")] {
+        let dir = TempDir::new().unwrap();
+        fs::create_dir_all(dir.path().join("store/keyspaces")).unwrap();
+        fs::write(journal(dir.path()), [0; 1000]).unwrap();
+        fs::write(dir.path().join("mark"), []).unwrap();
+        if let Some(version) = version {
+            fs::write(dir.path().join("store/version"), version).unwrap();
+        }
+        assert!(try_open(dir.path()).unwrap().1.created, "{version:?}");
+        fs::remove_file(dir.path().join("format")).unwrap();
+        assert!(try_open(dir.path()).unwrap().1.created, "{version:?}");
+    }
+}
+
+#[test]
+fn a_store_with_mail_is_not_taken_for_an_interrupted_creation() {
+    let dir = ten_messages();
+    for file in ["format", "mark", "store/version"] {
+        fs::remove_file(dir.path().join(file)).unwrap();
+    }
+    assert!(try_open(dir.path()).is_err());
+    assert!(dir.path().join("store/keyspaces/1").exists());
 }
