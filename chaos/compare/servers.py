@@ -67,6 +67,8 @@ END
 cp /usr/share/postfix/main.cf.debian /etc/postfix/main.cf
 cp /usr/share/postfix/master.cf.dist /etc/postfix/master.cf
 postconf mydestination=example.org myorigin=example.org alias_maps= maillog_file=/var/log/postfix
+# postsuper runs as the user postfix, and Postfix does not start if it cannot log a warning.
+install -m 666 /dev/null /var/log/postfix
 postconf mailbox_transport=lmtp:unix:private/dovecot-lmtp
 mkdir -p /var/spool/postfix/etc
 cp /etc/hosts /etc/resolv.conf /etc/services /var/spool/postfix/etc

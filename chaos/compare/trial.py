@@ -44,7 +44,7 @@ def listening():
 class Trial:
     def __init__(self, server):
         self.server, self.machine = server, Machine()
-        self.accepted = self.faults = self.exits = 0
+        self.accepted = self.visits = self.faults = self.exits = 0
         names, password = os.environ["NAMES"].split(), os.environ["PASSWORD"]
         pathlib.Path("users").write_text("".join(f"{name}@example.org {password}\n" for name in names))
         shell(server.install)
@@ -75,6 +75,8 @@ class Trial:
         command = [os.environ["LEDGER"], *SEND.split(), "--seed", str(seed)]
         sender = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=open("log/ledger", "w"))
         threading.Thread(target=self.follow, args=[sender.stdout], daemon=True).start()
+        # ledger fails if it has never read a mailbox, and a short trial can end before that.
+        self.wait(lambda: self.visits or sender.poll() is not None, "shows no mailbox", 0.01)
         for messages, seconds in schedule(seed, count):
             self.wait_for_messages(messages, sender)
             self.inject(fault, seconds)
@@ -83,8 +85,8 @@ class Trial:
         assert sender.wait() == 0, "ledger send has failed"
 
     def follow(self, progress):
-        for line in progress:
-            self.accepted = json.loads(line)["accepted"]
+        for counts in map(json.loads, progress):
+            self.accepted, self.visits = counts["accepted"], counts["visits"]
 
     def wait_for_messages(self, messages, sender):
         goal = self.accepted + messages
