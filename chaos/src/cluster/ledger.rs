@@ -78,6 +78,10 @@ impl Ledger {
         })
     }
 
+    pub(super) fn pid(&self) -> Pid {
+        Pid::from_child(&self.sender)
+    }
+
     /// Returns when at least so many messages were accepted, and one of them just now.
     pub(super) async fn wait_for(&mut self, messages: u64) -> Result<()> {
         loop {
@@ -96,7 +100,7 @@ impl Ledger {
     /// Stops sending, and checks every node over IMAP and POP3. `counts` gets the first report, or the one that has findings.
     pub(super) async fn check(mut self, testbed: &Testbed, counts: &mut Value) -> Result<()> {
         let nodes = &testbed.cluster.nodes;
-        kill_process(Pid::from_child(&self.sender), Signal::TERM)?;
+        kill_process(self.pid(), Signal::TERM)?;
         let status = timeout(DEADLINE * 2, spawn_blocking(move || self.sender.wait())).await???;
         ensure!(status.success(), "ledger send has ended with {status}");
         testbed

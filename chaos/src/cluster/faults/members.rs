@@ -3,6 +3,7 @@
 use std::{fs, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
 use testkit::{Process, pause, retry};
 
 use crate::cluster::testbed::{REBUILT, Testbed};
@@ -62,7 +63,16 @@ async fn starts_with_rebuild(testbed: &mut Testbed, node: usize) -> Result<bool>
     let member = testbed.node(node);
     let server = Process::spawn(member.program.command("serve")?, &member.program.home)?;
     member.server = Some(server);
-    testbed.patiently(async || testbed.accept(&[node]).await).await?;
+    let accepts = async || {
+        let accepted = testbed.accept(&[node]).await;
+        if accepted.is_err() {
+            // The log holds little more than a minute of this load, so each further copy would end too late.
+            testbed.signal_sender(Signal::STOP)?;
+        }
+        accepted
+    };
+    testbed.patiently(accepts).await?;
+    testbed.signal_sender(Signal::CONT)?;
     Ok(testbed.node(node).process()?.log()?.contains(REBUILT))
 }
 
