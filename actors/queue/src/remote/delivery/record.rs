@@ -122,7 +122,7 @@ impl Delivery {
         match why {
             // Nothing was sent, and the trail has the change: the message was held, released or deleted, or its webhook deleted.
             ProposeError::Rejected(Rejected::Stale(_)) if !is_delivered => {
-                tracing::info!(target: "angarium::queue", %message, recipient, "the message was changed during an attempt that failed");
+                tracing::info!(target: "angarium::queue", %message, recipient, "the queue entry was changed or deleted during a failed attempt");
             }
             why => {
                 tracing::error!(target: "angarium::queue", %message, recipient, %why, "cannot record the result of an attempt");
