@@ -9,7 +9,8 @@ use divan::Bencher;
 use divan::counter::ItemsCount;
 use ractor::{ActorProcessingErr, ActorRef, RpcReplyPort};
 use supervision::{
-    Actor, ActorError, Context, Dynamic, Intensity, Reply, Restart, Running, Settings, Strategy, Supervisor,
+    Actor, ActorError, Address, Context, Dynamic, Intensity, Reply, Restart, Running, Settings, Strategy,
+    Supervisor,
 };
 use tokio::runtime::Runtime;
 
@@ -84,7 +85,7 @@ impl ractor::Actor for Bare {
 #[divan::bench(args = [1, MESSAGES])]
 fn messages(bencher: Bencher<'_, '_>, call_each: u64) {
     let (_running, pool) = pool(0);
-    let address = run(async move { pool.start("it", |_| ()).unwrap() });
+    let address = run(async move { started(&pool, "it").await });
     bencher.counter(ItemsCount::new(MESSAGES)).bench_local(|| {
         let address = address.clone();
         run(async move {
@@ -118,6 +119,13 @@ fn messages_of_bare_ractor(bencher: Bencher<'_, '_>, call_each: u64) {
     });
 }
 
+/// A new child, once it runs: a cast does not wait for that.
+async fn started(pool: &Dynamic<Counter>, key: &str) -> Address<Count> {
+    let address = pool.start(key, |_| ()).unwrap();
+    address.call(DEADLINE, |reply| Count(Some(reply))).await.unwrap();
+    address
+}
+
 /// A tree with a pool of so many running children.
 fn pool(children: usize) -> (Running, Dynamic<Counter>) {
     run(async move {
@@ -141,11 +149,7 @@ fn restart(bencher: Bencher<'_, '_>) {
     let with_child = bencher.with_inputs(|| {
         key += 1;
         let (key, pool) = (key.to_string(), pool.clone());
-        run(async move {
-            let address = pool.start(key.as_str(), |_| ()).unwrap();
-            address.call(DEADLINE, |reply| Count(Some(reply))).await.unwrap();
-            (format!("/pool/{key}"), address)
-        })
+        run(async move { (format!("/pool/{key}"), started(&pool, &key).await) })
     });
     with_child.bench_local_values(|(path, address)| {
         let running = running.clone();

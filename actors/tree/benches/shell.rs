@@ -77,7 +77,7 @@ fn main() {
     let thread = ShellRuntime::start().unwrap();
     let running = runtime.block_on(start(data.path(), &thread));
     println!(
-        "{} places, median and longest of {TIMES}",
+        "{} actors, median and longest of {TIMES}",
         running.tree("/").len()
     );
     for line in ["status", "tree"] {
