@@ -145,6 +145,7 @@ impl Running {
             let counters = mailbox.as_deref().map(|mailbox| mailbox.read(now));
             let counters = counters.unwrap_or_default();
             let sums = classes.entry(slot.class).or_default();
+            sums.actors += 1;
             sums.running += u64::from(slot.phase().is_running());
             sums.parked += u64::from(slot.phase() == Phase::Parked);
             sums.suspended += u64::from(slot.state().is_suspended());

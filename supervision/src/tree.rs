@@ -21,6 +21,8 @@ pub struct Collapsed(pub String);
 pub struct ClassSummary {
     /// The class.
     pub class: &'static str,
+    /// Actors in the tree, whether they run or not.
+    pub actors: u64,
     /// Running actors.
     pub running: u64,
     /// Parked children.

@@ -10,7 +10,7 @@ use std::{
 use operations::{Milliseconds, Octets, Problem, Server, Spec, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use supervision::{Phase, Row, Running};
+use supervision::{ClassSummary, Row, Running};
 use telemetry::{QUEUE_WINDOW_ASSIGNED, QUEUE_WINDOW_WAITING};
 
 use crate::{
@@ -56,18 +56,8 @@ impl Operation for Status {
         let running = context.running()?;
         let (config, statistics) = (context.config(), context.store.statistics());
         let tree = running.clone();
-        let counts = move || {
-            let (mut actors, mut parked, mut restarts, mut messages) = (0, 0, 0, 0);
-            tree.survey("/", usize::MAX, |row| {
-                actors += 1;
-                parked += u64::from(row.phase == Phase::Parked);
-                restarts += u64::from(row.restarts);
-                messages += row.depth;
-                ControlFlow::Continue(())
-            });
-            (actors, parked, restarts, messages, tree.classes())
-        };
-        let (actors, parked, restarts, actor_messages, classes) = tokio::task::spawn_blocking(counts).await?;
+        let classes = tokio::task::spawn_blocking(move || tree.classes()).await?;
+        let total = |of: fn(&ClassSummary) -> u64| classes.iter().map(of).sum();
         let sessions = classes.iter().filter(|sums| sums.class.ends_with("_session"));
         Ok(ServerStatus {
             version: env!("CARGO_PKG_VERSION"),
@@ -78,11 +68,11 @@ impl Operation for Status {
             data: config.server.data.display().to_string(),
             listeners: config.listeners.len(),
             sessions: sessions.map(|sums| sums.running + sums.parked).sum(),
-            actors,
-            parked,
-            restarts,
+            actors: total(|class| class.actors),
+            parked: total(|class| class.parked),
+            restarts: total(|class| class.restarted),
             crashes: running.crash_reports().len(),
-            actor_messages,
+            actor_messages: total(|class| class.depth),
             commands: statistics.sequence,
             waiting_commands: statistics.queued,
             longest_write: statistics.longest_write.into(),

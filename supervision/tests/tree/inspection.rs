@@ -117,7 +117,7 @@ async fn the_sums_of_a_class_include_actors_that_have_ended() {
     running.kill("/inner/a").unwrap();
     assert_eq!(ping(&a).await, 2);
     let seen = probes(&running);
-    assert_eq!((seen.running, seen.parked), (1, 1));
+    assert_eq!((seen.actors, seen.running, seen.parked), (2, 1, 1));
     assert_eq!((seen.started, seen.crashed, seen.restarted), (14, 3, 2));
 
     running.suspend("/inner/a").unwrap();
