@@ -47,18 +47,17 @@ impl Operation for Tree {
             let mut is_found = false;
             running.survey(&path, depth, |row| {
                 is_found = true;
-                let below = format!("{}/", row.path);
+                let may_have_queues = !idle.is_empty() && levels(&row.path) < deepest;
+                let below = may_have_queues.then(|| format!("{}/", row.path));
                 // A queue that has ended is known for a while. It is among the idle ones if it has mail.
                 if row.class != RemoteQueue::CLASS || !is_idle(&row) {
                     rows.push(ActorRow::from(row));
                 }
-                let is_child = |queue: &mut ActorRow| {
-                    queue
-                        .path
-                        .strip_prefix(&below)
-                        .is_some_and(|name| !name.contains('/'))
-                };
-                if levels(&below) < deepest {
+                if let Some(below) = below {
+                    let is_child = |queue: &mut ActorRow| {
+                        let name = queue.path.strip_prefix(&below);
+                        name.is_some_and(|name| !name.contains('/'))
+                    };
                     rows.extend(idle.extract_if(.., is_child));
                 }
                 if rows.len() >= ROWS {

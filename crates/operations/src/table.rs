@@ -51,15 +51,15 @@ fn columns(rows: &[Value], schema: &Value) -> Vec<Column> {
 
 /// Rows for programs: without headings, and with tabs between cells.
 pub(crate) fn plain(rows: &[Value], schema: &Value) -> String {
-    let columns = columns(rows, schema);
-    let row = |number| {
-        let cells: Vec<&str> = columns
-            .iter()
-            .filter_map(|column| cell_at(column, number))
+    let properties = schema["properties"].as_object();
+    let line = |row: &Value| {
+        let columns = properties.into_iter().flatten();
+        let cells: Vec<String> = columns
+            .map(|(name, property)| cell(&row[name], property))
             .collect();
         cells.join("\t") + "\n"
     };
-    (0..rows.len()).map(row).collect()
+    rows.iter().map(line).collect()
 }
 
 fn cell_at(column: &Column, row: usize) -> Option<&str> {
