@@ -1,4 +1,5 @@
 // Measures the first page at 40 ms latency over HTTP/1.1, and a list of many rows: speed.mjs [ROWS], by default 100,000.
+import assert from 'node:assert/strict';
 import { launch, Tab } from './browser.mjs';
 import { Server, until } from './server.mjs';
 
@@ -54,12 +55,16 @@ async function longList({ page, server }, protocol) {
   report(`first rows of a queue of ${ROWS}`, await load(page, '/queue'));
   const grid = page.getByRole('grid');
   await until(async () => (await grid.press('End'), Number(await grid.getAttribute('aria-rowcount')) > ROWS));
+  // An update would drop the rows below the visible ones, so it gets no answer.
+  await page.route('**/api/**', () => {});
   await protocol.send('Performance.enable', { timeDomain: 'threadTicks' });
   report('a jump, with all rows read', await page.locator('.rows').evaluate(jumps, JUMPS));
   const { metrics } = await protocol.send('Performance.getMetrics');
   const each = (name) => ((1000 * metrics.find((metric) => metric.name === name).value) / JUMPS).toFixed(1);
   console.log(`processor time of the page for a jump: ${each('TaskDuration')} ms, of which layout ${each('LayoutDuration')}`);
-  console.log(`rows in the document: ${await page.locator('tr').count()} of ${await grid.getAttribute('aria-rowcount')}`);
+  const rows = await grid.getAttribute('aria-rowcount');
+  assert.equal(rows, String(ROWS + 1), 'rows were dropped during the jumps');
+  console.log(`rows in the document: ${await page.locator('tr').count()} of ${rows}`);
 }
 
 const [browser, server] = [await launch(), new Server()];
