@@ -132,6 +132,27 @@ pub struct BusyRow {
     restarts: u32,
 }
 
+impl BusyRow {
+    /// For an actor that was not in the sample `time` ago, the figures are means since its start.
+    fn new(row: &Row, before: Option<&Row>, time: Duration) -> Self {
+        let age = row.started.and_then(|at| at.elapsed().ok()).unwrap_or_default();
+        let (time, handled, worked) = match before {
+            Some(before) => (time, before.handled, busy(before)),
+            None => (time.max(age), 0, Duration::ZERO),
+        };
+        let per_second = |amount: f64| (amount / time.as_secs_f64()).round() as u64;
+        Self {
+            path: row.path.clone(),
+            phase: phase(row),
+            depth: row.depth,
+            busy_percent: per_second(busy(row).saturating_sub(worked).as_secs_f64() * 100.0),
+            oldest: row.oldest.map(Into::into),
+            per_second: per_second(row.handled.saturating_sub(handled) as f64),
+            restarts: row.restarts,
+        }
+    }
+}
+
 impl Operation for Top {
     const SPEC: Spec = Spec::read("top").on(Server::Running);
     type Answer = Activity;
@@ -171,22 +192,8 @@ impl Operation for Top {
             })
             .collect();
         classes.sort_by_key(|class| Reverse((class.per_second, class.depth)));
-        let mut actors: Vec<BusyRow> = actors
-            .iter()
-            .map(|row| {
-                let before = before.get(row.path.as_str()).copied();
-                let worked = busy(row).saturating_sub(before.map_or(Duration::ZERO, busy));
-                BusyRow {
-                    path: row.path.clone(),
-                    phase: phase(row),
-                    depth: row.depth,
-                    busy_percent: per_second((worked.as_secs_f64() * 100.0) as u64),
-                    oldest: row.oldest.map(Into::into),
-                    per_second: per_second(row.handled.saturating_sub(before.map_or(0, |row| row.handled))),
-                    restarts: row.restarts,
-                }
-            })
-            .collect();
+        let busy_row = |row: &Row| BusyRow::new(row, before.get(row.path.as_str()).copied(), time);
+        let mut actors: Vec<BusyRow> = actors.iter().map(busy_row).collect();
         actors.sort_by_key(|actor| Reverse((actor.busy_percent, actor.depth)));
         actors.truncate(BUSIEST);
         Ok(Activity {
@@ -236,4 +243,38 @@ fn choose(rows: &mut Vec<Row>) {
 fn busy(row: &Row) -> Duration {
     row.mean
         .saturating_mul(u32::try_from(row.handled).unwrap_or(u32::MAX))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use supervision::Phase;
+
+    use super::*;
+
+    #[test]
+    fn the_whole_work_of_an_actor_is_not_counted_as_that_of_one_second() {
+        let row = |handled| Row {
+            path: "/it".to_owned(),
+            class: "it",
+            phase: Phase::Up,
+            suspended: false,
+            started: Some(SystemTime::now() - Duration::from_hours(100)),
+            restarts: 0,
+            failure: None,
+            handled,
+            depth: 0,
+            oldest: None,
+            mean: Duration::from_millis(100),
+            longest: Duration::ZERO,
+            subject: None,
+        };
+        let figures = |before| {
+            let shown = BusyRow::new(&row(720_000), before, Duration::from_secs(1));
+            (shown.busy_percent, shown.per_second)
+        };
+        let before = row(719_995);
+        assert_eq!([Some(&before), None].map(figures), [(50, 5), (20, 2)]);
+    }
 }
