@@ -30,6 +30,13 @@ use self::{
 };
 use crate::admin::AdminContext;
 
+/// The spool is counted again after this many times as long as the last count took. A count passes over the records
+/// of all mail that was delivered since the last compaction, which for a million messages takes most of a second.
+const COUNT_PAUSE_FACTOR: u32 = 100;
+
+/// The most samples in a row without a count of the spool.
+const MAX_SKIPPED_COUNTS: u32 = 5;
+
 /// Messages to the sampler, from its own timer.
 pub enum Msg {
     /// Take a sample.
@@ -54,7 +61,9 @@ pub struct State {
     interval: Duration,
     before: Statistics,
     classes: Arc<Mutex<ClassMetrics>>,
-    reading: JoinSet<()>,
+    /// Ends with the time that counting the spool took, if it was counted.
+    reading: JoinSet<Option<Duration>>,
+    counts_to_skip: u32,
     sample: Timer,
 }
 
@@ -70,6 +79,7 @@ impl Actor for Sampler {
             before: args.context.store.statistics(),
             classes: Arc::default(),
             reading: JoinSet::new(),
+            counts_to_skip: 0,
             sample: ctx.after(Duration::ZERO, Msg::Sample),
             args,
         })
@@ -102,10 +112,14 @@ impl State {
 
     /// Reads on the thread pool what may take a while, unless the last reading is still in progress.
     fn read(&mut self) {
-        while self.reading.try_join_next().is_some() {}
+        if let Some(Ok(Some(took))) = self.reading.try_join_next() {
+            self.counts_to_skip = counts_to_skip(took, self.interval);
+        }
         if !self.reading.is_empty() {
             return;
         }
+        let must_count = self.counts_to_skip == 0;
+        self.counts_to_skip = self.counts_to_skip.saturating_sub(1);
         let context = self.args.context.clone();
         let (reads, classes) = (context.reads.clone(), Arc::clone(&self.classes));
         self.reading.spawn(async move {
@@ -120,17 +134,30 @@ impl State {
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .record(summaries);
-                spool::count_spool(&context.store, context.clock.timestamp())
+                must_count.then(|| record_spool(&context))
             });
-            match read.await {
-                Ok(Ok(spool)) => spool.record(),
-                Ok(Err(why)) => {
-                    tracing::warn!(target: "angarium::telemetry", %why, "cannot count the spool")
-                }
-                Err(why) => tracing::error!(target: "angarium::telemetry", %why, "a sample was lost"),
-            }
+            read.await.unwrap_or_else(|why| {
+                tracing::error!(target: "angarium::telemetry", %why, "a sample was lost");
+                None
+            })
         });
     }
+}
+
+/// Returns how long it took. Blocks.
+fn record_spool(context: &AdminContext) -> Duration {
+    let began = Instant::now();
+    match spool::count_spool(&context.store, context.clock.timestamp()) {
+        Ok(spool) => spool.record(),
+        Err(why) => tracing::warn!(target: "angarium::telemetry", %why, "cannot count the spool"),
+    }
+    began.elapsed()
+}
+
+/// How many samples do not count the spool after a count that took this long.
+fn counts_to_skip(took: Duration, interval: Duration) -> u32 {
+    let samples = took.saturating_mul(COUNT_PAUSE_FACTOR).div_duration_f64(interval);
+    (samples as u32).min(MAX_SKIPPED_COUNTS)
 }
 
 /// Records what the store has measured since the last sample.
@@ -153,4 +180,15 @@ fn record(before: &Statistics, now: &Statistics) {
     let syncs = grown(&before.sync_times, &now.sync_times);
     STORE_SYNCS_P50.set_time(Duration::from_micros(percentile(&syncs, 0.5)));
     STORE_SYNCS_P99.set_time(Duration::from_micros(percentile(&syncs, 0.99)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_count_of_the_spool_is_made_less_often() {
+        let skipped = |millis| counts_to_skip(Duration::from_millis(millis), Duration::from_secs(10));
+        assert_eq!([1, 99, 250, 600, 60_000].map(skipped), [0, 0, 2, 5, 5]);
+    }
 }

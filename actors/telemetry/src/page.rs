@@ -15,6 +15,8 @@ bytes. There are no tags.
 
 **Prometheus** (`http.bind`, path `/metrics`): times are in seconds, `<class>`, `<reason>` and `<rule>` are labels of these names.
 
+If counting the queue takes more than 1 % of `statsd.interval`, `queue.spool.*` is updated less often, but at least every sixth interval.
+
 `<class>` is a class of actors, `<reason>` the kind of a reason as in `queue list`, and `<rule>` a rule for alerts; they are listed at the end. No metric contains names of
 users, addresses or messages.
 ";
