@@ -119,7 +119,7 @@ fn messages_of_bare_ractor(bencher: Bencher<'_, '_>, call_each: u64) {
     });
 }
 
-/// A new child, once it runs: a cast does not wait for that.
+/// Starts a child and waits until it runs, because a cast fails before that.
 async fn started(pool: &Dynamic<Counter>, key: &str) -> Address<Count> {
     let address = pool.start(key, |_| ()).unwrap();
     address.call(DEADLINE, |reply| Count(Some(reply))).await.unwrap();

@@ -30,8 +30,8 @@ use self::{
 };
 use crate::admin::AdminContext;
 
-/// The spool is counted again after this many times as long as the last count took. A count passes over the records
-/// of all mail that was delivered since the last compaction, which for a million messages takes most of a second.
+/// The pause after counting the spool, as a multiple of the time that it took. A count reads the tombstones of all
+/// mail that was delivered since the last compaction, which for a million messages takes most of a second.
 const COUNT_PAUSE_FACTOR: u32 = 100;
 
 /// The most samples in a row without a count of the spool.
@@ -154,7 +154,7 @@ fn record_spool(context: &AdminContext) -> Duration {
     began.elapsed()
 }
 
-/// How many samples do not count the spool after a count that took this long.
+/// How many counts of the spool are skipped after one that took this long.
 fn counts_to_skip(took: Duration, interval: Duration) -> u32 {
     let samples = took.saturating_mul(COUNT_PAUSE_FACTOR).div_duration_f64(interval);
     (samples as u32).min(MAX_SKIPPED_COUNTS)

@@ -133,7 +133,7 @@ pub struct BusyRow {
 }
 
 impl BusyRow {
-    /// For an actor that was not in the sample `time` ago, the figures are means since its start.
+    /// `before` is its row of `time` ago. Without one, the rates are averages since the actor started.
     fn new(row: &Row, before: Option<&Row>, time: Duration) -> Self {
         let age = row.started.and_then(|at| at.elapsed().ok()).unwrap_or_default();
         let (time, handled, worked) = match before {
