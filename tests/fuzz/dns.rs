@@ -53,9 +53,9 @@ fn dns_answers() {
     });
 }
 
-/// Malformed records are left out: the resolver would only wait for a better answer.
+/// Malformed and empty records are left out: the resolver would only wait for a better answer.
 fn record(line: &[u8]) -> Option<RData> {
-    let (kind, data) = line.split_first()?;
+    let (kind, data) = line.split_first().filter(|(_, data)| !data.is_empty())?;
     let length = u16::try_from(data.len()).ok()?.to_be_bytes();
     let wire = [&[0, 0, *kind, 0, 1, 0, 0, 0, 60][..], &length, data].concat();
     Some(Record::from_bytes(&wire).ok()?.data)

@@ -42,6 +42,8 @@ fn request(node: &Node, octets: &[u8]) -> (String, String) {
     let response = String::from_utf8_lossy(&response);
     let (header, body) = response.split_once("\r\n\r\n").unwrap_or_default();
     let status = header.split(' ').nth(1).unwrap_or_default();
+    // hyper does not answer what begins like the preface of HTTP/2.
+    assert!(!status.is_empty() || octets.starts_with(b"PRI "), "no response");
     assert_ne!(status, "500", "{response}");
     let mut cookies = header.lines().filter(|line| line.starts_with("set-cookie:"));
     assert!(cookies.all(|cookie| cookie.contains("=;")), "{response}");
