@@ -32,14 +32,12 @@ fn converse(octets: &[u8], cuts: &Cuts) -> (String, Vec<Accepted>) {
     let mut rest = octets;
     while !rest.is_empty() {
         let lines = rest.split_inclusive(|octet| *octet == b'\n');
-        let is_data = |line: &&[u8]| {
-            line.get(..4)
-                .is_some_and(|verb| verb.eq_ignore_ascii_case(b"DATA"))
-        };
+        // After a chunk of BDAT, a command can begin anywhere in a line.
+        let is_data = |line: &[u8]| line.windows(4).any(|verb| verb.eq_ignore_ascii_case(b"DATA"));
         let mut lengths = Vec::new();
         for line in lines {
             lengths.push(line.len());
-            if is_data(&line) {
+            if is_data(line) {
                 break;
             }
         }
