@@ -25,11 +25,12 @@ enum Fault {
     FlippedBit,
     ClockJump,
     KilledActor,
+    CrashLoop,
 }
 
 use Fault::*;
 
-const ALL: [Fault; 15] = [
+const ALL: [Fault; 16] = [
     Kill,
     PowerCut,
     PowerCutOfAll,
@@ -45,6 +46,7 @@ const ALL: [Fault; 15] = [
     FlippedBit,
     ClockJump,
     KilledActor,
+    CrashLoop,
 ];
 
 pub(crate) fn plan(world: &mut World) {
@@ -173,10 +175,29 @@ fn inject(world: &mut World, node: NodeId, fault: Fault) -> Result<()> {
             }
             "fault: actor killed"
         }
+        CrashLoop => {
+            let child = ["mailboxes", "queues"][random_range(0..2)];
+            crash_loop(world, node, format!("/tenants/default/{child}"), 6);
+            return Ok(());
+        }
         Pause | FlippedBit => return Ok(()),
     };
     world.note_and_count(node, name);
     Ok(())
+}
+
+/// Kills an actor so often that its supervisor exceeds its restart intensity and is restarted itself.
+fn crash_loop(world: &mut World, node: NodeId, path: String, kills: u8) {
+    world.after(between(100.0, 600.0), node, move |world, node| {
+        let server = world.machine(node).server();
+        if server.is_some_and(|server| server.tree.kill(&path).is_ok()) {
+            world.note_and_count(node, "fault: actor killed in a loop");
+        }
+        if kills > 1 && !world.is_healed {
+            crash_loop(world, node, path, kills - 1);
+        }
+        Ok(())
+    });
 }
 
 /// Makes a node lead again while its committer still works for its last term.

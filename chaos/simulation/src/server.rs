@@ -40,8 +40,10 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) fn check_crashes(&self) -> Result<()> {
         for report in self.tree.crash_reports() {
+            // A supervisor returns an error if its children are killed too often.
+            let follows_kills = report.text.ends_with("last: killed: killed");
             ensure!(
-                report.kind != CrashKind::Error,
+                report.kind != CrashKind::Error || follows_kills,
                 "an actor crashes without a fault: {report}"
             );
         }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
 fn simulate(arguments: &[&str]) -> Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_simulate"))
@@ -40,4 +40,16 @@ fn promises_are_kept_and_an_interrupted_run_continues() -> Result<()> {
         "{table}"
     );
     Ok(())
+}
+
+/// Searches, because what a seed does changes with the code.
+#[test]
+fn promises_are_kept_when_a_supervisor_is_restarted_after_too_many_kills() -> Result<()> {
+    for seed in 5..50 {
+        let log = simulate(&["seed", &seed.to_string(), "--log=supervision=error"])?;
+        if log.contains("restart intensity exceeded") {
+            return Ok(());
+        }
+    }
+    bail!("no supervisor has exceeded its restart intensity")
 }
