@@ -60,6 +60,15 @@ enum Frame {
     Segment(SegmentName),
     End,
     Failed(String),
+    TooOld(TooOld),
+}
+
+/// The source does not have the entry after which the receiver's log begins.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("it is at entry {index}, before {needed}")]
+struct TooOld {
+    index: u64,
+    needed: u64,
 }
 
 /// Lets other members fetch snapshots of `store`.
@@ -80,7 +89,11 @@ pub(crate) fn serve(peers: &PeerNetwork, store: &Store, consensus: &Consensus) {
             };
             let Err(error) = sent else { return Ok(()) };
             tracing::warn!(target: LOG, node = node.get(), %error, "cannot send a snapshot");
-            send(&mut stream, &Frame::Failed(error.to_string())).await
+            let frame = match error.downcast() {
+                Ok(too_old) => Frame::TooOld(too_old),
+                Err(error) => Frame::Failed(error.to_string()),
+            };
+            send(&mut stream, &frame).await
         })
     });
 }
@@ -100,11 +113,7 @@ async fn send_snapshot(
         let meta = match required {
             SourceRequirement::Entry(needed) => match consensus::checkpoint_position(&view)? {
                 (position, meta) if position.index >= needed => meta,
-                (LogPosition { index, .. }, _) => {
-                    return Err(io::Error::other(format!(
-                        "it is at entry {index}, before {needed}"
-                    )));
-                }
+                (LogPosition { index, .. }, _) => return Err(io::Error::other(TooOld { index, needed })),
             },
             _ => consensus::snapshot_position(&view)?.1,
         };
@@ -130,7 +139,9 @@ async fn send_snapshot(
 
 /// Replaces the store in `data` by a snapshot, however long it has to wait for one. Store and log must be closed. The
 /// search index and a damaged log are deleted; the vote is kept. After an interruption it must be called again.
-pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork) -> io::Result<()> {
+///
+/// The old store is kept if no node has a quorum, one is too old to be copied, and the log continues from `checkpoint`.
+pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork, checkpoint: Option<u64>) -> io::Result<()> {
     let replacement = Arc::new(StoreReplacement::lock(data).map_err(io::Error::other)?);
     let install = || {
         let (replacement, search_index) = (Arc::clone(&replacement), data.join("search"));
@@ -146,9 +157,15 @@ pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork) -> io::Result<()> 
         Err(error) if error.kind() == io::ErrorKind::InvalidData => None,
         start => start?,
     };
-    while let Err(why) = fetch_from_any(&replacement, peers, start).await {
+    let may_keep = checkpoint
+        .zip(start)
+        .is_some_and(|(checkpoint, start)| checkpoint >= start);
+    while let Err(why) = fetch_from_any(&replacement, peers, start, may_keep).await {
         tracing::warn!(target: LOG, %why, "cannot copy the store; trying again");
         sleep(RETRY).await;
+    }
+    if !replacement.is_built() {
+        return Ok(());
     }
     install().await??;
     if start.is_none() {
@@ -157,21 +174,33 @@ pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork) -> io::Result<()> 
     Ok(())
 }
 
-/// If the log is damaged only in entries that the store has, purges those. Returns whether it did, which makes a rebuild
-/// unnecessary. Blocks.
-pub(crate) fn repair_log(data: &Path, options: Options) -> bool {
+/// What a node has before a rebuild.
+pub(crate) struct OldReplica {
+    /// The last entry that is durable in the store.
+    pub(crate) checkpoint: u64,
+    /// Only the log was damaged, and a rebuild is unnecessary.
+    pub(crate) is_repaired: bool,
+}
+
+/// Tries to repair the log. Returns `None` if the store cannot be read, or has no position in the log. Blocks.
+pub(crate) fn examine(data: &Path, options: Options) -> Option<OldReplica> {
     // The store also locks the directory.
-    let Ok((store, _)) = Store::open(data, options) else {
-        return false;
-    };
+    let (store, _) = Store::open(data, options).ok()?;
+    let (checkpoint, _) = consensus::checkpoint_position(&store.snapshot()).ok()?;
+    Some(OldReplica {
+        checkpoint: checkpoint.index,
+        is_repaired: repair_log(data, checkpoint),
+    })
+}
+
+/// If the log is damaged only in entries that the store has, purges those. Returns whether it did.
+fn repair_log(data: &Path, checkpoint: LogPosition) -> bool {
     let log = ClusterDir::of(data).log();
     let damage = start_of_log(&log)
         .err()
         .filter(|error| error.kind() == io::ErrorKind::InvalidData);
     let Some(damage) = damage else { return false };
-    let repaired = consensus::checkpoint_position(&store.snapshot())
-        .and_then(|(checkpoint, _)| Log::purge_damaged(&log, checkpoint))
-        .and_then(|()| start_of_log(&log));
+    let repaired = Log::purge_damaged(&log, checkpoint).and_then(|()| start_of_log(&log));
     match &repaired {
         Ok(_) => {
             tracing::warn!(target: LOG, %damage, "purged the damaged part of the log; the store is kept")
@@ -185,20 +214,23 @@ fn start_of_log(directory: &Path) -> io::Result<Option<u64>> {
     Log::open(directory)?.verify()
 }
 
+/// Succeeds without a new store if the old one may be kept, and a source is too old.
 async fn fetch_from_any(
     replacement: &Arc<StoreReplacement>,
     peers: &PeerNetwork,
     log_start: Option<u64>,
+    may_keep: bool,
 ) -> io::Result<()> {
     let with_quorum = [SourceRequirement::Follower, SourceRequirement::Quorum];
     let without_quorum = log_start.map(SourceRequirement::Entry);
-    let mut failures = BTreeMap::new();
+    let (mut failures, mut is_any_too_old) = (BTreeMap::new(), false);
     for required in with_quorum.into_iter().chain(without_quorum) {
         for source in peers.addresses().into_keys() {
             let Err(error) = fetch(replacement, peers, source, required).await else {
                 return Ok(());
             };
             failures.insert(source, format!("; node {}: {error}", source.get()));
+            is_any_too_old |= error.get_ref().is_some_and(|it| it.is::<TooOld>());
             let replacement = Arc::clone(replacement);
             spawn_blocking(move || replacement.discard_unfinished())
                 .await?
@@ -206,7 +238,13 @@ async fn fetch_from_any(
         }
     }
     let failures: String = failures.into_values().collect();
-    Err(io::Error::other(format!("no snapshot was received{failures}")))
+    let why = format!("no snapshot was received{failures}");
+    if may_keep && is_any_too_old {
+        // That node may need the vote of this one to go on, and then each would wait for the other.
+        tracing::warn!(target: LOG, why, "cannot copy the store; starting with the old one");
+        return Ok(());
+    }
+    Err(io::Error::other(why))
 }
 
 /// Builds the new store beside the old one.
@@ -271,6 +309,7 @@ async fn add_segment(
 fn unexpected(frame: Frame) -> io::Error {
     match frame {
         Frame::Failed(why) => io::Error::other(why),
+        Frame::TooOld(why) => io::Error::other(why),
         Frame::Header(_) | Frame::Segment(_) | Frame::End => io::Error::other("it sent an unexpected frame"),
     }
 }

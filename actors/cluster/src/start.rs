@@ -66,8 +66,9 @@ pub async fn prepare_store(data: &Path, options: Options, clock: Clock) -> Resul
         ));
     }
     if dir.has(Marker::Rebuild) {
-        if !block_in_place(|| snapshot::repair_log(data, options)) {
-            rebuild(data, &dir, clock).await?;
+        match block_in_place(|| snapshot::examine(data, options)) {
+            Some(old) if old.is_repaired => {}
+            old => rebuild(data, &dir, clock, old.map(|old| old.checkpoint)).await?,
         }
         dir.unmark(Marker::Rebuild)?;
     }
@@ -85,13 +86,18 @@ pub fn replace_if_damaged(data: &Path, error: &OpenError) -> Option<StopReason> 
     ))
 }
 
-async fn rebuild(data: &Path, dir: &ClusterDir, clock: Clock) -> Result<(), StopReason> {
+async fn rebuild(
+    data: &Path,
+    dir: &ClusterDir,
+    clock: Clock,
+    checkpoint: Option<u64>,
+) -> Result<(), StopReason> {
     let file = dir.identity()?;
     let peers = PeerNetwork::new(&file.identity, file.address, clock)?;
     peers.set_members(file.others, BTreeSet::new());
     tracing::info!(target: LOG, "copying the store from another node");
     let result = tokio::select! {
-        rebuilt = snapshot::rebuild(data, &peers) => rebuilt.map_err(StopReason::failed),
+        rebuilt = snapshot::rebuild(data, &peers, checkpoint) => rebuilt.map_err(StopReason::failed),
         () = peers.removed() => Err(StopReason::Removed),
     };
     peers.close();

@@ -217,13 +217,22 @@ impl World {
         if self.network.is_cut(node, source) || self.network.is_cut(source, node) {
             return Ok(());
         }
-        let starts = self.machines[&node].starts;
+        let machine = &self.machines[&node];
+        let (starts, own) = (
+            machine.starts,
+            checkpoint_position(&machine.open_store()?.snapshot()),
+        );
+        let may_keep = own
+            .ok()
+            .zip(log_start)
+            .is_some_and(|((own, _), start)| own.index >= start);
         self.machines[&source].spawn(|server| async move {
             let barrier = timeout(Duration::from_secs(15), server.node.store.barrier()).await;
             let view = server.node.store.snapshot();
             let position = match (barrier, checkpoint_position(&view), log_start) {
                 (Ok(Ok(())), ..) => snapshot_position(&view).map(|(_, position)| position),
                 (_, Ok((checkpoint, position)), Some(needed)) if checkpoint.index >= needed => Ok(position),
+                (_, Ok(_), _) if may_keep => return post(move |world, _| world.keep_store(node, starts)),
                 _ => return,
             };
             let copy = position.map(|position| VolatileEngine::copy_of(&view, position));
@@ -242,6 +251,15 @@ impl World {
                 Ok(())
             });
         });
+        Ok(())
+    }
+
+    /// The source is too old to be copied, and may need the vote of this node.
+    fn keep_store(&mut self, node: NodeId, starts: u64) -> Result<()> {
+        let machine = self.machine(node);
+        if machine.starts == starts && std::mem::take(&mut machine.needs_rebuild) {
+            self.note_and_count(node, "rebuilds given up");
+        }
         Ok(())
     }
 

@@ -53,6 +53,20 @@ async fn rebuilt(node: &TestMember, snapshots: usize) -> Result<()> {
     .await
 }
 
+/// Starts a stopped node so that it purges its log up to the checkpoint of its store.
+async fn start_with_a_damaged_old_entry(node: &mut TestMember) -> Result<()> {
+    let log = node.program.home.data().join("cluster/log");
+    let file = log.join("0000000000.log");
+    let mut octets = fs::read(&file)?;
+    octets[30] ^= 1;
+    fs::write(file, octets)?;
+    // The start alone would not read that entry if an election has made the node save its manifest since.
+    fs::write(log.with_file_name("rebuild"), "")?;
+    node.start().await?;
+    assert!(node.log()?.contains("purged the damaged part of the log"));
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_difference_is_reported_and_damage_is_repaired() -> Result<()> {
     let mut cluster = TestCluster::start(PROGRAM, &[]).await?;
@@ -146,13 +160,31 @@ async fn damage_in_an_old_log_entry_needs_no_other_node_and_a_missing_log_is_ref
     assert!(one.log()?.contains("cluster/log/vote is missing"));
     fs::rename(log.with_extension("moved"), &log)?;
 
-    let file = log.join("0000000000.log");
-    let mut octets = fs::read(&file)?;
-    octets[30] ^= 1;
-    fs::write(file, octets)?;
-    // The start alone would not read that entry if an election has made the node save its manifest since.
-    fs::write(log.with_file_name("rebuild"), "")?;
+    start_with_a_damaged_old_entry(one).await?;
+    read_on_all(&cluster, &accepted).await
+}
+
+/// Found by the simulation: the third node waited for a copy, and the first for its vote.
+#[tokio::test]
+async fn a_rebuild_is_given_up_if_the_only_other_node_is_too_old_to_be_copied() -> Result<()> {
+    let mut cluster = TestCluster::start(PROGRAM, &[]).await?;
+    cluster.nodes[0].stop().await?;
+    cluster.settle().await?;
+    let accepted = send_to_all(&cluster).await?;
+    read_on_all(&cluster, &accepted).await?;
+    let [one, two, three] = &mut cluster.nodes[..] else {
+        panic!("three nodes")
+    };
+    three.stop().await?;
+    two.kill().await?;
+    // After that, its log begins behind the store of the first node.
+    start_with_a_damaged_old_entry(three).await?;
+    three.kill().await?;
+    fs::write(three.program.home.data().join("cluster/rebuild"), "")?;
+
     one.start().await?;
-    assert!(one.log()?.contains("purged the damaged part of the log"));
+    three.start().await?;
+    assert!(three.log()?.contains("starting with the old one"));
+    cluster.settle().await?;
     read_on_all(&cluster, &accepted).await
 }
