@@ -140,7 +140,8 @@ async fn send_snapshot(
 /// Replaces the store in `data` by a snapshot, however long it has to wait for one. Store and log must be closed. The
 /// search index and a damaged log are deleted; the vote is kept. After an interruption it must be called again.
 ///
-/// The old store is kept if no node has a quorum, one is too old to be copied, and the log continues from `checkpoint`.
+/// Gives up and keeps the old store if no node sends a snapshot, one of them is too far behind to send one, and the log
+/// can be replayed from `checkpoint`.
 pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork, checkpoint: Option<u64>) -> io::Result<()> {
     let replacement = Arc::new(StoreReplacement::lock(data).map_err(io::Error::other)?);
     let install = || {
@@ -240,7 +241,7 @@ async fn fetch_from_any(
     let failures: String = failures.into_values().collect();
     let why = format!("no snapshot was received{failures}");
     if may_keep && is_any_too_old {
-        // That node may need the vote of this one to go on, and then each would wait for the other.
+        // Waiting could deadlock: that node may need this one's vote to catch up.
         tracing::warn!(target: LOG, why, "cannot copy the store; starting with the old one");
         return Ok(());
     }
