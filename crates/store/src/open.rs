@@ -13,7 +13,10 @@ use crate::{
     disk::{self, Lock},
     engine::{
         Engine as _, Group, StoreError,
-        fjall::{FjallEngine, journal::Journals},
+        fjall::{
+            FjallEngine,
+            journal::{self, Journals},
+        },
     },
     options::Options,
     rebuild::advance_counters,
@@ -306,6 +309,7 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
         loss = Some(lost(promised, sequence));
         refuse(&loss, &layout, options)?;
     }
+    journal::remove_copy(&layout.store).map_err(OpenError::io(&layout.store))?;
     if format == Some(PREVIOUS_FORMAT) || layout.upgrade.exists() {
         layout.upgrade(&engine, &gauge)?;
     }

@@ -1,7 +1,6 @@
 //! Opening stores that are new, damaged, in use, or of another format.
 
 use std::{
-    collections::BTreeMap,
     fs::{self, File},
     ops::Range,
     os::unix::fs::FileExt,
@@ -16,8 +15,11 @@ use store::{
 };
 use tempfile::TempDir;
 
-use crate::fixture::{
-    TENANT, account, append, filled, findings, inbox, large, open, options, propose, small, spooled, wait,
+use crate::{
+    fixture::{
+        TENANT, account, append, filled, findings, inbox, large, open, options, propose, small, spooled, wait,
+    },
+    salvages::{files, salvaged},
 };
 
 fn try_open(dir: &Path) -> Result<(Store, OpenReport), OpenError> {
@@ -82,17 +84,29 @@ fn an_intact_store_opens_again_and_again() {
 
 #[test]
 fn changed_octets_in_a_journal_are_noticed() {
-    let dir = ten_messages();
-    let (end, octets) = (end(dir.path()), fs::read(journal(dir.path())).unwrap());
-    // The steps reach all parts of batches.
-    for offset in (0..end - 4).step_by(631) {
+    let dir = TempDir::new().unwrap();
+    let store = filled(dir.path(), 0);
+    let mut last = 0;
+    // One after the other, so that each message has its own batch in every run.
+    for n in 0..10 {
+        last = end(dir.path());
+        wait(store.propose(small(&store, n))).unwrap();
+    }
+    drop(store);
+    let (end, mut intact) = (end(dir.path()), files(dir.path()));
+    for octets in intact.values_mut() {
+        octets.truncate(end as usize + 4096);
+    }
+    // The steps reach all parts of batches. The head of a batch has no checksum, and no batch after the last
+    // one shows that its number is wrong.
+    for offset in (0..end - 4).step_by(631).chain(last..last + 13) {
         let copy = TempDir::new().unwrap();
-        for (name, octets) in files(dir.path()) {
+        for (name, octets) in &intact {
             let target = copy.path().join(name.strip_prefix(dir.path()).unwrap());
             fs::create_dir_all(target.parent().unwrap()).unwrap();
-            fs::write(target, &octets[..octets.len().min(end as usize + 4096)]).unwrap();
+            fs::write(target, octets).unwrap();
         }
-        let changed = &octets[offset as usize..offset as usize + 4];
+        let changed = &intact[&journal(dir.path())][offset as usize..offset as usize + 4];
         write_at(
             copy.path(),
             &changed.iter().map(|octet| !octet).collect::<Vec<_>>(),
@@ -111,8 +125,22 @@ fn changed_octets_in_a_journal_are_noticed() {
     }
 }
 
-fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    crate::salvages::files(dir)
+/// Such a journal looks like a new one whose first write was torn, until the engine tells its newest command.
+#[test]
+fn a_journal_with_a_damaged_beginning_can_be_salvaged_after_it_was_refused() {
+    let (dir, new) = (ten_messages(), TempDir::new().unwrap());
+    write_at(dir.path(), &[0xff], 0);
+    for _ in 0..2 {
+        let error = try_open(dir.path()).unwrap_err();
+        assert!(matches!(error, OpenError::Truncated { .. }), "{error}");
+    }
+    let (store, _) = salvaged(dir.path(), &new.path().join("first"));
+    assert!(all_there(&store));
+
+    // What was given up must not replace newer records in a later salvage.
+    drop(accepting_loss(dir.path()));
+    let (store, _) = salvaged(dir.path(), &new.path().join("second"));
+    assert!(spooled(&store, 0).is_none());
 }
 
 #[test]

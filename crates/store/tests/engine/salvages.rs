@@ -95,7 +95,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 }
 
 /// A salvaged store, which must be consistent, and what was lost. The damaged one must not change.
-fn salvaged(data: &Path, new: &Path) -> (Store, Vec<String>) {
+pub(crate) fn salvaged(data: &Path, new: &Path) -> (Store, Vec<String>) {
     let before = files(data);
     let lost = RefCell::new(Vec::new());
     let summary = salvage(data, new, &|event| {

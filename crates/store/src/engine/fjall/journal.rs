@@ -26,6 +26,15 @@ use crate::{
 /// The end of a batch.
 const TRAILER: [u8; 4] = *b"FJL\x03";
 
+/// How much the number of a batch may exceed the one before. Only flushes and compactions use those between.
+const MAX_STEP: u64 = 1 << 31;
+
+/// No store reaches this number of a batch. At twice as much, the engine panics on every write.
+const MAX_NUMBER: u64 = 1 << 62;
+
+/// The name of a copy of a torn journal; see [`Journals::repair`].
+const COPY: &str = "torn-journal";
+
 /// A batch of changes.
 struct Batch<'j> {
     /// Grows from batch to batch.
@@ -62,6 +71,12 @@ impl<'j> Batch<'j> {
             items,
             is_intact,
         })
+    }
+
+    /// Whether its number, which the checksum does not cover, can be the one after `last`.
+    fn follows(&self, last: Option<u64>) -> bool {
+        let numbers = last.map_or(0..MAX_NUMBER, |last| last + 1..last + MAX_STEP);
+        numbers.contains(&self.number)
     }
 
     /// The newest command in it; a batch of chunks alone has none.
@@ -147,7 +162,7 @@ impl Journals {
                 if batch.command().is_some() && !is_replicated {
                     commands = at;
                 }
-                is_torn |= !batch.is_intact || last >= Some(batch.number);
+                is_torn |= !batch.is_intact || !batch.follows(last);
                 if !is_torn {
                     intact = at;
                     last = Some(batch.number);
@@ -171,8 +186,14 @@ impl Journals {
     }
 
     /// Removes what is torn, so that the engine finds only intact batches, and makes these durable.
+    ///
+    /// Without an intact command before it, only the engine can tell whether the torn part was durable. In
+    /// case it was, a copy stays for salvage until [`remove_copy`].
     pub(crate) fn repair(&self) -> io::Result<()> {
-        for Journal { path, intact, .. } in &self.all {
+        for journal @ Journal { path, intact, .. } in &self.all {
+            if self.newest.is_none() && journal.torn_octets() > 0 {
+                disk::write_file(&path.with_file_name(COPY), 0o600, &read(path)?)?;
+            }
             OpenOptions::new().write(true).open(path)?.set_len(*intact)?;
             disk::make_durable(path)?;
         }
@@ -198,6 +219,14 @@ impl Journal {
     }
 }
 
+/// Removes the copy of a torn journal. This must precede new writes, or salvage would replace them with older ones.
+pub(crate) fn remove_copy(dir: &Path) -> io::Result<()> {
+    match fs::remove_file(dir.join(COPY)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.and_then(|()| disk::sync_dir(dir)),
+    }
+}
+
 /// Gives every change in the journals to `each`, skipping damaged parts.
 ///
 /// Checksums are not compared: records and chunks have their own, and one damaged record must not cost the
@@ -209,7 +238,8 @@ pub(super) fn salvage(
 ) -> Result<(), StoreError> {
     let journals =
         journals(dir).map_err(|why| StoreError::Unreadable(format!("{}: {why}", dir.display())))?;
-    for path in journals {
+    let copy = Some(dir.join(COPY)).filter(|copy| copy.exists());
+    for path in journals.into_iter().chain(copy) {
         let octets = read(&path).unwrap_or_else(|why| {
             lost(format!("the changes in {}: {why}", path.display()));
             Vec::new()
@@ -403,6 +433,18 @@ mod tests {
             let (newest, torn, damage) = check(journals);
             assert_eq!((newest, damage), (Some(3), *is_damaged), "{number}");
             assert!(torn.iter().any(|&octets| octets > 0), "{number}");
+        }
+    }
+
+    #[test]
+    fn a_batch_with_a_number_that_is_too_high_is_torn() {
+        for (batches, is_torn) in [
+            (vec![chunk(MAX_NUMBER - 1)], false),
+            (vec![chunk(u64::MAX)], true),
+            (vec![chunk(1), chunk(MAX_STEP)], false),
+            (vec![chunk(1), chunk(MAX_STEP + 1)], true),
+        ] {
+            assert_eq!(check(&[&batches]).1 != [0], is_torn);
         }
     }
 
