@@ -157,6 +157,20 @@ async fn no_request_is_smuggled_and_none_is_too_large() -> Result<()> {
     node.stop().await
 }
 
+/// Many clients send header and body apart, and at first without credentials.
+#[tokio::test]
+async fn a_response_before_the_body_says_that_the_connection_ends() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let (mut socket, mut received) = (node.web()?.connect().await?, String::new());
+    let header = b"PROPFIND /dav/ HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\n";
+    socket.write_all(header).await?;
+    timeout(DEADLINE, socket.read_to_string(&mut received)).await??;
+    assert!(received.starts_with("HTTP/1.1 401"), "{received}");
+    assert!(received.contains("\r\nconnection: close\r\n"), "{received}");
+    drop(socket);
+    node.stop().await
+}
+
 /// A frame of HTTP/2. RFC 9113 §4.1
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [

@@ -3,7 +3,10 @@
 use std::{
     io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use config::Network;
@@ -55,7 +58,19 @@ pub(super) fn answer(
 ) -> impl Future<Output = hyper::Response<WatchedBody>> {
     let site = state.listener.site.load_full();
     let (head, body) = request.into_parts();
-    let body = Box::pin(body.into_data_stream().map_err(io::Error::other));
+    // Octets of the body that the handler has not read. They matter only before HTTP/2.
+    let length = body
+        .size_hint()
+        .exact()
+        .filter(|_| head.version < Version::HTTP_2);
+    let unread = Arc::new(AtomicU64::new(length.unwrap_or(0)));
+    let counter = length.map(|_| Arc::clone(&unread));
+    let body = body.into_data_stream().inspect_ok(move |data| {
+        if let Some(unread) = &counter {
+            unread.fetch_sub(data.len() as u64, Relaxed);
+        }
+    });
+    let body = Box::pin(body.map_err(io::Error::other));
     let mut request = Request {
         head,
         body: with_time_limit(body, site.config.web.timeout).into(),
@@ -66,12 +81,13 @@ pub(super) fn answer(
     };
     find_client(&mut request, &site.config.web.proxies);
     // Boxed, or each of the futures below would have room for it as long as the handler waits.
-    respond(site, Box::new(request), state, actor)
+    respond(site, Box::new(request), unread, state, actor)
 }
 
 async fn respond(
     site: Arc<Site>,
     request: Box<Request>,
+    unread: Arc<AtomicU64>,
     state: Arc<State>,
     actor: Address<Msg>,
 ) -> hyper::Response<WatchedBody> {
@@ -94,8 +110,9 @@ async fn respond(
             "max-age=31536000",
         );
     }
-    // A proxy may see the end of the body elsewhere, so nothing after it is a request. RFC 9112 §6.1
-    if is_chunked {
+    // A proxy may see the end of chunks elsewhere, so nothing after them is a request. RFC 9112 §6.1
+    // If the body has not arrived, hyper closes without saying so, and the client's next request would fail.
+    if is_chunked || unread.load(Relaxed) > 0 {
         http::set(&mut response, header::CONNECTION, "close");
     }
     WEB_REQUESTS_ANSWERED.count(1);
