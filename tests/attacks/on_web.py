@@ -15,11 +15,11 @@ def request(target, *fields, body=""):
 
 
 def fetch(client, target, status, body=""):
-    """Returns the body of the response to a request without credentials."""
+    """Returns the response to a request without credentials, without its status line and its date."""
     web = client.connect("web")
     web.send(request(target, "Connection: close", f"Content-Length: {len(body)}", body=body))
     web.expect(f"HTTP/1.1 {status}")
-    return web.input.read().decode()
+    return re.sub(r"(?m)^date: .*\n", "", web.input.read().decode(), count=1)
 
 
 JSON, LOG_IN = "Content-Type: application/json", "POST /api/v1/session"
