@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use message::id::NodeId;
-use openraft::{ChangeMembers, EmptyNode, Raft, SnapshotPolicy};
+use openraft::{ChangeMembers, EmptyNode, Raft, SnapshotPolicy, raft::VoteRequest};
 use store::{store::Store, view::View};
 use tokio::{
     sync::{Notify, oneshot, watch},
@@ -24,12 +24,12 @@ use tokio::{
 
 use crate::{
     committer,
-    encoding::{Content, Encoded, Request, encode},
-    log::Log,
+    encoding::{Ballot, Content, Encoded, Request, encode, log_id},
+    log::{Log, LogPosition},
     log_storage::blocking,
     network::{Lane, Network, Transport},
     proposer, requests,
-    shared::{GRACE, RaftFailure, RaftSettings, RaftStatus, Shared, TICK},
+    shared::{GRACE, Handover, RaftFailure, RaftSettings, RaftStatus, Shared, TICK},
     state_machine::{ReplicatedStore, lock},
 };
 
@@ -105,7 +105,7 @@ impl Consensus {
             led_at: Mutex::new(Instant::now()),
             current_at: Mutex::default(),
             evaluating_since: Mutex::default(),
-            handed_over: AtomicU64::default(),
+            handover: Mutex::default(),
             failure: watch::Sender::default(),
         });
         store.replica().open_queue();
@@ -117,6 +117,7 @@ impl Consensus {
         consensus.spawn(proposer::run);
         consensus.spawn(committer::run);
         consensus.spawn(watch_progress);
+        consensus.spawn(end_failed_handovers);
         consensus.spawn(limit_log);
         consensus.spawn(write_back);
         Ok(consensus)
@@ -224,7 +225,11 @@ impl Consensus {
                 "only the leader can hand over, and only to another voter",
             ));
         }
-        shared.handed_over.store(status.term, SeqCst);
+        *lock(&shared.handover) = Some(Handover {
+            term: status.term,
+            to,
+            at: Instant::now(),
+        });
         shared
             .raft
             .trigger()
@@ -339,6 +344,27 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
             }
         }
         sleep(TICK).await;
+    }
+}
+
+/// Makes this node a follower if no other has taken over in time. openraft would keep it a leader without heartbeats, which
+/// is never a candidate, even if no other node can be elected. It has no call for stepping down, but a vote has that effect.
+async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
+    loop {
+        sleep(TICK).await;
+        let (term, last) = shared.metrics(|it| (it.current_term, it.last_log_index));
+        let failed = lock(&shared.handover).filter(|it| it.term == term && it.at.elapsed() >= GRACE);
+        if let Some(Handover { to: node, .. }) = failed {
+            let ballot = Ballot {
+                term: term + 1,
+                node,
+                is_elected: false,
+            };
+            let last = last.map(|index| log_id(LogPosition { term, index }));
+            let mut request = VoteRequest::new(ballot.vote(), last);
+            request.leadership_transfer = true;
+            shared.raft.vote(request).await.map_err(io::Error::other)?;
+        }
     }
 }
 

@@ -3,10 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicU64, Ordering::SeqCst},
-    },
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -94,6 +91,14 @@ pub(crate) struct Contact {
     pub(crate) at: Instant,
 }
 
+/// An offer of leadership to another node.
+#[derive(Clone, Copy)]
+pub(crate) struct Handover {
+    pub(crate) term: u64,
+    pub(crate) to: NodeId,
+    pub(crate) at: Instant,
+}
+
 pub(crate) struct Shared {
     pub(crate) raft: openraft::Raft<Types, Arc<ReplicatedStore>>,
     pub(crate) local: Arc<ReplicatedStore>,
@@ -109,8 +114,8 @@ pub(crate) struct Shared {
     pub(crate) current_at: Mutex<Option<Instant>>,
     /// Since when the committer evaluates a group, if it does.
     pub(crate) evaluating_since: Mutex<Option<Instant>>,
-    /// The last term whose leadership this node has offered to another.
-    pub(crate) handed_over: AtomicU64,
+    /// The last one of this node.
+    pub(crate) handover: Mutex<Option<Handover>>,
     pub(crate) failure: watch::Sender<Option<RaftFailure>>,
 }
 
@@ -149,9 +154,8 @@ impl Shared {
     /// A quarter of the lease is the margin for clocks that run at different rates.
     pub(crate) fn has_lease(&self) -> bool {
         let vote = self.confirmed_within(self.settings.election);
-        vote.is_some_and(|vote| {
-            vote.term == self.local.last().term && vote.term != self.handed_over.load(SeqCst)
-        })
+        let handed_over = lock(&self.handover).map(|it| it.term);
+        vote.is_some_and(|vote| vote.term == self.local.last().term && Some(vote.term) != handed_over)
     }
 
     /// Waits for a leader; `None` once there has been none for [`GRACE`].

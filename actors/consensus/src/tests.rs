@@ -13,7 +13,7 @@ use store::{
     propose::{Answer, ProposeError},
     store::Store,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use self::simulation::{NODES, Simulation, until};
 use crate::{
@@ -62,6 +62,37 @@ async fn writes_continue_through_a_handover() {
         .1
         .unwrap();
     assert_eq!(cluster.leader().await, NODES[2]);
+}
+
+/// The successor wins unnoticed and fails, and the third node is too far behind to be elected.
+#[tokio::test(start_paused = true)]
+async fn a_node_whose_handover_has_failed_can_be_elected_again() {
+    let cluster = Simulation::new(9, 1 << 20).await;
+    let [first, behind, successor] = NODES;
+    cluster.cut_power(behind).await;
+    for n in 0..30 {
+        accept(&cluster.store(first), n, 100 << 10).await.unwrap();
+    }
+    sleep(Duration::from_secs(20)).await;
+    lock(&cluster.0).cut.insert((first, behind));
+    cluster.start(behind).await;
+    lock(&cluster.0).cut.insert((successor, first));
+    let (old, term) = (cluster.consensus(first), cluster.consensus(first).status().term);
+    // The caller does not wait for the result.
+    assert!(
+        timeout(Duration::from_secs(1), old.transfer(successor))
+            .await
+            .is_err()
+    );
+    assert!(cluster.consensus(behind).status().term > term);
+    cluster.cut_power(successor).await;
+    lock(&cluster.0).cut.clear();
+    until(|| {
+        old.status()
+            .leader
+            .filter(|leader| *leader == first && old.status().term > term)
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]
