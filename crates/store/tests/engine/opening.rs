@@ -144,6 +144,25 @@ fn a_journal_with_a_damaged_beginning_can_be_salvaged_after_it_was_refused() {
 }
 
 #[test]
+fn a_journal_with_a_damaged_beginning_is_not_cut_before_it_is_copied() {
+    let (dir, new) = (ten_messages(), TempDir::new().unwrap());
+    write_at(dir.path(), &[0xff], 0);
+    let (damaged, copy) = (end(dir.path()), dir.path().join("store/torn-journal"));
+    // The copy fails, as on a full disk.
+    fs::create_dir(&copy).unwrap();
+    let error = try_open(dir.path()).unwrap_err();
+    assert!(matches!(error, OpenError::Io { .. }), "{error}");
+    assert_eq!(end(dir.path()), damaged);
+
+    // What a power cut between copying and cutting leaves.
+    fs::remove_dir(&copy).unwrap();
+    fs::copy(journal(dir.path()), &copy).unwrap();
+    let error = try_open(dir.path()).unwrap_err();
+    assert!(matches!(error, OpenError::Truncated { .. }), "{error}");
+    assert!(all_there(&salvaged(dir.path(), &new.path().join("salvaged")).0));
+}
+
+#[test]
 fn a_truncated_journal_is_refused_until_the_loss_is_accepted() {
     let dir = ten_messages();
     let file = File::options().write(true).open(journal(dir.path())).unwrap();
