@@ -227,7 +227,6 @@ impl Consensus {
         }
         *lock(&shared.handover) = Some(Handover {
             term: status.term,
-            to,
             at: Instant::now(),
         });
         shared
@@ -352,19 +351,26 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
 async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
     loop {
         sleep(TICK).await;
-        let (term, last) = shared.metrics(|it| (it.current_term, it.last_log_index));
-        let failed = lock(&shared.handover).filter(|it| it.term == term && it.at.elapsed() >= GRACE);
-        if let Some(Handover { to: node, .. }) = failed {
-            let ballot = Ballot {
-                term: term + 1,
-                node,
-                is_elected: false,
-            };
-            let last = last.map(|index| log_id(LogPosition { term, index }));
-            let mut request = VoteRequest::new(ballot.vote(), last);
-            request.leadership_transfer = true;
-            shared.raft.vote(request).await.map_err(io::Error::other)?;
+        let Some(Handover { term, at }) = *lock(&shared.handover) else {
+            continue;
+        };
+        let (current, last) = shared.metrics(|it| (it.current_term, it.last_log_index));
+        if current != term || at.elapsed() < GRACE {
+            continue;
         }
+        // Other nodes learn of the vote, and openraft does not expect one for itself that it has not asked for.
+        let members = shared.metrics(|it| Arc::clone(&it.membership_config));
+        let mut numbers = (0..=u16::MAX).rev().map(NodeId::new);
+        let nobody = numbers.find(|node| members.membership().get_node(node).is_none());
+        let ballot = Ballot {
+            term: term + 1,
+            node: nobody.ok_or_else(|| io::Error::other("every number is that of a member"))?,
+            is_elected: false,
+        };
+        let last = last.map(|index| log_id(LogPosition { term, index }));
+        let mut request = VoteRequest::new(ballot.vote(), last);
+        request.leadership_transfer = true;
+        shared.raft.vote(request).await.map_err(io::Error::other)?;
     }
 }
 

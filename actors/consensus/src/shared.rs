@@ -95,7 +95,6 @@ pub(crate) struct Contact {
 #[derive(Clone, Copy)]
 pub(crate) struct Handover {
     pub(crate) term: u64,
-    pub(crate) to: NodeId,
     pub(crate) at: Instant,
 }
 

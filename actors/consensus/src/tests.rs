@@ -95,6 +95,23 @@ async fn a_node_whose_handover_has_failed_can_be_elected_again() {
     .await;
 }
 
+/// A leader of an earlier term would learn of a vote for itself that it has not asked for, which openraft does not expect.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_steps_down_votes_for_no_member() {
+    let cluster = Simulation::new(10, u64::MAX).await;
+    let old = cluster.consensus(NODES[0]);
+    let term = old.status().term;
+    cluster.isolate(NODES[0]);
+    old.transfer(NODES[1]).await.unwrap_err();
+    until(|| (old.status().term > term).then_some(())).await;
+    cluster.cut_power(NODES[0]).await;
+    let vote = Ballot::saved_in(&cluster.open(NODES[0]).1).unwrap().unwrap();
+    assert!(!NODES.contains(&vote.node), "{vote:?}");
+    cluster.start(NODES[0]).await;
+    lock(&cluster.0).cut.clear();
+    cluster.compare().await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_isolated_leader_neither_writes_nor_reads() {
     let cluster = Simulation::new(3, u64::MAX).await;

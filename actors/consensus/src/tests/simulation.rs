@@ -68,7 +68,7 @@ impl Simulation {
         this
     }
 
-    fn open(&self, node: NodeId) -> (Store, Log) {
+    pub(super) fn open(&self, node: NodeId) -> (Store, Log) {
         let (engine, disk) = lock(&self.0).disks[&node].clone();
         (
             Store::replica_over(engine, Options::default()).unwrap(),
