@@ -358,7 +358,7 @@ async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
         if current != term || at.elapsed() < GRACE {
             continue;
         }
-        // Other nodes learn of the vote, and openraft does not expect one for itself that it has not asked for.
+        // Vote for no member: a stale leader that sees an unrequested vote for itself fails an assertion in openraft.
         let members = shared.metrics(|it| Arc::clone(&it.membership_config));
         let mut numbers = (0..=u16::MAX).rev().map(NodeId::new);
         let nobody = numbers.find(|node| members.membership().get_node(node).is_none());

@@ -113,7 +113,7 @@ pub(crate) struct Shared {
     pub(crate) current_at: Mutex<Option<Instant>>,
     /// Since when the committer evaluates a group, if it does.
     pub(crate) evaluating_since: Mutex<Option<Instant>>,
-    /// The last one of this node.
+    /// The last handover that this node has begun.
     pub(crate) handover: Mutex<Option<Handover>>,
     pub(crate) failure: watch::Sender<Option<RaftFailure>>,
 }

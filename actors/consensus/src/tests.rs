@@ -95,7 +95,7 @@ async fn a_node_whose_handover_has_failed_can_be_elected_again() {
     .await;
 }
 
-/// A leader of an earlier term would learn of a vote for itself that it has not asked for, which openraft does not expect.
+/// A stale leader that sees an unrequested vote for itself fails an assertion in openraft.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_steps_down_votes_for_no_member() {
     let cluster = Simulation::new(10, u64::MAX).await;
