@@ -60,6 +60,14 @@ def detach():
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
+def table_row(*cells):
+    return f"| {' | '.join(map(str, cells))} |\n"
+
+
+def table_head(last):
+    return table_row("target", "stranger", *COLUMNS, last) + "|---|---|" + "---:|" * (len(COLUMNS) + 1) + "\n"
+
+
 class Target:
     """A test of the program, and its directory."""
 
@@ -73,9 +81,12 @@ class Target:
     def findings(self):
         return len(list(self.directory.glob("findings/*.log")))
 
-    def start(self, program, env, goal):
-        """A turn doubles the CPU time: all targets advance together, and little time goes into reading corpora again."""
-        self.before, self.end = dict(self.totals), min(goal, 2 * self.totals["CPU s"] + 30)
+    def row(self, last):
+        return table_row(self.directory.name, "no" if self.needs_account else "yes", *(f"{int(self.totals[c]):,}" for c in COLUMNS), last)
+
+    def start(self, program, env, end):
+        """Begins a turn, which lasts until the target has had `end` seconds of CPU time in all."""
+        self.before, self.end = dict(self.totals), end
         shutil.rmtree(self.temporary, ignore_errors=True)
         for directory in (self.directory / "corpus", self.directory / "findings", self.temporary):
             directory.mkdir(parents=True, exist_ok=True)
@@ -114,8 +125,23 @@ class Target:
         return self.process.returncode is None
 
 
+def update_record(path, targets, goal, commit):
+    """Adds a row for each target that has reached the goal and has no finding. Returns the targets that have no row for this goal."""
+    with open(path, "a+") as record:
+        if not record.tell():
+            record.write(table_head("commit"))
+        record.seek(0)
+        rows = re.findall(r"(?m)^\| (\w+) \| \w+ \| ([\d,]+) \|", record.read())
+        recorded = {name for name, seconds in rows if int(seconds.replace(",", "")) >= int(goal)}
+        targets = [t for t in targets if t.directory.name not in recorded]
+        finished = [t for t in targets if t.totals["CPU s"] >= goal and not t.findings()]
+        record.writelines(t.row(commit) for t in finished)
+    return [t for t in targets if t not in finished]
+
+
 def fuzz(targets, program, options):
     goal, running, signals = 60 * options.cpu_minutes, [], []
+    commit = options.record and program.with_name("commit").read_text().strip()
     deadline = time.monotonic() + 60 * options.minutes
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: signals.append(True))
@@ -124,13 +150,19 @@ def fuzz(targets, program, options):
     while True:
         must_stop = bool(signals) or time.monotonic() > deadline
         running = [target for target in running if target.poll(must_stop)]
+        if options.record:
+            targets = update_record(options.record, targets, goal, commit)
         waiting = [t for t in targets if t not in running and t.totals["CPU s"] < goal and t.findings() < MAX_FINDINGS]
         if must_stop or not running + waiting:
             return
-        for target in sorted(waiting, key=lambda t: (t.needs_account, t.totals["CPU s"]))[: options.jobs - len(running)]:
+        # Only finished targets are recorded, so with a record they are finished one by one. Without one, all advance together:
+        # a turn doubles the CPU time, so that little of it goes into reading corpora again.
+        waiting.sort(key=lambda t: (t.needs_account, -t.totals["CPU s"] if options.record else t.totals["CPU s"]))
+        for target in waiting[: options.jobs - len(running)]:
+            end = goal if options.record else min(goal, 2 * target.totals["CPU s"] + 30)
             # The timeout is wall time, of which a process with idle priority may get very little.
             env = {"FUZZ_OPTIONS": f"{OPTIONS} -timeout={1200 if options.idle else 120}"}
-            target.start(program, {"FUZZ_REPEAT": f"../../{target.directory.name}/corpus"} if options.repeat else env, goal)
+            target.start(program, {"FUZZ_REPEAT": f"../../{target.directory.name}/corpus"} if options.repeat else env, end)
             running.append(target)
         time.sleep(3)
 
@@ -138,9 +170,7 @@ def fuzz(targets, program, options):
 def print_table(state):
     """Returns whether there are findings."""
     targets = [Target(file.parent) for file in sorted(state.glob("*/totals.json"))]
-    print("| target | stranger |", " | ".join(COLUMNS), "| findings |\n|---|---|" + "---:|" * (len(COLUMNS) + 1))
-    for t in targets:
-        print("|", t.directory.name, "|", "no" if t.needs_account else "yes", *(f"| {t.totals[c]:,.0f}" for c in COLUMNS), "|", t.findings(), "|")
+    print(table_head("findings"), *(target.row(target.findings()) for target in targets), sep="", end="")
     return any(target.findings() for target in targets)
 
 
@@ -153,7 +183,9 @@ def main():
     parser.add_argument("--idle", action="store_true", help="use only CPU time that no other process wants")
     parser.add_argument("--state", type=Path, default=CACHE / "angarium-fuzz", help="default: %(default)s")
     parser.add_argument("--no-build", action="store_true", help="use the program of the last run")
-    parser.add_argument("--repeat", action="store_true", help="look for superlinear time instead, with the inputs of earlier runs")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--record", type=Path, help="add each finished target to the table at the end of this file, and skip those that it has")
+    mode.add_argument("--repeat", action="store_true", help="look for superlinear time instead, with the inputs of earlier runs")
     parser.add_argument("--table", action="store_true", help="only print the table")
     options = parser.parse_args()
     state = options.state.resolve()
@@ -161,7 +193,9 @@ def main():
     if options.table:
         return print_table(results)
     if not options.no_build:
+        commit = subprocess.run("git describe --always --dirty", shell=True, cwd=HERE, capture_output=True, text=True).stdout
         Path(shutil.copy(build(state), state / "program.new")).replace(program)
+        (state / "commit").write_text(commit or "unknown")
     if not options.cpu_minutes:
         return False
     try:
