@@ -1,6 +1,9 @@
 //! Messages that wait in the queue: for a time, for room, for an administrator, or because deliveries crash.
 
-use anyhow::Result;
+use std::fs;
+
+use anyhow::{Context, Result};
+use fixture::bad_disk::BadDisk;
 use message::{
     address::{EmailAddress, ReversePath},
     envelope::{BodyKind, Hold, MailOptions},
@@ -8,6 +11,8 @@ use message::{
 };
 use store::{
     command::{Accept, Addressee, Append, Command, DEFAULT_TENANT, Proposal, Spooled},
+    key::blob,
+    options::Options,
     read::directory,
     record::{
         directory::AddressOwner,
@@ -18,7 +23,8 @@ use store::{
     store::Store,
 };
 use supervision::Phase;
-use testkit::{Home, Node, eventually, without_trace};
+use testkit::{DEADLINE, Home, Node, PASSWORD, eventually, without_trace};
+use tokio::time::timeout;
 
 const ALICE: &str = "alice@example.org";
 const TEXT: &str = "Subject: x\r\n\r\n";
@@ -232,25 +238,22 @@ async fn a_message_for_a_full_account_waits_and_can_be_explained() -> Result<()>
     node.stop().await
 }
 
-/// A killed delivery counts as one that crashed on its message. This one takes so long to parse that it is found at it.
+/// A killed delivery counts as one that crashed on its message. Each is killed while it waits for the text of the message.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_message_on_which_deliveries_crash_is_stored_unparsed() -> Result<()> {
     const DELIVERY: &str = "/tenants/default/queues/local/deliveries/1";
-    let home = Home::new(&["queue.workers=1"]).await?;
-    let line = "A line of a message that takes its time to be parsed.\r\n";
-    let text = format!(
-        "Received: from x\r\nSubject: large\r\n\r\n{}",
-        line.repeat(500_000)
-    );
-    let spooled = home
-        .with_store(async |store| enqueue(store, ALICE, text.as_bytes(), None).await)
-        .await?;
-    let node = Node::start(&home).await?;
+    let (home, disk) = (Home::empty(&["queue.workers=1"])?, BadDisk::default());
+    fs::create_dir(home.data())?;
+    let store = Store::over(disk.clone(), Options::default())?;
+    let address = EmailAddress::parse(ALICE.as_bytes())?;
+    angarium::boot::add_account(&home.config()?, &store, address, PASSWORD).await?;
+    let text = format!("Received: from x\r\n{TEXT}");
+    let spooled = enqueue(&store, ALICE, text.as_bytes(), None).await?;
+    let mut reads = disk.block_reads_of(blob::chunk(DEFAULT_TENANT, spooled.blob.id, 0));
+    let node = Node::start_with(&home, store, Vec::new()).await?;
     for crashes in 1..=2 {
-        eventually("a delivery handles the message", async || {
-            Ok(node.row(DELIVERY).is_some_and(|row| row.subject.is_some()))
-        })
-        .await?;
+        let read = timeout(DEADLINE, reads.recv()).await;
+        let _blocked = read.context("no delivery reads the message")?;
         node.server.tree.kill(DELIVERY)?;
         eventually("the delivery is restarted", async || {
             Ok(node
@@ -259,6 +262,7 @@ async fn a_message_on_which_deliveries_crash_is_stored_unparsed() -> Result<()> 
         })
         .await?;
     }
+    drop(reads);
     node.has("alice", 1).await?;
     let trail = node.trail(spooled.message)?;
     let unparsed = |event: &TrailEvent| {
