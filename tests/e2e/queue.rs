@@ -251,9 +251,11 @@ async fn a_message_on_which_deliveries_crash_is_stored_unparsed() -> Result<()> 
     let spooled = enqueue(&store, ALICE, text.as_bytes(), None).await?;
     let mut reads = disk.block_reads_of(blob::chunk(DEFAULT_TENANT, spooled.blob.id, 0));
     let node = Node::start_with(&home, store, Vec::new()).await?;
+    // The reads of killed deliveries stay blocked, so that each new read is from the next delivery.
+    let mut blocked = Vec::new();
     for crashes in 1..=2 {
         let read = timeout(DEADLINE, reads.recv()).await;
-        let _blocked = read.context("no delivery reads the message")?;
+        blocked.push(read.context("no delivery reads the message")?);
         node.server.tree.kill(DELIVERY)?;
         eventually("the delivery is restarted", async || {
             Ok(node
@@ -262,7 +264,7 @@ async fn a_message_on_which_deliveries_crash_is_stored_unparsed() -> Result<()> 
         })
         .await?;
     }
-    drop(reads);
+    drop((reads, blocked));
     node.has("alice", 1).await?;
     let trail = node.trail(spooled.message)?;
     let unparsed = |event: &TrailEvent| {
