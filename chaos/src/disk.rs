@@ -138,9 +138,10 @@ impl SmallDisk {
         }
     }
 
-    /// Frees that space.
+    /// Frees that space. Without the sync, a power cut would bring the file back.
     pub(crate) fn clear(&self) -> anyhow::Result<()> {
-        fs::remove_file(self.path.join(FILLER)).context("the space cannot be freed")
+        fs::remove_file(self.path.join(FILLER)).context("the space cannot be freed")?;
+        Ok(File::open(&self.path)?.sync_all()?)
     }
 
     /// Leaves at most this much free, without the time and the memory that filling takes. A tmpfs fails if more is written meanwhile.
