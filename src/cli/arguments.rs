@@ -247,7 +247,7 @@ mod tests {
             (
                 "alias add a b 'c d' --reason new",
                 json!({"address": "a", "targets": ["b", "c d"]}),
-                "alias add --reason new a b \"c d\"",
+                "alias add --reason new a b 'c d'",
             ),
             (
                 "account app-password add a b --protocol smtp --protocol pop3 --dry-run",

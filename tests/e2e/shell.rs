@@ -104,7 +104,7 @@ async fn changes_have_a_receipt_and_are_audited() -> Result<()> {
     let lines = [
         "actor kill /store/sweeper",
         "actor resume /store/sweeper",
-        "actor suspend --reason \"to look\" store/sweeper",
+        "actor suspend --reason 'to look' store/sweeper",
     ];
     assert_eq!(entries, lines.map(|line| (line, "done")));
     node.stop().await

@@ -62,7 +62,9 @@ impl Operation for AccountRename {
         let notes = renaming.other_senders.iter().map(|account| {
             let account = account.shown();
             format!(
-                "{account} may still send as {from}; to end that: account identity remove {account} {from}"
+                "{account} may still send as {from}; to end that: account identity remove {} {}",
+                argument(&account),
+                argument(&from)
             )
         });
         let notes = Notes::from(notes.collect::<Vec<_>>());

@@ -70,7 +70,8 @@ pub fn refusal(address: &EmailAddress, entry: &Suppression) -> String {
         .until
         .map_or_else(String::new, |until| format!(" until {until}"));
     format!(
-        "Mail to {address} is not accepted{end}; an administrator can change that with: suppression delete {address}. Reason: {}",
+        "Mail to {address} is not accepted{end}; an administrator can change that with: suppression delete {}. Reason: {}",
+        argument(address),
         entry.why
     )
 }
@@ -286,14 +287,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_quoted_in_the_command_that_undoes_a_change() {
+    fn addresses_and_replies_are_quoted_in_commands() {
         let entry = Suppression {
             since: Timestamp::EPOCH,
             until: None,
-            why: Reason::new(ReasonKind::Operator, "x"),
+            why: Reason::new(ReasonKind::Refused, "550 $(id)"),
         };
-        let line = line_of(&"o'brien@far.test".parse().unwrap(), &entry, Timestamp::EPOCH);
-        assert_eq!(line, r#"suppression add "o'brien@far.test" --reason x"#);
+        let address = "a`id`@far.test".parse().unwrap();
+        assert_eq!(
+            line_of(&address, &entry, Timestamp::EPOCH),
+            "suppression add 'a`id`@far.test' --reason '550 $(id)'"
+        );
+        assert!(refusal(&address, &entry).contains("suppression delete 'a`id`@far.test'"));
     }
 
     #[tokio::test]

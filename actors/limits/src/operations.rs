@@ -163,10 +163,10 @@ mod tests {
     #[test]
     fn a_removed_ban_can_be_made_again_for_the_rest_of_its_time() {
         for (until, expected) in [
-            (None, Some("ban add 192.0.2.0/24 --reason \"spam \\\"run\\\"\"")),
+            (None, Some("ban add 192.0.2.0/24 --reason 'spam \"run\"'")),
             (
                 Some(8_200),
-                Some("ban add 192.0.2.0/24 --for 2h --reason \"spam \\\"run\\\"\""),
+                Some("ban add 192.0.2.0/24 --for 2h --reason 'spam \"run\"'"),
             ),
             (Some(1_000), None),
         ] {

@@ -232,7 +232,8 @@ impl CommandSchema {
             }
         }
         // After two dashes there are only arguments.
-        let dashes = if arguments.contains(" -") { " --" } else { "" };
+        let is_like_option = arguments.contains(" -") || arguments.contains(" '-");
+        let dashes = if is_like_option { " --" } else { "" };
         line + dashes + &arguments
     }
 
@@ -440,11 +441,11 @@ mod tests {
         );
         let request = json!({
             "address": "a b", "password": "secret", "protocol": ["smtp", "pop3"], "limit": 5, "only_one": true,
-            "others": ["-c"],
+            "others": ["-c;"],
         });
         assert_eq!(
             command.line(request.as_object().unwrap(), Some("new"), true),
-            "account add --dry-run --reason new --protocol smtp --protocol pop3 --limit 5 --only-one -- \"a b\" -c"
+            "account add --dry-run --reason new --protocol smtp --protocol pop3 --limit 5 --only-one -- 'a b' '-c;'"
         );
     }
 }

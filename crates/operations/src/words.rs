@@ -75,27 +75,22 @@ pub fn split_partial(line: &str) -> Result<Vec<ParsedWord>, Problem> {
     Ok(words)
 }
 
-/// Quotes a word if that is necessary.
+/// Quotes a word if that is necessary for [`split`] or for a POSIX shell.
+///
+/// Administrators copy printed commands into a shell, and these can contain an address or a reply that a stranger has chosen.
 #[must_use]
 pub fn quoted(word: &str) -> String {
-    let is_plain = |c: char| !c.is_whitespace() && !matches!(c, '"' | '\'' | '\\');
+    let is_plain = |c: char| c.is_alphanumeric() || "_@.,:/+=-".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
     }
-    let mut text = String::with_capacity(word.len() + 2);
-    text.push('"');
-    for character in word.chars() {
-        if matches!(character, '"' | '\\') {
-            text.push('\\');
-        }
-        text.push(character);
-    }
-    text.push('"');
-    text
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -116,6 +111,21 @@ mod tests {
         assert!(split("a 'b").is_err());
         let open = split_partial("a 'b").unwrap();
         assert_eq!((open[1].open, open[1].start), (Some('\''), 2));
+    }
+
+    #[test]
+    fn a_posix_shell_reads_quoted_words_as_they_were() {
+        let hostile = ["", "#ffcc00", "$(echo x)", "`echo x`", "'; echo x '", "a\nb"];
+        let words: Vec<String> = (' '..='~')
+            .flat_map(|c| [c.to_string(), format!("a{c}b")])
+            .chain(hostile.map(str::to_owned))
+            .collect();
+        let arguments: String = words.iter().map(|word| format!(" {}", quoted(word))).collect();
+        let output = Command::new("sh")
+            .args(["-c", &format!(r"printf '%s\0'{arguments}")])
+            .output();
+        let printed = String::from_utf8(output.unwrap().stdout).unwrap();
+        assert_eq!(printed.split_terminator('\0').collect::<Vec<_>>(), words);
     }
 
     #[test]
