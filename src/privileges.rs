@@ -47,25 +47,39 @@ pub fn become_user(name: &str, data: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// If this process is root, does the work as the owner of the store, or of the data directory if it has no store yet.
-/// The server could not open files that root has created there.
+/// If this process is root, changes to the owner of the store, or of the data directory if it has no store yet: that user
+/// could not open files that root has created there. Returns whether it has changed.
+///
+/// # Errors
+/// When the user cannot be changed.
+pub fn become_owner(data: &Path) -> anyhow::Result<bool> {
+    let Some(owner) = other_owner(data) else {
+        return Ok(false);
+    };
+    match User::from_uid(owner.uid().into())? {
+        Some(user) => become_user(&user.name, data)?,
+        None => change(Uid::from_raw(owner.uid()), Gid::from_raw(owner.gid()), &[])
+            .with_context(|| format!("cannot become the owner of {}", data.display()))?,
+    }
+    Ok(true)
+}
+
+/// Does only this work as the user of [`become_owner`].
 ///
 /// # Errors
 /// When the user cannot be changed, or the work fails.
 pub fn as_owner<T: Send>(data: &Path, work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
-    let owner = match fs::metadata(data.join("format")).or_else(|_| fs::metadata(data)) {
-        Ok(owner) if geteuid().is_root() && owner.uid() != 0 => owner,
-        _ => return work(),
-    };
+    if other_owner(data).is_none() {
+        return work();
+    }
     // In a thread, so that the next command of a shell begins as root again.
-    let unprivileged = || {
-        match User::from_uid(owner.uid().into())? {
-            Some(user) => become_user(&user.name, data)?,
-            None => change(Uid::from_raw(owner.uid()), Gid::from_raw(owner.gid()), &[])?,
-        }
-        work()
-    };
+    let unprivileged = || become_owner(data).and_then(|_| work());
     thread::scope(|scope| scope.spawn(unprivileged).join()).unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+fn other_owner(data: &Path) -> Option<fs::Metadata> {
+    let owner = fs::metadata(data.join("format")).or_else(|_| fs::metadata(data));
+    owner.ok().filter(|owner| geteuid().is_root() && owner.uid() != 0)
 }
 
 /// Lets the capability that [`become_user`] has kept survive execve(2).

@@ -37,7 +37,7 @@ pub(super) struct Serve {
     /// Only check the configuration, like "check config"
     #[arg(long)]
     validate_only: bool,
-    /// Run as this user after a start as root, with the right to bind ports below 1024
+    /// Run as this user after a start as root, with the right to bind ports below 1024 (default: the owner of the store)
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 }
@@ -51,9 +51,10 @@ impl Serve {
         if self.validate_only {
             return check::check_files(config);
         }
-        if let Some(user) = &self.user {
-            privileges::become_user(user, &config.server.data)?;
-        }
+        let has_changed_user = match &self.user {
+            Some(user) => privileges::become_user(user, &config.server.data).map(|()| true)?,
+            None => privileges::become_owner(&config.server.data)?,
+        };
         let (logging, log) = log::start(&config.log)?;
         let descriptors = limits::raise_descriptors();
         tracing::info!(target: "angarium", descriptors, profile = %config.server.profile, "starting");
@@ -72,7 +73,7 @@ impl Serve {
         if let Some(StopReason::Restart(why)) = why.downcast_ref() {
             tracing::warn!(target: "angarium", why, "restarting");
             drop(logging);
-            return launch.repeat(self.user.is_some());
+            return launch.repeat(has_changed_user);
         }
         // It is also printed on standard error, which may not be kept.
         tracing::error!(target: "angarium", why = format!("{why:#}"), "the server has failed");

@@ -36,6 +36,10 @@ async fn root_leaves_no_files_of_its_own_in_the_store_of_another_user() -> Resul
     chown(data, Some(NOBODY), Some(NOBODY))?;
     program.run("ban add 192.0.2.1").await?;
     program.run("space reclaim").await?;
+    let server = program.serve().await?;
+    assert!(server.status("Uid")?.starts_with(&format!("{NOBODY}\t{NOBODY}")));
+    program.run("space reclaim").await?;
+    server.stop().await?;
     let found = Command::new("find").arg(data).args(["-user", "root"]).output()?;
     assert!(found.status.success() && found.stdout.is_empty(), "{found:?}");
     Ok(())
