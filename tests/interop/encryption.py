@@ -175,7 +175,7 @@ def salvage_needs_no_key(site):
 def the_master_key_is_rotated(site):
     site.restart().run("encryption", "rotate", fails="has not changed")
     new_master_key()
-    assert site.run("encryption", "status", fails="not the key")["state"] == "on"
+    assert site.run("encryption", "status", fails="run `encryption rotate`")["state"] == "on"
     site.run("encryption", "rotate")
     site.restart().expect(OLD, SMALL, LARGE)
     # After a restart that came too early.

@@ -32,6 +32,8 @@ const MIN_MASTER_KEY: usize = 32;
 const MIN_FORMAT_LEVEL: u32 = 3;
 const NOT_ENCRYPTED: &str =
     "mail from before that time; subjects, addresses and other header fields; the search index";
+const NOT_ROTATED: &str = "encryption.master_key is not the key of this store any more: if you have replaced it, run \
+    `encryption rotate` before the next restart; otherwise put the old one back";
 
 /// Gives a store the master key of a configuration, if that has one. The key is read when it is needed.
 pub fn set_master_key(store: &Store, config: &Config) {
@@ -78,13 +80,17 @@ impl EncryptionReport {
         let read = move |store: &Store| {
             let view = store.snapshot();
             let wrapped = |name| saved(&view, &WRAPPED_KEYS, SYSTEM_TENANT, name);
+            let state = match (view.is_encrypted()?, view.check_unlocked()) {
+                (false, _) => "off",
+                (true, Ok(())) => "on",
+                (true, Err(_)) => "locked",
+            };
             Ok::<_, Problem>(Self {
-                state: match (view.is_encrypted()?, view.check_unlocked()) {
-                    (false, _) => "off",
-                    (true, Ok(())) => "on",
-                    (true, Err(_)) => "locked",
-                },
-                problem: store.check_master_key().err().map(|why| why.to_string()),
+                state,
+                problem: store.check_master_key().err().map(|why| match why {
+                    EncryptionError::WrongMasterKey if state == "on" => NOT_ROTATED.to_owned(),
+                    why => why.to_string(),
+                }),
                 since: saved(&view, &ENCRYPTION_MARKS, SYSTEM_TENANT, ONLY)?.map(|mark| mark.since.into()),
                 not_encrypted: view.is_encrypted()?.then_some(NOT_ENCRYPTED),
                 master_key: master_key.map(|reference| reference.to_string()),
