@@ -292,11 +292,11 @@ impl Job<'_> {
         })?;
         let (manifest, new) = (&taken.manifest, &taken.progress);
         let mut result = format!(
-            "backup {} of {} records: {} new segments with {}, {} segments from earlier backups",
+            "backup {} of {} records: {} written (segments: {} new, {} from earlier backups)",
             manifest.name(),
             manifest.records,
-            new.segments,
             size(new.octets),
+            new.segments,
             new.known,
         );
         if let Some(keys) = &taken.keys {
@@ -305,7 +305,7 @@ impl Job<'_> {
         if let Some(keep) = keep {
             let (deleted, freed) = backup::prune(dir, keep as usize)
                 .map_err(|why| JobError::Failed(format!("{result}; cannot delete old backups: {why}")))?;
-            result += &format!("; {deleted} old backups with {} deleted", size(freed));
+            result += &format!("; old backups deleted: {deleted} ({})", size(freed));
         }
         Ok(result)
     }
