@@ -46,8 +46,11 @@ story('the palette goes to pages, and shows a change before it makes it', async 
   const { keyboard } = tab.page;
   const suspended = async () => (await server.get('/accounts/postmaster@localhost')).suspended;
   await tab.logIn();
+  // No key is lost, however slow the network is.
+  await tab.page.route('**/palette.js', () => {});
   await keyboard.press('Control+k');
-  await tab.dialog.getByRole('combobox').fill('acc sus');
+  await keyboard.type('acc sus');
+  assert.equal(await tab.dialog.getByRole('combobox').inputValue(), 'acc sus');
   await tab.see('account suspend', tab.dialog);
   await tab.check();
   await keyboard.type('\npostmaster@localhost\n');

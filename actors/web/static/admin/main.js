@@ -7,6 +7,8 @@ import { Empty, facts, Failure, loaded, showError, toast, Toast } from '../ui/pa
 import { handleLinks, select } from '../ui/route.js';
 import { html, redraw, render, useEffect, useState } from '../ui/view.js';
 import { Action, Page } from './page.js';
+// Not loaded at its first use: keys typed meanwhile would go to the page, and could press a button there.
+import Palette from './palette.js';
 import { can, logOut, readSession, ROLES, user } from './session.js';
 import Today from './today.js';
 
@@ -129,7 +131,7 @@ function Console() {
       <${Sidebar} pages=${pages} current=${page} openPalette=${() => setPalette(true)} />
       ${page ? html`<${Lazy} key=${location.pathname} name=${page.id} />` : html`<${NotFound} />`}
     </div>
-    ${hasPalette && html`<${Lazy} name="palette" pages=${pages} onClose=${() => setPalette(false)} />`}
+    ${hasPalette && html`<${Palette} pages=${pages} onClose=${() => setPalette(false)} />`}
     <${Dialog} />`;
 }
 
