@@ -1,9 +1,6 @@
 //! The DNS server does not answer: mail that needs it waits, and other mail keeps its rate.
 
-use std::net::Ipv4Addr;
-
 use testdns::DnsServer;
-use tokio::net::UdpSocket;
 
 use crate::{accounts::domain, destination::Destination, run::Run, scenario::dead_mx::check_live_domain};
 
@@ -11,8 +8,8 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut other = Destination::new(&run.home, 1).await?;
     other.start(|_| None).await?;
     let name = domain(other.account);
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    let address = socket.local_addr()?;
+    let sockets = testdns::sockets().await;
+    let address = sockets.0.local_addr()?;
     for setting in ["host", "port", "tls"] {
         run.home.unset(&format!("routes.\"{name}\".{setting}"));
     }
@@ -24,9 +21,8 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     ]);
     let mut server = None;
     check_live_domain(run, &[other.account], async || {
-        drop(socket);
         let zone = format!("{name}. MX 10 mx.{name}.\nmx.{name}. A 127.0.0.1\n");
-        server = Some(DnsServer::start_at(address, &zone).await);
+        server = Some(DnsServer::start_on(sockets, &zone).await);
         Ok(vec![other])
     })
     .await

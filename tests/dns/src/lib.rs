@@ -55,10 +55,9 @@ impl DnsServer {
         Self::serve(sockets().await, root, plain, true).await
     }
 
-    /// The same at an address whose port is free.
-    pub async fn start_at(address: SocketAddr, root: &str) -> Self {
-        let (tcp, udp) = (TcpListener::bind(address).await, UdpSocket::bind(address).await);
-        Self::serve((udp.unwrap(), tcp.unwrap()), root, "", true).await
+    /// The same on [`sockets`] that were opened before, and have not answered so far.
+    pub async fn start_on(sockets: (UdpSocket, TcpListener), root: &str) -> Self {
+        Self::serve(sockets, root, "", true).await
     }
 
     /// A server that removes signatures.
@@ -104,7 +103,7 @@ impl DnsServer {
 }
 
 /// Both kinds of sockets on one port.
-async fn sockets() -> (UdpSocket, TcpListener) {
+pub async fn sockets() -> (UdpSocket, TcpListener) {
     loop {
         let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = tcp.local_addr().unwrap();
