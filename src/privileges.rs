@@ -47,8 +47,8 @@ pub fn become_user(name: &str, data: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// If this process is root, changes to the owner of the store, or of the data directory if it has no store yet: that user
-/// could not open files that root has created there. Returns whether it has changed.
+/// Drops root privileges to the owner of the store, or of the data directory if it has no store yet: that user
+/// could not open files that root has created there. Returns `false` if this process is not root, or root is the owner.
 ///
 /// # Errors
 /// When the user cannot be changed.
@@ -64,7 +64,7 @@ pub fn become_owner(data: &Path) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Does only this work as the user of [`become_owner`].
+/// Runs `work` as the owner of the store (see [`become_owner`]). The calling thread keeps its user.
 ///
 /// # Errors
 /// When the user cannot be changed, or the work fails.

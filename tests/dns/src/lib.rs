@@ -55,7 +55,7 @@ impl DnsServer {
         Self::serve(sockets().await, root, plain, true).await
     }
 
-    /// The same on [`sockets`] that were opened before, and have not answered so far.
+    /// Like [`Self::start`], on [`sockets`] that are already bound.
     pub async fn start_on(sockets: (UdpSocket, TcpListener), root: &str) -> Self {
         Self::serve(sockets, root, "", true).await
     }
