@@ -1,15 +1,19 @@
 //! Strangers against a server: sessions of the mail protocols, and messages on their way into a mailbox.
 
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
-use anyhow::ensure;
+use anyhow::{Context as _, bail, ensure};
 use connection::trace::TracedProtocol;
 use futures_util::FutureExt as _;
-use store::read::spool::oldest_message;
-use testkit::{Home, Imap, Node, eventually};
-use tokio::runtime::Runtime;
+use store::{
+    apply::Change,
+    feed::{Changes, Feed},
+};
+use testkit::{DEADLINE, Home, Imap, Node};
+use tokio::{runtime::Runtime, time::timeout};
 
 use crate::{bdat::has_bare_line_end, corpus::fuzz};
 
@@ -92,18 +96,43 @@ fn deliveries() {
 }
 
 async fn deliver(node: &Node, imap: &mut Imap, message: &[u8]) -> anyhow::Result<()> {
+    let changes = node.server.store.changes();
     let mut smtp = node.smtp().await?;
     smtp.dialogue("MAIL FROM:<alice@example.org> => 250\nRCPT TO:<alice@example.org> => 250\nRCPT TO:<team@example.org> => 250").await?;
     smtp.send([format!("BDAT {} LAST\r\n", message.len()).as_bytes(), message].concat())
         .await?;
     let reply = smtp.reply().await?;
     ensure!(reply.starts_with(['2', '5']), "{reply}");
-    let is_empty = async || Ok(oldest_message(&node.server.store.snapshot())?.is_none());
-    eventually("an empty queue", is_empty).await?;
+    let emptied = timeout(DEADLINE, wait_for_empty_queue(changes)).await;
+    emptied.context("a message stays in the queue")??;
     ensure!(!imap.select("INBOX").await?.is_empty() || reply.starts_with('5'));
     for command in ["UID STORE 1:* FLAGS.SILENT \\Deleted", "CLOSE"] {
         imap.ok(command).await?;
     }
     ensure!(node.server.tree.crash_reports().is_empty());
     Ok(())
+}
+
+/// Follows the change feed: to poll the spool would read a tombstone for each earlier message, and take most of a long run's time.
+async fn wait_for_empty_queue(mut changes: Changes) -> anyhow::Result<()> {
+    let mut queued = HashSet::new();
+    loop {
+        let feed = match changes.ready() {
+            None if queued.is_empty() => return Ok(()),
+            None => changes.next().await,
+            ready => ready,
+        };
+        let Some(Feed::Committed(group)) = feed else {
+            bail!("changes are missing: {feed:?}");
+        };
+        for change in group.iter().flat_map(|command| &command.changes) {
+            match change {
+                Change::Accepted(spooled) => queued.insert(spooled.message),
+                Change::RecipientDone {
+                    message, pending: 0, ..
+                } => queued.remove(message),
+                _ => continue,
+            };
+        }
+    }
 }
