@@ -113,7 +113,7 @@ async fn deliver(node: &Node, imap: &mut Imap, message: &[u8]) -> anyhow::Result
     Ok(())
 }
 
-/// Follows the change feed: to poll the spool would read a tombstone for each earlier message, and take most of a long run's time.
+/// Follows the change feed. Polling the spool would scan a tombstone for each earlier message, which slows down long runs.
 async fn wait_for_empty_queue(mut changes: Changes) -> anyhow::Result<()> {
     let mut queued = HashSet::new();
     loop {
