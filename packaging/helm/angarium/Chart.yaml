@@ -3,6 +3,6 @@ name: angarium
 description: A self-hosted mail server, as one node or as a cluster of three
 type: application
 # A release replaces both with the version of the program.
-version: 0.1.0
-appVersion: 0.1.0
+version: 1.0.0
+appVersion: 1.0.0
 kubeVersion: ">=1.23.0-0"
