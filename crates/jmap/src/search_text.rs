@@ -15,8 +15,8 @@ pub fn search_words(mut text: &str) -> Vec<String> {
     let mut all = Vec::new();
     loop {
         text = text.trim_start();
-        let word = text.split(char::is_whitespace).next().unwrap_or_default();
         let (word, rest) = phrase(text).unwrap_or_else(|| {
+            let word = text.split(char::is_whitespace).next().unwrap_or_default();
             // A quote that is not closed yet, while the user types.
             (
                 word.trim_start_matches('"').to_owned(),
