@@ -1,4 +1,4 @@
-//! Looks for time that grows faster than the input: a piece of a file is repeated to two sizes, and the CPU times are compared.
+//! Looks for time that grows faster than the input: a piece of a file is repeated to several sizes, and the CPU times are compared.
 //! Only `run.py --repeat` runs this.
 
 use std::{fs, path::PathBuf, time::Duration};
@@ -7,8 +7,9 @@ use rand::{RngExt as _, seq::IndexedRandom as _};
 
 use crate::corpus::{Octets, attempt};
 
-const SMALL: usize = 7_500;
-/// The large input stays below 64 KiB, the limit of a header field and of a command.
+/// The small input of each comparison. The first finds what would not finish the second before the run ends.
+const SIZES: [usize; 2] = [1_000, 7_500];
+/// The largest input stays below 64 KiB, the limit of a header field and of a command.
 const FACTOR: usize = 8;
 /// By how much an octet of the large input may take longer: 1 is linear time, and [`FACTOR`] is quadratic.
 const MAX_GROWTH: u32 = 3;
@@ -30,16 +31,18 @@ pub(crate) fn run(folders: &[PathBuf], check: &dyn Fn(&[u8])) {
         let (before, rest) = file.split_at(random.random_range(0..file.len()));
         let longest = rest.len().min(1 << random.random_range(0..9));
         let piece = &rest[..random.random_range(1..=longest)];
-        let [small, large] =
-            [1, FACTOR].map(|factor| [before, &piece.repeat(SMALL / piece.len() * factor), rest].concat());
-        if let Err(why) = attempt(|| compare(&small, &large, check)) {
-            let path = format!("findings/repeated-{:08x}", random.random::<u32>());
-            fs::write(&path, &large).unwrap();
-            panic!(
-                "{path} has {:?} repeated at {}: {why}",
-                Octets(piece.into()),
-                before.len()
-            );
+        for size in SIZES {
+            let [small, large] =
+                [1, FACTOR].map(|factor| [before, &piece.repeat(size / piece.len() * factor), rest].concat());
+            if let Err(why) = attempt(|| compare(&small, &large, check)) {
+                let path = format!("findings/repeated-{:08x}", random.random::<u32>());
+                fs::write(&path, &large).unwrap();
+                panic!(
+                    "{path} has {:?} repeated at {}: {why}",
+                    Octets(piece.into()),
+                    before.len()
+                );
+            }
         }
         println!("#{round}");
     }
