@@ -46,7 +46,7 @@ async fn users_send_as_the_account_of_their_name() -> Result<()> {
         mail.contains("From: \"CronDaemon\" <root@example.org>\r\n"),
         "{mail}"
     );
-    assert!(!mail.contains("Bcc"), "{mail}");
+    assert!(!mail.contains("Bcc:"), "{mail}");
 
     for (arguments, text, code, why) in [
         (&["-oi", "-t"][..], "To: a <alice>,\n bob@example.org\n\nx", 0, ""),

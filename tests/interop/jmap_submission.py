@@ -181,7 +181,9 @@ def a_standard_client_sends_and_follows_the_delivery(it):
     status = ann.one("EmailSubmission", id)["deliveryStatus"]
     assert {to: one["delivered"] for to, one in status.items()} == {BOB: "yes", FAY: "unknown", "nobody@far.test": "no"}, status
     assert len(it.bob.found("standard")) == 1
-    assert status["nobody@far.test"]["smtpReply"].startswith("550 5.1.1 Who?") and "Bcc" not in sent_with("Subject: standard")[0]
+    assert status["nobody@far.test"]["smtpReply"].startswith("550 5.1.1 Who?"), status
+    sent = sent_with("Subject: standard")[0]
+    assert "Bcc:" not in sent and FAY not in sent, sent
     # The answer may already have the state after the delivery.
     created = str(int(state) + 1)
     until("a new state", lambda: ann.call("EmailSubmission/changes", sinceState=created)["updated"] == [id], 60)

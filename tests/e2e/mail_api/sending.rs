@@ -78,7 +78,7 @@ async fn a_raw_message_goes_to_the_recipients_in_its_header_or_in_the_query() ->
     let received = String::from_utf8(node.mail("bob", 1).await?.remove(0))?;
     assert!(received.ends_with("\r\n\r\n.\r\nMAIL FROM:<>\r\n"), "{received}");
     assert!(
-        received.contains("From: alice@example.org") && !received.contains("Bcc"),
+        received.contains("From: alice@example.org") && !received.contains("Bcc:"),
         "{received}"
     );
     node.stop().await
