@@ -7,7 +7,8 @@ use rand::{RngExt as _, seq::IndexedRandom as _};
 
 use crate::corpus::{Octets, attempt};
 
-/// The small input of each comparison. The first finds what would not finish the second before the run ends.
+/// Octets of repeated text in the smaller input of each comparison. Short inputs come first, because slow code may not finish a long one
+/// within the time limit of the run.
 const SIZES: [usize; 2] = [1_000, 7_500];
 /// The largest input stays below 64 KiB, the limit of a header field and of a command.
 const FACTOR: usize = 8;
