@@ -1,12 +1,7 @@
 //! Starts and stops a server: opens the store, binds the listeners, and starts the supervision tree.
 
 use std::{
-    collections::BTreeMap,
-    fs,
-    net::SocketAddr,
-    os::unix::fs::DirBuilderExt as _,
-    path::Path,
-    sync::{Arc, Mutex},
+    collections::BTreeMap, fs, net::SocketAddr, os::unix::fs::DirBuilderExt as _, path::Path, sync::Arc,
     time::Duration,
 };
 
@@ -26,6 +21,7 @@ use connection::{
 use directory::{accounts, authenticator::VerifiedPasswords, tenants};
 use http_server::HttpSockets;
 use message::address::EmailAddress;
+use parking_lot::Mutex;
 pub use runtime::clock::Clock;
 use runtime::{
     admin::AdminContext,

@@ -15,7 +15,7 @@ use anyhow::{Context as _, bail, ensure};
 use memchr::memmem;
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
+    crypto::aws_lc_rs,
     pki_types::{CertificateDer, ServerName, pem::PemObject as _},
 };
 use tokio::{
@@ -53,7 +53,7 @@ impl Trust {
         let mut roots = RootCertStore::empty();
         let read = CertificateDer::from_pem_file(certificate);
         roots.add(read.with_context(|| format!("cannot read the certificate {}", certificate.display()))?)?;
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_no_client_auth();

@@ -12,7 +12,6 @@ pub mod client;
 pub mod handover;
 pub mod limits;
 pub mod log;
-mod pages;
 pub mod privileges;
 mod restart;
 pub mod sources;

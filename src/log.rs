@@ -9,13 +9,14 @@ mod output;
 use std::{
     env,
     io::{self, IsTerminal as _},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::SystemTime,
 };
 
 use anyhow::Context as _;
 use arc_swap::ArcSwap;
 use config::{Config, LogConfig, LogFormat};
+use parking_lot::Mutex;
 use runtime::reload::{ConfigSubscriber, Switch};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::{
@@ -100,7 +101,7 @@ fn prepare(outputs: &Arc<Outputs>, config: &Config) -> Result<Switch, Vec<String
     let (outputs, log) = (Arc::clone(outputs), config.log.clone());
     Ok(Box::new(move || {
         outputs.outputs.store(Arc::new(opened));
-        let mut settings = outputs.settings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut settings = outputs.settings.lock();
         // Levels that an administrator has set stay until the settings change.
         if let (Some(levels), true) = (levels(), *settings != log) {
             levels.configure(&log);

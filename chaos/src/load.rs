@@ -1,11 +1,6 @@
 //! Sessions that send mail, read it and administer the server while faults are injected.
 
-use std::{
-    ops::Range,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{ops::Range, path::PathBuf, sync::Arc, time::Duration};
 
 use angarium::client::{
     Trust,
@@ -13,6 +8,7 @@ use angarium::client::{
     smtp::{Sent, Smtp, commands},
 };
 use anyhow::{Context, ensure};
+use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use testkit::{Addresses, PASSWORD, Shell, pause};
 use tokio::{sync::watch, task::JoinSet};
@@ -54,14 +50,11 @@ pub(crate) struct Errors(Mutex<Option<String>>);
 
 impl Errors {
     fn add(&self, error: String) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get_or_insert(error);
+        self.0.lock().get_or_insert(error);
     }
 
     pub(crate) fn check(&self) -> Result<(), Violation> {
-        match &*self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &*self.0.lock() {
             Some(error) => Err(Violation(error.clone())),
             None => Ok(()),
         }

@@ -24,7 +24,7 @@ use super::check;
 use crate::{
     boot::{Clock, Reloads, Server, Setup, add_account, open_store, options},
     handover::Inherited,
-    limits, log, pages, privileges,
+    limits, log, privileges,
     restart::Launch,
     sources::Sources,
     systemd,
@@ -130,7 +130,6 @@ async fn serve(setup: Setup) -> anyhow::Result<ExitCode> {
         tracing::warn!(target: "angarium", %error, "cannot write to standard output");
     }
     systemd::ready(&ready);
-    tokio::spawn(pages::release_after_start());
     run_until_stopped(server, signals).await
 }
 

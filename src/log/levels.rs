@@ -2,10 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use config::{LogConfig, LogLevel, LogTarget};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::log_levels::{EVERYTHING, LogLevels, TargetLevel};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::{
@@ -59,7 +60,7 @@ impl Levels {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -7,10 +7,12 @@ use std::{
     io::{self, Write},
     os::unix::{fs::OpenOptionsExt as _, net::UnixDatagram},
     path::{Path, PathBuf},
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread,
     time::{Duration, SystemTime},
 };
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::line::{Format, dropped_line};
 
@@ -48,7 +50,7 @@ struct State {
 
 impl LineQueue {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -87,11 +89,10 @@ impl LogOutput {
     pub(super) fn finish(&self) {
         self.close();
         let is_busy = |state: &mut State| !state.is_finished;
-        drop(
-            self.queue
-                .changed
-                .wait_timeout_while(self.queue.lock(), FINISH_LIMIT, is_busy),
-        );
+        let mut state = self.queue.lock();
+        self.queue
+            .changed
+            .wait_while_for(&mut state, is_busy, FINISH_LIMIT);
     }
 }
 
@@ -105,11 +106,12 @@ fn run(queue: &LineQueue, format: Format, mut writer: impl Write) {
     let mut lines = String::new();
     loop {
         let is_idle = |state: &mut State| state.lines.is_empty() && !state.is_closed;
-        let state = queue.changed.wait_while(queue.lock(), is_idle);
-        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        let mut state = queue.lock();
+        queue.changed.wait_while(&mut state, is_idle);
         if state.lines.is_empty() {
             state.is_finished = true;
-            return queue.changed.notify_all();
+            queue.changed.notify_all();
+            return;
         }
         if !state.is_closed {
             drop(state);

@@ -1,6 +1,8 @@
 //! Why the run of an actor ends, and how it is killed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::crash::{CrashKind, Subject};
 use crate::mailbox::Mailbox;
@@ -47,6 +49,6 @@ impl KillSwitch {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, RunState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -6,9 +6,10 @@ mod branches;
 mod dynamic;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
 
 use self::actor::PoolActor;
@@ -132,7 +133,7 @@ impl Pool {
     }
 
     fn table(&self) -> MutexGuard<'_, PoolTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 
     fn count(self: &Arc<Self>) -> Result<CountedChild, StartError> {

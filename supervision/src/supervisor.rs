@@ -4,8 +4,10 @@ mod actor;
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use self::actor::GroupActor;
 use crate::actor::Actor;
@@ -213,14 +215,11 @@ impl From<Supervisor> for Child {
 
 impl Group {
     pub(crate) fn children(&self) -> Vec<Arc<Child>> {
-        self.children
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.children.lock().clone()
     }
 
     fn set_children(&self, children: Vec<Arc<Child>>) {
-        *self.children.lock().unwrap_or_else(PoisonError::into_inner) = children;
+        *self.children.lock() = children;
     }
 }
 

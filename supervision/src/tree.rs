@@ -1,10 +1,11 @@
 //! What all actors of a tree share: settings, crash reports, and the totals of each class.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -87,15 +88,12 @@ impl Tree {
 
     /// Changes the totals of a class.
     pub(crate) fn totals(&self, class: &'static str, change: impl FnOnce(&mut ClassSummary)) {
-        let mut classes = self.classes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut classes = self.classes.lock();
         change(classes.entry(class).or_default());
     }
 
     pub(crate) fn classes(&self) -> BTreeMap<&'static str, ClassSummary> {
-        self.classes
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.classes.lock().clone()
     }
 
     pub(crate) fn started(&self) {

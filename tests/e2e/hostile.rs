@@ -25,7 +25,7 @@ fn address(host: u8, port: u16) -> SocketAddr {
 
 /// The data of a TLSA record with the SHA-256 hash of a whole certificate.
 fn hash(certificate: &CertificateDer<'_>) -> String {
-    let hash = ring::digest::digest(&ring::digest::SHA256, certificate);
+    let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, certificate);
     let digits = hash.as_ref().iter().map(|octet| format!("{octet:02x}"));
     digits.collect()
 }

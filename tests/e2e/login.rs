@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result};
 use auth::{Secret, sasl::ScramClient};
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64ct::{Base64, Base64UrlUnpadded, Encoding};
-use ring::signature::{Ed25519KeyPair, KeyPair};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde_json::json;
 use testkit::{Client, DOMAIN, Node, PASSWORD, message_id, plain, without_trace};
@@ -84,9 +84,11 @@ async fn secure(node: &Node, profile: Profile) -> Result<Client> {
 /// The hash of the certificate, to which SCRAM is bound. RFC 5929 §4.1
 fn end_point(node: &Node) -> Result<Vec<u8>> {
     let certificate = CertificateDer::from_pem_file(&node.certificate)?;
-    Ok(ring::digest::digest(&ring::digest::SHA256, &certificate)
-        .as_ref()
-        .to_vec())
+    Ok(
+        aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &certificate)
+            .as_ref()
+            .to_vec(),
+    )
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use message::id::NodeId;
 use peers::{ClusterAuthority, PeerNetwork};
 use runtime::clock::Clock;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use supervision::{Settings, Strategy, Supervisor};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -38,7 +38,7 @@ fn cluster_port() {
     roots
         .add(CertificateDer::from_pem_slice(authority.certificate.as_bytes()).unwrap())
         .unwrap();
-    let client = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let client = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let client = client.with_safe_default_protocol_versions().unwrap();
     let client = client.with_root_certificates(roots).with_no_client_auth();
     let exchange = async |purpose, frames: &[u8], answer: &mut Vec<u8>| {

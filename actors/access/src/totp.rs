@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use aws_lc_rs::hmac;
 use data_encoding::BASE32_NOPAD;
 use directory::commit;
 use message::{
@@ -10,7 +11,6 @@ use message::{
     time::Timestamp,
 };
 use operations::{Problem, Spec};
-use ring::hmac;
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use message::address::DomainName;
 use operations::Problem;
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
-use ring::digest::{SHA256, digest};
 use runtime::admin::AdminContext;
 use rustls::{
     ServerConfig,
-    crypto::ring::{default_provider, sign::any_ecdsa_type},
+    crypto::aws_lc_rs::{default_provider, sign::any_ecdsa_type},
     pki_types::PrivateKeyDer,
     sign::{CertifiedKey, SingleCertAndKey},
 };

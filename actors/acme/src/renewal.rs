@@ -1,19 +1,16 @@
 //! When certificates are ordered. Orders are made one after the other, and each name fails by itself. In a cluster the leader orders,
 //! and the others only read the certificates from the store.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use connection::tls::Certificate;
 use directory::{Directory, discovery::targets, dns::resolver};
 use futures_util::future::join_all;
 use message::time::Timestamp;
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use rcgen::{KeyPair, PublicKeyData as _};
-use ring::digest::{SHA256, digest};
 use runtime::{
     admin::AdminContext,
     events::{EventType, emit},
@@ -77,7 +74,7 @@ impl Renewals {
     }
 
     pub(crate) fn absent(&self) -> MutexGuard<'_, HashMap<String, Instant>> {
-        self.absent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.absent.lock()
     }
 
     /// Changes the record of a name, if it has one.

@@ -1,15 +1,12 @@
 //! What this node remembers of devices between their requests. All of it may be lost: the client is then asked for a complete
 //! request, or to synchronise.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use activesync::{SyncOptions, SyncState};
 use message::{AccountId, MailboxId};
 use operations::Problem;
+use parking_lot::Mutex;
 use runtime::keyed_semaphore::KeyedSemaphore;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, oneshot},
@@ -80,7 +77,7 @@ impl ActiveSyncService {
         id: &str,
         work: impl FnOnce(&mut DeviceMemory) -> T,
     ) -> T {
-        let mut accounts = self.devices.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.devices.lock();
         if accounts.len() == accounts.capacity() && !accounts.contains_key(&account) {
             accounts.retain(|_, devices| devices.last().is_some_and(|(used, _)| used.elapsed() < KEPT));
         }

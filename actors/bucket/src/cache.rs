@@ -9,12 +9,13 @@ use std::{
     io,
     os::unix::fs::{FileExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use message::id::Id;
+use parking_lot::{Mutex, MutexGuard};
 use store::blob::is_intact_chunk;
 use tokio::time::Instant;
 
@@ -106,7 +107,7 @@ impl ChunkCache {
     }
 
     fn files(&self) -> MutexGuard<'_, VecDeque<CacheFile>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{
     error::Error,
     io,
-    sync::{Mutex, MutexGuard, Once, PoisonError},
+    sync::Once,
     time::{Duration, Instant},
 };
 
@@ -18,6 +18,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use message::time::Timestamp;
 use outbound::{AwsCredentials, TlsClient, connect_http, file_roots, public_roots};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::{clock::Clock, secret::read_secret};
 use store::blob::BucketError;
 use tokio::{
@@ -77,7 +78,7 @@ impl S3Client {
     /// Follows a reload. One that removes the bucket leaves the keys, because the bucket is used until the next start.
     pub(crate) fn set_keys(&self, config: &BucketConfig) {
         if let Some(keys) = config.access_key.clone().zip(config.secret_key.clone()) {
-            *self.keys.lock().unwrap_or_else(PoisonError::into_inner) = Some(keys);
+            *self.keys.lock() = Some(keys);
         }
     }
 
@@ -122,7 +123,7 @@ impl S3Client {
         }
         let request = request.method(method).header(HOST, &self.url.authority);
         let mut request = request.body(body).map_err(unavailable)?;
-        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let keys = self.keys.lock().clone();
         let (id, key) = keys.ok_or_else(|| unavailable("the bucket needs keys"))?;
         let credentials = AwsCredentials {
             access_key: &SecretReference::new(&id).map_or(Ok(id), |id| secret("access_key", &id))?,
@@ -218,7 +219,7 @@ impl S3Client {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         idle.retain(|idle| idle.used.elapsed() < MAX_IDLE && !idle.sender.is_closed());
         idle
     }

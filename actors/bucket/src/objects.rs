@@ -6,7 +6,7 @@
 use std::{
     any::Any,
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc},
+    sync::{Arc, mpsc},
     thread,
     time::{Duration, Instant},
 };
@@ -14,6 +14,7 @@ use std::{
 use bytes::Bytes;
 use config::Config;
 use futures_util::future::try_join_all;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::blocking_pool::wait_outside;
 use store::{
     blob::{Bucket, BucketError, LoadedObject, is_intact_chunk},
@@ -87,7 +88,7 @@ impl S3Bucket {
 
     /// Why the last step of the offloader failed.
     pub(crate) fn failure(&self) -> MutexGuard<'_, Option<String>> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failure.lock()
     }
 
     /// Makes requests on the thread of the bucket.

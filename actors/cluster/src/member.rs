@@ -5,7 +5,7 @@ use std::{
     io,
     ops::Deref,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     time::Duration,
@@ -16,6 +16,7 @@ use bytes::Bytes;
 use consensus::{Consensus, RaftFailure, RaftStatus, log::Log};
 use message::id::{Id, NodeId};
 use operations::Problem;
+use parking_lot::Mutex;
 use peers::PeerNetwork;
 use runtime::{
     cluster::{Cluster, NodeState, RemoteAnswer, RemoteService},
@@ -107,11 +108,7 @@ impl ClusterNode {
         let this = self.clone();
         // Not on the pool for reads, where sessions could delay it.
         let read = tokio::task::spawn_blocking(move || {
-            let _reading = this
-                .changing
-                .reading
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let _reading = this.changing.reading.lock();
             let roster = match roster::find(&this.node.store) {
                 Ok(Some(roster)) => roster,
                 // This may pass, as a lack of file descriptors does.

@@ -6,13 +6,11 @@
 mod certificates;
 mod follower;
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use config::difference;
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::{
     cluster::Cluster as _,
     node::Node,
@@ -88,7 +86,7 @@ impl MemberSettings {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn stored(&self) -> Result<Option<SharedSettings>, Vec<String>> {

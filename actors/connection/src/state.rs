@@ -7,7 +7,7 @@ use std::{
     any::Any,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     task::Wake,
@@ -15,6 +15,7 @@ use std::{
 
 use auth::sasl::lines::ClientSecurity;
 use message::id::ConnectionId;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::{Checkpoint, ExpectedInput, Handshake, Turn};
@@ -152,7 +153,7 @@ impl ConnectionState {
     }
 
     fn turns(&self) -> MutexGuard<'_, Turns> {
-        self.turns.lock().unwrap_or_else(PoisonError::into_inner)
+        self.turns.lock()
     }
 }
 

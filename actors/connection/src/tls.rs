@@ -1,6 +1,6 @@
 //! TLS of listeners: certificates, and the configuration that a listener makes of them. The program reads the files.
 //!
-//! All cryptography is that of ring.
+//! All cryptography is that of aws-lc.
 
 mod certificate;
 mod client;
@@ -99,7 +99,7 @@ pub fn roots(pem: &[u8]) -> Result<RootCertStore, TlsError> {
     Ok(roots)
 }
 
-/// Given explicitly everywhere: the default of the process panics if a dependency enables a second provider.
+/// Given explicitly everywhere: the default of the process would panic if a dependency enabled a second provider.
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(rustls::crypto::aws_lc_rs::default_provider())
 }

@@ -13,12 +13,13 @@ use std::{
     fmt,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
 };
 
 use message::{id::ConnectionId, time::Timestamp};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::clock::Clock;
 use store::record::ban::Network;
 use tokio::sync::mpsc;
@@ -152,7 +153,7 @@ impl SessionTraces {
 
     /// The list without traces that have ended.
     fn running(&self) -> MutexGuard<'_, Vec<RunningTrace>> {
-        let mut traces = self.0.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut traces = self.0.list.lock();
         traces.retain(|trace| !trace.lines.is_closed());
         self.0.count.store(traces.len(), Relaxed);
         traces

@@ -16,7 +16,6 @@ use crate::{
     log::MAX_RECORD_OCTETS,
     log_storage::blocking,
     shared::Shared,
-    state_machine::lock,
 };
 
 /// How far the leader's own disk may be behind those of the followers. These entries are in memory.
@@ -28,7 +27,7 @@ type LastBatches = BTreeMap<(NodeId, u64), u64>;
 pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {
     let (mut term, mut committed) = (0, LastBatches::new());
     loop {
-        let next = lock(&shared.inbox).front().map(|batch| batch.term);
+        let next = shared.inbox.lock().front().map(|batch| batch.term);
         let Some(next) = next else {
             shared.inbox_filled.notified().await;
             continue;
@@ -41,9 +40,9 @@ pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {
             shared.local.storage.flush().await?;
         }
         let (this, before) = (Arc::clone(&shared), committed.clone());
-        *lock(&shared.evaluating_since) = Some(Instant::now());
+        *shared.evaluating_since.lock() = Some(Instant::now());
         let evaluated = blocking(move || evaluate(&this, term, before)).await?;
-        *lock(&shared.evaluating_since) = None;
+        *shared.evaluating_since.lock() = None;
         if let Some((entry, after)) = evaluated
             && commit(&shared, term, entry).await?
         {
@@ -57,7 +56,7 @@ fn evaluate(shared: &Shared, term: u64, mut last: LastBatches) -> io::Result<Opt
     let replica = shared.local.store.replica();
     let mut evaluation = replica.evaluate().map_err(io::Error::other)?;
     let mut answers = Vec::new();
-    let next = || lock(&shared.inbox).pop_front_if(|batch| batch.term <= term);
+    let next = || shared.inbox.lock().pop_front_if(|batch| batch.term <= term);
     while !evaluation.is_full()
         && let Some(batch) = next()
     {

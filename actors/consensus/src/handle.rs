@@ -5,7 +5,7 @@ use std::{
     io,
     panic::AssertUnwindSafe,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering::SeqCst},
     },
     time::Duration,
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use message::id::NodeId;
 use openraft::{ChangeMembers, EmptyNode, Raft, SnapshotPolicy, raft::VoteRequest};
+use parking_lot::Mutex;
 use store::{store::Store, view::View};
 use tokio::{
     sync::{Notify, oneshot, watch},
@@ -30,7 +31,7 @@ use crate::{
     network::{Lane, Network, Transport},
     proposer, requests,
     shared::{GRACE, Handover, RaftFailure, RaftSettings, RaftStatus, Shared, TICK},
-    state_machine::{ReplicatedStore, lock},
+    state_machine::ReplicatedStore,
 };
 
 /// The store is synced after this time, or this many octets of entries. Only entries before that are purged.
@@ -126,7 +127,7 @@ impl Consensus {
     /// Starts a task without which the node cannot continue.
     fn spawn<F: Future<Output = io::Result<()>> + Send + 'static>(&self, task: fn(Arc<Shared>) -> F) {
         let shared = Arc::clone(&self.shared);
-        lock(&self.tasks).spawn(async move {
+        self.tasks.lock().spawn(async move {
             let ended = AssertUnwindSafe(task(Arc::clone(&shared))).catch_unwind().await;
             shared.fail(match ended {
                 Ok(Err(error)) => shared.local.failure(error),
@@ -225,7 +226,7 @@ impl Consensus {
                 "only the leader can hand over, and only to another voter",
             ));
         }
-        *lock(&shared.handover) = Some(Handover {
+        *shared.handover.lock() = Some(Handover {
             term: status.term,
             at: Instant::now(),
         });
@@ -247,7 +248,7 @@ impl Consensus {
     /// A view of the store at the [mark](Self::mark) with this id, which must be committed after the call.
     pub fn view_at_mark(&self, id: u64) -> impl Future<Output = io::Result<View>> + Send + use<> {
         let (sender, view) = oneshot::channel();
-        let mut marks = lock(&self.shared.local.marks);
+        let mut marks = self.shared.local.marks.lock();
         marks.retain(|_, waiting| !waiting.is_closed());
         marks.insert(id, sender);
         view.map(|view| view.map_err(io::Error::other))
@@ -287,7 +288,7 @@ impl Consensus {
 
     pub(crate) async fn stop(&self) {
         self.shared.local.store.replica().close_queue();
-        let mut tasks = std::mem::take(&mut *lock(&self.tasks));
+        let mut tasks = std::mem::take(&mut *self.tasks.lock());
         tasks.shutdown().await;
         // If it has failed, that was reported.
         drop(self.shared.raft.shutdown().await);
@@ -308,7 +309,7 @@ fn raft_config(settings: &RaftSettings) -> openraft::Config {
         enable_leader_restore: Some(false),
         // A follower that has lost the end of its log must not end the leader.
         allow_log_reversion: Some(true),
-        backoff: "50ms 100ms ...250ms".to_owned(),
+        backoff: Some("50ms 100ms ...250ms".to_owned()),
         // Both are left to `limit_log`.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
@@ -325,7 +326,7 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
             .map_err(io::Error::other)?;
         let (status, now, store) = (shared.status(), Instant::now(), &shared.local.store);
         if status.leader.is_some() {
-            *lock(&shared.led_at) = now;
+            *shared.led_at.lock() = now;
             // A new leader knows what is committed only after its own first entry.
             if shared.local.last().term == status.term {
                 commits.push_back((now, status.committed));
@@ -339,7 +340,7 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
         while let Some((at, _)) = commits.pop_front_if(|(_, index)| *index <= status.applied) {
             // At the start, a node must have caught up closely, or it would take sessions and refuse them in turns.
             if status.is_current || at.elapsed() < GRACE / 2 {
-                *lock(&shared.current_at) = Some(at);
+                *shared.current_at.lock() = Some(at);
             }
         }
         sleep(TICK).await;
@@ -351,7 +352,7 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
 async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
     loop {
         sleep(TICK).await;
-        let Some(Handover { term, at }) = *lock(&shared.handover) else {
+        let Some(Handover { term, at }) = *shared.handover.lock() else {
             continue;
         };
         let (current, last) = shared.metrics(|it| (it.current_term, it.last_log_index));
@@ -369,7 +370,7 @@ async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
         };
         let last = last.map(|index| log_id(LogPosition { term, index }));
         let mut request = VoteRequest::new(ballot.vote(), last);
-        request.leadership_transfer = true;
+        request.leadership_transfer_from = Some(shared.metrics(|it| it.vote));
         shared.raft.vote(request).await.map_err(io::Error::other)?;
     }
 }
@@ -404,14 +405,14 @@ async fn limit_log(shared: Arc<Shared>) -> io::Result<()> {
             (synced_at, synced_octets) = (Instant::now(), octets);
             trigger.snapshot().await.map_err(io::Error::other)?;
         }
-        let purging = lock(&local.purging).map_or(0, |position| position.index);
+        let purging = local.purging.lock().map_or(0, |position| position.index);
         let excess = local.storage.log.beyond(shared.settings.log_retention);
         if let Some(index) = excess
             .map(|index| index.min(checkpoint))
             .filter(|index| *index > purging)
             && let Some(position) = local.storage.position_at(index).await?
         {
-            *lock(&local.purging) = Some(position);
+            *local.purging.lock() = Some(position);
             trigger.purge_log(index).await.map_err(io::Error::other)?;
         }
     }

@@ -18,12 +18,13 @@ use std::{
     io,
     ops::Range,
     path::Path,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     thread::{self, JoinHandle},
     time::Duration,
 };
 
 use bytes::Bytes;
+use parking_lot::{Condvar, Mutex};
 use store::simulation::SCHEDULER;
 
 pub use self::format::{LogPosition, LogRecord, MAX_RECORD_OCTETS};
@@ -113,17 +114,17 @@ impl Log {
 
     /// The last position that was purged.
     pub fn purged(&self) -> Option<LogPosition> {
-        lock(&self.shared.state).manifest.purged
+        self.shared.state.lock().manifest.purged
     }
 
     /// The position of the last record, or else the last that was purged.
     pub fn last(&self) -> Option<LogPosition> {
-        lock(&self.shared.state).manifest.last()
+        self.shared.state.lock().manifest.last()
     }
 
     /// The vote that was saved last.
     pub fn vote(&self) -> Option<Bytes> {
-        lock(&self.shared.state).vote.clone()
+        self.shared.state.lock().vote.clone()
     }
 
     /// Appends records, whose indexes must continue the log. Without records it only waits for earlier changes.
@@ -148,7 +149,7 @@ impl Log {
 
     /// What [`read`](Self::read) would return, if it is in memory.
     pub fn cached(&self, range: Range<u64>, max_octets: usize) -> Option<Vec<LogRecord>> {
-        let state = lock(&self.shared.state);
+        let state = self.shared.state.lock();
         let (on_disk, cached) = state.locate(range);
         on_disk
             .is_empty()
@@ -159,14 +160,14 @@ impl Log {
     /// `InvalidData` means that one is damaged.
     pub fn read(&self, range: Range<u64>, max_octets: usize) -> io::Result<Vec<LogRecord>> {
         loop {
-            let state = lock(&self.shared.state);
+            let state = self.shared.state.lock();
             let (on_disk, cached) = state.locate(range.clone());
             let cached = cached.take_while(within(max_octets)).cloned().collect();
             let (extents, first_file) = (state.manifest.extents_of(&on_disk), state.manifest.first_file());
             drop(state);
             let records = self.shared.read(&extents, &on_disk, cached, max_octets);
             // A file that was freed during the read may have been reused, which is not damage.
-            if records.is_ok() || lock(&self.shared.state).manifest.first_file() == first_file {
+            if records.is_ok() || self.shared.state.lock().manifest.first_file() == first_file {
                 return records;
             }
         }
@@ -183,25 +184,26 @@ impl Log {
 
     /// The index up to which records must be purged so that the rest takes at most `retention` octets.
     pub fn beyond(&self, retention: u64) -> Option<u64> {
-        lock(&self.shared.state).manifest.beyond(retention)
+        self.shared.state.lock().manifest.beyond(retention)
     }
 
     /// The size of the records that wait for the disk. They stay in memory, so the caller must limit it.
     pub fn unsynced_octets(&self) -> u64 {
-        lock(&self.shared.state).unsynced_octets
+        self.shared.state.lock().unsynced_octets
     }
 
     /// The 99th percentile of the duration of recent syncs.
     pub fn sync_p99(&self) -> Duration {
-        let mut times = Vec::from(lock(&self.shared.state).sync_times.clone());
+        let mut times = Vec::from(self.shared.state.lock().sync_times.clone());
         times.sort_unstable();
         times.get(times.len() * 99 / 100).copied().unwrap_or_default()
     }
 
     fn change(&self, change: impl FnOnce(&mut LogState)) {
-        change(&mut lock(&self.shared.state));
+        change(&mut self.shared.state.lock());
         if self.thread.is_some() {
-            return self.shared.changed.notify_one();
+            self.shared.changed.notify_one();
+            return;
         }
         let shared = Arc::clone(&self.shared);
         match SCHEDULER.get() {
@@ -227,22 +229,25 @@ impl Shared {
     fn run(&self) {
         loop {
             let is_idle = |state: &mut LogState| state.jobs.is_empty() && !state.is_closed;
-            let state = self.changed.wait_while(lock(&self.state), is_idle);
-            if state.unwrap_or_else(PoisonError::into_inner).jobs.is_empty() {
+            let mut state = self.state.lock();
+            self.changed.wait_while(&mut state, is_idle);
+            if state.jobs.is_empty() {
                 return;
             }
+            drop(state);
+
             self.write_pending();
         }
     }
 
     fn write_pending(&self) {
-        let mut writer = lock(&self.writer);
-        let mut state = lock(&self.state);
+        let mut writer = self.writer.lock();
+        let mut state = self.state.lock();
         let (jobs, octets) = (std::mem::take(&mut state.jobs), state.unsynced_octets);
         drop(state);
         let result = writer.execute(&jobs);
         if let Ok(sync_time) = result {
-            lock(&self.state).synced(octets, sync_time);
+            self.state.lock().synced(octets, sync_time);
         }
         drop(writer);
         for job in jobs {
@@ -274,7 +279,7 @@ impl Shared {
 
 impl Drop for WriterThread {
     fn drop(&mut self) {
-        lock(&self.shared.state).is_closed = true;
+        self.shared.state.lock().is_closed = true;
         self.shared.changed.notify_one();
         // A callback may own the last handle, and a thread cannot join itself.
         let handle = self
@@ -293,8 +298,4 @@ fn within(max_octets: usize) -> impl FnMut(&&LogRecord) -> bool {
         octets += record.data.len();
         std::mem::take(&mut is_first) || octets <= max_octets
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -10,7 +10,7 @@ use openraft::{
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, v2::RaftNetworkV2},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+        AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
         TransferLeaderResponse, VoteRequest, VoteResponse,
     },
     type_config::alias::{SnapshotOf, VoteOf},
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use crate::{
     encoding::{AppendAnswer, Request, Types, VoteAnswer, decode, encode, log_id, position, to_record},
-    state_machine::{ReplicatedStore, lock},
+    state_machine::ReplicatedStore,
 };
 
 /// The largest request or answer.
@@ -114,7 +114,7 @@ impl Link {
             vote: request.vote.into(),
             last: request.last_log_id.map(position),
             is_pre_vote,
-            is_handover: request.leadership_transfer,
+            is_handover: request.leadership_transfer_from.is_some(),
         };
         let VoteAnswer {
             vote,
@@ -132,8 +132,11 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         mut request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let purging = lock(&self.network.local.purging).map(|position| position.index);
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+
+        let purging = self.network.local.purging.lock().map(|position| position.index);
         if request
             .entries
             .first()
@@ -162,14 +165,18 @@ impl RaftNetworkV2<Types> for Link {
         Ok(match self.call(self.lane, request).await? {
             AppendAnswer::Appended(applied) => {
                 self.applied = applied;
-                AppendEntriesResponse::Success
+                Ok(last)
             }
             AppendAnswer::Conflict if known.is_some() => {
                 self.applied = 0;
                 return Err(failed("the node has lost entries"));
             }
-            AppendAnswer::Conflict => AppendEntriesResponse::Conflict,
-            AppendAnswer::Outvoted(vote) => AppendEntriesResponse::HigherVote(vote.vote()),
+            AppendAnswer::Conflict => Err(AppendError::Conflict {
+                log_id: previous
+                    .ok_or_else(|| failed("the node reports a conflict before the first entry"))?,
+                hint: None,
+            }),
+            AppendAnswer::Outvoted(vote) => Err(AppendError::HigherVote(vote.vote())),
         })
     }
 

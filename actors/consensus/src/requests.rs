@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use message::id::NodeId;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -14,7 +14,6 @@ use crate::{
     log::{LogPosition, LogRecord, MAX_RECORD_OCTETS},
     network::MAX_MESSAGE_OCTETS,
     shared::{Contact, RaftFailure, Shared, Submitted},
-    state_machine::lock,
 };
 
 /// More elections than a node can have missed: one every two seconds for three weeks.
@@ -55,7 +54,9 @@ pub(crate) async fn answer(shared: &Shared, from: NodeId, request: &[u8]) -> io:
             is_handover,
         } => {
             let mut request = VoteRequest::new(vote.vote(), last.map(log_id));
-            request.leadership_transfer = is_handover;
+            if is_handover {
+                request.leadership_transfer_from = handing_over(shared, vote).map(Ballot::vote);
+            }
             encode(&cast_vote(shared, request, is_pre_vote).await?)
         }
         Request::Handover { vote, to, last } => {
@@ -143,16 +144,18 @@ async fn append(shared: &Shared, request: AppendEntriesRequest<Types>) -> io::Re
         request.vote.into(),
         request.leader_commit.map_or(0, |id| id.index),
     );
-    match shared
-        .raft
-        .append_entries(request)
-        .await
-        .map_err(io::Error::other)?
-    {
-        AppendEntriesResponse::Success => Ok(AppendAnswer::Appended(shared.local.last().index)),
-        AppendEntriesResponse::Conflict => Ok(AppendAnswer::Conflict),
-        AppendEntriesResponse::HigherVote(vote) => Ok(AppendAnswer::Outvoted(vote.into())),
-        AppendEntriesResponse::PartialSuccess(_) => Err(io::Error::other("not all entries were appended")),
+
+    let last = request
+        .entries
+        .last()
+        .map(|entry| entry.log_id)
+        .or(request.prev_log_id);
+    let outcome = shared.raft.append_entries(request).await;
+    match outcome.map_err(io::Error::other)? {
+        Ok(matched) if matched == last => Ok(AppendAnswer::Appended(shared.local.last().index)),
+        Ok(_) => Err(io::Error::other("not all entries were appended")),
+        Err(AppendError::Conflict { .. }) => Ok(AppendAnswer::Conflict),
+        Err(AppendError::HigherVote(vote)) => Ok(AppendAnswer::Outvoted(vote.into())),
     }
 }
 
@@ -169,7 +172,7 @@ async fn confirm_leader(shared: &Shared, leader: Ballot) -> Option<AppendAnswer>
 }
 
 fn note_contact(shared: &Shared, leader: Ballot, committed: u64) {
-    let mut contact = lock(&shared.contact);
+    let mut contact = shared.contact.lock();
     if contact.is_none_or(|old| old.leader.term <= leader.term) {
         let committed = contact.map_or(0, |old| old.committed).max(committed);
         *contact = Some(Contact {
@@ -178,6 +181,13 @@ fn note_contact(shared: &Shared, leader: Ballot, committed: u64) {
             at: Instant::now(),
         });
     }
+}
+
+/// The leader that has handed over to a candidate, if this node follows it. A successor stands in the next term, and a term
+/// has one leader, so the request need not name it. A delayed handover of an earlier leader does not end the lease of a later one.
+fn handing_over(shared: &Shared, candidate: Ballot) -> Option<Ballot> {
+    let leader = Ballot::from(shared.metrics(|it| it.vote));
+    (leader.is_elected && leader.term + 1 == candidate.term).then_some(leader)
 }
 
 async fn cast_vote(

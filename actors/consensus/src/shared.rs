@@ -3,12 +3,13 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use message::{id::NodeId, time::Timestamp};
 use openraft::{Instant as _, RaftMetrics, ReadPolicy, async_runtime::WatchReceiver as _};
+use parking_lot::Mutex;
 use store::replica::TaskList;
 use tokio::{
     sync::{Notify, watch},
@@ -18,7 +19,7 @@ use tokio::{
 use crate::{
     encoding::{Ballot, BatchOrigin, Types},
     network::Network,
-    state_machine::{ReplicatedStore, lock},
+    state_machine::ReplicatedStore,
 };
 
 /// How long writes and reads wait for an election, and how far a node may be behind while it takes sessions.
@@ -134,7 +135,7 @@ impl Shared {
     pub(crate) fn leader(&self) -> Option<Ballot> {
         let lease = self.settings.lease();
         let term = self.metrics(|it| it.current_term).max(self.local.last().term);
-        let contact = lock(&self.contact).filter(|contact| contact.at.elapsed() < lease);
+        let contact = self.contact.lock().filter(|contact| contact.at.elapsed() < lease);
         let leader = self
             .confirmed_within(lease)
             .or(contact.map(|contact| contact.leader));
@@ -153,7 +154,7 @@ impl Shared {
     /// A quarter of the lease is the margin for clocks that run at different rates.
     pub(crate) fn has_lease(&self) -> bool {
         let vote = self.confirmed_within(self.settings.election);
-        let handed_over = lock(&self.handover).map(|it| it.term);
+        let handed_over = self.handover.lock().map(|it| it.term);
         vote.is_some_and(|vote| vote.term == self.local.last().term && Some(vote.term) != handed_over)
     }
 
@@ -161,7 +162,7 @@ impl Shared {
     pub(crate) async fn elected(&self) -> Option<Ballot> {
         loop {
             match self.leader() {
-                None if lock(&self.led_at).elapsed() < GRACE => self.changed().await,
+                None if self.led_at.lock().elapsed() < GRACE => self.changed().await,
                 leader => return leader,
             }
         }
@@ -181,10 +182,13 @@ impl Shared {
 
     pub(crate) fn status(&self) -> RaftStatus {
         let (leader, last) = (self.leader(), self.local.last());
-        let told = lock(&self.contact).map_or(0, |contact| contact.committed);
+        let told = self.contact.lock().map_or(0, |contact| contact.committed);
         // A leader whose reads hang commits nothing, so it never falls behind.
-        let is_stalled = lock(&self.evaluating_since).is_some_and(|at| at.elapsed() >= GRACE);
-        let is_current = !is_stalled && lock(&self.current_at).is_some_and(|at| at.elapsed() < GRACE);
+        let is_stalled = self
+            .evaluating_since
+            .lock()
+            .is_some_and(|at| at.elapsed() >= GRACE);
+        let is_current = !is_stalled && self.current_at.lock().is_some_and(|at| at.elapsed() < GRACE);
         self.metrics(|it| {
             let members = it.membership_config.membership();
             let matched = it.replication.iter().flatten();
@@ -200,7 +204,7 @@ impl Shared {
                     .max(last.index),
                 is_current,
                 voters: members.voter_ids().collect(),
-                learners: members.learner_ids().collect(),
+                learners: members.non_write_voter_ids().collect(),
                 is_joint: members.get_joint_config().len() > 1,
                 matched: matched
                     .filter_map(|(node, id)| Some((*node, id.as_ref()?.index)))
@@ -222,7 +226,7 @@ impl Shared {
         if !self.leader().is_some_and(is_leading) || self.local.last().term != batch.term {
             return Err(io::Error::other("not the leader of this term"));
         }
-        let mut inbox = lock(&self.inbox);
+        let mut inbox = self.inbox.lock();
         match inbox
             .iter_mut()
             .find(|other| other.origin.node == batch.origin.node)

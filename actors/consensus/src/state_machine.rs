@@ -7,7 +7,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use futures_util::{Stream, TryStreamExt as _};
@@ -17,6 +17,7 @@ use openraft::{
     storage::{EntryResponder, RaftStateMachine},
     type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf},
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use store::{
     engine::Write,
@@ -77,10 +78,6 @@ struct Writer {
     unwritten: EvaluatedGroup,
     /// Nodes with streams of events.
     subscribers: BTreeSet<NodeId>,
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn checkpoint_key() -> Key {
@@ -231,7 +228,7 @@ impl ReplicatedStore {
 
     /// Blocks.
     fn apply(&self, entry: EntryOf<Types>) -> io::Result<()> {
-        let writer = &mut *lock(&self.writer);
+        let writer = &mut *self.writer.lock();
         let last = position(entry.log_id);
         if last.index != writer.position.last.index + 1 {
             return Err(io::Error::other(format!(
@@ -251,7 +248,7 @@ impl ReplicatedStore {
                     .retain(|node| writer.position.members.all.contains(node));
             }
             EntryPayload::Normal(encoded) => match decode(&encoded.0)? {
-                Content::Mark(id) => mark = lock(&self.marks).remove(&id),
+                Content::Mark(id) => mark = self.marks.lock().remove(&id),
                 Content::Group(group, batches) => {
                     octets = encoded.0.len() as u64;
                     writer.unwritten.append(group);
@@ -329,7 +326,7 @@ impl RaftStateMachine<Types> for Arc<ReplicatedStore> {
 
     /// Names the oldest position from which the log can bring a node up to date.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, ()>>> {
-        let purged = lock(&self.purging).or(self.storage.log.purged());
+        let purged = self.purging.lock().or(self.storage.log.purged());
         Ok(purged.map(|purged| self.applied.borrow().position.snapshot(purged)))
     }
 }

@@ -20,7 +20,6 @@ use crate::{
     RaftFailure,
     encoding::{Ballot, Request, encode},
     log::{LogPosition, LogRecord, MAX_RECORD_OCTETS},
-    state_machine::lock,
 };
 
 async fn accept(store: &Store, n: u64, octets: usize) -> Answer {
@@ -74,9 +73,9 @@ async fn a_node_whose_handover_has_failed_can_be_elected_again() {
         accept(&cluster.store(first), n, 100 << 10).await.unwrap();
     }
     sleep(Duration::from_secs(20)).await;
-    lock(&cluster.0).cut.insert((first, behind));
+    cluster.0.lock().cut.insert((first, behind));
     cluster.start(behind).await;
-    lock(&cluster.0).cut.insert((successor, first));
+    cluster.0.lock().cut.insert((successor, first));
     let (old, term) = (cluster.consensus(first), cluster.consensus(first).status().term);
     // The caller does not wait for the result.
     assert!(
@@ -86,7 +85,7 @@ async fn a_node_whose_handover_has_failed_can_be_elected_again() {
     );
     assert!(cluster.consensus(behind).status().term > term);
     cluster.cut_power(successor).await;
-    lock(&cluster.0).cut.clear();
+    cluster.0.lock().cut.clear();
     until(|| {
         old.status()
             .leader
@@ -108,7 +107,7 @@ async fn a_node_that_steps_down_votes_for_no_member() {
     let vote = Ballot::saved_in(&cluster.open(NODES[0]).1).unwrap().unwrap();
     assert!(!NODES.contains(&vote.node), "{vote:?}");
     cluster.start(NODES[0]).await;
-    lock(&cluster.0).cut.clear();
+    cluster.0.lock().cut.clear();
     cluster.compare().await;
 }
 
@@ -125,7 +124,7 @@ async fn an_isolated_leader_neither_writes_nor_reads() {
     accept(&cluster.store(cluster.leader().await), 2, 100)
         .await
         .unwrap();
-    lock(&cluster.0).cut.clear();
+    cluster.0.lock().cut.clear();
     cluster.compare().await;
     assert_eq!(
         store.recall(fixture::TENANT, fixture::message(0)).await,
@@ -155,7 +154,7 @@ async fn a_node_behind_the_retention_is_rebuilt_without_an_election() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_node_does_not_keep_the_log_from_being_purged() {
     let cluster = Simulation::new(7, 1 << 20).await;
-    lock(&cluster.0).slow = Some(NODES[2]);
+    cluster.0.lock().slow = Some(NODES[2]);
     for n in 0..400 {
         accept(&cluster.store(NODES[0]), n, 100 << 10).await.unwrap();
         sleep(Duration::from_millis(40)).await;
@@ -175,7 +174,7 @@ async fn a_leader_whose_reads_hang_is_not_current() {
     let is_current = || cluster.consensus(leader).status().is_current;
     until(|| is_current().then_some(())).await;
     let (engine, store) = (cluster.engine(leader), cluster.store(leader));
-    let hanging = lock(&engine.reads);
+    let hanging = engine.reads.lock();
     tokio::spawn(async move { accept(&store, 0, 100).await });
     until(|| (!is_current()).then_some(())).await;
     drop(hanging);

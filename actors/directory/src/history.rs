@@ -4,12 +4,13 @@ use std::{
     collections::HashSet,
     hash::{BuildHasher as _, RandomState},
     net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use operations::{Problem, Spec, Time};
+use parking_lot::Mutex;
 use runtime::{
     admin::{AdminContext, Arg, Call, Operation},
     node::Node,
@@ -64,7 +65,7 @@ impl LoginRecorder {
     pub fn record(&self, tenant: TenantId, account: AccountId, what: String, peer: IpAddr) {
         let (now, peer) = (self.node.clock.timestamp(), peer.to_canonical());
         let period = now.as_secs() / PERIOD;
-        let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recorded = self.recorded.lock();
         if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED {
             *recorded = (period, HashSet::new());
         }

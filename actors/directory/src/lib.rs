@@ -26,12 +26,13 @@ pub mod tenants;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use arc_swap::ArcSwap;
 use message::{AccountId, DomainName, EmailAddress, TenantId};
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::{
     admin::{self, AdminContext, Changed, Notes},
     node::Node,
@@ -106,7 +107,7 @@ impl Directory {
 
     /// The API calls that are not in the store yet.
     pub fn api_calls(&self) -> MutexGuard<'_, BTreeMap<TenantId, u64>> {
-        self.api_calls.lock().unwrap_or_else(PoisonError::into_inner)
+        self.api_calls.lock()
     }
 
     fn replace(&self, snapshot: DirectorySnapshot) {

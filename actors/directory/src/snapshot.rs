@@ -7,13 +7,14 @@ mod return_path;
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
 };
 
 use auth::{Decoys, PasswordHash, ScramVerifier};
 use config::Feature;
 use message::{AccountId, Domain, DomainName, EmailAddress, MailboxId, TenantId, list::ListSigner};
 use operations::Problem;
+use parking_lot::Mutex;
 use rpds::HashTrieMapSync;
 use store::record::{
     directory::{AddressOwner, AppPassword, DecoyKey, Suspension},

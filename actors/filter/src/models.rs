@@ -3,7 +3,7 @@
 use std::{
     cmp::Reverse,
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -11,6 +11,7 @@ use classifier::{Classifier, MAX_OF_CLASS, MIN_HAM, MIN_SPAM, Model, Tokens, con
 use config::ByteSize;
 use message::CommandId;
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use store::{
     key::filter::ModelKey,
     read::{
@@ -99,7 +100,7 @@ impl ModelCache {
 
 impl SpamFilter {
     fn lock(&self) -> MutexGuard<'_, ModelCache> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// For the change feed: the training of a model has changed.

@@ -1,9 +1,6 @@
 //! The changes of messages that a session makes, in commands of bounded size, and their results after a crash.
 
-use std::{
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use imap::{ImapError, NumberSet, Result, backend::CopiedUids};
 use mailbox::upload::Upload;
@@ -11,6 +8,7 @@ use message::{
     CommandId, TenantId, Timestamp,
     mailbox::{Flags, Uid},
 };
+use parking_lot::{Mutex, MutexGuard};
 use runtime::node::Node;
 use store::{
     apply::Outcome,
@@ -43,7 +41,7 @@ struct ProposedCommands {
 
 impl TurnJournal {
     fn lock(&self) -> MutexGuard<'_, ProposedCommands> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,7 +5,7 @@ use std::{
     any::Any,
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU32, AtomicUsize, Ordering},
     },
 };
@@ -15,6 +15,7 @@ use imap::{
     view::{MailboxCounters, MailboxView, MessageRow},
 };
 use message::{Id, MailboxId};
+use parking_lot::{Mutex, MutexGuard};
 use store::{
     key::mailbox::MailboxKey,
     read::{ReadError, mailbox},
@@ -63,7 +64,7 @@ impl ViewCache {
     /// The current view of a mailbox; `None` if it does not exist. Blocks.
     pub fn view(&self, store: &Store, key: MailboxKey) -> Result<Option<Arc<MailboxView>>, ReadError> {
         let mailbox = self.entry::<CachedMailbox>(key.mailbox.id());
-        let mut cached = mailbox.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = mailbox.view.lock();
         let snapshot = store.snapshot();
         // Taken out, so that an error or a panic leaves nothing half changed.
         let (old, state) = (cached.take(), mailbox::state(&snapshot, key)?);
@@ -106,7 +107,7 @@ impl ViewCache {
     }
 
     fn table(&self) -> MutexGuard<'_, ViewTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 }
 

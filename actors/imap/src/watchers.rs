@@ -1,13 +1,10 @@
 //! Wakes sessions that wait for changes. A wake-up carries no data: the session reads what has changed, so it does no harm
 //! when several become one.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Waker,
-};
+use std::{collections::BTreeMap, sync::Arc, task::Waker};
 
 use message::Id;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The sessions that wait, by the id of a mailbox or an account. Copies share them.
 #[derive(Clone, Default)]
@@ -46,7 +43,7 @@ impl Watchers {
     }
 
     fn table(&self) -> MutexGuard<'_, WatcherTable> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,14 +2,12 @@
 //! key, and parsing thousands of cards would take too long. An index follows the changes of its collection, and can be dropped at
 //! any time.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use groupware::{Collection, GroupwareError, SyncPoint};
 use jmap::JmapError;
 use message::{MailboxId, mailbox::Uid};
+use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::{
@@ -115,7 +113,7 @@ static INDEXES: Mutex<BTreeMap<MailboxId, (Arc<CardIndex>, u64)>> = Mutex::new(B
 
 /// The index of an address book as it is in a snapshot.
 pub(crate) fn index_of(view: &CollectionsView<'_>, collection: &Collection) -> Result<Arc<CardIndex>> {
-    let lock = || INDEXES.lock().unwrap_or_else(PoisonError::into_inner);
+    let lock = || INDEXES.lock();
     let mut index = lock()
         .get(&collection.id())
         .map(|it| Arc::clone(&it.0))

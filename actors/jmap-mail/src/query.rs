@@ -8,13 +8,14 @@ mod order;
 
 use std::{
     collections::{BTreeSet, HashSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use jmap::{Comparator, MethodArguments, QueryCall, QueryChangesCall, QueryFilter};
 use jmap_server::{JmapCall, Result};
 use mail::{EmailAccount, EmailList, EmailState, Emails, IndexRow, ObjectId};
 use message::{Id, MessageId, Timestamp};
+use parking_lot::Mutex;
 use serde_json::Value;
 
 pub(crate) use self::order::SORT_OPTIONS;
@@ -143,7 +144,7 @@ impl EmailQuery {
         let resize = |octets| cache.resize_beside(self.name, octets, mailboxes.index_name);
         let state = mailboxes.state();
         let entry = cache.entry::<CachedResults>(self.name);
-        let lock = || entry.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || entry.0.lock();
         if let Some((_, ids)) = lock().clone().filter(|(of, _)| *of == state) {
             return Ok(QueryResults::Found(ids));
         }

@@ -1,9 +1,6 @@
 //! What the crates with data types provide, a [`Capability`] with its methods, and what a method gets, a [`JmapCall`].
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{net::SocketAddr, sync::Arc};
 
 use bytes::Bytes;
 use config::Config;
@@ -13,6 +10,7 @@ use jmap::{CreatedIds, MethodArguments};
 use mail::MailAccount;
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use operations::{Problem, Scope};
+use parking_lot::Mutex;
 use runtime::admin::{AdminContext, Caller};
 use serde_json::Value;
 use store::{
@@ -279,15 +277,11 @@ impl JmapCall {
                 .entry("accountId")
                 .or_insert_with(|| account_id(self.account).into());
         }
-        let calls = self.request.implicit_calls.lock();
-        calls
-            .unwrap_or_else(PoisonError::into_inner)
-            .push((method, arguments));
+        self.request.implicit_calls.lock().push((method, arguments));
     }
 
     pub(crate) fn take_implicit_calls(&self) -> Vec<(&'static str, Value)> {
-        let calls = self.request.implicit_calls.lock();
-        std::mem::take(&mut calls.unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.request.implicit_calls.lock())
     }
 
     /// The capabilities that are turned on, and that the account may have.

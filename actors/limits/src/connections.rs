@@ -1,11 +1,9 @@
 //! Limits of new connections: their rate, and how many an address or a network has open. Those of a listener and of the server
 //! are in the crate `connection`.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Arc, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
+
+use parking_lot::MutexGuard;
 
 use crate::{
     Exceeded, Limits, LimitsState,
@@ -83,7 +81,7 @@ impl ListenerLimits {
 
 impl LimitsState {
     pub(crate) fn open(&self) -> MutexGuard<'_, OpenConnections> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 }
 

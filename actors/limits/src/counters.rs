@@ -9,8 +9,10 @@ use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
     mem::size_of,
-    sync::{Mutex, OnceLock, PoisonError},
+    sync::OnceLock,
 };
+
+use parking_lot::Mutex;
 
 use super::sliding_window::{SlidingWindow, WindowTime};
 
@@ -129,7 +131,7 @@ impl CounterTable {
     /// Takes what was added since the last call. Before the first call this is not recorded.
     pub(super) fn take_new(&self) -> HashMap<Key, [u32; 6]> {
         let new = self.new.get_or_init(Mutex::default);
-        std::mem::take(&mut new.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut new.lock())
     }
 
     /// Changes the counters of a key.
@@ -145,7 +147,7 @@ impl CounterTable {
         let (before, result, after) = self.change_unshared(key, now, |counters| {
             (counters.counts(now), change(counters), counters.counts(now))
         })?;
-        let mut new = new.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut new = new.lock();
         if before != after && (new.len() < MAX_NEW || new.contains_key(key)) {
             for ((sum, before), after) in new.entry(*key).or_default().iter_mut().zip(before).zip(after) {
                 *sum = sum.saturating_add(after.saturating_sub(before));
@@ -170,7 +172,7 @@ impl CounterTable {
     /// Calls a function with all counters that are not empty.
     pub(super) fn for_each(&self, now: Times, mut each: impl FnMut(&Key, &Counters)) {
         for shard in &self.shards {
-            let sets = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let sets = shard.lock();
             let entries = sets.iter().flatten().flat_map(|set| set.iter());
             entries
                 .filter(|entry| !entry.is_empty(now))
@@ -181,7 +183,7 @@ impl CounterTable {
     fn set<R>(&self, key: &Key, with: impl FnOnce(&mut Option<Box<Set>>) -> Option<R>) -> Option<R> {
         let hash = self.hash.hash_one(key);
         let shard = self.shards.get(hash as usize % SHARDS)?;
-        let mut sets = shard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sets = shard.lock();
         let place = (hash / SHARDS as u64) % sets.len().max(1) as u64;
         with(sets.get_mut(place as usize)?)
     }
@@ -230,7 +232,7 @@ mod tests {
     /// The memory of a table in bytes.
     fn size(table: &CounterTable) -> usize {
         let of = |shard: &Mutex<Shard>| {
-            let sets = shard.lock().unwrap();
+            let sets = shard.lock();
             let made = sets.iter().flatten().count();
             sets.len() * size_of::<Option<Box<Set>>>() + made * size_of::<Set>()
         };

@@ -18,7 +18,7 @@ mod sliding_window;
 use std::{
     net::IpAddr,
     sync::{
-        Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
@@ -31,6 +31,7 @@ use message::{
     id::{AccountId, TenantId},
     time::Timestamp,
 };
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use runtime::clock::Clock;
 use store::record::ban::Network;
 use supervision::Address;
@@ -320,11 +321,11 @@ impl Limits {
     }
 
     fn bans(&self) -> RwLockReadGuard<'_, Bans> {
-        self.shared.bans.read().unwrap_or_else(PoisonError::into_inner)
+        self.shared.bans.read()
     }
 
     fn bans_mut(&self) -> RwLockWriteGuard<'_, Bans> {
-        self.shared.bans.write().unwrap_or_else(PoisonError::into_inner)
+        self.shared.bans.write()
     }
 
     /// The counters for the file.

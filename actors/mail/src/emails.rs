@@ -12,7 +12,7 @@ mod lists;
 mod mailboxes;
 mod order;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use imap::{OpenMessage, backend::MailboxRef, view::MessageRow};
 use imap_server::{TenantMessages, ViewCache};
@@ -21,6 +21,7 @@ use message::{
     mailbox::{Flags, MailboxName, SpecialUse},
 };
 use operations::Problem;
+use parking_lot::Mutex;
 use runtime::node::Node;
 use store::{
     command::{Command, CreateMailbox, NewMailbox, SetMetadata},
@@ -104,7 +105,7 @@ impl EmailAccount {
             false => self.mailboxes()?.index_name,
         };
         let entry = self.cache().entry::<CachedIndex>(name);
-        let mut cached = entry.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = entry.0.lock();
         let snapshot = self.node.store.snapshot();
         let mailboxes = UserMailboxes::read(&snapshot, self.tenant, self.owner, self.user)?;
         // Taken out, so that an error or a panic leaves nothing half changed.

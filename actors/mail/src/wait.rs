@@ -1,15 +1,11 @@
 //! Waits for changes of a mailbox, as IMAP's IDLE does.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Wake,
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, task::Wake, time::Duration};
 
 use imap_server::SessionWatch;
 use message::{AccountId, MailboxId};
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::account::MailAccount;
@@ -23,7 +19,7 @@ pub struct WaitingRequests(Mutex<HashMap<AccountId, usize>>);
 
 impl WaitingRequests {
     fn lock(&self) -> MutexGuard<'_, HashMap<AccountId, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

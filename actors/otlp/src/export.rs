@@ -1,18 +1,13 @@
 //! The work of the exporter: follows the change feed, sends batches, and stores its position. What the feed cannot tell, because it
 //! happened before the start or was missed, is found by reading the trails backwards to that position.
 
-use std::{
-    convert::Infallible,
-    mem,
-    ops::ControlFlow,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{convert::Infallible, mem, ops::ControlFlow, time::Duration};
 
 use bytes::Bytes;
 use config::{OtlpConfig, WebhookUrl};
 use message::MessageId;
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::node::Node;
 use store::{
     engine::StoreError,
@@ -243,7 +238,7 @@ impl TraceExport<'_> {
     }
 
     fn backlog(&self) -> MutexGuard<'_, OtlpBacklog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 }
 

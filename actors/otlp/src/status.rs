@@ -1,9 +1,10 @@
 //! The operation `otlp status`.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use message::time::Timestamp;
 use operations::{Problem, Server, Spec, Time};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::admin::{AdminContext, Call, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -41,7 +42,7 @@ pub struct OtlpReports(Arc<Mutex<OtlpReport>>);
 
 impl OtlpReports {
     pub(crate) fn lock(&self) -> MutexGuard<'_, OtlpReport> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Only the first failure in a row is logged.

@@ -1,12 +1,12 @@
 //! AWS Signature Version 4, for requests without a query whose path needs no encoding.
 
+use aws_lc_rs::{digest, hmac};
 use data_encoding::HEXLOWER;
 use hyper::{
     Request,
     header::{AUTHORIZATION, InvalidHeaderValue},
 };
 use message::time::Timestamp;
-use ring::{digest, hmac};
 
 /// A key, and what it signs for.
 pub struct AwsCredentials<'c> {

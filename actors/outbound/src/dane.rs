@@ -1,10 +1,10 @@
 //! DANE for SMTP (RFC 7672): TLSA records say which certificate a mail server has.
 
+use aws_lc_rs::digest;
 use hickory_resolver::proto::rr::rdata::{
     TLSA,
     tlsa::{CertUsage, Matching, Selector},
 };
-use ring::digest;
 use rustls::pki_types::{CertificateDer, ServerName};
 
 use crate::{

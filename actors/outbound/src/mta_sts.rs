@@ -2,15 +2,12 @@
 //!
 //! Policies are kept until they expire, also over a restart.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use config::HttpsUrl;
 use hyper::{StatusCode, header};
 use message::{DomainName, Timestamp};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::node::Node;
 use store::{
     command::{Command, Save},
@@ -161,11 +158,8 @@ impl MtaSts {
 
     /// The policies that are kept. The first call reads them from the store.
     pub(crate) async fn kept(&self) -> MutexGuard<'_, Policies> {
-        lock(
-            self.kept
-                .get_or_init(|| async { Mutex::new(self.saved().await) })
-                .await,
-        )
+        let load = || async { Mutex::new(self.saved().await) };
+        self.kept.get_or_init(load).await.lock()
     }
 
     /// Reads the policies that other nodes have saved.
@@ -224,7 +218,7 @@ impl MtaSts {
         {
             return unchanged(None);
         }
-        let failed = lock(&self.failures).get(domain).cloned();
+        let failed = self.failures.lock().get(domain).cloned();
         if let Some((at, failed_id, failure)) = failed
             && failed_id == id
             && now.since(at) < RETRY_TIME
@@ -243,7 +237,7 @@ impl MtaSts {
             }
             Err(failure) => {
                 let failed = (now, id, failure.clone());
-                keep(&mut lock(&self.failures), domain.clone(), failed, |failed| {
+                keep(&mut self.failures.lock(), domain.clone(), failed, |failed| {
                     failed.0
                 });
                 unchanged(Some(failure))
@@ -331,11 +325,6 @@ fn keep<V>(
     let oldest = oldest.map(|(domain, _)| domain.clone())?;
     map.remove(&oldest);
     Some(oldest)
-}
-
-/// No value is left half written by a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -3,16 +3,14 @@
 
 mod code_flow;
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use auth::jwt::{ExpectedClaims, KeySet, TokenError};
 use bytes::Bytes;
 use config::{Config, HttpsUrl};
 use hyper::Response;
 use message::time::Timestamp;
+use parking_lot::Mutex;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use tokio::{
@@ -119,12 +117,12 @@ impl OpenIdProvider {
     }
 
     fn fetched(&self, max_age: Duration) -> Option<Arc<FetchedKeys>> {
-        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.keys.lock();
         keys.clone().filter(|keys| keys.at.elapsed() < max_age)
     }
 
     async fn refresh(&self) {
-        let keys = || self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = || self.keys.lock();
         let mut last_fetch = self.last_fetch.lock().await;
         if last_fetch.is_none_or(|last| last.elapsed() >= FETCH_INTERVAL) {
             *last_fetch = Some(Instant::now());

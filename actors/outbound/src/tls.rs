@@ -248,9 +248,16 @@ impl TlsClient {
     /// These authorities are trusted unless a host has TLSA records.
     #[must_use]
     pub fn new(roots: RootCertStore) -> Self {
+        // The share of the first group goes into the ClientHello. A post-quantum one makes that longer than a packet, which old
+        // mail servers and firewalls drop. A server that prefers such a group can still ask for it.
+        let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+        provider
+            .kx_groups
+            .sort_by_key(|group| group.name() == rustls::NamedGroup::X25519MLKEM768);
+
         Self {
             roots: Arc::new(roots),
-            provider: Arc::new(rustls::crypto::ring::default_provider()),
+            provider: Arc::new(provider),
         }
     }
 

@@ -1,12 +1,9 @@
 //! TLS reporting (RFC 8460): counts how connections to the mail servers of other domains were secured, and writes the reports.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr};
 
 use message::{DomainName, Timestamp};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use store::record::outbound::{FailureCount, PolicyCounts, TlsCounts};
 
@@ -28,7 +25,7 @@ impl TlsResults {
     /// Takes all counts.
     #[must_use]
     pub fn take(&self) -> HashMap<DomainName, TlsCounts> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 
     /// Counts a connection.
@@ -57,7 +54,7 @@ impl TlsResults {
             successes: u64::from(failure.is_none()),
             failures: failure.into_iter().collect(),
         }]);
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         if all.len() < MAX_DOMAINS || all.contains_key(domain) {
             add_counts(all.entry(domain.clone()).or_default(), counts);
         }

@@ -3,20 +3,17 @@
 //! Some servers replace the refresh token with each use: the newest is saved before its access token is used. It is encrypted
 //! with the first one, which only the configuration refers to, so that backups do not reveal it.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use auth::Secret;
-use config::{HttpsUrl, SecretReference};
-use data_encoding::{BASE64, HEXLOWER};
-use message::{address::is_unfit, time::Timestamp};
-use ring::{
+use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     digest, hkdf,
 };
+use config::{HttpsUrl, SecretReference};
+use data_encoding::{BASE64, HEXLOWER};
+use message::{address::is_unfit, time::Timestamp};
+use parking_lot::Mutex;
 use runtime::{node::Node, secret::read_secret};
 use serde::Deserialize;
 use serde_json::Value;
@@ -98,7 +95,7 @@ impl AccessTokens {
     }
 
     fn slot(&self, source: &TokenSource) -> Slot {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         Arc::clone(kept.entry(source.clone()).or_default())
     }
 

@@ -5,13 +5,13 @@ use std::{
     time::Duration,
 };
 
+use aws_lc_rs::hmac;
 use base64ct::{Base64, Encoding as _};
 use bytes::Bytes;
 use config::{Config, Network, WebhookUrl};
 use http_body_util::Full;
 use hyper::{Method, Request, Response, header, http::request::Builder};
 use message::{id::Id, time::Timestamp};
-use ring::hmac;
 use tokio::{net::lookup_host, time::timeout};
 
 use crate::{

@@ -18,7 +18,7 @@ use supervision::{
 use tokio::{task::JoinSet, time::sleep};
 
 use self::peer::PeerActor;
-use crate::{handlers::Job, lock, network::PeerNetwork};
+use crate::{handlers::Job, network::PeerNetwork};
 
 /// Nodes to which heartbeats are sent.
 const MAX_PEERS: usize = 256;
@@ -37,7 +37,7 @@ impl PeerNetwork {
         let (acceptor, acceptor_address) =
             permanent::<NodeAcceptor>("acceptor", (self.clone(), peers.clone()));
         let (gateway, gateway_address) = permanent::<Gateway>("gateway", ());
-        let mut handlers = lock(&self.handlers.0);
+        let mut handlers = self.handlers.0.lock();
         handlers.acceptor = Some(acceptor_address);
         handlers.gateway = Some(gateway_address);
         supervisor.child(&peers).child(acceptor).child(gateway)

@@ -8,19 +8,19 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io::{self, ErrorKind},
     net::SocketAddr,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use message::id::NodeId;
+use parking_lot::Mutex;
 use runtime::clock::Clock;
 use tokio::{sync::SetOnce, time::timeout};
 
 use crate::{
     certificates::{ANY_NODE, NodeIdentity, name_of, node_of},
-    lock,
     stream::{Closer, HANDSHAKE_LIMIT, MAX_SMALL_FRAME, PeerStream, Purpose, closed},
     tls::{NodeTls, joining_client},
 };
@@ -66,7 +66,7 @@ impl LocalEndpoint {
     }
 
     pub(crate) fn set_members(&self, members: BTreeMap<NodeId, SocketAddr>, removed: BTreeSet<NodeId>) {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         known.addresses.extend(members);
         known
             .addresses
@@ -81,17 +81,17 @@ impl LocalEndpoint {
     }
 
     pub(crate) fn addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
-        lock(&self.known).addresses.clone()
+        self.known.lock().addresses.clone()
     }
 
     pub(crate) fn close(&self) {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         known.is_closed = true;
         close_all(std::mem::take(&mut known.connections).into_values().flatten());
     }
 
     pub(crate) async fn dial(&self, to: NodeId, purpose: Purpose) -> io::Result<PeerStream> {
-        let address = lock(&self.known).addresses.get(&to).copied();
+        let address = self.known.lock().addresses.get(&to).copied();
         let address = address.ok_or_else(|| not_a_member(to))?;
         let config = self.tls.load().client.clone();
         let greet = async {
@@ -132,7 +132,7 @@ impl LocalEndpoint {
 
     /// Checks and notes a connection under one lock, so that a removal cannot miss it.
     fn register(&self, node: NodeId, address: SocketAddr, stream: &PeerStream) -> io::Result<()> {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         if known.is_closed {
             return Err(closed());
         }

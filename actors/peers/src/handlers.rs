@@ -1,15 +1,10 @@
 //! The functions that answer other nodes, and the actors in which they run.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use message::id::NodeId;
+use parking_lot::Mutex;
 use runtime::cluster::{RemoteAnswer, RemoteService};
 use supervision::{Address, CallError, Reply};
 use tokio::{
@@ -17,7 +12,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::{lock, stream::PeerStream};
+use crate::stream::PeerStream;
 
 /// The service of Raft, which is the only one that does not run in the gateway.
 pub(crate) const RAFT: &str = "raft";
@@ -41,11 +36,11 @@ pub(crate) struct Handlers(pub(crate) Arc<Mutex<HandlerTable>>);
 
 impl Handlers {
     pub(crate) fn get<T: Clone>(&self, entry: impl FnOnce(&HandlerTable) -> &Option<T>) -> io::Result<T> {
-        entry(&lock(&self.0)).clone().ok_or_else(unavailable)
+        entry(&self.0.lock()).clone().ok_or_else(unavailable)
     }
 
     pub(crate) fn service(&self, name: &str) -> io::Result<RemoteService> {
-        let service = lock(&self.0).services.get(name).cloned();
+        let service = self.0.lock().services.get(name).cloned();
         service.ok_or_else(|| io::Error::other(format!("the node does not offer the service {name}")))
     }
 }

@@ -20,13 +20,7 @@ mod stream;
 mod tests;
 mod tls;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use certificates::{ClusterAuthority, NodeIdentity, fingerprint, signing_request};
 pub use endpoint::join;
 pub use network::{PeerNetwork, PeerReport};
 pub use stream::PeerStream;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

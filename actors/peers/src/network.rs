@@ -4,13 +4,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io,
     net::SocketAddr,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use bytes::Bytes;
 use consensus::{Lane, MAX_MESSAGE_OCTETS, Transport};
 use message::id::NodeId;
+use parking_lot::Mutex;
 use runtime::{
     clock::Clock,
     cluster::{RemoteAnswer, RemoteService},
@@ -25,7 +26,7 @@ use crate::{
     certificates::NodeIdentity,
     endpoint::LocalEndpoint,
     handlers::{HandlerTable, Handlers, RAFT},
-    listener, lock,
+    listener,
     pool::StreamPool,
     remote::RemoteClient,
     stream::{PeerStream, Purpose, SILENCE_LIMIT},
@@ -80,15 +81,15 @@ impl PeerNetwork {
     /// Accepts connections until the network is closed.
     pub fn listen(&self, socket: TcpListener) {
         let listen = listener::listen(socket, Arc::clone(&self.endpoint), self.handlers.clone());
-        lock(&self.listeners).spawn(listen);
+        self.listeners.lock().spawn(listen);
     }
 
     /// Closes the port and all connections, and drops the handlers.
     pub fn close(&self) {
-        lock(&self.listeners).abort_all();
+        self.listeners.lock().abort_all();
         self.endpoint.close();
-        lock(&self.links).clear();
-        *lock(&self.handlers.0) = HandlerTable::default();
+        self.links.lock().clear();
+        *self.handlers.0.lock() = HandlerTable::default();
     }
 
     /// Uses a renewed certificate for new connections.
@@ -100,7 +101,7 @@ impl PeerNetwork {
 
     /// Sets the addresses of the members. Removed nodes are disconnected and refused.
     pub fn set_members(&self, members: BTreeMap<NodeId, SocketAddr>, removed: BTreeSet<NodeId>) {
-        lock(&self.links).retain(|node, _| !removed.contains(node));
+        self.links.lock().retain(|node, _| !removed.contains(node));
         self.endpoint.set_members(members, removed);
     }
 
@@ -116,7 +117,7 @@ impl PeerNetwork {
 
     /// The latest answer of a node to a heartbeat, unless it is unreachable.
     pub fn heard(&self, node: NodeId) -> Option<PeerReport> {
-        let heard = lock(&lock(&self.links).get(&node)?.heard).clone();
+        let heard = self.links.lock().get(&node)?.heard.lock().clone();
         heard.filter(|heard| heard.at.elapsed() < SILENCE_LIMIT)
     }
 
@@ -130,7 +131,7 @@ impl PeerNetwork {
         &self,
         handler: impl Fn(SocketAddr, Bytes) -> RemoteAnswer<Bytes> + Send + Sync + 'static,
     ) {
-        lock(&self.handlers.0).join = Some(Arc::new(handler));
+        self.handlers.0.lock().join = Some(Arc::new(handler));
     }
 
     /// Sets what serves the other end of [`Self::open_snapshot`].
@@ -138,17 +139,17 @@ impl PeerNetwork {
         &self,
         handler: impl Fn(NodeId, PeerStream) -> RemoteAnswer<()> + Send + Sync + 'static,
     ) {
-        lock(&self.handlers.0).snapshot = Some(Arc::new(handler));
+        self.handlers.0.lock().snapshot = Some(Arc::new(handler));
     }
 
     /// Sets what makes this node's report, of less than 64 KiB, for each heartbeat. It must not block.
     pub fn on_heartbeat(&self, report: impl Fn() -> Bytes + Send + Sync + 'static) {
-        lock(&self.handlers.0).report = Some(Arc::new(report));
+        self.handlers.0.lock().report = Some(Arc::new(report));
     }
 
     /// Offers a service, or replaces the one of this name. A request is cancelled at its caller's time limit.
     pub fn serve(&self, service: &'static str, handler: RemoteService) {
-        lock(&self.handlers.0).services.insert(service, handler);
+        self.handlers.0.lock().services.insert(service, handler);
     }
 
     /// Calls a service of a node, which may be this one. After an error, the request may have been handled or not.
@@ -180,7 +181,7 @@ impl PeerNetwork {
             services: RemoteClient::new(&self.endpoint, to),
             heard: Mutex::default(),
         };
-        Arc::clone(lock(&self.links).entry(to).or_insert_with(|| Arc::new(new())))
+        Arc::clone(self.links.lock().entry(to).or_insert_with(|| Arc::new(new())))
     }
 }
 

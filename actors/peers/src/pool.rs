@@ -4,19 +4,16 @@
 //! for a node that does not read. A call that is given up closes its stream: after a partition the next one dials again, and does
 //! not wait for TCP to retransmit.
 
-use std::{
-    io,
-    sync::{Arc, Mutex},
-};
+use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use message::id::NodeId;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::{
     endpoint::LocalEndpoint,
-    lock,
     stream::{PeerStream, Purpose, check_size},
 };
 
@@ -60,7 +57,7 @@ impl StreamPool {
             stream.receive_answer(max_octets).await
         };
         // If the other host was restarted, the idle streams are broken, too.
-        let answer = exchange.await.inspect_err(|_| lock(&self.idle).clear())?;
+        let answer = exchange.await.inspect_err(|_| self.idle.lock().clear())?;
         self.keep(stream);
         answer
     }
@@ -68,7 +65,7 @@ impl StreamPool {
     /// An idle stream that the other node has not closed.
     fn take(&self) -> Option<PeerStream> {
         loop {
-            let mut stream = lock(&self.idle).pop()?;
+            let mut stream = self.idle.lock().pop()?;
             if stream.interrupted().now_or_never().is_none() {
                 return Some(stream);
             }
@@ -76,7 +73,7 @@ impl StreamPool {
     }
 
     fn keep(&self, stream: PeerStream) {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         if idle.len() < MAX_IDLE {
             idle.push(stream);
         }

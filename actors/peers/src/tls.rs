@@ -26,7 +26,8 @@ use crate::{
     stream::Purpose,
 };
 
-static RING: LazyLock<Arc<CryptoProvider>> = LazyLock::new(|| Arc::new(crypto::ring::default_provider()));
+static PROVIDER: LazyLock<Arc<CryptoProvider>> =
+    LazyLock::new(|| Arc::new(crypto::aws_lc_rs::default_provider()));
 
 /// Both sides of TLS for one identity.
 pub(crate) struct NodeTls {
@@ -41,19 +42,20 @@ impl NodeTls {
         let roots = roots(&authority).map_err(io::Error::other)?;
         let chain = vec![der(&identity.certificate)?, authority];
         let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).map_err(io::Error::other)?;
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&RING));
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&PROVIDER));
         let clients = clients
             .allow_unauthenticated()
             .build()
             .map_err(io::Error::other)?;
         let build = || -> Result<Self, Error> {
-            let mut server = ServerConfig::builder_with_details(Arc::clone(&RING), Arc::new(NodeTime(clock)))
-                .with_protocol_versions(&[&TLS13])?
-                .with_client_cert_verifier(clients)
-                .with_single_cert(chain.clone(), key.clone_key())?;
+            let mut server =
+                ServerConfig::builder_with_details(Arc::clone(&PROVIDER), Arc::new(NodeTime(clock)))
+                    .with_protocol_versions(&[&TLS13])?
+                    .with_client_cert_verifier(clients)
+                    .with_single_cert(chain.clone(), key.clone_key())?;
             server.alpn_protocols = Purpose::ALL.map(|purpose| purpose.alpn().to_vec()).into();
             server.send_tls13_tickets = 0;
-            let client = ClientConfig::builder_with_details(Arc::clone(&RING), Arc::new(NodeTime(clock)))
+            let client = ClientConfig::builder_with_details(Arc::clone(&PROVIDER), Arc::new(NodeTime(clock)))
                 .with_protocol_versions(&[&TLS13])?
                 .with_root_certificates(roots)
                 .with_client_auth_cert(chain, key)?;
@@ -66,7 +68,7 @@ impl NodeTls {
 
 /// A client without a certificate, which knows only the fingerprint of the authority.
 pub(crate) fn joining_client(fingerprint: [u8; 32]) -> io::Result<ClientConfig> {
-    Ok(ClientConfig::builder_with_provider(Arc::clone(&RING))
+    Ok(ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
         .with_protocol_versions(&[&TLS13])
         .map_err(io::Error::other)?
         .dangerous()
@@ -105,7 +107,7 @@ impl ServerCertVerifier for PinnedAuthority {
     ) -> Result<ServerCertVerified, Error> {
         let authority = chain.iter().find(|it| blake3::hash(it) == self.0);
         let roots = roots(authority.ok_or(CertificateError::UnknownIssuer)?)?;
-        WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&RING))
+        WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&PROVIDER))
             .build()
             .map_err(|why| Error::General(why.to_string()))?
             .verify_server_cert(certificate, &[], name, ocsp, now)
@@ -130,11 +132,11 @@ impl ServerCertVerifier for PinnedAuthority {
             message,
             certificate,
             signature,
-            &RING.signature_verification_algorithms,
+            &PROVIDER.signature_verification_algorithms,
         )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        RING.signature_verification_algorithms.supported_schemes()
+        PROVIDER.signature_verification_algorithms.supported_schemes()
     }
 }

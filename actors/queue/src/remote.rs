@@ -25,7 +25,7 @@ use std::{
     collections::{HashMap, HashSet, VecDeque},
     mem,
     pin::pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -36,6 +36,7 @@ use message::{
     id::{MessageId, TenantId},
     time::Timestamp,
 };
+use parking_lot::Mutex;
 use runtime::node::Node;
 use store::{
     engine::StoreError,
@@ -113,12 +114,12 @@ pub struct StartCursors(Arc<Mutex<HashMap<DomainName, DueCursor>>>);
 
 impl StartCursors {
     pub(crate) fn add(&self, domain: &DomainName, due: DueCursor) {
-        let mut cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cursors = self.0.lock();
         cursors.entry(domain.clone()).or_default().merge(due);
     }
 
     fn take(&self, domain: &DomainName) -> Option<DueCursor> {
-        let mut cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cursors = self.0.lock();
         cursors.remove(domain)
     }
 }

@@ -8,7 +8,7 @@ use runtime::admin::AdminContext;
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
 use tokio::time::Instant;
 
-use crate::{Refusals, erasure, lock};
+use crate::{Refusals, erasure};
 
 /// The time from a refusal to its line in the file.
 const SAVE_DELAY: Duration = Duration::from_millis(500);
@@ -101,7 +101,7 @@ impl Actor for RefusalKeeper {
     }
 
     fn inspect(state: &State) -> Inspection {
-        Inspection::default().with("refusals", lock(&state.refusals.0.table).len())
+        Inspection::default().with("refusals", state.refusals.0.table.lock().len())
     }
 }
 
@@ -122,7 +122,7 @@ impl State {
     }
 
     fn log_omitted(&self) {
-        let omitted = lock(&self.refusals.0.log_limit).tick();
+        let omitted = self.refusals.0.log_limit.lock().tick();
         for (source, count) in omitted {
             tracing::warn!(target: "angarium::message", source, count, "more was refused than is logged");
         }

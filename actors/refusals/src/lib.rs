@@ -15,11 +15,12 @@ mod table;
 use std::{
     io,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
 };
 
 use message::Timestamp;
 use operations::Problem;
+use parking_lot::Mutex;
 use runtime::{admin::AdminContext, node::Node};
 use supervision::Address;
 
@@ -61,7 +62,7 @@ impl Refusals {
 
     /// Remembers a refusal, or counts it if it is known. Never waits for the disk.
     pub fn add(&self, node: &Node, refusal: Refusal) {
-        let mut table = lock(&self.0.table);
+        let mut table = self.0.table.lock();
         let was_saved = table.is_saved();
         table.add(refusal, node.ids.id(), node.clock.timestamp());
         drop(table);
@@ -75,7 +76,7 @@ impl Refusals {
     /// Whether a refusal gets a line in the log. If not, it is counted for a later line.
     #[must_use]
     pub fn may_log(&self, refusal: &Refusal) -> bool {
-        lock(&self.0.log_limit).admit(refusal)
+        self.0.log_limit.lock().admit(refusal)
     }
 
     /// Answers the other nodes of a cluster.
@@ -96,14 +97,14 @@ impl Refusals {
 
     /// Reads the file, unless that was done before. Blocks.
     fn load(&self) -> io::Result<()> {
-        let mut file = lock(&self.0.file);
-        file.read_once(|refusal, seen| lock(&self.0.table).restore(refusal, seen))
+        let mut file = self.0.file.lock();
+        file.read_once(|refusal, seen| self.0.table.lock().restore(refusal, seen))
     }
 
     /// Writes what has changed, and returns the number of lines written. Blocks.
     fn save(&self) -> io::Result<usize> {
-        let mut file = lock(&self.0.file);
-        let mut table = lock(&self.0.table);
+        let mut file = self.0.file.lock();
+        let mut table = self.0.table.lock();
         let changed = table.take_changed();
 
         if file.has_room(changed.len(), table.len()) {
@@ -118,11 +119,11 @@ impl Refusals {
 
     /// Removes refusals from memory and from the file. Blocks.
     fn forget(&self, is_meant: impl Fn(&Refusal, &Seen) -> bool) -> io::Result<()> {
-        let mut file = lock(&self.0.file);
+        let mut file = self.0.file.lock();
         let mut meant = self.entries();
         meant.retain(|(refusal, seen)| is_meant(refusal, seen));
 
-        let mut table = lock(&self.0.table);
+        let mut table = self.0.table.lock();
         table.remove(&meant);
         // The file can also have lines of refusals that a flood has pushed out of the table.
         if meant.is_empty() && table.is_saved() && file.is_exact(table.len()) {
@@ -137,17 +138,13 @@ impl Refusals {
 
     /// A copy of the table, which can be searched while sessions add to it.
     fn entries(&self) -> Vec<table::Entry> {
-        lock(&self.0.table).entries()
+        self.0.table.lock().entries()
     }
 }
 
 /// Refusals that were last seen before this time have expired.
 fn expiry(context: &AdminContext) -> Timestamp {
     context.clock.timestamp() - context.config().store.trail_retention
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

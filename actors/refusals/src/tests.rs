@@ -37,7 +37,11 @@ fn of_tenant(tenant: u32, refusal: Refusal) -> Refusal {
 
 fn add(refusals: &Refusals, refusal: Refusal, millis: usize) {
     let at = Timestamp::from_millis(millis as u64);
-    lock(&refusals.0.table).add(refusal, Id::compose(at, NodeId::new(0), millis as u64), at);
+    refusals
+        .0
+        .table
+        .lock()
+        .add(refusal, Id::compose(at, NodeId::new(0), millis as u64), at);
 }
 
 fn seen(refusals: &Refusals, wanted: &Refusal) -> Option<Seen> {
@@ -159,7 +163,7 @@ fn what_is_forgotten_leaves_the_file_even_if_it_has_left_the_table() {
 
     let mut pushed = refusals.entries();
     pushed.retain(|(refusal, _)| refusal.to.as_deref() == Some("pushed@example.org"));
-    lock(&refusals.0.table).remove(&pushed);
+    refusals.0.table.lock().remove(&pushed);
     add(&refusals, refusal("192.0.2.1", "unsaved@example.org"), 2);
     refusals.forget(|_, _| false).unwrap();
     assert!(!file().contains("pushed@"));

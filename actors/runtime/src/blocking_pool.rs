@@ -12,10 +12,11 @@ use std::{
     collections::VecDeque,
     fmt, mem,
     panic::{self, AssertUnwindSafe},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll, Wake, Waker},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use store::simulation::SCHEDULER;
 use supervision::ActorError;
 use tokio::{
@@ -191,7 +192,7 @@ impl BlockingPool {
     }
 
     fn lock(&self) -> MutexGuard<'_, JobQueue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

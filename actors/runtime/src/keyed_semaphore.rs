@@ -1,11 +1,8 @@
 //! Limits how much work runs at the same time for each key, such as an account.
 
-use std::{
-    collections::HashMap,
-    hash::Hash,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, hash::Hash, sync::Arc};
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 /// A semaphore with `PERMITS` permits for each key that is in use.
@@ -21,7 +18,7 @@ impl<K, const PERMITS: usize> Default for KeyedSemaphore<K, PERMITS> {
 impl<K: Eq + Hash, const PERMITS: usize> KeyedSemaphore<K, PERMITS> {
     /// The semaphore of a key. It is never closed.
     pub fn of(&self, key: K) -> Arc<Semaphore> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         // Unused ones are removed before the map would grow.
         if all.len() == all.capacity() && !all.contains_key(&key) {
             all.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
@@ -40,6 +37,6 @@ mod tests {
         let _held = locks.of(0).try_acquire_owned().unwrap();
         assert!((1..1000).all(|key| locks.of(key).try_acquire().is_ok()));
         assert!(locks.of(0).try_acquire().is_err());
-        assert!(locks.0.lock().unwrap().len() < 10);
+        assert!(locks.0.lock().len() < 10);
     }
 }

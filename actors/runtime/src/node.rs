@@ -5,15 +5,12 @@ mod leader;
 mod locks;
 mod services;
 
-use std::{
-    collections::HashSet,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use config::Config;
 use message::id::{AccountId, CommandId, TenantId};
 use operations::Problem;
+use parking_lot::Mutex;
 use store::{
     command::{Command, Proposal, Save},
     key::Table,

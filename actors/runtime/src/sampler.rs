@@ -7,12 +7,10 @@ mod percentile;
 mod process;
 mod spool;
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use config::Config;
+use parking_lot::Mutex;
 use store::statistics::Statistics;
 use supervision::{Actor, ActorError, Context, Settings, Timer};
 use telemetry::{
@@ -130,10 +128,7 @@ impl State {
                 STORE_DISK_GARBAGE.set(on_disk.garbage());
                 STORE_JOURNALS_SIZE.set(on_disk.journals);
                 let summaries = context.running().map(|tree| tree.classes()).unwrap_or_default();
-                classes
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .record(summaries);
+                classes.lock().record(summaries);
                 must_count.then(|| record_spool(&context))
             });
             read.await.unwrap_or_else(|why| {

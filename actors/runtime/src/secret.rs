@@ -5,12 +5,13 @@ use std::{
     collections::BTreeMap,
     env,
     io::{Error, ErrorKind, Result},
-    sync::{LazyLock, Mutex, MutexGuard, PoisonError},
+    sync::LazyLock,
 };
 
 use auth::Secret;
 use config::SecretReference;
 use message::time::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::{clock::Clock, file::read_file};
@@ -129,7 +130,7 @@ pub fn secret_changes() -> watch::Receiver<()> {
 }
 
 fn known() -> MutexGuard<'static, BTreeMap<SecretReference, SecretState>> {
-    KNOWN.lock().unwrap_or_else(PoisonError::into_inner)
+    KNOWN.lock()
 }
 
 #[cfg(test)]

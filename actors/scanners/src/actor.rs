@@ -4,13 +4,11 @@
 //! Supervised by `/scanners` (permanent). If it dies, its scans fail, their messages are treated as `on_failure` says, and the breaker
 //! is closed again.
 
-use std::{
-    pin::pin,
-    sync::{Arc, Mutex},
-};
+use std::{pin::pin, sync::Arc};
 
 use config::{Config, Scanner, ScannerAddress, ScannerProtocol, print_duration};
 use outbound::Socket;
+use parking_lot::Mutex;
 use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings, Subject, catching};
 use telemetry::SCANNERS_SCANS_TIME;
 use tokio::{
@@ -21,8 +19,7 @@ use tokio::{
 };
 
 use crate::{
-    ScanContent, ScanEnvelope, ScanError, breaker::CircuitBreaker, lock, milter, requests,
-    verdict::ScanVerdict,
+    ScanContent, ScanEnvelope, ScanError, breaker::CircuitBreaker, milter, requests, verdict::ScanVerdict,
 };
 
 pub(crate) enum Msg {
@@ -99,7 +96,7 @@ impl Actor for ScannerClient {
             connections,
             breaker,
         } = &*state.service;
-        let breaker = lock(breaker);
+        let breaker = breaker.lock();
         Inspection::default()
             .with("protocol", settings.protocol.word())
             .with("address", settings.address.as_ref().map(ToString::to_string))
@@ -123,7 +120,7 @@ impl ScanService {
 
     async fn scan(&self, envelope: &ScanEnvelope, content: &ScanContent) -> Result<ScanVerdict, ScanError> {
         let limit = self.settings.timeout;
-        if !lock(&self.breaker).admits(Instant::now()) {
+        if !self.breaker.lock().admits(Instant::now()) {
             return Err(ScanError::Local("its circuit breaker is open".to_owned()));
         }
         let Ok(Ok(_permit)) = timeout(limit, self.connections.acquire()).await else {
@@ -140,7 +137,7 @@ impl ScanService {
             .await
             .unwrap_or_else(too_slow);
         SCANNERS_SCANS_TIME.took(began.elapsed());
-        lock(&self.breaker).record(result.as_ref().err(), Instant::now());
+        self.breaker.lock().record(result.as_ref().err(), Instant::now());
         result
     }
 

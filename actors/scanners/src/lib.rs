@@ -12,15 +12,11 @@ mod requests;
 mod tests;
 mod verdict;
 
-use std::{
-    collections::HashMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use config::{Config, OnScanFailure, Scanner, ScannerProtocol};
 use message::{DomainName, MessageId};
+use parking_lot::Mutex;
 use smtp::SmtpReply;
 use supervision::{Address, Restart, Settings, Strategy, Supervisor, child};
 use telemetry::{
@@ -90,7 +86,7 @@ impl Scanners {
         let make = move |_: &Settings, name: &str| {
             let own = name.to_owned();
             let (child, address) = child::<ScannerClient>(name, Restart::Permanent, move |_| own.clone());
-            lock(&scanners.0).insert(name.to_owned(), address);
+            scanners.0.lock().insert(name.to_owned(), address);
             child
         };
         // Crashes of a scanner must not end the server.
@@ -170,7 +166,10 @@ impl ScannerChain {
                 false => Ok(ScanVerdict::new(ScanDecision::Pass, "unscanned", "too large")),
             };
         }
-        let actor = lock(&self.actors.0)
+        let actor = self
+            .actors
+            .0
+            .lock()
             .get(name)
             .cloned()
             .unwrap_or_else(Address::closed);
@@ -201,8 +200,4 @@ impl ScannerChain {
             )),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -107,7 +107,7 @@ impl Bench {
     }
 
     async fn state(&self, name: &str) -> Value {
-        let actor = lock(&self.scanners.0)["s"].clone();
+        let actor = self.scanners.0.lock()["s"].clone();
         actor.inspect().await.unwrap().value(name).unwrap().clone()
     }
 }

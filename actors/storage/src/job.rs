@@ -8,7 +8,7 @@ use std::{
     ops::ControlFlow,
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     thread,
@@ -17,6 +17,7 @@ use std::{
 
 use message::time::Timestamp;
 use operations::text::size;
+use parking_lot::Mutex;
 use store::{
     backup::{self, BackupError},
     key::bucket::OBJECTS,
@@ -98,10 +99,7 @@ impl JobControl {
     /// The progress so far.
     #[must_use]
     pub fn progress(&self) -> JobProgress {
-        self.progress
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.progress.lock().clone()
     }
 
     /// Stops the job. Compaction of a keyspace is finished first.
@@ -110,7 +108,7 @@ impl JobControl {
     }
 
     fn update(&self, update: impl FnOnce(&mut JobProgress)) {
-        update(&mut self.progress.lock().unwrap_or_else(PoisonError::into_inner));
+        update(&mut self.progress.lock());
     }
 
     fn check(&self) -> Result<(), JobError> {

@@ -1,12 +1,11 @@
 //! The types of metrics. Times are stored in microseconds.
 
 use std::{
-    sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-    },
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
+
+use parking_lot::Mutex;
 
 use crate::label::{Label, MAX_LABEL_VALUES};
 
@@ -302,7 +301,7 @@ impl Histogram {
         }
         self.sum.fetch_add(value, Relaxed);
         if STATSD_ENABLED.load(Relaxed) {
-            let mut values = STATSD_VALUES.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut values = STATSD_VALUES.lock();
             if values.len() < MAX_VALUES {
                 values.push((self, value));
             } else {
@@ -341,7 +340,7 @@ static STATSD_VALUES: Mutex<Vec<(&'static Histogram, u64)>> = Mutex::new(Vec::ne
 
 /// The values of histograms since the last call.
 pub(crate) fn take_values() -> Vec<(&'static Histogram, u64)> {
-    std::mem::take(&mut *STATSD_VALUES.lock().unwrap_or_else(PoisonError::into_inner))
+    std::mem::take(&mut *STATSD_VALUES.lock())
 }
 
 fn micros(time: Duration) -> u64 {

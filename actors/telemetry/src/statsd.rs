@@ -7,7 +7,7 @@ use std::{
     collections::HashMap,
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::Ordering::Relaxed},
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -16,6 +16,7 @@ use config::{Config, Endpoint, StatsdConfig};
 use message::id::NodeId;
 use metrics::{Key, Level, Metadata, Recorder as _};
 use metrics_exporter_statsd::{StatsdBuilder, StatsdRecorder};
+use parking_lot::{Mutex, MutexGuard};
 use supervision::{Actor, ActorError, Context, Inspection, Settings, Timer};
 use tokio::{net::lookup_host, task::JoinSet, time::Instant};
 
@@ -271,7 +272,7 @@ impl Daemon {
     }
 
     fn datagrams(&self) -> MutexGuard<'_, Datagrams> {
-        self.datagrams.lock().unwrap_or_else(PoisonError::into_inner)
+        self.datagrams.lock()
     }
 
     /// Sends all counters and gauges, including those that have not changed, so that dashboards have all names.
@@ -357,9 +358,12 @@ impl Datagrams {
 /// Takes the lines that the exporter writes.
 struct Sink(Arc<Mutex<Datagrams>>);
 
+/// The exporter asks this of a sink. At worst a panic leaves a line half written.
+impl std::panic::RefUnwindSafe for Sink {}
+
 impl MetricSink for Sink {
     fn emit(&self, line: &str) -> io::Result<usize> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+        self.0.lock().push(line);
         Ok(line.len())
     }
 }

@@ -69,10 +69,7 @@ mod listeners;
 mod sendmail;
 mod tenants;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use acme::{CertificateKeeper, Renewals};
 use bucket::Offloader;
@@ -97,6 +94,7 @@ use limits::{
     Limits,
     actor::{self, LimitsActor},
 };
+use parking_lot::Mutex;
 use queue::{
     remote::pool::{ConnectionPool, keeper::PoolKeeper},
     reports::{self, DailyReporter, ReportKind, dmarc::DmarcCounter, tls::TlsReports},

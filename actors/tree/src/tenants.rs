@@ -4,7 +4,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -15,6 +15,7 @@ use filter::SpamFilter;
 use limits::Limits;
 use mailbox::MailboxActor;
 use message::id::TenantId;
+use parking_lot::{Mutex, MutexGuard};
 use queue::{
     local::{self, LocalQueue, delivery::LocalDelivery},
     remote::{self, RemoteQueue, StartCursors, pool::ConnectionPool},
@@ -122,7 +123,7 @@ impl TenantBranches {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<TenantId, Arc<TenantActors>>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     fn branch(&self, id: TenantId, name: String) -> (Supervisor, Arc<TenantActors>) {

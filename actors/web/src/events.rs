@@ -4,14 +4,12 @@ mod hub;
 mod stream;
 mod transport;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use directory::{Directory, DirectorySnapshot};
 use message::id::{AccountId, Id};
 use operations::Problem;
+use parking_lot::Mutex;
 use queue::events::EventTypes;
 use runtime::{
     admin::{Reach, Word as _},

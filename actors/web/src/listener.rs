@@ -11,11 +11,7 @@ mod http1;
 mod socket;
 mod transport;
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use connection::{
@@ -25,6 +21,7 @@ use connection::{
 use futures_util::future::BoxFuture;
 use message::id::ConnectionId;
 use operations::Problem;
+use parking_lot::Mutex;
 use supervision::{Actor, ActorError, Context, Drained, Dynamic, Inspection, Reply, Settings};
 use tokio::{sync::watch, time::Instant};
 

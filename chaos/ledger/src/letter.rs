@@ -2,8 +2,8 @@
 
 use std::{io::Write as _, str};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use memchr::memmem;
-use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Number, User};

@@ -1,11 +1,12 @@
 //! The queue of a domain on another server is killed while it sends: its mail is sent again, and nothing is lost.
 
 use std::sync::{
-    Arc, Mutex, PoisonError,
+    Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
 use anyhow::ensure;
+use parking_lot::Mutex;
 use supervision::Running;
 use testkit::{RECOVERY, pause, until};
 
@@ -42,7 +43,7 @@ pub(super) async fn kill_at(
         .start(move |line| {
             lines += usize::from(is_moment(line));
             if lines >= LINES
-                && let Some(tree) = &*killer.lock().unwrap_or_else(PoisonError::into_inner)
+                && let Some(tree) = &*killer.lock()
                 && tree.kill(&path).is_ok()
             {
                 lines = 0;
@@ -52,7 +53,7 @@ pub(super) async fn kill_at(
         })
         .await?;
     let node = run.start_node(1).await?;
-    let set = |running| *tree.lock().unwrap_or_else(PoisonError::into_inner) = running;
+    let set = |running| *tree.lock() = running;
     set(Some(node.server.tree.clone()));
     let mut load = run.load();
     load.senders(

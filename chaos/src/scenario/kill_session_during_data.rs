@@ -3,7 +3,7 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -12,6 +12,7 @@ use angarium::client::{
     smtp::{Sent, Smtp, commands},
 };
 use anyhow::{Context, ensure};
+use parking_lot::Mutex;
 use rand::{RngExt, seq::SliceRandom as _};
 use smtp::client::ServerReply;
 use testkit::{Node, pause, until};
@@ -91,7 +92,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     let mut cuts = everywhere(run);
     run.notes.push(format!("at {} places", cuts.len()));
     loop {
-        *transactions.cuts.lock().unwrap_or_else(PoisonError::into_inner) = cuts.into();
+        *transactions.cuts.lock() = cuts.into();
         // All on one thread: they wait most of the time, and the other threads are the server's.
         let running = async {
             let mut running = JoinSet::new();
@@ -174,11 +175,7 @@ impl Transactions {
     async fn run(self: Arc<Self>) -> anyhow::Result<Vec<Option<Duration>>> {
         let mut recoveries = Vec::new();
         loop {
-            let next = self
-                .cuts
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .pop_front();
+            let next = self.cuts.lock().pop_front();
             let Some(cut) = next else {
                 return Ok(recoveries);
             };

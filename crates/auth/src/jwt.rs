@@ -2,11 +2,11 @@
 //!
 //! The type of the provider's key decides the algorithm. Keys and addresses in the header of a token are ignored.
 
-use base64ct::{Base64UrlUnpadded, Encoding};
-use message::time::Timestamp;
-use ring::signature::{
+use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
+use base64ct::{Base64UrlUnpadded, Encoding};
+use message::time::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 

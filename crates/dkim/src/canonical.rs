@@ -1,7 +1,7 @@
 //! The canonicalisations `simple` and `relaxed`. RFC 6376 §3.4
 
+use aws_lc_rs::digest::{Context, Digest, SHA256};
 use message::field::split_field;
-use ring::digest::{Context, Digest, SHA256};
 
 /// Octets that are gathered before they are hashed.
 const BUFFER: usize = 4096;

@@ -3,7 +3,7 @@
 //! Start at [`MessageSigner`] or [`MessageVerifier`]. Both hash with `canonical`; `signature` and `arc` parse what is received,
 //! `seal` adds to a chain, and `key` and `rsa` make and read keys.
 //!
-//! Signing is our own code over `ring`: mail-auth signs bodies that end in blanks in a way that other verifiers reject,
+//! Signing is our own code over aws-lc: mail-auth signs bodies that end in blanks in a way that other verifiers reject,
 //! reads the clock, and needs a DNS resolver.
 //!
 //! Messages must have no bare CR or LF: verifiers disagree about them. The server refuses such messages.

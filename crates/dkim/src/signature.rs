@@ -1,9 +1,9 @@
 //! A signature in a received message, and the key record that it is verified with. RFC 6376 §3.5, §3.6.1
 
+use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::signature::{ED25519, RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY, UnparsedPublicKey};
 use base64ct::{Base64Unpadded, Encoding as _};
 use message::time::Timestamp;
-use ring::digest::{SHA256, digest};
-use ring::signature::{ED25519, RSA_PKCS1_1024_8192_SHA256_FOR_LEGACY_USE_ONLY, UnparsedPublicKey};
 
 use crate::canonical::{Canonical, Field};
 use crate::{Algorithm, rsa};

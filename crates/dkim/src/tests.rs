@@ -1,7 +1,7 @@
+use aws_lc_rs::digest::{SHA256, digest};
 use base64ct::{Base64, Encoding as _};
 use message::{DomainName, time::Timestamp};
 use proptest::prelude::*;
-use ring::digest::{SHA256, digest};
 
 use super::canonical::{BodyHasher, append_field};
 use super::*;

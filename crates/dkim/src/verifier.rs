@@ -1,8 +1,8 @@
 //! Verifies the signatures of a message that streams by. The caller looks up the keys. RFC 6376 §6
 
+use aws_lc_rs::digest::Digest;
 use message::field::{append_header, split_header};
 use message::time::Timestamp;
-use ring::digest::Digest;
 
 use crate::canonical::{BodyHasher, Canonical, Field};
 use crate::signature::{MALFORMED, Signature, SignatureFault, SignatureKind, require};

@@ -1,10 +1,8 @@
 //! Writes the queued replies, as many as fit into a turn, and finds what has changed in the selected mailbox.
 
-use std::{
-    collections::VecDeque,
-    ops::RangeInclusive,
-    sync::{Arc, Mutex},
-};
+use std::{collections::VecDeque, ops::RangeInclusive, sync::Arc};
+
+use parking_lot::Mutex;
 
 use crate::{
     commands::list,
@@ -69,8 +67,12 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
 
 /// Returns whether the query has ended; then its reply is queued.
 fn continue_query(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<bool> {
-    let query = query.lock().ok().filter(|_| !cx.session.has_crashed);
-    let mut query = query.ok_or(ImapError::Crashed)?;
+    // A panic may have left the query half advanced.
+    if cx.session.has_crashed {
+        return Err(ImapError::Crashed);
+    }
+
+    let mut query = query.lock();
     let (tag, selected) = (cx.session.tag.clone(), cx.session.selected()?);
     let Some(reply) = query.step(&tag, selected, cx.backend, &mut cx.out)? else {
         return Ok(false);

@@ -1,16 +1,11 @@
 //! The state of a session between two turns.
 
-use std::{
-    borrow::Cow,
-    collections::VecDeque,
-    ops::RangeInclusive,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{borrow::Cow, collections::VecDeque, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use auth::sasl::lines::{ClientSecurity, Mechanisms};
 use bytes::Bytes;
 use message::{AccountId, Tick, mailbox::Rights};
+use parking_lot::Mutex;
 
 use crate::{
     backend::MailboxRef,

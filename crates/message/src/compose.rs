@@ -1,7 +1,7 @@
 //! Parts of the messages that the server writes: header fields, encoded words and MIME parts.
 
+use aws_lc_rs::digest;
 use base64ct::{Base64, Encoding as _};
-use ring::digest;
 
 use crate::address::is_unfit;
 use crate::conversion::quoted_printable::QuotedPrintable;

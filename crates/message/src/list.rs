@@ -1,7 +1,7 @@
 //! Mailing lists: what the header of a post says, the fields that a list adds (RFC 2369, RFC 2919, RFC 8058), the signed tokens in
 //! return paths and links, and the status in a bounce.
 
-use ring::{digest, hmac};
+use aws_lc_rs::{digest, hmac};
 use subtle::ConstantTimeEq;
 
 use crate::address::{EmailAddress, MAX_LOCAL_PART};

@@ -4,7 +4,7 @@
 //! again, it becomes `SRS1=MMMMMM=b.example==MMMMMM=DD=a.example=alice@c.example`. Bounces go back the same way. A caller
 //! must accept them from `<>` only: else everybody who has seen such an address can send through it until it expires.
 
-use ring::hmac;
+use aws_lc_rs::hmac;
 use subtle::ConstantTimeEq;
 use thiserror::Error;
 

@@ -1,10 +1,8 @@
 //! Texts of the program in errors that travel between the nodes of a cluster.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
 
+use parking_lot::Mutex;
 use serde::{Deserialize as _, Deserializer};
 
 /// A string literal. Under this name serde does not try to borrow it from its input.
@@ -18,7 +16,7 @@ const MAX_OCTETS: usize = 512;
 pub(crate) fn intern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Literal, D::Error> {
     static KNOWN: Mutex<BTreeSet<Literal>> = Mutex::new(BTreeSet::new());
     let text = String::deserialize(deserializer)?;
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     if let Some(literal) = known.get(text.as_str()) {
         return Ok(literal);
     }

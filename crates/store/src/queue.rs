@@ -1,12 +1,10 @@
 //! The committer's queue, with limits on the number of tasks and their octets.
 
-use std::{
-    collections::VecDeque,
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
-};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use message::id::CommandId;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
@@ -117,7 +115,7 @@ impl Queue {
         let mut waiting = self.lock();
         while waiting.tasks.is_empty() && waiting.closed.is_none() {
             waiting.committer_sleeps = true;
-            waiting = self.filled.wait(waiting).unwrap_or_else(PoisonError::into_inner);
+            self.filled.wait(&mut waiting);
         }
         !waiting.tasks.is_empty()
     }
@@ -181,6 +179,6 @@ impl Queue {
 
     /// Nothing panics while this lock is held.
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }

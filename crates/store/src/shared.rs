@@ -3,7 +3,7 @@
 use std::{
     io,
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     time::Instant,
@@ -11,6 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{broadcast, watch};
 
 use crate::{
@@ -51,7 +52,7 @@ pub(crate) struct Core {
 
 impl Core {
     pub(crate) fn statistics(&self) -> MutexGuard<'_, Statistics> {
-        self.statistics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.statistics.lock()
     }
 
     pub(crate) fn write(&self, group: Group) -> Result<(), StoreError> {
@@ -85,7 +86,7 @@ impl Core {
         change: impl FnOnce(&mut Mark) -> io::Result<()>,
     ) -> Result<(), StoreError> {
         let Some(mark) = &self.mark else { return Ok(()) };
-        let changed = change(&mut mark.lock().unwrap_or_else(PoisonError::into_inner));
+        let changed = change(&mut mark.lock());
         changed.map_err(|error| StoreError::Poisoned(format!("sequence mark: {error}")))
     }
 

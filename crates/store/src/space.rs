@@ -5,12 +5,13 @@ use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 /// Whether there is enough free space for new messages.
@@ -95,14 +96,14 @@ impl SpaceGauge {
 
     /// How many octets a compaction that frees space may write first: it may use three quarters of the reserve.
     pub(crate) fn for_reclaiming(&self) -> u64 {
-        self.check(self.checked.lock().unwrap_or_else(PoisonError::into_inner));
+        self.check(self.checked.lock());
         let kept = self.reserve_octets.load(Relaxed) / 4 + self.reserved.load(Relaxed);
         self.free().saturating_sub(kept)
     }
 
     /// Whether this much stays free when all messages that are being received are written.
     fn leaves(&self, octets: u64) -> bool {
-        if let Ok(checked) = self.checked.try_lock()
+        if let Some(checked) = self.checked.try_lock()
             && checked.elapsed() >= CHECK_INTERVAL
         {
             self.check(checked);
@@ -116,7 +117,7 @@ impl SpaceGauge {
 
     pub(crate) fn configure(&self, reserve_octets: u64, file_octets: u64) {
         self.reserve_octets.store(reserve_octets, Relaxed);
-        let checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
+        let checked = self.checked.lock();
         if self.file_octets.swap(file_octets, Relaxed) != file_octets
             && let Err(error) = fs::remove_file(&self.file)
             && error.kind() != ErrorKind::NotFound
@@ -128,7 +129,7 @@ impl SpaceGauge {
 
     pub(crate) fn after_write(&self, octets: u64) {
         if self.written.fetch_add(octets, Relaxed) + octets >= CHECK_OCTETS
-            && let Ok(checked) = self.checked.try_lock()
+            && let Some(checked) = self.checked.try_lock()
         {
             self.check(checked);
         }

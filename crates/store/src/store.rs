@@ -4,13 +4,14 @@ use std::{
     ops::ControlFlow,
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError, RwLock,
+        Arc,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
     thread::JoinHandle,
 };
 
 use message::id::{BlobId, CommandId, MessageId, TenantId};
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{broadcast, watch};
 
 use crate::{
@@ -422,14 +423,13 @@ impl Store {
     /// The current options.
     #[must_use]
     pub fn options(&self) -> Options {
-        let options = self.inner.options.read();
-        options.unwrap_or_else(PoisonError::into_inner).clone()
+        self.inner.options.read().clone()
     }
 
     /// Changes the options, except the size of the cache.
     pub fn configure(&self, options: &Options) {
         let core = &self.inner.core;
-        let mut current = self.inner.options.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.inner.options.write();
         *current = Options {
             cache_octets: current.cache_octets,
             ..options.clone()
@@ -462,11 +462,7 @@ impl std::fmt::Debug for Store {
 impl StoreParts {
     fn stop(&self) {
         self.core.queue.close();
-        let committer = self
-            .committer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let committer = self.committer.lock().take();
         // A panic was reported when it happened.
         drop(committer.map(JoinHandle::join));
     }

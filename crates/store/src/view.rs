@@ -4,13 +4,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     iter,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
+use parking_lot::Mutex;
 
 use crate::{
     blob::{BlobError, EncryptionError, Keyring, is_encrypted},
@@ -151,7 +152,7 @@ pub(crate) struct DamagedRecords {
 impl DamagedRecords {
     fn report(&self, damaged: &Damaged) {
         self.found.fetch_add(1, Relaxed);
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.logged.lock();
         if logged.len() < MAX_LOGGED && logged.insert(damaged.key.clone()) {
             tracing::error!(record = %damaged.key, why = %damaged.why, "a record is damaged: run `check store`");
         }

@@ -6,11 +6,11 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use data_encoding::{BASE64_MIME, BASE64URL_NOPAD as BASE64};
-use ring::{
+use aws_lc_rs::{
     digest::{SHA256, digest},
     signature::{Ed25519KeyPair, KeyPair as _},
 };
+use data_encoding::{BASE64_MIME, BASE64URL_NOPAD as BASE64};
 use testdns::{Authority, web_server_with};
 use testkit::Home;
 

@@ -3,7 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use angarium::{
@@ -13,6 +13,7 @@ use angarium::{
 use anyhow::Context;
 use config::Config;
 use message::address::EmailAddress;
+use parking_lot::{Mutex, MutexGuard};
 use store::store::Store;
 use tempfile::TempDir;
 
@@ -191,6 +192,6 @@ impl Home {
     }
 
     fn settings(&self) -> MutexGuard<'_, Vec<String>> {
-        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.settings.lock()
     }
 }

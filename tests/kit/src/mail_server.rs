@@ -2,10 +2,11 @@
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use anyhow::{Context, bail, ensure};
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader},
@@ -196,7 +197,7 @@ impl Session {
 
     /// Answers a line, and returns the reply.
     async fn answer(&mut self, line: &str, usual: &'static str) -> anyhow::Result<&'static str> {
-        let answer = self.answers.lock().unwrap_or_else(PoisonError::into_inner)(line);
+        let answer = self.answers.lock()(line);
         match answer.unwrap_or(Answer::Reply(usual)) {
             Answer::Reply(reply) => {
                 self.stream.write_all(format!("{reply}\r\n").as_bytes()).await?;

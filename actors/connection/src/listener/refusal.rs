@@ -3,11 +3,11 @@
 use std::{
     io::Write as _,
     net::{IpAddr, Shutdown},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use limits::Exceeded;
+use parking_lot::Mutex;
 use telemetry::LIMITS_REFUSED_ROOM;
 use tokio::{net::TcpStream, time::Instant};
 
@@ -83,7 +83,7 @@ impl RefusalLog {
             LIMITS_REFUSED_ROOM.count(1);
         }
         let now = Instant::now();
-        let mut count = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut count = self.0.lock();
         count.refused += 1;
         if now < count.next_log {
             return;
@@ -96,6 +96,6 @@ impl RefusalLog {
     }
 
     pub(super) fn refused(&self) -> u64 {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).refused
+        self.0.lock().refused
     }
 }

@@ -4,13 +4,10 @@
 //! that both configurations have are in both, new addresses are bound, certificates are read again. Switching to it
 //! closes the sockets that are no longer used.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 
 use config::{Config, TlsMode};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::reload::Switch;
 
 use super::socket::ListeningSocket;
@@ -219,7 +216,7 @@ impl ListenerTable {
     }
 
     fn lock(&self) -> MutexGuard<'_, TableState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use aws_lc_rs::digest;
 use message::{address::DomainName, time::Timestamp};
-use ring::digest;
 use rustls::{
     InconsistentKeys,
-    crypto::ring::ALL_CIPHER_SUITES,
+    crypto::aws_lc_rs::ALL_CIPHER_SUITES,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::ClientHello,
     sign::CertifiedKey,

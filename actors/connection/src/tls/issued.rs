@@ -1,9 +1,8 @@
 //! Certificates that are obtained and replaced while the server runs.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::Certificate;
 
@@ -32,6 +31,6 @@ impl IssuedCertificates {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Certificate>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

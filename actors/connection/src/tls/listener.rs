@@ -1,12 +1,9 @@
 //! The TLS configuration of a listener.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use config::TlsVersion;
+use parking_lot::Mutex;
 use rustls::{
     RootCertStore, ServerConfig, SupportedProtocolVersion,
     server::{ClientHello, NoServerSessionStorage, WebPkiClientVerifier},
@@ -176,7 +173,7 @@ impl ListenerTls {
 
     fn issued_for(&self, name: &str) -> Option<(Certificate, Arc<ServerConfig>)> {
         let certificate = self.issued.get(name)?;
-        let mut configs = self.issued_configs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut configs = self.issued_configs.lock();
         if configs.get(name).is_none_or(|(known, _)| *known != certificate) {
             let config = server_config(&certificate, &self.settings, &self.listener, &self.tickets).ok()?;
             configs.insert(name.to_owned(), (certificate, config));

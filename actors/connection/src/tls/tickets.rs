@@ -2,17 +2,14 @@
 //!
 //! A ticket is a random salt and the session, encrypted by AES-256-GCM with a key that is derived from the salt.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use ring::{
+use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     digest::{SHA256, digest},
     hkdf,
 };
+use parking_lot::Mutex;
 use runtime::clock::Clock;
 use rustls::server::ProducesTickets;
 
@@ -37,7 +34,7 @@ impl TicketKeys {
 
     /// Continues with the keys of another process.
     pub fn import(&self, secrets: TicketSecrets) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = secrets;
+        *self.0.lock() = secrets;
     }
 
     /// A session must not be resumed with another certificate or on another listener.
@@ -49,7 +46,7 @@ impl TicketKeys {
     }
 
     fn in_period(&self, now: u64) -> TicketSecrets {
-        let mut secrets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut secrets = self.0.lock();
         secrets.retain(|period, _| (now.saturating_sub(1)..=now).contains(period));
         secrets.entry(now).or_insert_with(rand::random);
         secrets.clone()

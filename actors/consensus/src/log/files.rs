@@ -5,12 +5,10 @@ use std::{
     io::{self, Read, Seek, SeekFrom},
     os::unix::fs::{FileExt, OpenOptionsExt},
     path::{Path, PathBuf},
-    sync::Mutex,
 };
 
+use parking_lot::Mutex;
 use store::disk;
-
-use super::lock;
 
 /// The files of one directory. Contents are durable after `sync`, and names after `sync_directory`.
 pub(super) trait LogFiles: Send + Sync {
@@ -56,7 +54,7 @@ impl LogDirectory {
     }
 
     fn with_file(&self, name: &str, action: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
-        let mut current = lock(&self.current);
+        let mut current = self.current.lock();
         let open = match current.take().filter(|(open, _)| open == name) {
             Some(open) => open,
             None => (
@@ -95,7 +93,7 @@ impl LogFiles for LogDirectory {
             .truncate(true)
             .mode(0o600)
             .open(self.path.join(name))?;
-        *lock(&self.current) = Some((name.to_owned(), file));
+        *self.current.lock() = Some((name.to_owned(), file));
         Ok(())
     }
 
@@ -112,12 +110,12 @@ impl LogFiles for LogDirectory {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        *lock(&self.current) = None;
+        *self.current.lock() = None;
         fs::rename(self.path.join(from), self.path.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        *lock(&self.current) = None;
+        *self.current.lock() = None;
         fs::remove_file(self.path.join(name))
     }
 

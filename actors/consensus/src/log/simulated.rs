@@ -3,16 +3,17 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{
     LogPosition,
     files::LogFiles,
     format::{VOTE, file_number},
-    lock, recovery,
+    recovery,
 };
 
 /// The unit that is written atomically. It is smaller than on real disks, so that headers are torn too.
@@ -56,17 +57,17 @@ impl SimulatedDisk {
 
     /// Lets so many writes, syncs and changes of names succeed, and fails the next one. `None` cancels that.
     pub fn fail_after(&self, changes: Option<u32>) {
-        lock(&self.0).until_failure = changes;
+        self.0.lock().until_failure = changes;
     }
 
     /// The same, counted from the moment at which a purged file is reused.
     pub fn fail_after_reuse(&self, changes: Option<u32>) {
-        lock(&self.0).after_reuse = changes;
+        self.0.lock().after_reuse = changes;
     }
 
     /// While the disk is full, no file can grow.
     pub fn set_full(&self, is_full: bool) {
-        lock(&self.0).is_full = is_full;
+        self.0.lock().is_full = is_full;
     }
 
     /// See [`Log::purge_damaged`](super::Log::purge_damaged).
@@ -86,13 +87,13 @@ impl SimulatedDisk {
             durable_names,
             random,
             ..
-        } = &mut *lock(&self.0);
+        } = &mut *self.0.lock();
         let all: BTreeSet<String> = names.keys().chain(durable_names.keys()).cloned().collect();
         let mut kept = BTreeMap::new();
         for name in all {
             let version = if random.random() { &*names } else { &*durable_names };
             let Some(inode) = version.get(&name) else { continue };
-            let mut inode = lock(inode);
+            let mut inode = inode.lock();
             let share = random.random::<f64>().sqrt();
             inode.write_back(|| random.random_bool(share));
             let copy = Inode {
@@ -107,7 +108,7 @@ impl SimulatedDisk {
 
     /// Inverts one bit of the octet at `offset` of a file.
     pub fn flip_bit(&self, name: &str, offset: usize) -> io::Result<()> {
-        let mut volume = lock(&self.0);
+        let mut volume = self.0.lock();
         let bit = 1u8 << volume.random.random_range(0..8u8);
         let Inode { cached, durable, .. } = &mut *volume.inode(name)?;
         for octet in cached.get_mut(offset).into_iter().chain(durable.get_mut(offset)) {
@@ -121,17 +122,17 @@ impl SimulatedDisk {
         let mut names = self.names()?;
         names.retain(|name| name != VOTE);
         let name = names
-            .choose(&mut lock(&self.0).random)
+            .choose(&mut self.0.lock().random)
             .ok_or(io::ErrorKind::NotFound)?;
         let length = self.length(name)? as usize;
-        lock(&self.0).inode(name)?.write_back(|| true);
-        let offset = lock(&self.0).random.random_range(0..=length);
+        self.0.lock().inode(name)?.write_back(|| true);
+        let offset = self.0.lock().random.random_range(0..=length);
         self.flip_bit(name, offset)
     }
 
     /// Counts a change, and fails if that was requested.
     fn begin_change(&self) -> io::Result<MutexGuard<'_, Volume>> {
-        let mut volume = lock(&self.0);
+        let mut volume = self.0.lock();
         match volume.until_failure.take() {
             Some(0) => return Err(io::Error::other("simulated disk failure")),
             left => volume.until_failure = left.map(|left| left - 1),
@@ -142,7 +143,7 @@ impl SimulatedDisk {
 
 impl Volume {
     fn inode(&self, name: &str) -> io::Result<MutexGuard<'_, Inode>> {
-        Ok(lock(self.names.get(name).ok_or(io::ErrorKind::NotFound)?))
+        Ok(self.names.get(name).ok_or(io::ErrorKind::NotFound)?.lock())
     }
 }
 
@@ -158,15 +159,15 @@ impl Inode {
 
 impl LogFiles for SimulatedDisk {
     fn names(&self) -> io::Result<Vec<String>> {
-        Ok(lock(&self.0).names.keys().cloned().collect())
+        Ok(self.0.lock().names.keys().cloned().collect())
     }
 
     fn length(&self, name: &str) -> io::Result<u64> {
-        Ok(lock(&self.0).inode(name)?.cached.len() as u64)
+        Ok(self.0.lock().inode(name)?.cached.len() as u64)
     }
 
     fn read(&self, name: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
-        let volume = lock(&self.0);
+        let volume = self.0.lock();
         let inode = volume.inode(name)?;
         let rest = inode.cached.get(offset as usize..).unwrap_or_default();
         Ok(rest.get(..length as usize).unwrap_or(rest).to_vec())
@@ -196,9 +197,10 @@ impl LogFiles for SimulatedDisk {
     /// A failed sync writes some sectors. As on Linux, the others stay readable, and a later sync does not write them.
     fn sync(&self, name: &str) -> io::Result<()> {
         let result = self.begin_change().map(drop);
-        let mut random = StdRng::from_rng(&mut lock(&self.0).random);
+        let mut random = StdRng::from_rng(&mut self.0.lock().random);
         let share = random.random::<f64>().sqrt();
-        lock(&self.0)
+        self.0
+            .lock()
             .inode(name)?
             .write_back(|| result.is_ok() || random.random_bool(share));
         result

@@ -72,7 +72,7 @@ impl Simulation {
     /// Makes a change without writing it, as when the writer's thread is busy.
     fn change(&mut self) {
         let Self { random, model, .. } = self;
-        let mut state = lock(&self.log.shared.state);
+        let mut state = self.log.shared.state.lock();
         let (term, next) = model.last().map_or((1, 0), |last| (last.term, last.index + 1));
         match random.random_range(0..30) {
             0 => {

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
@@ -11,6 +11,7 @@ use ::fixture::volatile::VolatileEngine;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use message::id::NodeId;
+use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use store::{options::Options, store::Store};
 use tokio::time::{sleep, timeout};
@@ -20,7 +21,6 @@ use crate::{
     Consensus, Lane, RaftSettings, Transport,
     log::{Log, SimulatedDisk},
     make_sole_voter, snapshot_position,
-    state_machine::lock,
 };
 
 pub(super) const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
@@ -69,7 +69,7 @@ impl Simulation {
     }
 
     pub(super) fn open(&self, node: NodeId) -> (Store, Log) {
-        let (engine, disk) = lock(&self.0).disks[&node].clone();
+        let (engine, disk) = self.0.lock().disks[&node].clone();
         (
             Store::replica_over(engine, Options::default()).unwrap(),
             Log::simulated(&disk, 1).unwrap(),
@@ -81,11 +81,11 @@ impl Simulation {
         let settings = RaftSettings {
             heartbeat: Duration::from_millis(250),
             election: Duration::from_millis(750),
-            log_retention: lock(&self.0).log_retention,
+            log_retention: self.0.lock().log_retention,
             now: Arc::new(|| fixture::NOW),
         };
         let consensus = Consensus::start(node, &store, log, Arc::new((self.clone(), node)), settings).await;
-        lock(&self.0).running.insert(node, (store, consensus.unwrap()));
+        self.0.lock().running.insert(node, (store, consensus.unwrap()));
     }
 
     /// Starts a stopped node as the only voter.
@@ -101,16 +101,16 @@ impl Simulation {
         source.barrier().await.unwrap();
         let view = source.snapshot();
         let engine = VolatileEngine::copy_of(&view, snapshot_position(&view).unwrap().1);
-        lock(&self.0).disks.get_mut(&node).unwrap().0 = engine;
+        self.0.lock().disks.get_mut(&node).unwrap().0 = engine;
         self.start(node).await;
     }
 
     pub(super) async fn cut_power(&self, node: NodeId) {
-        let (_, consensus) = lock(&self.0).running.remove(&node).unwrap();
+        let (_, consensus) = self.0.lock().running.remove(&node).unwrap();
         consensus.stop().await;
         // The paused clock advances only when the node's last task has ended.
         sleep(Duration::from_millis(1)).await;
-        let world = &mut *lock(&self.0);
+        let world = &mut *self.0.lock();
         world.disks[&node]
             .0
             .cut_power(|groups| world.rng.random_range(0..=groups));
@@ -118,26 +118,28 @@ impl Simulation {
     }
 
     pub(super) fn engine(&self, node: NodeId) -> VolatileEngine {
-        lock(&self.0).disks[&node].0.clone()
+        self.0.lock().disks[&node].0.clone()
     }
 
     pub(super) fn isolate(&self, node: NodeId) {
-        lock(&self.0)
+        self.0
+            .lock()
             .cut
             .extend(NODES.into_iter().flat_map(|other| [(node, other), (other, node)]));
     }
 
     pub(super) fn store(&self, node: NodeId) -> Store {
-        lock(&self.0).running[&node].0.clone()
+        self.0.lock().running[&node].0.clone()
     }
 
     pub(super) fn consensus(&self, node: NodeId) -> Consensus {
-        lock(&self.0).running[&node].1.clone()
+        self.0.lock().running[&node].1.clone()
     }
 
     pub(super) async fn leader(&self) -> NodeId {
         until(|| {
-            lock(&self.0)
+            self.0
+                .lock()
                 .running
                 .iter()
                 .find(|(_, (_, it))| it.has_lease())
@@ -163,19 +165,19 @@ impl Simulation {
 
     /// Never ends if the message is lost.
     async fn travel(&self, from: NodeId, to: NodeId) {
-        let millis = lock(&self.0).rng.random_range(1..10);
+        let millis = self.0.lock().rng.random_range(1..10);
         sleep(Duration::from_millis(millis)).await;
-        if lock(&self.0).cut.contains(&(from, to)) {
+        if self.0.lock().cut.contains(&(from, to)) {
             std::future::pending().await
         }
     }
 
     async fn deliver(self, from: NodeId, to: NodeId, request: Bytes) -> io::Result<Bytes> {
         self.travel(from, to).await;
-        if lock(&self.0).slow == Some(to) {
+        if self.0.lock().slow == Some(to) {
             sleep(Duration::from_millis(request.len() as u64 / 750)).await;
         }
-        let receiver = lock(&self.0).running.get(&to).cloned();
+        let receiver = self.0.lock().running.get(&to).cloned();
         let answer = receiver
             .ok_or(io::ErrorKind::ConnectionRefused)?
             .1

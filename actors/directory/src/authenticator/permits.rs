@@ -1,12 +1,9 @@
 //! Permits limit the log-ins in progress, in all and for each client address and network, so that one client cannot block the others.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use auth::throttle::PeerPrefix;
+use parking_lot::Mutex;
 
 /// A network may have as many times the permits of one address.
 const NETWORK_FACTOR: u32 = 4;
@@ -42,10 +39,6 @@ pub struct LoginPermit {
     sources: Option<[PeerPrefix; 2]>,
 }
 
-fn lock(issued: &Mutex<IssuedPermits>) -> MutexGuard<'_, IssuedPermits> {
-    issued.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl LoginPermits {
     pub(super) fn new(limits: PermitLimits) -> Self {
         Self {
@@ -61,7 +54,7 @@ impl LoginPermits {
             unknown,
             per_address,
         } = self.limits;
-        let mut issued = lock(&self.issued);
+        let mut issued = self.issued.lock();
         let sources = (!is_known_address).then(|| [PeerPrefix::address(peer), PeerPrefix::network(peer)]);
         if let Some(sources) = &sources {
             let limits = [per_address, per_address.saturating_mul(NETWORK_FACTOR)];
@@ -90,13 +83,13 @@ impl LoginPermits {
 
     /// The number of permits in use.
     pub(super) fn issued(&self) -> u32 {
-        lock(&self.issued).all
+        self.issued.lock().all
     }
 }
 
 impl Drop for LoginPermit {
     fn drop(&mut self) {
-        let mut issued = lock(&self.issued);
+        let mut issued = self.issued.lock();
         issued.all = issued.all.saturating_sub(1);
         for source in self.sources.iter().flatten() {
             if let Some(count) = issued.by_source.get_mut(source) {
@@ -137,7 +130,7 @@ mod tests {
         assert!(take(&permits, "192.0.3.1").is_some());
         drop((address, network));
         assert!(take(&permits, "192.0.2.1").is_some());
-        assert!(permits.issued.lock().unwrap().by_source.is_empty());
+        assert!(permits.issued.lock().by_source.is_empty());
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! The cache of verified passwords. It belongs to the process, which passes it on at a restart.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use auth::PasswordCache;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Verified passwords that are kept in memory: about 100 octets each.
 const MAX_CACHED: usize = 100_000;
@@ -23,6 +24,6 @@ impl Default for VerifiedPasswords {
 impl VerifiedPasswords {
     /// Locks the cache.
     pub fn lock(&self) -> MutexGuard<'_, PasswordCache> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

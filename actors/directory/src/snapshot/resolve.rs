@@ -1,7 +1,5 @@
 //! Finds where mail for an address goes: through aliases, catch-all addresses and the rule for postmaster.
 
-use std::sync::PoisonError;
-
 use message::{AccountId, Domain, DomainName, EmailAddress, LocalPart, TenantId, list::ListMailKind};
 use store::{
     command::DEFAULT_TENANT,
@@ -67,7 +65,7 @@ impl DirectorySnapshot {
     /// Who gets mail for a postmaster without an address: the postmaster of another domain of the tenant, else its oldest account,
     /// else those of the default tenant. RFC 5321 §4.5.1
     pub fn postmaster(&self, tenant: TenantId) -> Resolution {
-        let mut known = self.postmasters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.postmasters.lock();
         known
             .entry(tenant)
             .or_insert_with(|| self.find_postmaster(tenant))

@@ -7,7 +7,7 @@ use std::{
     fs,
     io::ErrorKind,
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -24,6 +24,7 @@ use hickory_resolver::{
     },
     proto::op::{DnsRequest, DnsResponse, Message, OpCode, ResponseCode},
 };
+use parking_lot::Mutex;
 
 use super::{DnsError, DnsSettings};
 
@@ -152,12 +153,12 @@ impl NameServer {
     }
 
     fn is_demoted(&self) -> bool {
-        let demoted_at = self.demoted_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let demoted_at = self.demoted_at.lock();
         demoted_at.is_some_and(|at| at.elapsed() < DEMOTION_TIME)
     }
 
     fn demote(&self) {
-        let mut demoted_at = self.demoted_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut demoted_at = self.demoted_at.lock();
         if demoted_at.replace(Instant::now()).is_none() {
             let server = self.address;
             tracing::warn!(target: "angarium::outbound", %server, "a DNS server does not answer; using the next one");

@@ -6,7 +6,7 @@
 use std::{
     collections::HashMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -27,6 +27,7 @@ use hickory_resolver::{
         serialize::binary::BinDecodable as _,
     },
 };
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     DnsSettings, MAX_ALIASES,
@@ -230,7 +231,7 @@ impl Validator {
     }
 
     fn probes(&self) -> MutexGuard<'_, Probes> {
-        self.probes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.probes.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Handshakes with servers that have all kinds of certificates.
 
+use aws_lc_rs::digest::{SHA256, SHA512, digest};
 use hickory_resolver::proto::rr::rdata::tlsa::{Matching, Selector};
-use ring::digest::{SHA256, SHA512, digest};
 use rustls::{
     ServerConfig,
     sign::{CertifiedKey, SingleCertAndKey},
@@ -200,7 +200,7 @@ async fn a_certificate_of_version_1_has_a_key_too() {
     let old = as_version_1(&own.chain[0]);
     assert!(ParsedCertificate::try_from(&old).is_err());
 
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let dane = requires(TlsRequired::Verified, tlsa);
     let optional = requires(TlsRequired::Optional, Vec::new());
     let public = requires(TlsRequired::Verified, Vec::new());

@@ -14,7 +14,6 @@ use tokio::{
 };
 
 use crate::{
-    lock,
     network::{PeerNetwork, PeerReport},
     pool::StreamPool,
     stream::{MAX_SMALL_FRAME, Purpose, SILENCE_LIMIT},
@@ -122,7 +121,7 @@ impl State {
         }
         self.silent_since = report.at;
         self.backoff = FIRST_BACKOFF;
-        *lock(&self.network.link(self.node).heard) = Some(report);
+        *self.network.link(self.node).heard.lock() = Some(report);
         INTERVAL
     }
 

@@ -1,10 +1,6 @@
 //! Calls the remote actor of one node, over a connection that is opened when it is needed.
 
-use std::{
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use consensus::MAX_MESSAGE_OCTETS;
@@ -13,13 +9,13 @@ use futures_util::{
     future::{BoxFuture, Shared},
 };
 use message::id::NodeId;
+use parking_lot::Mutex;
 use ractor::{ActorRef, rpc::CallResult};
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{Invitation, MAX_CALL_LIMIT, MAX_PENDING_OCTETS, RemoteMsg, permits, session::ActorSession};
 use crate::{
     endpoint::LocalEndpoint,
-    lock,
     stream::{
         FAILED, HANDSHAKE_LIMIT, MAX_SMALL_FRAME, Purpose, SILENCE_LIMIT, answer_of, check_size, closed,
     },
@@ -73,13 +69,13 @@ impl RemoteClient {
 
     /// Closes the connection. Its calls fail, and the next one connects again.
     pub(crate) fn disconnect(&self) {
-        if let Some(Ok(connection)) = lock(&self.latest).as_ref().and_then(Shared::peek) {
+        if let Some(Ok(connection)) = self.latest.lock().as_ref().and_then(Shared::peek) {
             connection.session.close();
         }
     }
 
     fn connect(&self) -> Attempt {
-        let mut latest = lock(&self.latest);
+        let mut latest = self.latest.lock();
         latest.take_if(|attempt| match attempt.peek() {
             Some(Ok(connection)) => !connection.session.is_open(),
             Some(Err(_)) => true,

@@ -85,7 +85,7 @@ async fn calls_to_a_node_that_answers_no_heartbeats_fail() {
     let _trees = (one.tree().await, two.tree().await);
     let hanging = one.hang(&two, None).await;
     eventually(async || one.network.heard(two.number)).await;
-    crate::lock(&two.network.handlers.0).report = None;
+    two.network.handlers.0.lock().report = None;
     fails(hanging).await;
     eventually(async || one.network.heard(two.number).is_none().then_some(())).await;
 }

@@ -18,11 +18,7 @@ mod record;
 mod scan;
 mod scripts;
 
-use std::{
-    collections::HashSet,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use ::filter::SpamFilter;
 use bytes::Bytes;
@@ -34,6 +30,7 @@ use message::{
     id::{AccountId, TenantId},
     received::{Received, delivery_fields},
 };
+use parking_lot::Mutex;
 use runtime::node::Node;
 use store::{
     blob::BlobError,
@@ -126,7 +123,7 @@ pub struct RecentAccounts(Arc<Mutex<HashSet<AccountId>>>);
 impl RecentAccounts {
     /// Adds an account; says whether it is new.
     fn add(&self, account: AccountId) -> bool {
-        let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.0.lock();
         if recent.len() >= MAX_RECENT_ACCOUNTS {
             recent.clear();
         }

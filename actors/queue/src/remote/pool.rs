@@ -2,16 +2,12 @@
 
 pub mod keeper;
 
-use std::{
-    collections::HashMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use config::{Config, Dnssec};
 use message::time::Timestamp;
 use outbound::{Connector, DnsError, DnsSettings, ServerChoice};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::node::Node;
 use smtp::client::{DeliveryFailure, RecipientResult};
 use store::record::reason::{Reason, ReasonKind};
@@ -199,7 +195,7 @@ impl ConnectionPool {
 
     /// The connector, if mail was sent to another server since the start.
     pub(crate) fn current_connector(&self) -> Option<Arc<Connector>> {
-        let current = self.0.connector.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = self.0.connector.lock();
         current.as_ref().map(|current| Arc::clone(&current.connector))
     }
 
@@ -209,7 +205,7 @@ impl ConnectionPool {
     /// When no resolver can be made for them.
     pub fn connector(&self, config: &Config) -> Result<Arc<Connector>, DnsError> {
         let outbound = &config.outbound;
-        let mut current = self.0.connector.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.connector.lock();
         if let Some(current) = &*current
             && current.servers == outbound.dns
             && current.dnssec == outbound.dnssec
@@ -227,7 +223,7 @@ impl ConnectionPool {
     }
 
     fn sites(&self) -> MutexGuard<'_, HashMap<String, Arc<Site>>> {
-        self.0.sites.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.sites.lock()
     }
 
     async fn site(&self, name: String) -> Arc<Site> {

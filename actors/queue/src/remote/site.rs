@@ -1,9 +1,10 @@
 //! A site is a group of servers that limit mail together: those of a provider, or a smart host. This enforces its limit of
 //! connections, saves that limit, and keeps its idle connections.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use message::time::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::node::Node;
 use store::{
     key::{SYSTEM_TENANT, outbound::SITE_LIMITS},
@@ -75,7 +76,7 @@ None });
     }
 
     fn lock(&self) -> MutexGuard<'_, SiteState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Waits for its turn. `None` if too many others do.

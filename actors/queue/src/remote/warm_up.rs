@@ -1,14 +1,11 @@
 //! IP warm-up: a new source address may send `outbound.warm_up` messages on its first day, and twice as many on each further one.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use config::MailSource;
 use message::time::Timestamp;
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::{clock::Clock, node::Node};
 use store::{
     key::{SYSTEM_TENANT, outbound::SOURCE_ADDRESSES},
@@ -33,7 +30,7 @@ pub(super) struct WarmUp(Mutex<HashMap<String, SourceAddress>>);
 
 impl WarmUp {
     fn lock(&self) -> MutexGuard<'_, HashMap<String, SourceAddress>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) async fn load(&self, node: &Node) -> Result<(), Problem> {

@@ -1,14 +1,11 @@
 //! Aggregate reports to the domains in whose name mail has arrived. RFC 9990
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, net::IpAddr, sync::Arc};
 
 use config::Config;
 use message::report::ReportTopic;
 use outbound::{Connector, Resolver, gzip};
+use parking_lot::Mutex;
 use senders::{
     Authentication, Dns, DnsFailure, DnsRecord, DnsRecords, Policy, RecordType,
     report::{ReportEntry, ReportMetadata, destinations},
@@ -47,7 +44,7 @@ impl DmarcCounter {
             entry.policy.len() + entry.results.len(),
             (client.to_canonical(), entry.results),
         );
-        let mut unsaved = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unsaved = self.0.lock();
         if !unsaved
             .domains
             .get(&entry.domain)
@@ -74,7 +71,7 @@ impl ReportKind for DmarcCounter {
     type Counts = DmarcCounts;
 
     async fn take(&self, _: &ConnectionPool) -> Vec<(String, DmarcCounts)> {
-        let unsaved = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let unsaved = std::mem::take(&mut *self.0.lock());
         if unsaved.dropped > 0 {
             tracing::info!(target: "angarium::outbound", messages = unsaved.dropped, "too many senders: not counted for DMARC reports");
         }

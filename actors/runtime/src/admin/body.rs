@@ -1,15 +1,13 @@
 //! Requests and answers that are not JSON, such as a whole message. They exist only over HTTP.
 
-use std::{
-    fmt, io,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{fmt, io, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::{
     StreamExt as _,
     stream::{self, BoxStream},
 };
+use parking_lot::Mutex;
 
 /// Bytes that arrive in pieces.
 pub type ByteStream = BoxStream<'static, io::Result<Bytes>>;
@@ -51,15 +49,12 @@ impl Bodies {
     }
 
     pub(super) fn set_download(&self, download: Download) {
-        *self.download.lock().unwrap_or_else(PoisonError::into_inner) = Some(download);
+        *self.download.lock() = Some(download);
     }
 
     /// What the operation has answered.
     pub fn take_download(&self) -> Option<Download> {
-        self.download
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
+        self.download.lock().take()
     }
 }
 

@@ -1,16 +1,12 @@
 //! Runs operations on other nodes. The node that has the client checks its rights, starts the operation, and then polls for the
 //! output. The operation is cancelled when the polls end, as if its client had disconnected.
 
-use std::{
-    collections::HashMap,
-    future::ready,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, future::ready, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use message::id::{NodeId, TenantId};
 use operations::{Exit, Problem, protocol::JsonAnswer};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tokio::{
@@ -130,7 +126,7 @@ struct ServedOperations {
 
 impl ServedOperations {
     fn running(&self) -> MutexGuard<'_, HashMap<u64, mpsc::Sender<PollReply>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 
     fn start(self: Arc<Self>, remote: RemoteCall) -> Result<u64, Problem> {

@@ -3,14 +3,10 @@
 //!
 //! The locks of a node that does not answer are ignored. What must hold during a partition, too, is for a store command to decide.
 
-use std::{
-    collections::HashSet,
-    future::ready,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashSet, future::ready, sync::Arc, time::Duration};
 
 use operations::Problem;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::Node;
@@ -33,19 +29,15 @@ pub struct NamedLock {
 
 impl Drop for NamedLock {
     fn drop(&mut self) {
-        names(&self.held).remove(&self.name);
+        self.held.lock().remove(&self.name);
     }
-}
-
-fn names(held: &Mutex<HashSet<String>>) -> MutexGuard<'_, HashSet<String>> {
-    held.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Node {
     /// Lets other nodes ask for the locks of this one.
     pub fn serve_locks(&self) {
         let held = Arc::clone(&self.locks);
-        self.serve(SERVICE, move |name: String| ready(names(&held).contains(&name)));
+        self.serve(SERVICE, move |name: String| ready(held.lock().contains(&name)));
     }
 
     /// Takes a lock, unless it is held or another node tries at the same moment. The store then has what its last holder wrote.
@@ -53,7 +45,7 @@ impl Node {
     /// # Errors
     /// As [`Self::catch_up`].
     pub async fn try_lock(&self, name: &str) -> Result<Option<NamedLock>, Problem> {
-        if !names(&self.locks).insert(name.to_owned()) {
+        if !self.locks.lock().insert(name.to_owned()) {
             return Ok(None);
         }
         let lock = NamedLock {

@@ -3,12 +3,10 @@
 //! Supervised by `/` (permanent). The configuration in use belongs to the process and is not lost with it. A reload that has begun to
 //! switch is finished even if the reloader dies; its caller learns that the outcome is unknown.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use store::{
     command::{Command, WriteAuditEntry},
     record::audit::{AuditEntry, AuditOutcome},
@@ -111,7 +109,7 @@ impl From<Loaded> for InUse {
 /// Loads the configuration in use, so that only what it refers to is read again.
 impl Loader for Mutex<InUse> {
     fn load(&self) -> Result<Loaded, Vec<String>> {
-        Ok(self.lock().unwrap_or_else(PoisonError::into_inner).loaded.clone())
+        Ok(self.lock().loaded.clone())
     }
 }
 
@@ -177,7 +175,7 @@ impl Actor for Reloader {
 
 impl Args {
     fn in_use(&self) -> MutexGuard<'_, InUse> {
-        self.in_use.lock().unwrap_or_else(PoisonError::into_inner)
+        self.in_use.lock()
     }
 
     /// Loads the configuration, notes its changes and switches to it. An error says why the old one stays.

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -10,6 +10,7 @@ use config::Config;
 use directory::dns::{self, DnsRow};
 use message::{DomainName, TenantId, Timestamp};
 use operations::Problem;
+use parking_lot::{Mutex, MutexGuard};
 use runtime::{admin::AdminContext, blocking_pool::BlockingPool};
 use store::{key::SYSTEM_TENANT, read::directory as records, store::Store};
 use tokio::{
@@ -74,7 +75,7 @@ pub(super) fn checks_dns(config: &Config) -> bool {
 
 impl RoutineChecks {
     pub(super) fn results(&self) -> MutexGuard<'_, CheckResults> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+        self.results.lock()
     }
 
     pub(super) async fn run_all(&self, context: &AdminContext) -> Result<(), Problem> {

@@ -1,16 +1,12 @@
 //! What the requests of a credential and of a tenant may take, so that others are not affected. Operators count as one tenant.
 
-use std::{
-    collections::HashMap,
-    io,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream};
 use http_body_util::BodyExt as _;
 use message::id::TenantId;
 use operations::Problem;
+use parking_lot::Mutex;
 use runtime::{admin::ByteStream, blocking_pool::BlockingPool};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -108,7 +104,7 @@ impl RequestLimits {
         token_rate: u32,
         tenant_rate: u32,
     ) -> Result<Admission, Problem> {
-        let counts = &mut *self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let counts = &mut *self.counts.lock();
         if counts.since.elapsed() >= WINDOW {
             counts.since = Instant::now();
             counts.credentials.clear();
@@ -155,7 +151,7 @@ impl Admission {
             Arc::clone(&self.share.large_bodies).acquire_owned().await?,
             Arc::clone(&limits.large_bodies).acquire_owned().await?,
         ];
-        *self.large_body.lock().unwrap_or_else(PoisonError::into_inner) = Some(permits);
+        *self.large_body.lock() = Some(permits);
         let start = (
             std::mem::replace(body, stream::empty().boxed()),
             Instant::now() + grace,
@@ -187,15 +183,12 @@ impl Admission {
 
     /// Holds a permit as long as the request is in progress.
     pub fn keep(&self, permit: OwnedSemaphorePermit) {
-        self.permits
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(permit);
+        self.permits.lock().push(permit);
     }
 
     /// Keeps the request in progress until its response is sent.
     pub fn attach(self, response: Response) -> Response {
-        *self.large_body.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.large_body.lock() = None;
         let owner = move |error| {
             let _admission = &self;
             error

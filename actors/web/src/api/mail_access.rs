@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -10,6 +9,7 @@ use access::Credential;
 use directory::Directory;
 use message::{AccountId, EmailAddress};
 use operations::{Problem, Scope};
+use parking_lot::{Mutex, MutexGuard};
 use runtime::admin::{AdminContext, Call};
 
 const PERIOD: Duration = Duration::from_hours(1);
@@ -54,6 +54,6 @@ impl MailAccesses {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<MailAccess, Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

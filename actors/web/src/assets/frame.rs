@@ -1,12 +1,12 @@
 //! The document in which the webmail shows HTML mail. It is the same for all mail, which it gets from the page.
 
+use aws_lc_rs::digest::{SHA256, digest};
 use data_encoding::BASE64;
 use http_body_util::BodyExt as _;
 use hyper::{
     StatusCode,
     header::{CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_DNS_PREFETCH_CONTROL},
 };
-use ring::digest::{SHA256, digest};
 
 use crate::http::{self, Response};
 

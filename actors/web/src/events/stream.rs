@@ -2,12 +2,13 @@
 //!
 //! Supervised by `/web/streams` (temporary). When it dies, the response or the WebSocket ends; the client continues after its last id.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use directory::Directory;
 use futures_util::future::BoxFuture;
 use message::id::Id;
 use operations::{Scope, Scopes};
+use parking_lot::Mutex;
 use queue::events::to_json;
 use runtime::{admin::Caller, clock::Clock};
 use serde_json::{Value, json};
@@ -41,7 +42,7 @@ impl Actor for EventStream {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, args: Self::Args) -> Result<State, ActorError> {
-        let taken = args.lock().ok().and_then(|mut args| args.take());
+        let taken = args.lock().take();
         // An administrator has restarted it, which has closed its connection.
         let (caller, mut run) = taken.unwrap_or_else(|| (String::new(), Box::pin(async {})));
         let (mut task, me) = (JoinSet::new(), ctx.address());

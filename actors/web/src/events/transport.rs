@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use bytes::Bytes;
 use data_encoding::BASE64;
 use futures_util::{SinkExt as _, StreamExt as _, future::BoxFuture, stream};
 use hyper::{StatusCode, header, upgrade::OnUpgrade};
 use hyper_util::rt::TokioIo;
 use operations::Problem;
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use tokio::{
     sync::mpsc,
     time::{Instant, Interval, MissedTickBehavior, interval_at, timeout},

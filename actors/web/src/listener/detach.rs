@@ -3,7 +3,7 @@
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, PoisonError},
+    sync::Arc,
 };
 
 use message::id::ConnectionId;
@@ -26,7 +26,7 @@ pub(super) async fn detach<T>(state: &State, actor: &Address<Msg>) -> T {
 /// A channel that is closed when the shared actor ends; `None` if that cannot be started.
 fn shared_actor(state: &State) -> Option<watch::Receiver<()>> {
     let listener = &state.listener;
-    let mut shared = listener.streams.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shared = listener.streams.lock();
     if shared.as_ref().is_none_or(|it| it.has_changed().is_err()) {
         let (id, (sender, receiver)): (ConnectionId, _) =
             (listener.site.load().admin.ids.id(), watch::channel(()));

@@ -7,7 +7,7 @@ use std::{
     future::{poll_fn, ready},
     io,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::Poll,
     time::Duration,
 };
@@ -23,6 +23,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::TokioIo;
+use parking_lot::{Mutex, MutexGuard};
 use supervision::Address;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -50,7 +51,7 @@ struct SharedRequest(Arc<Mutex<Option<CurrentRequest>>>);
 
 impl SharedRequest {
     fn lock(&self) -> MutexGuard<'_, Option<CurrentRequest>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn response(self) -> impl Future<Output = Result<Response<WatchedBody>, Infallible>> + Unpin {

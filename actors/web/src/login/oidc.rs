@@ -6,10 +6,10 @@
 use std::sync::{Arc, OnceLock};
 
 use access::{CredentialSecret, sessions::SessionUser};
+use aws_lc_rs::digest::{SHA256, digest};
 use connection::sasl::OpenIdProvider;
 use data_encoding::BASE64URL_NOPAD;
 use operations::Problem;
-use ring::digest::{SHA256, digest};
 use runtime::secret::read_secret;
 use serde_json::Value;
 use tokio::sync::Semaphore;

@@ -1,22 +1,19 @@
 //! The cryptography of Web Push: only the client can read a message (RFC 8291), and the push service can verify who has sent it
 //! (RFC 8292).
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
-use config::WebhookUrl;
-use data_encoding::BASE64URL_NOPAD;
-use message::Timestamp;
-use ring::{
+use aws_lc_rs::{
     aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
     agreement::{ECDH_P256, EphemeralPrivateKey, UnparsedPublicKey, agree_ephemeral},
     hmac,
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _},
 };
+use config::WebhookUrl;
+use data_encoding::BASE64URL_NOPAD;
+use message::Timestamp;
+use parking_lot::Mutex;
 use store::record::collection::PushKey;
 
 /// A message is one record of at most this size. RFC 8291 §4
@@ -37,8 +34,11 @@ pub(super) fn encrypt(public_key: &[u8], secret: &[u8; 16], text: &[u8]) -> Opti
     let public = private.compute_public_key().ok()?;
     let client = UnparsedPublicKey::new(&ECDH_P256, public_key);
     let info = [b"WebPush: info\0", public_key, public.as_ref()].concat();
-    let material = agree_ephemeral(private, &client, |shared| derive::<32>(secret, shared, &info));
-    let (material, salt): (_, [u8; 16]) = (material.ok()??, rand::random());
+    let material = agree_ephemeral(private, client, (), |shared| {
+        derive::<32>(secret, shared, &info).ok_or(())
+    })
+    .ok()?;
+    let salt: [u8; 16] = rand::random();
     let key = derive::<16>(&salt, &material, b"Content-Encoding: aes128gcm\0")?;
     let nonce = Nonce::assume_unique_for_key(derive(&salt, &material, b"Content-Encoding: nonce\0")?);
     // 2 marks the last record. RFC 8188 §2
@@ -76,7 +76,7 @@ impl VapidKey {
     }
 
     pub(super) fn new(key: &PushKey) -> Option<Self> {
-        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key.0, &SystemRandom::new());
+        let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key.0);
         pair.ok().map(Self)
     }
 
@@ -98,7 +98,7 @@ impl VapidKey {
         let claims = format!(r#"{{"aud":"{scheme}://{authority}","exp":{end},"sub":"https://{hostname}"}}"#);
 
         let name = (self.public(), claims);
-        let mut signatures = SIGNATURES.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut signatures = SIGNATURES.lock();
         if let Some(known) = signatures.get(&name) {
             return Some(known.clone());
         }

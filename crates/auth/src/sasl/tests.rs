@@ -1,7 +1,7 @@
 use std::sync::LazyLock;
 
+use aws_lc_rs::{hmac, pbkdf2};
 use base64ct::{Base64, Encoding};
-use ring::{hmac, pbkdf2};
 
 use super::*;
 
@@ -185,7 +185,7 @@ impl Client {
                 .to_vec()
         };
         let client_key = sign(&salted, b"Client Key");
-        let stored_key = ring::digest::digest(&ring::digest::SHA256, &client_key);
+        let stored_key = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &client_key);
         let binding = Base64::encode_string(&[self.header.as_bytes(), &self.bound].concat());
         let unproven = format!("c={binding},r={}", field("r="));
         let signature = sign(

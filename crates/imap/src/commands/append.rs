@@ -2,9 +2,10 @@
 //!
 //! The command runs when its first literal is announced. Messages stream to the backend, and are committed together at the end.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use message::mailbox::{Flags, Rights};
+use parking_lot::Mutex;
 
 use super::copy::REMOVING;
 use crate::{
@@ -272,7 +273,7 @@ async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, octets: Opti
     }
 
     let repaired = {
-        let mut repair = appending.repair.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut repair = appending.repair.lock();
         match octets {
             Some(octets) => repair.feed(octets),
             None => repair.finish(),

@@ -1,6 +1,8 @@
 //! SEARCH, with the results of ESEARCH, SEARCHRES and PARTIAL. RFC 9051 §6.4.4, RFC 9394
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::{
     context::{COMPLETED, CommandContext, Completion},

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use message::id::{BlobId, TenantId};
-use ring::{
+use aws_lc_rs::{
     aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
     rand::{SecureRandom as _, SystemRandom},
 };
+use message::id::{BlobId, TenantId};
 
 use crate::engine::StoreError;
 

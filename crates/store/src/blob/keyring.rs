@@ -5,11 +5,12 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock, PoisonError, RwLock},
+    sync::{Arc, OnceLock},
 };
 
 use bytes::Bytes;
 use message::{id::TenantId, time::Timestamp};
+use parking_lot::RwLock;
 
 use super::cipher::{AesKey, EncryptionError, random};
 use crate::{
@@ -69,7 +70,7 @@ impl Keyring {
         let keys = Vec::from_iter(keys.cloned());
         engine.write(group)?;
         if let Some(copy) = self.copy.as_ref().filter(|_| !keys.is_empty()) {
-            let mut copy = copy.write().unwrap_or_else(PoisonError::into_inner);
+            let mut copy = copy.write();
             for (key, value) in keys {
                 match value {
                     Some(value) => copy.insert(key, value),
@@ -83,11 +84,7 @@ impl Keyring {
     /// One of the [`key_records`] as it is now.
     pub(crate) fn current(&self, key: &Key, stored: KeyRecords<'_>) -> Result<Option<Bytes>, StoreError> {
         match &self.copy {
-            Some(copy) => Ok(copy
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .get(key)
-                .cloned()),
+            Some(copy) => Ok(copy.read().get(key).cloned()),
             None => stored(key),
         }
     }

@@ -1,11 +1,9 @@
 //! An engine in memory.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError, RwLock},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 use super::{Engine, Group, Row, Scan, Snapshot, StoreError};
 use crate::key::{Key, KeyRange, Keyspace};
@@ -24,14 +22,11 @@ struct MemorySnapshot {
 
 impl Engine for MemoryEngine {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        self.spaces
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(key)
+        self.spaces.read().get(key)
     }
 
     fn write(&self, group: Group) -> Result<(), StoreError> {
-        let mut snapshot = self.spaces.write().unwrap_or_else(PoisonError::into_inner);
+        let mut snapshot = self.spaces.write();
         for (key, value) in group.writes {
             let space = Arc::make_mut(snapshot.spaces.entry(key.space).or_default());
             match value {
@@ -43,7 +38,7 @@ impl Engine for MemoryEngine {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(self.spaces.read().unwrap_or_else(PoisonError::into_inner).clone())
+        Box::new(self.spaces.read().clone())
     }
 }
 

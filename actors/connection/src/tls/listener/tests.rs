@@ -151,7 +151,7 @@ fn chooses_a_type_of_key_that_the_client_supports() {
     let other = authority.server(&["mx.example.org"], &rcgen::PKCS_ED25519);
     let tls = listener(preferred.clone(), vec![other.clone()], &SETTINGS);
     // A client that supports only Ed25519.
-    let mut only = rustls::crypto::ring::default_provider();
+    let mut only = rustls::crypto::aws_lc_rs::default_provider();
     let mapping = only.signature_verification_algorithms.mapping.iter().copied();
     let mapping: Vec<_> = mapping
         .filter(|(scheme, _)| *scheme == SignatureScheme::ED25519)
@@ -230,7 +230,7 @@ fn both_ends_have_the_same_channel_bindings() {
             .unwrap();
         let bindings = &ends.handshake.channel_bindings;
         assert_eq!(bindings.exporter.as_ref().unwrap().expose(), exported);
-        let hash = ring::digest::digest(&ring::digest::SHA256, presented(&ends));
+        let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, presented(&ends));
         assert_eq!(bindings.end_point.as_ref().unwrap().expose(), hash.as_ref());
         assert!(!format!("{:?}", ends.handshake).contains(&format!("{exported:?}")));
         seen.push(exported);

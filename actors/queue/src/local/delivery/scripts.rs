@@ -3,12 +3,7 @@
 mod arrival;
 mod text;
 
-use std::{
-    collections::HashMap,
-    mem,
-    ops::Range,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, mem, ops::Range, sync::Arc};
 
 use config::Config;
 use directory::Directory;
@@ -21,6 +16,7 @@ use message::{
     structure::MimePart,
 };
 use operations::Problem;
+use parking_lot::Mutex;
 use sieve::{Circumstances, Delivery, MAX_SCRIPT_OCTETS, Plan, Script, StoredCopy};
 use store::{
     blob::BlobReader,
@@ -53,7 +49,7 @@ pub struct CompiledScripts(Arc<Mutex<HashMap<String, Arc<Script>>>>);
 
 impl CompiledScripts {
     fn get(&self, source: String) -> Result<Arc<Script>, sieve::Error> {
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         if let Some(script) = lock().get(&source) {
             return Ok(Arc::clone(script));
         }

@@ -1,9 +1,6 @@
 //! Reads the messages of a delivery from the spool.
 
-use std::{
-    collections::VecDeque,
-    sync::{Mutex, OnceLock},
-};
+use std::{collections::VecDeque, sync::OnceLock};
 
 use bytes::Bytes;
 use message::{
@@ -12,6 +9,7 @@ use message::{
     id::{MessageId, TenantId},
     time::Timestamp,
 };
+use parking_lot::Mutex;
 use store::{
     blob::BlobRef,
     read::{ReadError, blob, spool},

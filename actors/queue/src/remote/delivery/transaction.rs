@@ -1,7 +1,5 @@
 //! Sends a message by SMTP or LMTP: gets a connection, fits the message to what the server offers, and interprets the replies.
 
-use std::sync::PoisonError;
-
 use message::{BodyKind, dsn::EnhancedCode};
 use runtime::node::SendPermit;
 use smtp::{
@@ -184,7 +182,7 @@ impl Delivery {
         if mail.rewritten().is_none() {
             parameters.declared_size = Some(mail.blob.octets + fields.len() as u64);
         }
-        *mail.fields.lock().unwrap_or_else(PoisonError::into_inner) = fields;
+        *mail.fields.lock() = fields;
 
         let recipients = mail.recipients.iter();
         let recipients = recipients.map(|(_, to)| (to.address.clone(), to.options.clone()));
@@ -197,7 +195,7 @@ impl Delivery {
             node: &self.node,
             tenant: self.tenant,
             blob: &mail.blob,
-            fields: mail.fields.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            fields: mail.fields.lock().clone(),
             first: &mail.text,
         }
     }

@@ -53,7 +53,7 @@ async fn floods_are_bounded_in_memory_and_in_the_store() {
         args.kind
             .count(&checked, number.to_be_bytes().into(), Policy::Reject);
     }
-    assert!(args.kind.0.lock().unwrap().domains["a.x"].rows.len() < 5000);
+    assert!(args.kind.0.lock().domains["a.x"].rows.len() < 5000);
     args.save(1).await.unwrap();
     for number in 0..2 * MAX_REPORTS {
         args.kind.count(

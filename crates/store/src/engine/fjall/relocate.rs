@@ -6,16 +6,13 @@
 //! told not to ([`STALENESS`](super::STALENESS)), and a compaction filter copies as much as there is space
 //! for. `docs/decisions/0045-compaction-beside-the-committer.md`.
 
-use std::{
-    collections::HashSet,
-    fs,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::HashSet, fs};
 
 use fjall::{
     AbstractTree as _, AnyTree, SeqNo,
     compaction::filter::{CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict},
 };
+use parking_lot::Mutex;
 
 use lsm_tree::blob_tree::FragmentationMap;
 
@@ -36,6 +33,9 @@ pub(super) struct Relocation {
     emptied: Mutex<HashSet<u64>>,
 }
 
+/// fjall asks this of a compaction filter. No code that can panic runs under the locks.
+impl std::panic::RefUnwindSafe for Relocation {}
+
 /// Files whose live values are copied.
 struct Emptying {
     tree: AnyTree,
@@ -51,7 +51,7 @@ impl Relocation {
         room: u64,
     ) -> Result<HashSet<u64>, StoreError> {
         let version = tree.current_version();
-        let mut emptied = lock(&self.emptied);
+        let mut emptied = self.emptied.lock();
         emptied.retain(|&id| version.blob_files.contains_key(id));
         let mut files = Vec::new();
         for (&id, &garbage) in version.gc_stats().iter() {
@@ -84,14 +84,14 @@ impl Relocation {
     /// The next compaction empties these files.
     pub(super) fn begin(&self, tree: &AnyTree, files: HashSet<u64>) {
         let tree = tree.clone();
-        *lock(&self.next) = Some(Emptying { tree, files });
+        *self.next.lock() = Some(Emptying { tree, files });
     }
 
     /// After that compaction; if it succeeded, the files are not chosen again.
     pub(super) fn end(&self, files: HashSet<u64>, is_done: bool) {
-        *lock(&self.next) = None;
+        *self.next.lock() = None;
         if is_done {
-            lock(&self.emptied).extend(files);
+            self.emptied.lock().extend(files);
         }
     }
 }
@@ -102,7 +102,7 @@ impl Factory for Relocation {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Copier(lock(&self.next).take()))
+        Box::new(Copier(self.next.lock().take()))
     }
 }
 
@@ -137,9 +137,4 @@ impl Emptying {
             .map(|_| item.value())
             .transpose()
     }
-}
-
-/// No code that can panic runs under these locks.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

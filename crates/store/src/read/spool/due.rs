@@ -1,6 +1,6 @@
 //! Reads of the due index: which recipients of a queue are next.
 
-use std::{collections::btree_map::Entry, sync::PoisonError};
+use std::collections::btree_map::Entry;
 
 use message::{
     address::DomainName,
@@ -232,7 +232,7 @@ pub fn due_messages(
 /// The partitions in which a tenant has recipients. They are searched once for each view: the search passes over deleted
 /// records, and repeating it for each of 10,000 domains takes minutes, during which the view keeps all new mail in memory.
 fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
-    let mut known = view.due_partitions.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = view.due_partitions.lock();
     Ok(match known.entry(tenant) {
         Entry::Occupied(found) => found.get().clone(),
         Entry::Vacant(place) => place.insert(DUE.partitions(view, tenant)?).clone(),
