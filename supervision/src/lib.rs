@@ -24,6 +24,7 @@ mod slot;
 mod standalone;
 mod strategy;
 mod supervisor;
+mod task;
 mod tree;
 
 pub use actor::{Actor, ActorError, Drained, START_LIMIT};
@@ -41,4 +42,5 @@ pub use slot::Phase;
 pub use standalone::{Inbox, alone};
 pub use strategy::Strategy;
 pub use supervisor::{Child, DRAIN_GRACE, REMOVAL_DEADLINE, Supervisor, child, permanent};
+pub use task::boxed;
 pub use tree::{ClassSummary, Collapsed};

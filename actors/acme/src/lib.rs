@@ -18,7 +18,7 @@ use std::{panic::AssertUnwindSafe, time::Duration};
 
 use futures_util::FutureExt as _;
 use runtime::admin::AdminContext;
-use supervision::{Actor, ActorError, Context, Settings};
+use supervision::{Actor, ActorError, Context, Settings, boxed};
 use tokio::task::JoinSet;
 
 pub use self::{
@@ -59,10 +59,10 @@ impl Actor for CertificateKeeper {
         }
         let (work, address) = (renewal::run(context, renewals.clone()), ctx.address());
         let mut task = JoinSet::new();
-        task.spawn(async move {
+        task.spawn(boxed(async move {
             drop(AssertUnwindSafe(work).catch_unwind().await);
             let _ = address.cast(Msg::Panicked);
-        });
+        }));
         Ok(State {
             renewals,
             _task: task,

@@ -21,6 +21,7 @@ use store::{
     record::bucket::{ObjectName, StoredObject},
     store::Store,
 };
+use supervision::boxed;
 use tokio::{
     runtime::{Builder, Handle},
     sync::{Semaphore, oneshot, watch},
@@ -99,7 +100,7 @@ impl S3Bucket {
     where
         F: Future<Output = Result<T, BucketError>> + Send + 'static,
     {
-        let result = self.runtime.spawn(requests(self.client())).await;
+        let result = self.runtime.spawn(boxed(requests(self.client()))).await;
         result.map_err(unavailable)?.inspect_err(count_failure)
     }
 
@@ -110,7 +111,7 @@ impl S3Bucket {
     {
         let (sender, result) = mpsc::channel();
         self.runtime
-            .spawn(async move { drop(sender.send(requests.await)) });
+            .spawn(boxed(async move { drop(sender.send(requests.await)) }));
         move || result.recv().map_err(unavailable)?.inspect_err(count_failure)
     }
 
@@ -125,14 +126,14 @@ impl S3Bucket {
             return;
         }
         let (client, outage) = (self.client(), self.outage.clone());
-        self.runtime.spawn(async move {
+        self.runtime.spawn(boxed(async move {
             // A bucket may answer for the empty marker, and still be too slow for data.
             sleep(waited / 10).await;
             while check_marker(Arc::clone(&client), false).await.is_err() {
                 sleep(PROBE_INTERVAL).await;
             }
             outage.send_replace(None);
-        });
+        }));
     }
 
     /// Downloads an object into the cache, and returns one of its chunks.

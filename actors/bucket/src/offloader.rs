@@ -11,7 +11,7 @@ use futures_util::FutureExt as _;
 use operations::Problem;
 use runtime::node::Node;
 use store::read::bucket::MovableSearch;
-use supervision::{Actor, ActorError, Context, Settings, Timer};
+use supervision::{Actor, ActorError, Context, Settings, Timer, boxed};
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::{objects::S3Bucket, steps::step};
@@ -103,12 +103,12 @@ impl State {
             self.search_begun = self.step_begun;
         }
         self.task = JoinSet::new();
-        self.task.spawn(async move {
+        self.task.spawn(boxed(async move {
             let result = AssertUnwindSafe(step(&node, &config, &mut search))
                 .catch_unwind()
                 .await;
             let _ = myself.cast(result.map_or(Msg::Panicked, |result| Msg::Ended(search, result)));
-        });
+        }));
     }
 
     fn pause(&self, result: &Result<Option<u64>, Problem>, config: &Config) -> Duration {

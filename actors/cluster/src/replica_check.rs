@@ -10,7 +10,7 @@ use message::{id::NodeId, time::Timestamp};
 use operations::Problem;
 use serde::{Deserialize, Serialize};
 use store::{backup::snapshot::SnapshotSegments, space::Space, view::View};
-use supervision::{Actor, ActorError, Address, Context, Reply, Timer};
+use supervision::{Actor, ActorError, Address, Context, Reply, Timer, boxed};
 use tokio::{
     task::{JoinSet, spawn_blocking},
     time::{Instant, sleep, timeout},
@@ -99,7 +99,7 @@ impl Actor for ReplicaCheck {
         match msg {
             Msg::Prepare(began, reply) => {
                 state.scan.shutdown().await;
-                state.scan.spawn(scan(state.cluster.clone(), began));
+                state.scan.spawn(boxed(scan(state.cluster.clone(), began)));
                 reply.send(());
             }
             Msg::Tick => {
@@ -171,11 +171,11 @@ impl State {
         }
         self.damaged_records = damaged_records;
         self.not_before = Instant::now() + MIN_INTERVAL;
-        self.beginning.spawn(async move {
+        self.beginning.spawn(boxed(async move {
             if let Err(why) = begin(&cluster).await {
                 tracing::warn!(target: LOG, %why, "cannot compare the replicas");
             }
-        });
+        }));
     }
 }
 

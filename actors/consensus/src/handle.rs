@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, future::BoxFuture};
 use message::id::NodeId;
 use openraft::{ChangeMembers, EmptyNode, Raft, SnapshotPolicy, raft::VoteRequest};
 use parking_lot::Mutex;
@@ -62,7 +62,18 @@ struct ReadIndexes {
 
 impl Consensus {
     /// Starts Raft over a store that comes from a snapshot or from [`make_sole_voter`](crate::make_sole_voter).
-    pub async fn start(
+    pub fn start(
+        node: NodeId,
+        store: &Store,
+        log: Log,
+        transport: Arc<dyn Transport>,
+        settings: RaftSettings,
+    ) -> BoxFuture<'_, Result<Self, RaftFailure>> {
+        // Without the box, each crate that awaits this would compile all of openraft again.
+        Box::pin(Self::start_raft(node, store, log, transport, settings))
+    }
+
+    async fn start_raft(
         node: NodeId,
         store: &Store,
         log: Log,
@@ -137,8 +148,8 @@ impl Consensus {
     }
 
     /// Answers a request of any [`Lane`]. The transport must have authenticated its sender.
-    pub async fn handle(&self, from: NodeId, request: Bytes) -> io::Result<Bytes> {
-        requests::answer(&self.shared, from, &request).await
+    pub fn handle(&self, from: NodeId, request: Bytes) -> BoxFuture<'_, io::Result<Bytes>> {
+        Box::pin(async move { requests::answer(&self.shared, from, &request).await })
     }
 
     /// The state of this node.

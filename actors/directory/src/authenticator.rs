@@ -18,7 +18,7 @@ use config::{AuthConfig, Config};
 use message::id::AccountId;
 use runtime::clock::Clock;
 use store::record::directory::Protocol;
-use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings};
+use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings, boxed};
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use self::permits::{LoginPermits, PermitLimits};
@@ -240,11 +240,11 @@ impl State {
             Admission::KnownAddress | Admission::After(Duration::ZERO) => self.proceed(ctx, admitted),
             Admission::After(wait) => {
                 let me = ctx.address();
-                self.tasks.spawn(async move {
+                self.tasks.spawn(boxed(async move {
                     tokio::time::sleep(wait).await;
                     // This task ends with the actor, so the actor is there.
                     let _ = me.cast(Msg::Admitted(admitted));
-                });
+                }));
             }
         }
     }
@@ -323,7 +323,7 @@ impl State {
         self.hashes += 1;
         let (decoy, workers, me) = (Arc::clone(&self.decoy), Arc::clone(&self.workers), ctx.address());
         let password = saslprep::for_hash(password);
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let Ok(worker) = workers.acquire().await else {
                 return;
             };
@@ -346,7 +346,7 @@ impl State {
                 verified,
                 reply,
             }));
-        });
+        }));
     }
 
     /// Mail programs cannot ask for a second factor, so the password of an account that has one does not work for them.
@@ -415,10 +415,10 @@ impl State {
         while self.tasks.try_join_next().is_some() {}
         self.throttle.fail(self.clock.tick(), attempt.peer, &attempt.name);
         let delay = ctx.settings().of::<Config>().auth.failure_delay;
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             tokio::time::sleep(delay).await;
             answer();
-        });
+        }));
     }
 }
 

@@ -13,6 +13,7 @@ use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::record::directory::{DkimKey, Domain};
+use supervision::boxed;
 
 use super::{discovery, find_domain};
 
@@ -104,7 +105,7 @@ pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Prob
     // All at once, because a DNS server that does not answer takes its time for each.
     let checks = needed(domain, config).into_iter().map(|record| {
         let resolver = resolver.clone();
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let lookup = async { record.published(&resolver?).await };
             let (state, detail) = match lookup.await {
                 Ok(published) => record.compare(&published),
@@ -118,11 +119,12 @@ pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Prob
                 value: record.value,
                 detail,
             }
-        })
+        }))
     });
     let checks = Vec::from_iter(checks);
     let reverse_checks = direct_sources(&domain.name, config).into_iter();
-    let reverse_checks = reverse_checks.map(|source| tokio::spawn(reverse::check(resolver.clone(), source)));
+    let reverse_checks =
+        reverse_checks.map(|source| tokio::spawn(boxed(reverse::check(resolver.clone(), source))));
     let reverse_checks = Vec::from_iter(reverse_checks);
 
     let mut rows = Vec::new();

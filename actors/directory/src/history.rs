@@ -24,6 +24,7 @@ use store::{
     propose::ProposeError,
     record::access::{AccessHistory, AccountAccess},
 };
+use supervision::boxed;
 
 use crate::{
     Directory,
@@ -73,11 +74,11 @@ impl LoginRecorder {
             return;
         }
         let (node, access) = (self.node.clone(), access(None, what, Some(peer), now));
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             if let Err(why) = save(&node, tenant, account, access).await {
                 tracing::warn!(target: "angarium::security", %account, %peer, %why, "cannot record a log-in in the access history");
             }
-        });
+        }));
     }
 }
 

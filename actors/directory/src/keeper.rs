@@ -14,7 +14,7 @@ use store::{
     propose::Answer,
     store::Store,
 };
-use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings};
+use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings, boxed};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{Directory, DirectorySnapshot};
@@ -73,7 +73,7 @@ impl Actor for DirectoryKeeper {
         read(&args, ctx.settings()).await?;
         let mut follower = JoinSet::new();
         let (catching_up, requests) = mpsc::unbounded_channel();
-        follower.spawn(follow(changes, requests, ctx.address()));
+        follower.spawn(boxed(follow(changes, requests, ctx.address())));
         if args.node.cluster.is_some() {
             args.directory
                 .member

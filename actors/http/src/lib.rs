@@ -19,7 +19,7 @@ use connection::listener::{
     socket::ListeningSocket,
 };
 use runtime::{admin::AdminContext, reload::Switch};
-use supervision::{Restart, Strategy, Supervisor, child};
+use supervision::{Restart, Strategy, Supervisor, boxed, child};
 use telemetry::{HTTP_CONNECTIONS_CUT, HTTP_CONNECTIONS_REFUSED};
 use tokio::{
     sync::watch,
@@ -65,7 +65,7 @@ fn connect(endpoints: HealthEndpoints, limit: ConnectionLimit, config: &Config) 
             return Ok(());
         };
         let (endpoints, mut in_use) = (endpoints.clone(), in_use.subscribe());
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             let drained = async {
                 let _ = in_use.changed().await;
                 sleep(drain_deadline).await;
@@ -76,7 +76,7 @@ fn connect(endpoints: HealthEndpoints, limit: ConnectionLimit, config: &Config) 
             };
             HTTP_CONNECTIONS_CUT.count(is_cut.into());
             drop(permit);
-        });
+        }));
         Ok(())
     })
 }

@@ -34,6 +34,7 @@ use store::{
     record::mailbox::{FlagChange, Flags, MailboxName, ModSeq, Rights, Uid},
     view::View,
 };
+use supervision::boxed;
 
 use crate::{
     commits::Commits,
@@ -335,10 +336,11 @@ impl Backend for StoreBackend {
                 mailbox,
                 up_to: Uid::new(claimed),
             });
-            tokio::spawn(
-                node.store
-                    .propose(Proposal::new(node.ids.id(), node.clock.timestamp(), command)),
-            );
+            tokio::spawn(boxed(node.store.propose(Proposal::new(
+                node.ids.id(),
+                node.clock.timestamp(),
+                command,
+            ))));
         }
         Ok(mark)
     }

@@ -24,7 +24,7 @@ const RENEWAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// What the servers of one provider have in common, which may each make one attempt: the registered domain of their confirmed
 /// reverse names, or else their network. Names that contain the address belong to customers of an access provider.
 pub(crate) fn origin(address: IpAddr, name: Option<&str>) -> String {
-    let domain = name.and_then(psl::domain_str).map(str::to_owned);
+    let domain = name.and_then(psl2::registrable_domain);
     match address {
         IpAddr::V4(address) => {
             let [a, b, c, d] = address.octets();

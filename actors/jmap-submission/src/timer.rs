@@ -31,7 +31,7 @@ use store::{
     record::outbox::UndoStatus,
     view::View,
 };
-use supervision::{Actor, ActorError, Context, catching};
+use supervision::{Actor, ActorError, Context, boxed, catching};
 use tokio::{task::JoinSet, time::sleep};
 
 /// How long a submission is kept after it was sent.
@@ -56,14 +56,14 @@ impl Actor for OutboxTimer {
 
     async fn pre_start(ctx: &Context<String>, node: Node) -> Result<JoinSet<()>, ActorError> {
         let (mut task, actor, changes) = (JoinSet::new(), ctx.address(), node.store.changes());
-        task.spawn(async move {
+        task.spawn(boxed(async move {
             if let Err(why) = catching(pin!(Agenda::default().run(node, changes)))
                 .await
                 .flatten()
             {
                 let _ = actor.cast(why);
             }
-        });
+        }));
         Ok(task)
     }
 
@@ -128,7 +128,7 @@ impl Agenda {
             for owner in Vec::from_iter(next.copied()) {
                 self.ready.remove(&owner);
                 self.running.insert(owner);
-                tasks.spawn(advance(node.clone(), owner));
+                tasks.spawn(boxed(advance(node.clone(), owner)));
             }
             let wait = self
                 .by_time

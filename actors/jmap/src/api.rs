@@ -12,6 +12,7 @@ use jmap::{
 };
 use operations::ProblemKind;
 use serde_json::Value;
+use supervision::boxed;
 use telemetry::{JMAP_CALLS_FAILED, JMAP_CALLS_TIME};
 use tokio::sync::OwnedSemaphorePermit;
 use web::{
@@ -159,7 +160,7 @@ pub(crate) async fn run(
     };
     match has_changes {
         // In a task, so that it runs to completion even if the client disconnects.
-        true => tokio::spawn(calls).await?,
+        true => tokio::spawn(boxed(calls)).await?,
         false => calls.await,
     }
 }

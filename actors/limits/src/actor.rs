@@ -13,7 +13,7 @@ use store::{
     read,
     record::ban::{Ban, Network, Origin},
 };
-use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer};
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer, boxed};
 use telemetry::LIMITS_BANS_BEGUN;
 use tokio::{task::JoinSet, time::Instant};
 
@@ -72,7 +72,7 @@ impl Actor for LimitsActor {
         let _ = args.limits.shared.actor.set(ctx.address());
         let mut sharing = JoinSet::new();
         if args.node.cluster.is_some() {
-            sharing.spawn(args.limits.share(args.node.clone()));
+            sharing.spawn(boxed(args.limits.share(args.node.clone())));
         }
         let state = State {
             _sharing: sharing,

@@ -4,6 +4,7 @@
 use std::{net::IpAddr, time::Duration};
 
 use runtime::node::Node;
+use supervision::boxed;
 use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
@@ -40,8 +41,9 @@ impl Limits {
                 while requests.try_join_next().is_some() {}
                 if counts.iter().any(|rows| !rows.is_empty()) {
                     let node = node.clone();
-                    requests
-                        .spawn(async move { node.ask_others::<()>(SERVICE, &counts, ANSWER_LIMIT).await });
+                    requests.spawn(boxed(async move {
+                        node.ask_others::<()>(SERVICE, &counts, ANSWER_LIMIT).await
+                    }));
                 }
                 sleep(INTERVAL).await;
                 counts = limits.take_counts();

@@ -16,7 +16,7 @@ use std::panic::AssertUnwindSafe;
 use config::{Config, OtlpConfig};
 use futures_util::FutureExt as _;
 use runtime::admin::AdminContext;
-use supervision::{Actor, ActorError, Context, Settings};
+use supervision::{Actor, ActorError, Context, Settings, boxed};
 use tokio::task::JoinSet;
 
 pub use self::status::{OtlpReport, OtlpReports, OtlpStatus};
@@ -69,11 +69,11 @@ fn start(ctx: &Context<Msg>, context: AdminContext, config: OtlpConfig) -> Resul
     drop(report);
     let work = export::run(context.node.clone(), config.clone(), reports.clone());
     let (mut task, address) = (JoinSet::new(), ctx.address());
-    task.spawn(async move {
+    task.spawn(boxed(async move {
         if AssertUnwindSafe(work).catch_unwind().await.is_err() {
             let _ = address.cast(Msg::Panicked);
         }
-    });
+    }));
     Ok(State {
         context,
         config,

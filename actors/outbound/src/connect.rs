@@ -339,7 +339,7 @@ impl ConnectAttempt<'_> {
         if host.parse::<IpAddr>().is_ok() {
             return host.into_owned();
         }
-        psl::domain_str(&host).unwrap_or(&host).to_ascii_lowercase()
+        psl2::registrable_domain(&host).unwrap_or_else(|| host.to_ascii_lowercase())
     }
 
     /// The best server and what TLS must prove for it: there may be a connection to it already.

@@ -13,7 +13,7 @@ mod peer;
 use std::time::Duration;
 
 use supervision::{
-    Actor, ActorError, Context, Dynamic, Inspection, Intensity, Restart, Supervisor, permanent,
+    Actor, ActorError, Context, Dynamic, Inspection, Intensity, Restart, Supervisor, boxed, permanent,
 };
 use tokio::{task::JoinSet, time::sleep};
 
@@ -98,9 +98,9 @@ impl Actor for Gateway {
 /// A request that panics fails alone.
 fn spawn(job: Job, tasks: &mut JoinSet<()>) {
     while tasks.try_join_next().is_some() {}
-    tasks.spawn(async {
+    tasks.spawn(boxed(async {
         if let Err(panic) = supervision::catching(std::pin::pin!(job.run())).await {
             tracing::error!(target: "angarium::cluster", panic, "a request of another node has caused a panic");
         }
-    });
+    }));
 }

@@ -11,6 +11,7 @@ use std::{
 use bytes::Bytes;
 use consensus::MAX_MESSAGE_OCTETS;
 use message::id::NodeId;
+use supervision::boxed;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::{Semaphore, oneshot},
@@ -54,11 +55,11 @@ pub(crate) async fn listen(socket: TcpListener, endpoint: Arc<LocalEndpoint>, ha
         };
         while tasks.try_join_next().is_some() {}
         let (server, evicted) = (Arc::clone(&server), unauthenticated.add(client.ip()));
-        tasks.spawn(async move {
+        tasks.spawn(boxed(async move {
             if let Err(why) = server.serve(socket, client, evicted).await {
                 tracing::debug!(target: "angarium::cluster", %client, %why, "connection closed");
             }
-        });
+        }));
     }
 }
 

@@ -16,6 +16,7 @@ use runtime::{
     clock::Clock,
     cluster::{RemoteAnswer, RemoteService},
 };
+use supervision::boxed;
 use tokio::{
     net::TcpListener,
     task::JoinSet,
@@ -81,7 +82,7 @@ impl PeerNetwork {
     /// Accepts connections until the network is closed.
     pub fn listen(&self, socket: TcpListener) {
         let listen = listener::listen(socket, Arc::clone(&self.endpoint), self.handlers.clone());
-        self.listeners.lock().spawn(listen);
+        self.listeners.lock().spawn(boxed(listen));
     }
 
     /// Closes the port and all connections, and drops the handlers.

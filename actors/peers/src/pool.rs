@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use message::id::NodeId;
 use parking_lot::Mutex;
+use supervision::boxed;
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::{
@@ -83,12 +84,12 @@ impl StreamPool {
     async fn dial(self: &Arc<Self>) -> io::Result<PeerStream> {
         let permit = Arc::clone(&self.handshakes).acquire_owned().await;
         let (pool, (sender, receiver)) = (Arc::clone(self), oneshot::channel());
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             if let Err(Ok(stream)) = sender.send(pool.endpoint.dial(pool.to, pool.purpose).await) {
                 pool.keep(stream);
             }
             drop(permit);
-        });
+        }));
         receiver.await.map_err(io::Error::other)?
     }
 }

@@ -26,7 +26,7 @@ use store::{
         tenant::Resource,
     },
 };
-use supervision::{Actor, ActorError, Address, Context, Dynamic, Inspection, Settings};
+use supervision::{Actor, ActorError, Address, Context, Dynamic, Inspection, Settings, boxed};
 use telemetry::{QUEUE_DELIVERIES_DIED, QUEUE_WINDOW_ASSIGNED, QUEUE_WINDOW_WAITING, metric::GaugeShare};
 use tokio::task::JoinSet;
 
@@ -317,7 +317,7 @@ impl State {
         // The size of a whole window: the first rows may be recipients that are in it already.
         let (now, limit) = (node.clock.timestamp(), self.window.limit());
         while self.reader.try_join_next().is_some() {}
-        self.reader.spawn(async move {
+        self.reader.spawn(boxed(async move {
             let read = node.try_read(move |store| read_due(store, tenant, &Destination::Local, now, limit));
             let page = read.await.unwrap_or_else(|why| {
                 tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
@@ -329,7 +329,7 @@ impl State {
             });
             // This task ends with the actor, so the actor is there.
             let _ = me.cast(Msg::Due(page));
-        });
+        }));
     }
 
     fn add_due(&mut self, ctx: &Context<Msg>, page: DuePage) {

@@ -48,7 +48,7 @@ use store::{
     },
     store::Store,
 };
-use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer, catching};
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer, boxed, catching};
 use telemetry::QUEUE_DELIVERIES_DIED;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
@@ -360,14 +360,14 @@ impl State {
             is_draining: self.is_draining.subscribe(),
         };
         let queue = ctx.address();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let end = match catching(pin!(delivery.run(messages.clone(), &queue))).await {
                 Ok(Ok(summary)) => Ok(summary),
                 Ok(Err(ActorError(why))) | Err(why) => Err(why),
             };
             // This task ends with the actor, so the actor is there.
             let _ = queue.cast(Msg::Ended(messages, Box::new(end)));
-        });
+        }));
     }
 
     fn read(&mut self, ctx: &Context<Msg>) {
@@ -379,7 +379,7 @@ impl State {
         let late = mem::take(&mut self.has_late).then(|| outbound.warn_after.min(outbound.expire));
         let (node, tenant, domain) = (self.args.node.clone(), self.args.tenant, self.domain.clone());
         let (now, queue, rest) = (node.clock.timestamp(), ctx.address(), mem::take(&mut self.rest));
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let read = move |store: &Store| read_mail(store, tenant, domain, rest, now, late);
             let due = node.try_read(read).await.unwrap_or_else(|why| {
                 tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
@@ -388,7 +388,7 @@ impl State {
             });
             // This task ends with the actor, so the actor is there.
             let _ = queue.cast(Msg::Due(due));
-        });
+        }));
     }
 }
 

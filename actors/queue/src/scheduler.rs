@@ -20,7 +20,7 @@ use store::{
     record::{spool::Destination, webhook::webhook_of},
     store::Store,
 };
-use supervision::{Actor, ActorError, Context, Dynamic, Inspection};
+use supervision::{Actor, ActorError, Context, Dynamic, Inspection, boxed};
 use tokio::task::JoinSet;
 
 use crate::{
@@ -206,7 +206,7 @@ impl State {
         let (now, me) = (node.clock.timestamp(), ctx.address());
         self.pauses.retain(|_, until| *until > now);
         while self.reader.try_join_next().is_some() {}
-        self.reader.spawn(async move {
+        self.reader.spawn(boxed(async move {
             let read = move |store: &Store| due_domains(store, tenant, last, now);
             let found = node.try_read(read).await.unwrap_or_else(|why| {
                 tracing::error!(target: "angarium::queue", %why, "cannot read which domains have mail");
@@ -217,7 +217,7 @@ impl State {
             });
             // This task ends with the actor, so the actor is there.
             let _ = me.cast(Msg::Found(found));
-        });
+        }));
     }
 
     fn found(&mut self, ctx: &Context<Msg>, found: DueDomains) {

@@ -16,6 +16,7 @@ use std::{
     task::{Context, Poll, Wake, Waker},
 };
 
+use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use store::simulation::SCHEDULER;
 use supervision::ActorError;
@@ -108,14 +109,20 @@ impl BlockingPool {
     ///
     /// # Errors
     /// [`ActorError`] when the closure panicked.
-    pub async fn run<T: Send + 'static>(
+    pub fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, ActorError> {
-        let (result, guard) = self.submit(Box::new(|| Box::new(work())));
-        let result = result.await;
-        mem::forget(guard);
-        unbox(result.map_err(|_| ActorError::because("a blocking task has panicked"))?)
+    ) -> impl Future<Output = Result<T, ActorError>> + Send {
+        typed(self.run_boxed(Box::new(|| Box::new(work()))))
+    }
+
+    fn run_boxed(&self, work: Box<dyn FnOnce() -> AnyValue + Send>) -> AnyResult<'_> {
+        Box::pin(async {
+            let (result, guard) = self.submit(work);
+            let result = result.await;
+            mem::forget(guard);
+            result.map_err(|_| ActorError::because("a blocking task has panicked"))
+        })
     }
 
     /// Runs a future that may block between its `.await`s. It has a thread and a permit of `share` only while it is polled. If the
@@ -123,25 +130,36 @@ impl BlockingPool {
     ///
     /// # Errors
     /// [`ActorError`] when the future panicked.
-    pub async fn drive<T: Send + 'static>(
+    pub fn drive<T: Send + 'static>(
         &self,
         share: Arc<Semaphore>,
         work: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T, ActorError> {
-        let (mut work, woken) = (Box::pin(work), Arc::new(Woken::default()));
-        loop {
-            let waker = Waker::from(Arc::clone(&woken));
-            let permit = Arc::clone(&share).acquire_owned().await;
-            let poll = move || {
-                PERMIT.set(permit.ok());
-                (work.as_mut().poll(&mut Context::from_waker(&waker)), work)
-            };
-            match self.run(poll).await? {
-                (Poll::Ready(output), _) => return Ok(output),
-                (Poll::Pending, unfinished) => work = unfinished,
+    ) -> impl Future<Output = Result<T, ActorError>> + Send {
+        let work = Box::pin(async { Box::new(work.await) as AnyValue });
+        typed(self.drive_boxed(share, work))
+    }
+
+    pub(crate) fn drive_boxed(
+        &self,
+        share: Arc<Semaphore>,
+        mut work: BoxFuture<'static, AnyValue>,
+    ) -> AnyResult<'_> {
+        Box::pin(async move {
+            let woken = Arc::new(Woken::default());
+            loop {
+                let waker = Waker::from(Arc::clone(&woken));
+                let permit = Arc::clone(&share).acquire_owned().await;
+                let poll = move || {
+                    PERMIT.set(permit.ok());
+                    (work.as_mut().poll(&mut Context::from_waker(&waker)), work)
+                };
+                match self.run(poll).await? {
+                    (Poll::Ready(output), _) => return Ok(output),
+                    (Poll::Pending, unfinished) => work = unfinished,
+                }
+                woken.0.notified().await;
             }
-            woken.0.notified().await;
-        }
+        })
     }
 
     fn submit(
@@ -204,6 +222,14 @@ impl fmt::Debug for BlockingPool {
 
 /// The result of a task whose type is the same for all results.
 pub(crate) type AnyValue = Box<dyn Any + Send>;
+
+/// Work whose type is erased, so that the program has the code around it once and not for each of hundreds of reads.
+pub(crate) type AnyResult<'a> = BoxFuture<'a, Result<AnyValue, ActorError>>;
+
+/// Gives the result of such work its type again.
+pub(crate) async fn typed<T: 'static>(work: AnyResult<'_>) -> Result<T, ActorError> {
+    unbox(work.await?)
+}
 
 pub(crate) fn unbox<T: 'static>(value: AnyValue) -> Result<T, ActorError> {
     let value = value

@@ -24,7 +24,10 @@ use tokio::sync::watch;
 
 pub use self::{leader::SendPermit, locks::NamedLock};
 use crate::{
-    blocking_pool::BlockingPool, clock::Clock, cluster::Cluster, id_generator::IdGenerator,
+    blocking_pool::{AnyResult, AnyValue, BlockingPool, typed},
+    clock::Clock,
+    cluster::Cluster,
+    id_generator::IdGenerator,
     keyed_semaphore::KeyedSemaphore,
 };
 
@@ -84,25 +87,35 @@ impl Node {
     ///
     /// # Errors
     /// When `read` panicked.
-    pub async fn read<T: Send + 'static>(
+    pub fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Store) -> T + Send + 'static,
-    ) -> Result<T, ActorError> {
+    ) -> impl Future<Output = Result<T, ActorError>> + Send {
         let store = self.store.clone();
-        self.reads.run(move || read(&store)).await
+        self.reads.run(move || read(&store))
     }
 
     /// As [`Self::read`], for work that the owner of an account can make expensive, such as a Sieve script.
     ///
     /// # Errors
     /// When `read` panicked.
-    pub async fn read_for<T: Send + 'static>(
+    pub fn read_for<T: Send + 'static>(
         &self,
         account: AccountId,
         read: impl FnOnce(&Store) -> T + Send + 'static,
-    ) -> Result<T, ActorError> {
+    ) -> impl Future<Output = Result<T, ActorError>> + Send {
+        typed(self.read_boxed_for(account, Box::new(|store| Box::new(read(store)))))
+    }
+
+    fn read_boxed_for(
+        &self,
+        account: AccountId,
+        read: Box<dyn FnOnce(&Store) -> AnyValue + Send>,
+    ) -> AnyResult<'_> {
         let store = self.store.clone();
-        self.drive_for(account, async move { read(&store) }).await
+        let share = self.account_threads.of(account);
+        self.reads
+            .drive_boxed(share, Box::pin(async move { read(&store) }))
     }
 
     /// Runs a future that may block, on the account's share of the thread pool.

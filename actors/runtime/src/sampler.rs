@@ -12,7 +12,7 @@ use std::{sync::Arc, time::Duration};
 use config::Config;
 use parking_lot::Mutex;
 use store::statistics::Statistics;
-use supervision::{Actor, ActorError, Context, Settings, Timer};
+use supervision::{Actor, ActorError, Context, Settings, Timer, boxed};
 use telemetry::{
     PROCESS_CLOCK_UPTIME, STORE_COMMANDS_COMMITTED, STORE_COMMANDS_REJECTED, STORE_COMMANDS_REPEATED,
     STORE_DISK_FREE, STORE_DISK_GARBAGE, STORE_DISK_USED, STORE_GROUPS_P50, STORE_GROUPS_P99,
@@ -120,7 +120,7 @@ impl State {
         self.counts_to_skip = self.counts_to_skip.saturating_sub(1);
         let context = self.args.context.clone();
         let (reads, classes) = (context.reads.clone(), Arc::clone(&self.classes));
-        self.reading.spawn(async move {
+        self.reading.spawn(boxed(async move {
             let read = reads.run(move || {
                 process::sample();
                 let on_disk = context.store.disk_use();
@@ -135,7 +135,7 @@ impl State {
                 tracing::error!(target: "angarium::telemetry", %why, "a sample was lost");
                 None
             })
-        });
+        }));
     }
 }
 

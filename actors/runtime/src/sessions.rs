@@ -6,7 +6,7 @@ use message::id::{AccountId, ConnectionId};
 use operations::{Problem, Server, Spec, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use supervision::{Inspection, Row, Running, Value};
+use supervision::{Inspection, Row, Running, Value, boxed};
 use tokio::{
     sync::Semaphore,
     task::JoinSet,
@@ -148,11 +148,11 @@ async fn sessions(
     let mut asked = JoinSet::new();
     for row in rows {
         let (running, permits) = (running.clone(), Arc::clone(&permits));
-        asked.spawn(async move {
+        asked.spawn(boxed(async move {
             let _permit = permits.acquire_owned().await;
             let state = running.inspect(&row.path).await.unwrap_or_default();
             SessionRow::of(row, &state)
-        });
+        }));
     }
     let mut sessions = asked.join_all().await;
     sessions.sort_by(|a, b| a.path.cmp(&b.path));

@@ -9,7 +9,7 @@ use std::{pin::pin, sync::Arc};
 use config::{Config, Scanner, ScannerAddress, ScannerProtocol, print_duration};
 use outbound::Socket;
 use parking_lot::Mutex;
-use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings, Subject, catching};
+use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings, Subject, boxed, catching};
 use telemetry::SCANNERS_SCANS_TIME;
 use tokio::{
     net::{TcpStream, UnixStream},
@@ -69,12 +69,12 @@ impl Actor for ScannerClient {
             Msg::Scan(envelope, content, reply) => {
                 let (service, actor) = (Arc::clone(&state.service), ctx.address());
                 let subject = Subject::new("message", u128::from_be_bytes(envelope.id.id().to_bytes()));
-                state.tasks.spawn(async move {
+                state.tasks.spawn(boxed(async move {
                     match catching(pin!(service.scan(&envelope, &content))).await {
                         Ok(result) => reply.send(result),
                         Err(panic) => _ = actor.cast(Msg::Crashed(panic, subject)),
                     }
-                });
+                }));
             }
             Msg::Crashed(panic, subject) => ctx.task_crashed(panic, subject),
         }

@@ -17,7 +17,7 @@ use std::{io, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use config::{Config, SecretReference, SecretsConfig};
 use futures_util::{FutureExt as _, future::join_all};
 use runtime::secret::{forget_secret, secret_changes, secret_state};
-use supervision::{Actor, ActorError, Context, Settings};
+use supervision::{Actor, ActorError, Context, Settings, boxed};
 use tokio::{
     runtime::Builder,
     task::JoinSet,
@@ -122,10 +122,10 @@ impl State {
         let mut changes = secret_changes();
         for source in SecretSource::all(config.secret_references()) {
             let (work, address) = (keep_fresh(source, Arc::clone(&self.client)), ctx.address());
-            self.tasks.spawn(async move {
+            self.tasks.spawn(boxed(async move {
                 drop(AssertUnwindSafe(work).catch_unwind().await);
                 let _ = address.cast(Msg::Panicked);
-            });
+            }));
         }
         let is_pending = |secret: &SecretReference| {
             let state = secret_state(secret);

@@ -18,7 +18,7 @@ use operations::{
     protocol::{End, Frame, JsonAnswer, MAX_REQUEST, Request, to_line},
 };
 use runtime::admin::{AdminContext, Output};
-use supervision::{Actor, ActorError, Address, Context, Drained, Inspection};
+use supervision::{Actor, ActorError, Address, Context, Drained, Inspection, boxed};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::{
@@ -179,10 +179,10 @@ async fn accept(listener: UnixListener, context: AdminContext, shell: Address<Ms
         }
         let (context, is_busy) = (context.clone(), Arc::new(AtomicBool::new(false)));
         let busy = Arc::clone(&is_busy);
-        let task = tasks.spawn(async move {
+        let task = tasks.spawn(boxed(async move {
             // Clients may go away at any time.
             drop(serve(stream, &context, &busy).await);
-        });
+        }));
         open.push(AdminConnection { task, is_busy });
     }
 }
@@ -243,7 +243,9 @@ async fn answer(
     let (output, mut parts) = Output::channel();
     let mut running = JoinSet::new();
     let context_of_task = context.clone();
-    running.spawn(async move { table::execute(&context_of_task, caller, request, &output).await });
+    running.spawn(boxed(async move {
+        table::execute(&context_of_task, caller, request, &output).await
+    }));
     loop {
         let part = tokio::select! {
             biased;

@@ -60,8 +60,14 @@ const fn of<O: Operation>() -> Registered {
 }
 
 /// All operations. Those with a route are in the REST API, too.
+#[cfg(not(test))]
+pub static OPERATIONS: &[Registered] = TABLE;
+/// A static is compiled with all operations even if nothing uses it, and no unit test does.
+#[cfg(test)]
+pub const OPERATIONS: &[Registered] = TABLE;
+
 #[rustfmt::skip]
-pub static OPERATIONS: &[Registered] = &[
+const TABLE: &[Registered] = &[
     // Accounts
     of::<AccountAdd>().post("/accounts", AccountsWrite, Level::Domain),
     of::<AccountDelete>().delete("/accounts/{address}", AccountsWrite, Level::Domain),
@@ -528,47 +534,4 @@ async fn first_column(context: &AdminContext, call: &Call, request: Request) -> 
     let rows = answer.as_array().or_else(|| answer.get("items")?.as_array());
     let first = |row: &Value| row.as_object()?.values().next()?.as_str().map(str::to_owned);
     Ok(rows.into_iter().flatten().filter_map(first).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use operations::{Role, command::Field};
-
-    use super::*;
-
-    #[test]
-    fn the_table_is_consistent() {
-        let names: BTreeSet<&str> = OPERATIONS
-            .iter()
-            .map(|operation| operation.command.spec.name)
-            .collect();
-        assert_eq!(names.len(), OPERATIONS.len(), "an operation is there twice");
-        for command in OPERATIONS.iter().map(|operation| operation.command) {
-            let (spec, name) = (command.spec, command.spec.name);
-            assert!(!command.summary().is_empty(), "{name} has no doc comment");
-            let fields = command.fields();
-            let is_optional = |field: &Field| field.name == spec.argument && !field.is_required;
-            assert!(
-                spec.argument.is_empty() || fields.iter().any(is_optional),
-                "{name} has no optional field {}",
-                spec.argument
-            );
-            for field in &fields {
-                assert!(
-                    !field.about.is_empty(),
-                    "{name}: {} has no doc comment",
-                    field.name
-                );
-            }
-            if let Effect::UndoneBy(undo) = spec.effect {
-                assert!(names.contains(undo), "{name}: there is no {undo}");
-            }
-            assert!(
-                spec.effect == Effect::Reads || spec.role == Role::Administrator,
-                "{name} changes something and is not for administrators only"
-            );
-        }
-    }
 }

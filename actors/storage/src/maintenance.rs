@@ -24,7 +24,7 @@ use store::{
     },
     space::Space,
 };
-use supervision::{Actor, ActorError, Context, Inspection, Reply, Timer};
+use supervision::{Actor, ActorError, Context, Inspection, Reply, Timer, boxed};
 use telemetry::{STORE_MAINTENANCE_DONE, STORE_MAINTENANCE_FAILED};
 use tokio::{sync::oneshot, task::JoinSet, time::timeout};
 
@@ -324,10 +324,10 @@ impl State {
         let ended = ended.map_err(|why| ActorError::because(format!("cannot start a thread: {why}")))?;
         let me = ctx.address();
         while self.tasks.try_join_next().is_some() {}
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             // This task ends with the actor, so the actor is there.
             let _ = me.cast(Msg::Ended(receipt, ended.await));
-        });
+        }));
         let (client, result) = oneshot::channel();
         self.running = Some(RunningJob {
             record,

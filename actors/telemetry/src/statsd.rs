@@ -17,7 +17,7 @@ use message::id::NodeId;
 use metrics::{Key, Level, Metadata, Recorder as _};
 use metrics_exporter_statsd::{StatsdBuilder, StatsdRecorder};
 use parking_lot::{Mutex, MutexGuard};
-use supervision::{Actor, ActorError, Context, Inspection, Settings, Timer};
+use supervision::{Actor, ActorError, Context, Inspection, Settings, Timer, boxed};
 use tokio::{net::lookup_host, task::JoinSet, time::Instant};
 
 use crate::{
@@ -159,10 +159,10 @@ impl State {
             None => {
                 if self.resolving.is_empty() && now >= self.next_resolve {
                     let host = host.to_owned();
-                    self.resolving.spawn(async move {
+                    self.resolving.spawn(boxed(async move {
                         let addresses = lookup_host((host, port)).await?;
                         Ok(addresses.take(MAX_ADDRESSES).collect())
-                    });
+                    }));
                 }
                 return;
             }

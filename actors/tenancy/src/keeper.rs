@@ -26,7 +26,7 @@ use store::{
     record::tenant::{Day, TenantPlan},
     view::View,
 };
-use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer};
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer, boxed};
 use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
@@ -201,7 +201,7 @@ impl State {
         let removal;
         (removal, self.retention) = read.await?;
         if !removal.is_empty() {
-            self.remover.spawn(removal.run(context));
+            self.remover.spawn(boxed(removal.run(context)));
         }
         Ok(())
     }

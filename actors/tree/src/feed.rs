@@ -33,7 +33,7 @@ use store::{
     read::spool::tenants_with_due,
     record::{spool::Destination, webhook::QUEUE_SUFFIX},
 };
-use supervision::{Actor, ActorError, Address, Context, CrashReport, Reply, Settings, Timer};
+use supervision::{Actor, ActorError, Address, Context, CrashReport, Reply, Settings, Timer, boxed};
 use tokio::{sync::watch, task::JoinSet, time::timeout};
 
 use crate::tenants::TenantBranches;
@@ -104,17 +104,19 @@ impl Actor for ChangeFeed {
 
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
         let mut followers = JoinSet::new();
-        followers.spawn(follow(args.node.store.changes(), ctx.address()));
+        followers.spawn(boxed(follow(args.node.store.changes(), ctx.address())));
         let (mut tenants, feed) = (args.directory.tenants(), ctx.address());
-        followers.spawn(async move {
+        followers.spawn(boxed(async move {
             while tenants.changed().await.is_ok() {
                 let _ = feed.cast(Msg::TenantsChanged);
             }
-        });
+        }));
         let node = args.node.clone();
-        followers.spawn(ctx.follow_crashes(move |crash| publish_crash(node.clone(), crash)));
+        followers.spawn(boxed(
+            ctx.follow_crashes(move |crash| publish_crash(node.clone(), crash)),
+        ));
         if let Some(cluster) = &args.node.cluster {
-            followers.spawn(follow_cluster(cluster.state(), ctx.address()));
+            followers.spawn(boxed(follow_cluster(cluster.state(), ctx.address())));
         }
         let webhook_url = configure_webhook(&args.node, &ctx.settings(), None).await;
         Ok(State {
@@ -371,7 +373,7 @@ impl State {
             return;
         }
         let Args { node, tenants, .. } = self.args.clone();
-        self.reader.spawn(async move {
+        self.reader.spawn(boxed(async move {
             let filter = tenants.spam_filter.clone();
             let _ = node.read(move |store| filter.refresh(store)).await;
             if !node.is_leading() {
@@ -384,6 +386,6 @@ impl State {
                 Ok(Err(why)) => tracing::error!(target: "angarium::queue", %why, "cannot read the spool"),
                 Err(why) => tracing::error!(target: "angarium::queue", %why, "cannot read the spool"),
             }
-        });
+        }));
     }
 }

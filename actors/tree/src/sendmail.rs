@@ -24,7 +24,7 @@ use sendmail::{
 use shell::{role::PeerUser, socket::LocalSocket};
 use smtp_server::SmtpSession;
 use supervision::{
-    Actor, ActorError, Address, Context, Drained, Dynamic, Inspection, Restart, Strategy, Supervisor,
+    Actor, ActorError, Address, Context, Drained, Dynamic, Inspection, Restart, Strategy, Supervisor, boxed,
     permanent,
 };
 use tokio::{
@@ -125,7 +125,7 @@ impl Actor for Sendmail {
         let (socket, address) = (args.socket.clone(), ctx.address());
         let listener = socket.listen().map_err(ActorError::because)?;
         let mut accepting = JoinSet::new();
-        accepting.spawn(async move {
+        accepting.spawn(boxed(async move {
             let mut requests = JoinSet::new();
             loop {
                 if requests.len() >= MAX_REQUESTS {
@@ -135,7 +135,7 @@ impl Actor for Sendmail {
                     Ok((stream, _)) => match &args.service {
                         Service::Smtp(connections) => args.serve_smtp(connections, stream).await,
                         Service::Requests(pickup) => {
-                            requests.spawn(serve_request(args.mail.clone(), pickup.clone(), stream));
+                            requests.spawn(boxed(serve_request(args.mail.clone(), pickup.clone(), stream)));
                         }
                     },
                     Err(why) if is_transient(&why) => {}
@@ -146,7 +146,7 @@ impl Actor for Sendmail {
                     }
                 }
             }
-        });
+        }));
         Ok(State {
             socket,
             _accepting: accepting,

@@ -9,6 +9,7 @@ use operations::{Problem, Server, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation, Word};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use supervision::boxed;
 use tokio::sync::Mutex;
 
 use super::cluster_of;
@@ -139,7 +140,7 @@ async fn enter(
     static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
     let (context, call) = (context.clone(), call.clone());
     // In a task, so that the restart follows even if the client has gone away.
-    let task = tokio::spawn(async move {
+    let task = tokio::spawn(boxed(async move {
         let _only = ONE_AT_A_TIME.lock().await;
         require_alone(&context)?;
         // With a wrong address the server would not start any more.
@@ -157,7 +158,7 @@ async fn enter(
             ));
         }
         Ok(changed)
-    });
+    }));
     task.await?
 }
 

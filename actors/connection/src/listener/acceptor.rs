@@ -6,7 +6,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use limits::{AddressPermit, ListenerLimits};
-use supervision::{Actor, ActorError, Address, Context, Drained, Inspection, Settings};
+use supervision::{Actor, ActorError, Address, Context, Drained, Inspection, Settings, boxed};
 use telemetry::SECURITY_PROXIES_CLOSED;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -124,13 +124,13 @@ impl State {
             }
             let listener = Arc::new(socket.listen().map_err(ActorError::because)?);
             let (sender, receiver) = watch::channel(Arc::clone(&config));
-            self.tasks.spawn(accept(
+            self.tasks.spawn(boxed(accept(
                 Arc::clone(&listener),
                 socket.clone(),
                 receiver,
                 Arc::clone(&self.refusals),
                 ctx.address(),
-            ));
+            )));
             self.listening.push(Listening {
                 socket: socket.clone(),
                 listener,
@@ -168,7 +168,12 @@ async fn accept(
         while proxied.try_join_next().is_some() {}
         let config = Arc::clone(&config.borrow());
         if config.proxies.contains(peer.ip()) {
-            proxied.spawn(read_proxy_header(stream, peer, config, Arc::clone(&refusals)));
+            proxied.spawn(boxed(read_proxy_header(
+                stream,
+                peer,
+                config,
+                Arc::clone(&refusals),
+            )));
         } else {
             connect(stream, peer, &config, &refusals);
         }

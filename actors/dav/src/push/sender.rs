@@ -20,7 +20,7 @@ use store::{
     key::{collection::PUSH_SUBSCRIPTIONS, mailbox::MailboxKey},
     record::collection::PushSubscription,
 };
-use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, catching};
+use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, boxed, catching};
 use tokio::{task::JoinSet, time::sleep};
 use web::push::{PushMessage, PushOutcome, REQUEST_TIME, VapidKey, vapid_key};
 
@@ -73,7 +73,7 @@ impl Actor for PushSender {
 
     async fn pre_start(ctx: &Context<Msg>, (groupware, pool): Self::Args) -> Result<State, ActorError> {
         let mut tasks = JoinSet::new();
-        tasks.spawn(follow(groupware.node.store.changes(), ctx.address()));
+        tasks.spawn(boxed(follow(groupware.node.store.changes(), ctx.address())));
         Ok(State {
             groupware,
             pool,
@@ -142,14 +142,14 @@ impl State {
         queue.running.insert(key);
         let (groupware, pool, sender) = (self.groupware.clone(), self.pool.clone(), ctx.address());
         let config = ctx.settings().shared_of::<Config>();
-        self.tasks.spawn(async move {
+        self.tasks.spawn(boxed(async move {
             let sent = catching(std::pin::pin!(notify_subscribers(
                 &groupware, &pool, &config, key
             )))
             .await;
             // An error means that the collection is gone, or the store has a problem that others report.
             let _ = sender.cast(Msg::Sent(key, sent.map(drop)));
-        });
+        }));
     }
 }
 

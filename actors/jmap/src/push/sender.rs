@@ -21,7 +21,7 @@ use store::{
     record::jmap::JmapSubscription,
     store::Store,
 };
-use supervision::{Actor, ActorError, Context, catching};
+use supervision::{Actor, ActorError, Context, boxed, catching};
 use tokio::{
     task::{AbortHandle, JoinSet},
     time::sleep,
@@ -56,7 +56,7 @@ impl Actor for SubscriptionSender {
 
     async fn pre_start(ctx: &Context<Msg>, admin: AdminContext) -> Result<JoinSet<()>, ActorError> {
         let (mut task, actor) = (JoinSet::new(), ctx.address());
-        task.spawn(async move {
+        task.spawn(boxed(async move {
             // `follow` returns normally when the store is closed.
             loop {
                 match catching(std::pin::pin!(follow(&admin))).await {
@@ -68,7 +68,7 @@ impl Actor for SubscriptionSender {
                 }
                 sleep(PAUSE_AFTER_FAILURE).await;
             }
-        });
+        }));
         Ok(task)
     }
 
@@ -96,7 +96,7 @@ async fn follow(admin: &AdminContext) -> Result<()> {
                 Some(account) => {
                     _ = running
                         .entry(record)
-                        .or_insert_with(|| tasks.spawn(notify(admin.clone(), account)))
+                        .or_insert_with(|| tasks.spawn(boxed(notify(admin.clone(), account))))
                 }
                 None => running.remove(&record).iter().for_each(AbortHandle::abort),
             }

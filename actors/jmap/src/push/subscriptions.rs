@@ -15,6 +15,7 @@ use store::{
     key::jmap::JMAP_SUBSCRIPTIONS,
     record::jmap::{JmapSubscription, JmapSubscriptions},
 };
+use supervision::boxed;
 use tokio::sync::OwnedSemaphorePermit;
 use web::{
     http::JSON,
@@ -142,7 +143,7 @@ async fn try_set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
         .drain(..subscriptions.all.len().saturating_sub(MAX_SUBSCRIPTIONS));
     subscriptions.save(&call).await?;
     for (subscription, permit) in unverified {
-        tokio::spawn(send_verification(call.clone(), subscription, permit));
+        tokio::spawn(boxed(send_verification(call.clone(), subscription, permit)));
     }
     Ok(without_states(set.respond("")))
 }

@@ -12,6 +12,7 @@ use hyper_util::rt::TokioIo;
 use jmap::{JmapRequest, JsonObject, MethodArguments, RequestError, parse_json};
 use operations::{Problem, ProblemKind, Scope};
 use serde_json::{Value, json};
+use supervision::boxed;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_tungstenite::{
     WebSocketStream,
@@ -72,7 +73,7 @@ pub(crate) fn respond(call: &JmapCall, mut request: Request) -> Result<Response>
         answering: None,
         _open: open_stream(call)?,
     };
-    tokio::spawn(socket.run(upgrade));
+    tokio::spawn(boxed(socket.run(upgrade)));
     request.waiting.set();
     Ok(response)
 }

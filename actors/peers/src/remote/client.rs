@@ -11,6 +11,7 @@ use futures_util::{
 use message::id::NodeId;
 use parking_lot::Mutex;
 use ractor::{ActorRef, rpc::CallResult};
+use supervision::boxed;
 use tokio::{sync::Semaphore, time::timeout};
 
 use super::{Invitation, MAX_CALL_LIMIT, MAX_PENDING_OCTETS, RemoteMsg, permits, session::ActorSession};
@@ -58,10 +59,10 @@ impl RemoteClient {
                 .await
                 .map_err(|why| io::Error::new(why.kind(), why))?;
             // The request stays in the library's queue if the caller gives up, so the permit must outlive the caller.
-            let task = tokio::spawn(async move {
+            let task = tokio::spawn(boxed(async move {
                 let _permit = permit;
                 connection.call(service, request, limit).await
-            });
+            }));
             task.await?
         };
         timeout(limit, call).await?
@@ -89,7 +90,7 @@ impl RemoteClient {
                 .boxed()
                 .shared();
             // It continues if the callers give up.
-            tokio::spawn(attempt.clone());
+            tokio::spawn(boxed(attempt.clone()));
             attempt
         });
         attempt.clone()

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use consensus::MAX_MESSAGE_OCTETS;
 use message::id::NodeId;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+use supervision::boxed;
 use tokio::{sync::Semaphore, task::JoinSet, time::timeout};
 
 use super::{
@@ -60,12 +61,12 @@ impl Actor for RemoteGateway {
         }
         let (gateway, limit) = (self.clone(), Duration::from_millis(limit).min(MAX_CALL_LIMIT));
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(async move {
+        tasks.spawn(boxed(async move {
             let _ = reply.send(match gateway.answer(&service, request.into(), limit).await {
                 Ok(answer) => [&*answer, &[OK]].concat(),
                 Err(why) => [why.to_string().as_bytes(), &[FAILED]].concat(),
             });
-        });
+        }));
         Ok(())
     }
 }

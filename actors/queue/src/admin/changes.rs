@@ -19,6 +19,7 @@ use store::{
         trail::Settlement,
     },
 };
+use supervision::boxed;
 use tokio::task::JoinSet;
 
 use super::selection::{Filter, QueuedMessage, Selection, SelectionReader};
@@ -256,7 +257,7 @@ impl QueueChange {
                 let waiting = recipients.filter(|recipient| queued.pause(recipient).is_some());
                 let domains = waiting.filter_map(|recipient| recipient.route.remote_domain().cloned());
                 paused.extend(domains.map(|domain| (queued.tenant, domain)));
-                steps.spawn(self.clone().apply(queued));
+                steps.spawn(boxed(self.clone().apply(queued)));
             }
             while let Some(ended) = steps.join_next().await {
                 notes.extend(ended??);

@@ -21,6 +21,7 @@ use store::{
     record::{event::Event, webhook::WebhookAttempt},
     view::View,
 };
+use supervision::boxed;
 use tokio::task::JoinSet;
 
 use super::{
@@ -229,7 +230,12 @@ async fn replay(
             let found = context
                 .read(move |store| attempt(&store.snapshot(), owner, &name, id))
                 .await?;
-            queued.spawn(enqueue(context.clone(), owner, webhook.clone(), found.event));
+            queued.spawn(boxed(enqueue(
+                context.clone(),
+                owner,
+                webhook.clone(),
+                found.event,
+            )));
         }
         while let Some(ended) = queued.join_next().await {
             ended??;

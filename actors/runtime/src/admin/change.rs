@@ -10,6 +10,7 @@ use store::{
     key::trail::{AuditKey, TENANT_AUDIT},
     record::audit::{AuditEntry, AuditOutcome, AuditReference},
 };
+use supervision::boxed;
 
 use super::{AdminContext, Call};
 use crate::blocking_pool::{AnyValue, unbox};
@@ -156,14 +157,14 @@ impl<'c> Change<'c> {
         }
         // In a task, so that it is not cancelled with the client's connection; in a second one, so that a panic is recorded.
         let context = context.clone();
-        let made = tokio::spawn(async move {
-            let made = match tokio::spawn(apply).await {
+        let made = tokio::spawn(boxed(async move {
+            let made = match tokio::spawn(boxed(apply)).await {
                 Ok(made) => made,
                 Err(panic) => Err(Problem::failed(format!("internal error: {panic}"))),
             };
             finish(&context, entry, made.as_ref().err()).await;
             made
-        });
+        }));
         Ok(Changed {
             receipt: Some(receipt),
             answer: Some(made.await??),

@@ -9,6 +9,7 @@ use operations::{Exit, Problem, protocol::JsonAnswer};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use supervision::boxed;
 use tokio::{
     sync::{mpsc, oneshot},
     task::JoinSet,
@@ -139,12 +140,12 @@ impl ServedOperations {
         }
         let (id, (sender, polls)) = (rand::random(), mpsc::channel(1));
         running.insert(id, sender);
-        tokio::spawn(answer_polls(
+        tokio::spawn(boxed(answer_polls(
             self.context.of_tenant(remote.tenant),
             self.run,
             remote,
             polls,
-        ));
+        )));
         Ok(id)
     }
 
@@ -175,7 +176,7 @@ async fn answer_polls(
     let (mut task, mut result) = (JoinSet::new(), None);
     while let Ok(Some(reply)) = timeout(SILENCE_LIMIT, polls.recv()).await {
         if let Some(operation) = operation.take() {
-            task.spawn(operation);
+            task.spawn(boxed(operation));
         }
         let mut batch = Vec::new();
         if result.is_none() {

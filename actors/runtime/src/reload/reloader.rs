@@ -11,7 +11,7 @@ use store::{
     command::{Command, WriteAuditEntry},
     record::audit::{AuditEntry, AuditOutcome},
 };
-use supervision::{Actor, ActorError, Address, CallError, Context, Reply, Settings};
+use supervision::{Actor, ActorError, Address, CallError, Context, Reply, Settings, boxed};
 use telemetry::{
     RELOAD_REQUESTS_DONE, RELOAD_REQUESTS_FAILED, RELOAD_REQUESTS_PLANNED, RELOAD_REQUESTS_TIME,
 };
@@ -155,7 +155,7 @@ impl Actor for Reloader {
         let configured = args.reload(began, request.is_plan, &mut reloaded.changes).await;
         let configured = configured.map_err(|outcome| reloaded.outcome = outcome).ok();
         while state.replies.try_join_next().is_some() {}
-        state.replies.spawn(async move {
+        state.replies.spawn(boxed(async move {
             if let Some(configured) = configured
                 && timeout(CONFIGURE_LIMIT, configured).await.is_err()
             {
@@ -168,7 +168,7 @@ impl Actor for Reloader {
             }
             count(&reloaded);
             reply.send(reloaded);
-        });
+        }));
         Ok(())
     }
 }

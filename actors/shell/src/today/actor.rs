@@ -3,7 +3,7 @@
 //! Supervised by the root (permanent). Its death loses nothing: the results belong to the process.
 
 use runtime::admin::AdminContext;
-use supervision::{Actor, ActorError, Context};
+use supervision::{Actor, ActorError, Context, boxed};
 use tokio::task::JoinSet;
 
 use super::{
@@ -26,15 +26,15 @@ impl Actor for RoutineChecks {
     async fn pre_start(ctx: &Context<Msg>, args: Self::Args) -> Result<JoinSet<()>, ActorError> {
         let (mut rounds, mut watcher, address) = (JoinSet::new(), JoinSet::new(), ctx.address());
         // Apart, so that DNS servers that do not answer delay nothing else.
-        rounds.spawn(store_rounds(args.clone()));
-        rounds.spawn(alerts::rounds(args.clone()));
-        rounds.spawn(alerts::heartbeats(args.clone()));
-        rounds.spawn(dns_rounds(args));
-        watcher.spawn(async move {
+        rounds.spawn(boxed(store_rounds(args.clone())));
+        rounds.spawn(boxed(alerts::rounds(args.clone())));
+        rounds.spawn(boxed(alerts::heartbeats(args.clone())));
+        rounds.spawn(boxed(dns_rounds(args)));
+        watcher.spawn(boxed(async move {
             if let Some(Err(panic)) = rounds.join_next().await {
                 let _ = address.cast(Msg::Panicked(panic.to_string()));
             }
-        });
+        }));
         Ok(watcher)
     }
 

@@ -2,7 +2,7 @@
 
 use std::{mem, sync::Arc, time::Duration};
 
-use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer, boxed};
 use tokio::{task::JoinSet, time::Instant};
 
 use super::ConnectionPool;
@@ -83,7 +83,7 @@ impl Actor for PoolKeeper {
 impl State {
     fn close(&mut self, since: Instant) {
         for connection in self.pool.take_unused(since) {
-            self.quits.spawn(connection.quit());
+            self.quits.spawn(boxed(connection.quit()));
         }
     }
 }
