@@ -391,7 +391,7 @@ def pushing(site):
 
 
 def connection_after_waiting(site):
-    """The server frees the buffers of a connection while a Ping waits. It must still be usable, also for what was sent meanwhile."""
+    """A connection is still usable after a Ping, also for what was sent while that waited."""
     user = site.user()
     user.phone.sync(user.inbox)
     ping = waiting(user.phone, lambda: user.phone.begin_ping([user.inbox], 600))

@@ -31,7 +31,7 @@ use tokio::sync::{Mutex, watch};
 
 /// The media type of JSON.
 pub const JSON: &str = "application/json";
-pub(crate) const EVENT_STREAM: &str = "text/event-stream";
+const EVENT_STREAM: &str = "text/event-stream";
 
 /// A request.
 pub struct Request {
@@ -49,8 +49,7 @@ pub struct Request {
     pub waiting: WaitingMark,
 }
 
-/// Says that the handler of a POST or an event stream has dropped its request and waits, so that the connection can free its buffers.
-/// After an event stream or a WebSocket has begun with this mark, its connection has no actor of its own.
+/// Says that a request waits for news. If its client leaves, the connection does not count as failed.
 #[derive(Clone, Default)]
 pub struct WaitingMark(Arc<AtomicBool>);
 

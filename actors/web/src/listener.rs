@@ -5,9 +5,7 @@
 //! any other crash; the connection continues.
 
 mod activity;
-mod detach;
 mod exchange;
-mod http1;
 mod socket;
 mod transport;
 
@@ -57,7 +55,7 @@ pub struct WebListener {
     pub connections: Dynamic<WebConnection>,
     /// The connection limit of the server.
     pub limit: ConnectionLimit,
-    /// Leads to the actor that push streams share, once there is one.
+    /// Unused: kept for callers of version 1.0, which fill it in.
     pub streams: Mutex<Option<watch::Receiver<()>>>,
 }
 
@@ -92,7 +90,7 @@ impl WebListener {
 pub enum Msg {
     /// A handler has panicked with this message. The reply is dropped.
     Panicked(String, Reply<()>),
-    /// The connection continues without it.
+    /// Stops the actor; the connection continues without it. The server does not send this.
     Detach(Reply<()>),
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::stream;
+use hyper::{Version, header::CONNECTION};
 use operations::{Problem, Scope};
 use telemetry::{JMAP_STREAMS_OPEN, metric::GaugeShare};
 use tokio::{
@@ -78,16 +79,17 @@ pub(crate) async fn respond(call: &JmapCall, request: Request) -> Result<Respons
         true => drop(stream.watch.changes().await?),
         false => stream.first = stream.state_event().await?,
     }
-    if request.head.method == "GET" {
-        let waiting = request.waiting.clone();
-        drop(request);
-        waiting.set();
-        tokio::task::yield_now().await;
-    }
+    request.waiting.set();
+
     let events = stream::unfold(stream, |mut stream| async {
         Some((Ok(Bytes::from(stream.next().await?)), stream))
     });
-    Ok(http::event_stream(Box::pin(events)))
+    let mut response = http::event_stream(Box::pin(events));
+    // With `closeafter=state`, a client may wait for the end of the connection.
+    if request.head.version == Version::HTTP_11 {
+        http::set(&mut response, CONNECTION, "close");
+    }
+    Ok(response)
 }
 
 impl StateStream {

@@ -74,7 +74,6 @@ pub(crate) fn respond(call: &JmapCall, mut request: Request) -> Result<Response>
         _open: open_stream(call)?,
     };
     tokio::spawn(boxed(socket.run(upgrade)));
-    request.waiting.set();
     Ok(response)
 }
 

@@ -56,6 +56,7 @@ pub(super) fn answer(
     state: Arc<State>,
     actor: Address<Msg>,
 ) -> impl Future<Output = hyper::Response<WatchedBody>> {
+    state.activity.waiting.clear();
     let site = state.listener.site.load_full();
     let (head, body) = request.into_parts();
     // Octets of the body that the handler has not read. They matter only before HTTP/2.

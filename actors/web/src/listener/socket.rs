@@ -6,7 +6,6 @@ use std::{
     task::{Context, Poll},
 };
 
-use bytes::Bytes;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::oneshot,
@@ -26,15 +25,23 @@ pub(super) async fn drive<C: Future<Output = hyper::Result<()>>>(
     let limit = state.listener.site.load().config.web.timeout;
     tokio::select! {
         biased;
-        ended = &mut connection => return ended.map_err(io::Error::other),
+        ended = &mut connection => return outcome(ended, state),
         () = state.activity.stalled(limit) => {}
         () = state.activity.draining() => {}
     }
     shut_down(connection.as_mut());
     tokio::select! {
         biased;
-        ended = connection => ended.map_err(io::Error::other),
+        ended = connection => outcome(ended, state),
         () = state.activity.stalled(GRACE) => Err(io::ErrorKind::TimedOut.into()),
+    }
+}
+
+/// Closing the connection is how a client of HTTP/1 ends a request that waits, so that is no failure.
+fn outcome(ended: hyper::Result<()>, state: &State) -> io::Result<()> {
+    match ended {
+        Err(why) if why.is_incomplete_message() && state.activity.waiting.is_set() => Ok(()),
+        ended => ended.map_err(io::Error::other),
     }
 }
 
@@ -48,15 +55,12 @@ type SocketReturn = oneshot::Sender<Box<dyn Duplex>>;
 /// still counts for the limits. Its input ends when the task does.
 pub(super) struct LentSocket {
     lent: Option<(Box<dyn Duplex>, SocketReturn)>,
-    /// Is read before its input.
-    pub(super) replayed: Bytes,
 }
 
 impl LentSocket {
     pub(super) fn new(socket: Box<dyn Duplex>, back: SocketReturn) -> Self {
         Self {
             lent: Some((socket, back)),
-            replayed: Bytes::new(),
         }
     }
 
@@ -85,11 +89,6 @@ impl AsyncRead for LentSocket {
             .as_mut()
             .is_some_and(|(_, back)| back.poll_closed(context).is_ready())
         {
-            return Poll::Ready(Ok(()));
-        }
-        if !self.replayed.is_empty() {
-            let length = self.replayed.len().min(buffer.remaining());
-            buffer.put_slice(&self.replayed.split_to(length));
             return Poll::Ready(Ok(()));
         }
         self.socket()?.poll_read(context, buffer)

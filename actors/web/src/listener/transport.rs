@@ -1,10 +1,13 @@
 //! The task of a connection: TLS, HTTP/1.1 or HTTP/2, and closing.
 
-use std::{convert::Infallible, io, pin::pin, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, sync::Arc, time::Duration};
 
 use connection::tls::ListenerTls;
 use futures_util::FutureExt as _;
-use hyper::{server::conn::http2, service::service_fn};
+use hyper::{
+    server::conn::{http1, http2},
+    service::service_fn,
+};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use supervision::Address;
 use telemetry::{
@@ -20,9 +23,7 @@ use tokio::{
 use tokio_rustls::{LazyConfigAcceptor, rustls::server::Acceptor, server::TlsStream};
 
 use super::{
-    GRACE, Msg, State,
-    detach::detach,
-    exchange, http1,
+    GRACE, Msg, State, exchange,
     socket::{Duplex, LentSocket, MAX_BUFFER, drive},
 };
 
@@ -65,14 +66,9 @@ async fn serve(socket: TcpStream, state: &Arc<State>, actor: Address<Msg>) -> io
     };
     let (back, returned) = oneshot::channel();
     let socket = LentSocket::new(socket, back);
-    let served = match is_http2 {
-        true => Box::pin(http2(socket, state, actor.clone())).await,
-        false => http1::serve(socket, state, actor.clone()).await,
-    };
-    let is_push_socket = !is_http2 && returned.is_empty() && state.activity.waiting.is_set();
+    let served = http(socket, is_http2, state, actor).await;
     tokio::select! {
         () = close(returned) => {}
-        () = detach(state, &actor), if is_push_socket => {}
         () = state.activity.draining() => {}
     }
     served
@@ -104,7 +100,7 @@ async fn handshake(
     Ok(Box::new(secured))
 }
 
-async fn http2(socket: LentSocket, state: &Arc<State>, actor: Address<Msg>) -> io::Result<()> {
+async fn http(socket: LentSocket, is_http2: bool, state: &Arc<State>, actor: Address<Msg>) -> io::Result<()> {
     let shared = Arc::clone(state);
     // Boxed, so that a connection does not keep the memory of a request after it.
     let service = service_fn(move |request| {
@@ -112,18 +108,37 @@ async fn http2(socket: LentSocket, state: &Arc<State>, actor: Address<Msg>) -> i
             .map(Ok::<_, Infallible>)
             .boxed()
     });
-    let connection = pin!(
-        http2::Builder::new(TokioExecutor::new())
-            .max_header_list_size(MAX_BUFFER)
-            .max_send_buf_size(MAX_BUFFER as usize)
-            .max_concurrent_streams(MAX_STREAMS)
-            .max_pending_accept_reset_streams(MAX_RESETS)
-            .max_local_error_reset_streams(MAX_RESETS)
-            .initial_connection_window_size(WINDOW)
-            .initial_stream_window_size(WINDOW)
-            .serve_connection(TokioIo::new(socket), service)
-    );
-    drive(connection, http2::Connection::graceful_shutdown, state).await
+    let socket = TokioIo::new(socket);
+
+    // Each version has a box of its own size.
+    if is_http2 {
+        let mut connection = Box::pin(
+            http2::Builder::new(TokioExecutor::new())
+                .max_header_list_size(MAX_BUFFER)
+                .max_send_buf_size(MAX_BUFFER as usize)
+                .max_concurrent_streams(MAX_STREAMS)
+                .max_pending_accept_reset_streams(MAX_RESETS)
+                .max_local_error_reset_streams(MAX_RESETS)
+                .initial_connection_window_size(WINDOW)
+                .initial_stream_window_size(WINDOW)
+                .serve_connection(socket, service),
+        );
+        drive(connection.as_mut(), http2::Connection::graceful_shutdown, state).await
+    } else {
+        let mut connection = Box::pin(
+            http1::Builder::new()
+                .max_buf_size(MAX_BUFFER as usize)
+                .header_read_timeout(None)
+                .serve_connection(socket, service)
+                .with_upgrades(),
+        );
+        drive(
+            connection.as_mut(),
+            http1::UpgradeableConnection::graceful_shutdown,
+            state,
+        )
+        .await
+    }
 }
 
 /// Closing with unread input resets the connection, and the client may lose the response that says why. RFC 9112 §9.6
