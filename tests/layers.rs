@@ -23,7 +23,7 @@ fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
     match (folder, name) {
         ("supervision", _) | ("crates", "message") | ("chaos", "ledger") => Some(&[]),
         ("crates", "activesync" | "dav" | "jscalendar") => Some(&["calendar", "message"]),
-        ("crates", "senders") => Some(&["dkim", "message", "search"]),
+        ("crates", "senders") => Some(&["dkim", "message", "search", "xml-text"]),
         ("crates", "classifier" | "jmap" | "sieve") => Some(&["message", "search"]),
         ("crates", "imap") => Some(&["auth", "message", "search"]),
         ("crates", "managesieve" | "pop3" | "smtp") => Some(&["auth", "message"]),

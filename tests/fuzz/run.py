@@ -17,7 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
-PARSERS = "activesync auth calendar classifier dav dkim imap jmap jscalendar managesieve message pop3 safe-html search senders sieve smtp".split()
+PARSERS = "activesync auth calendar classifier dav dkim imap jmap jscalendar managesieve message pop3 safe-html search senders sieve smtp xml-text".split()
 PARSERS += "fuzz html5gum mail-parser quick-xml".split()
 INSTRUMENTED = PARSERS + "access connection directory groupware inbound jmap-submission operations outbound peers queue web".split()
 OPTIMISED = PARSERS + """base64ct bytes data-encoding encoding_rs http httparse icu_collections icu_normalizer idna imap-codec imap-types jiff jiff-core

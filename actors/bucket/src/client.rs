@@ -105,7 +105,7 @@ impl S3Client {
             .send(self.request(Method::DELETE, name, Bytes::new(), now())?, 0)
             .await?
         {
-            (StatusCode::NOT_FOUND, body) if error_code(&body) == Some("NoSuchKey") => Ok(()),
+            (StatusCode::NOT_FOUND, body) if error_code(&body).as_deref() == Some("NoSuchKey") => Ok(()),
             response => successful(response).map(drop),
         }
     }
@@ -241,7 +241,7 @@ fn is_temporary(status: StatusCode, body: &[u8]) -> bool {
     status.is_server_error()
         || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT)
         // Amazon S3 sends this one with 400.
-        || (status == StatusCode::BAD_REQUEST && error_code(body) == Some("RequestTimeout"))
+        || (status == StatusCode::BAD_REQUEST && error_code(body).as_deref() == Some("RequestTimeout"))
 }
 
 fn successful((status, body): (StatusCode, Bytes)) -> Result<Bytes, BucketError> {
@@ -255,12 +255,8 @@ fn successful((status, body): (StatusCode, Bytes)) -> Result<Bytes, BucketError>
 }
 
 /// The code in an error of S3, such as `SignatureDoesNotMatch`.
-fn error_code(body: &[u8]) -> Option<&str> {
-    let (code, _) = str::from_utf8(body)
-        .ok()?
-        .split_once("<Code>")?
-        .1
-        .split_once('<')?;
+fn error_code(body: &[u8]) -> Option<String> {
+    let code = xml_text::first(str::from_utf8(body).ok()?, "Code")?;
     (code.len() <= MAX_CODE && code.bytes().all(|octet| octet.is_ascii_alphanumeric())).then_some(code)
 }
 

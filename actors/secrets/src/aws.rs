@@ -84,19 +84,11 @@ async fn of_web_identity(client: &ManagerClient, region: &str, file: &str) -> Re
         ("WebIdentityToken", &token),
     ];
     let xml = client.post_form(endpoint("sts", "STS", region), &fields).await?;
-    // The values are in base64, so they contain no entities.
-    let element = |name: &str| {
-        let found = xml
-            .split_once(&format!("<{name}>"))
-            .and_then(|(_, rest)| rest.split_once('<'));
-        found
-            .map(|(text, _)| text.trim())
-            .ok_or("the answer has no credentials")
-    };
+    let element = |name| xml_text::first(&xml, name).ok_or("the answer has no credentials");
     Ok(credentials(
-        element("AccessKeyId")?,
-        element("SecretAccessKey")?,
-        Some(element("SessionToken")?),
+        &element("AccessKeyId")?,
+        &element("SecretAccessKey")?,
+        Some(&element("SessionToken")?),
     ))
 }
 

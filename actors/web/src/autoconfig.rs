@@ -34,15 +34,7 @@ pub(crate) async fn apple(site: &Site, request: &Request) -> Result<Response, Pr
 pub(crate) async fn outlook(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let body = request.read(MAX_REQUEST).await?;
     let body = String::from_utf8_lossy(&body);
-    // One element is needed, so there is no XML parser that could be attacked.
-    let address = body
-        .split_once("EMailAddress>")
-        .and_then(|(_, rest)| rest.split('<').next());
-    let address = address
-        .unwrap_or_default()
-        .trim()
-        .replace("&apos;", "'")
-        .replace("&amp;", "&");
+    let address = xml_text::first(&body, "EMailAddress").unwrap_or_default();
     let setup = MailSetup::of_address(site, &address).await?;
     match body.contains("/mobilesync/") {
         true => setup.mobilesync(),

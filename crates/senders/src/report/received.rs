@@ -8,7 +8,6 @@ use message::{Structure, Timestamp};
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 use search::transfer::TransferDecoder;
 
-use super::xml;
 use crate::{dmarc::author_domain, dns::normal_name};
 
 /// Octets of a decompressed report: about 15,000 records.
@@ -59,7 +58,7 @@ impl ReceivedReport {
             ..Self::default()
         };
         let (mut source, mut count, mut has_passed) = (None::<IpAddr>, None::<u32>, false);
-        xml::read(text, |path, text| {
+        xml_text::read(text, |path, text| {
             match path.strip_prefix("/feedback")? {
                 "/report_metadata/report_id" => report.id = text.chars().take(MAX_ID).collect(),
                 "/report_metadata/date_range/begin" => {

@@ -44,6 +44,8 @@ fn reports_are_written_and_read() {
     assert_eq!(read(&xml()), expected);
     let unusual = "<x/><d:count a='b'> <!-- <c> --><![CDATA[3]]>\n</d:count >";
     assert_eq!(read(&xml().replace("<count>3</count>", unusual)), expected);
+    let unescaped = "<org_name>AT&T &copy; ";
+    assert_eq!(read(&xml().replace("<org_name>", unescaped)), expected);
 }
 
 #[test]
