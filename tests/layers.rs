@@ -22,7 +22,8 @@ const IMPURE: [&str; 8] = [
 fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
     match (folder, name) {
         ("supervision", _) | ("crates", "message") | ("chaos", "ledger") => Some(&[]),
-        ("crates", "activesync" | "dav" | "jscalendar") => Some(&["calendar", "message"]),
+        ("crates", "activesync") => Some(&["calendar", "message", "search"]),
+        ("crates", "dav" | "jscalendar") => Some(&["calendar", "message"]),
         ("crates", "senders") => Some(&["dkim", "message", "search", "xml-text"]),
         ("crates", "classifier" | "jmap" | "sieve") => Some(&["message", "search"]),
         ("crates", "imap") => Some(&["auth", "message", "search"]),

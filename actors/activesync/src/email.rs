@@ -428,22 +428,9 @@ fn category(keyword: &Keyword) -> Option<String> {
     })
 }
 
+/// With the line ends of mail.
 pub(crate) fn html_to_text(html: &str) -> String {
-    let header = Structure::of(b"Content-Type: text/html; charset=utf-8\r\n\r\n");
-    // The converter makes a space of every tag.
-    let lines = ["<br", "<BR", "</p>", "</div>", "</tr>", "</li>"].iter();
-    let marked = lines.fold(html.replace(['\r', '\n'], " "), |html, tag| {
-        html.replace(tag, &format!("\n{tag}"))
-    });
-    let text = header
-        .parts
-        .first()
-        .map(|part| search::displayed(part, marked.as_bytes()))
-        .unwrap_or_default();
-    let lines = text
-        .lines()
-        .map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
-    Vec::from_iter(lines).join("\r\n").trim().to_owned()
+    search::html_to_text(html).replace('\n', "\r\n")
 }
 
 pub(crate) fn text_to_html(text: &str) -> String {

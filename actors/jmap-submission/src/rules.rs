@@ -5,7 +5,6 @@ use jmap::{
     utc_date,
 };
 use jmap_server::{JmapCall, Result, explain};
-use message::structure::{MediaType, MimePart};
 use operations::Scope;
 use scripts::{
     rules::{MAX_REPLY, RuleAdd, RuleRow, change_rules, check_vacation_html},
@@ -117,8 +116,14 @@ fn update_vacation(rules: &mut MailRules, patch: &PatchObject) -> Result<Value> 
     html.iter().try_for_each(|html| check_vacation_html(html))?;
     // A reply always has a text. One that was made of the HTML follows it.
     let old_text_of_html = vacation_html::get(rules).map(|old| as_text(&old));
+    // By words, because a stored text may have been laid out by an earlier version.
+    let is_of_html = |text: &str| {
+        old_text_of_html
+            .as_ref()
+            .is_some_and(|old| old.split_whitespace().eq(text.split_whitespace()))
+    };
     let follows_html = html.is_some() && !patch.0.contains_key("textBody");
-    let plain = take("textBody")?.filter(|text| !follows_html || Some(text) != old_text_of_html.as_ref());
+    let plain = take("textBody")?.filter(|text| !follows_html || !is_of_html(text));
     let text = plain.or_else(|| html.as_deref().map(as_text).filter(|text| !text.is_empty()));
 
     let reply = VacationReply {
@@ -145,16 +150,7 @@ fn update_vacation(rules: &mut MailRules, patch: &PatchObject) -> Result<Value> 
 
 /// The text of an HTML reply, with the target of each link after it.
 fn as_text(html: &str) -> String {
-    let mut part = MimePart::beginning(0, 0);
-    part.media = MediaType::from_tokens(b"text", b"html").unwrap_or(part.media);
-    let text = search::displayed(&part, with_link_targets(html).as_bytes());
-
-    let text = text.replace(|it: char| it.is_control() && it != '\n', " ");
-    let lines = text
-        .trim()
-        .lines()
-        .map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
-    let mut text = Vec::from_iter(lines).join("\n");
+    let mut text = search::html_to_text(&with_link_targets(html));
     text.truncate(text.floor_char_boundary(MAX_REPLY));
     text
 }

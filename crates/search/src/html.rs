@@ -10,50 +10,165 @@ const INLINE: [&str; 16] = [
     "a", "abbr", "b", "big", "code", "em", "font", "i", "s", "small", "span", "strong", "sub", "sup", "u",
     "wbr",
 ];
+/// Elements that have lines of their own.
+const BLOCKS: [&str; 23] = [
+    "address",
+    "article",
+    "blockquote",
+    "center",
+    "dd",
+    "div",
+    "dt",
+    "footer",
+    "h1",
+    "h2",
+    "h3",
+    "h4",
+    "h5",
+    "h6",
+    "header",
+    "hr",
+    "li",
+    "ol",
+    "p",
+    "pre",
+    "table",
+    "tr",
+    "ul",
+];
 /// Octets of the longest character reference.
 const MAX_REFERENCE: usize = 33;
 
-pub(crate) fn displayed(mut html: &str) -> String {
+/// What a document is read as. Comments, hidden content and the tags of inline elements are left out.
+enum Piece<'a> {
+    Text(&'a str),
+    /// A start tag, by its name.
+    Start(&'a str),
+    /// An end tag, by its name.
+    End(&'a str),
+}
+
+/// The text for searching, with a space for each tag between words. The search index holds this form.
+pub(crate) fn displayed(html: &str) -> String {
     let mut text = String::new();
+    read(html, |piece| match piece {
+        Piece::Text(piece) => text.push_str(piece),
+        Piece::Start(_) | Piece::End(_) => text.push(' '),
+    });
+    text
+}
+
+/// The text for reading, in the lines that a browser would show. They are separated by LF.
+pub fn html_to_text(html: &str) -> String {
+    let mut lines = Lines::default();
+    read(html, |piece| match piece {
+        Piece::Text(text) => text.chars().for_each(|character| lines.push(character)),
+        Piece::Start(name) if name.eq_ignore_ascii_case("br") => lines.break_line(),
+        Piece::Start(name) | Piece::End(name) if is_one_of(&BLOCKS, name) => {
+            lines.end_block();
+            if name.eq_ignore_ascii_case("pre") {
+                lines.is_preformatted = matches!(piece, Piece::Start(_));
+            }
+        }
+        Piece::Start(_) | Piece::End(_) => lines.separate_words(),
+    });
+    lines.text.trim().to_owned()
+}
+
+#[derive(Default)]
+struct Lines {
+    text: String,
+    is_preformatted: bool,
+}
+
+impl Lines {
+    fn push(&mut self, character: char) {
+        match character {
+            '\n' if self.is_preformatted => self.break_line(),
+            ' ' | '\t' if self.is_preformatted => self.text.push(character),
+            // Editors write no-break spaces for indentation and for empty paragraphs.
+            '\u{a0}' => self.text.push(' '),
+            _ if character == ' ' || character.is_control() => self.separate_words(),
+            _ => self.text.push(character),
+        }
+    }
+
+    fn separate_words(&mut self) {
+        if !self.text.is_empty() && !self.text.ends_with([' ', '\n']) {
+            self.text.push(' ');
+        }
+    }
+
+    fn break_line(&mut self) {
+        self.text.truncate(self.text.trim_end_matches(' ').len());
+        self.text.push('\n');
+    }
+
+    fn end_block(&mut self) {
+        if !self.text.ends_with('\n') {
+            self.break_line();
+        }
+    }
+}
+
+fn read(mut html: &str, mut visit: impl FnMut(Piece<'_>)) {
+    let mut decoded = String::new();
     while let Some(at) = memchr::memchr2(b'<', b'&', html.as_bytes()) {
         let (plain, markup) = html.split_at(at);
-        text.push_str(plain);
-        html = match markup.strip_prefix('<') {
-            Some(tag) => skip_tag(tag, &mut text),
-            None => {
-                let name = markup.bytes().skip(1).take(MAX_REFERENCE);
-                let name = name.take_while(|octet| octet.is_ascii_alphanumeric() || *octet == b'#');
-                let end = 1 + name.count();
-                let (reference, rest) =
-                    markup.split_at(end + usize::from(markup.as_bytes().get(end) == Some(&b';')));
-                add_html_token(&mut text, reference.as_bytes(), false);
-                rest
-            }
-        };
+        visit(Piece::Text(plain));
+
+        if let Some(tag) = markup.strip_prefix('<') {
+            html = read_tag(tag, &mut visit);
+        } else {
+            let (reference, rest) = split_reference(markup);
+            decoded.clear();
+            add_html_token(&mut decoded, reference.as_bytes(), false);
+            visit(Piece::Text(&decoded));
+            html = rest;
+        }
     }
-    text + html
+    visit(Piece::Text(html));
+}
+
+/// Takes a text that begins with `&`; returns the character reference and the rest.
+fn split_reference(markup: &str) -> (&str, &str) {
+    let name = markup.bytes().skip(1).take(MAX_REFERENCE);
+    let name = name.take_while(|octet| octet.is_ascii_alphanumeric() || *octet == b'#');
+    let end = 1 + name.count();
+    markup.split_at(end + usize::from(markup.as_bytes().get(end) == Some(&b';')))
 }
 
 /// Takes what follows a `<`; returns what follows the tag.
-fn skip_tag<'a>(tag: &'a str, text: &mut String) -> &'a str {
+fn read_tag<'a>(tag: &'a str, visit: &mut impl FnMut(Piece<'_>)) -> &'a str {
     if tag.starts_with("!--") {
         return tag.split_once("-->").map_or("", |(_, rest)| rest);
     }
     if !tag.starts_with(|first: char| first.is_ascii_alphabetic() || "/!?".contains(first)) {
-        text.push('<');
+        visit(Piece::Text("<"));
         return tag;
     }
-    let is_one_of = |names: &[&str], tag| names.iter().any(|known| name(tag).eq_ignore_ascii_case(known));
-    if !is_one_of(&INLINE, tag.trim_start_matches('/')) {
-        text.push(' ');
+
+    let element = name(tag.trim_start_matches('/'));
+    if is_one_of(&INLINE, element) {
+        return after_attributes(tag);
     }
-    if is_one_of(&HIDDEN, tag) {
+    if tag.starts_with('/') {
+        visit(Piece::End(element));
+        return after_attributes(tag);
+    }
+
+    visit(Piece::Start(element));
+    if is_one_of(&HIDDEN, element) {
         let mut ends = tag.match_indices("</").filter_map(|(at, _)| tag.get(at + 2..));
         return ends
-            .find(|end| is_one_of(&[name(tag)], end))
+            .find(|end| name(end).eq_ignore_ascii_case(element))
             .map_or("", after_attributes);
     }
     after_attributes(tag)
+}
+
+fn is_one_of(names: &[&str], name: &str) -> bool {
+    names.iter().any(|known| name.eq_ignore_ascii_case(known))
 }
 
 fn name(tag: &str) -> &str {
@@ -73,4 +188,35 @@ fn after_attributes(tag: &str) -> &str {
         previous = octet;
     }
     ""
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn html_is_shown_in_the_lines_of_a_browser() {
+        for (html, expected) in [
+            (
+                "<b>a</b><div><br></div><div>b &amp; c<br></div><div>d</div>",
+                "a\n\nb & c\nd",
+            ),
+            (
+                "<P class=x>a\r\n  b </P>\n<p>&nbsp;</p>\n<p>c<BR clear=all>d</p>",
+                "a b\n\nc\nd",
+            ),
+            (
+                "<table><tr><td>a</td><td>b</td></tr><tr><td>c</td></tr></table>",
+                "a b\nc",
+            ),
+            ("a<ul><li>b<li>&nbsp;&nbsp;c</ul>d", "a\nb\n  c\nd"),
+            ("a<pre>b\r\n  c</pre>d\ne", "a\nb\n  c\nd e"),
+            (
+                "<style type=x>p {}</style>w<i>or</i>d&#0;1 < 2<!-- <p> --><a hr",
+                "word 1 < 2",
+            ),
+        ] {
+            assert_eq!(html_to_text(html), expected, "{html}");
+        }
+    }
 }

@@ -12,6 +12,7 @@ pub mod transfer;
 mod words;
 
 pub use block::{Block, BlockMatches, Document, id_check};
+pub use html::html_to_text;
 pub use text::{PREVIEW_SOURCE_OCTETS, Scope, Text, TextKey, displayed, first_words, fold, preview};
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! What several classes have in common: bodies, categories, sensitivity, reminders and time stamps.
 
 use calendar::{Component, Length, Property, When};
-use mail_parser::decoders::html::html_to_text;
+use search::html_to_text;
 
 use super::edit::{ItemContext, ItemEdit, is_same_text};
 use crate::{BodyType, Element, Tag, tags::base};
@@ -26,7 +26,7 @@ pub(super) fn body(entry: &Component, name: &str, context: &ItemContext) -> Elem
         .size(BodyType::Html)
         .and_then(|_| entry.text(HTML));
     // Other programs change the text and leave the HTML as it was.
-    match html.filter(|html| is_same_text(&plain(html), &text)) {
+    match html.filter(|html| is_text_of(html, &text)) {
         Some(html) => context
             .options
             .body(BodyType::Html, html.clone().into_bytes(), html.len()),
@@ -75,19 +75,16 @@ pub fn body_text(body: &Element) -> Option<String> {
         .text_of(base::Data)
         .filter(|_| body.number(base::Type) != Some(3_u8))?;
     Some(if is_html(body) {
-        plain(data)
+        html_to_text(data)
     } else {
         data.replace("\r\n", "\n")
     })
 }
 
-/// The text of HTML. The converter ends lines only at `br` and `p`; phones write a `div` for each line.
-fn plain(html: &str) -> String {
-    let html = html.replace("<br></div>", "</div>");
-    let html = ["<div", "<li>", "<tr"]
-        .iter()
-        .fold(html, |html, tag| html.replace(tag, &format!("<br>{tag}")));
-    html_to_text(&html).trim().to_owned()
+/// Whether a text is that of the HTML. White space does not count: each program lays out lines and tables in its own way.
+fn is_text_of(html: &str, text: &str) -> bool {
+    let visible = |text: &str| text.replace(char::is_whitespace, "");
+    visible(&html_to_text(html)) == visible(text)
 }
 
 /// All values of a property with a list, such as CATEGORIES.
