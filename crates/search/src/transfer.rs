@@ -40,9 +40,9 @@ enum UuencodedSection {
 
 impl TransferDecoder {
     /// `None` if the encoding is unknown.
-    pub fn new(encoding: &Encoding) -> Option<Self> {
+    pub const fn new(encoding: &Encoding) -> Option<Self> {
         match encoding {
-            Encoding::Other(_) if encoding.is_uuencode() => Some(Self::Uuencode(Uudecoder::default())),
+            Encoding::Other(_) if encoding.is_uuencode() => Some(Self::Uuencode(Uudecoder::new())),
             Encoding::SevenBit | Encoding::EightBit | Encoding::Binary => Some(Self::Binary),
             Encoding::Base64 => Some(Self::Base64(0, 0)),
             Encoding::QuotedPrintable => Some(Self::QuotedPrintable(Vec::new())),
@@ -79,6 +79,13 @@ impl TransferDecoder {
 }
 
 impl Uudecoder {
+    const fn new() -> Self {
+        Self {
+            section: UuencodedSection::Start,
+            held: Vec::new(),
+        }
+    }
+
     fn push(&mut self, byte: u8, out: &mut Vec<u8>) {
         match self.section {
             UuencodedSection::Start => {

@@ -52,10 +52,20 @@ pub struct Find {
 pub struct FoundMail {
     /// Why refusals may be missing.
     notes: Vec<String>,
-    items: Vec<FoundMessage>,
+    /// The items of this page.
+    pub items: Vec<FoundMessage>,
     /// The value of `after` for the next page; null on the last page.
-    next: Option<String>,
+    pub next: Option<String>,
     refused: Vec<RefusalRow>,
+}
+
+impl From<FoundMail> for Page<FoundMessage> {
+    fn from(found: FoundMail) -> Self {
+        Self {
+            items: found.items,
+            next: found.next,
+        }
+    }
 }
 
 /// A message that was accepted.

@@ -238,9 +238,13 @@ impl Encoding {
     }
 
     /// Whether it is one of the names of uuencode.
-    pub fn is_uuencode(&self) -> bool {
-        let mut names = ["x-uuencode", "uuencode", "x-uue", "uue"].into_iter();
-        names.any(|name| name.as_bytes().eq_ignore_ascii_case(self.as_bytes()))
+    pub const fn is_uuencode(&self) -> bool {
+        let Self::Other(name) = self else { return false };
+        let name = name.as_bytes();
+        name.eq_ignore_ascii_case(b"x-uuencode")
+            || name.eq_ignore_ascii_case(b"uuencode")
+            || name.eq_ignore_ascii_case(b"x-uue")
+            || name.eq_ignore_ascii_case(b"uue")
     }
 
     /// The name, in lower case if it is defined.

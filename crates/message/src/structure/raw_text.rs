@@ -21,7 +21,7 @@ impl RawText {
     }
 
     /// The octets.
-    pub fn as_bytes(&self) -> &[u8] {
+    pub const fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 }
