@@ -64,6 +64,17 @@ enum Line {
     Stray,
 }
 
+/// What the text after a stray line makes of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum StrayLine {
+    /// It belongs to the header.
+    InHeader,
+    /// Nothing shows that it belongs to the header.
+    Outside,
+    /// More text is needed.
+    Undecided,
+}
+
 impl HeaderEnd {
     /// Before the first byte of a message.
     pub const fn new(origin: Origin) -> Self {
@@ -128,8 +139,14 @@ impl HeaderEnd {
                 return Some(rest);
             }
             Position::Stray { searched } => {
-                if self.origin == Origin::Submission || !self.header_goes_on(text, searched, is_end)? {
-                    out.extend_from_slice(b"\r\n");
+                let stray = match self.origin {
+                    Origin::Submission => StrayLine::Outside,
+                    Origin::Transit => self.judge_by_later_fields(text, searched, is_end),
+                };
+                match stray {
+                    StrayLine::InHeader => {}
+                    StrayLine::Outside => out.extend_from_slice(b"\r\n"),
+                    StrayLine::Undecided => return None,
                 }
                 self.position = Position::Body;
             }
@@ -150,30 +167,41 @@ impl HeaderEnd {
         self.position = match classify(text, is_end)? {
             Line::Empty => Position::Body,
             Line::Field => Position::InField,
-            Line::Stray if is_mbox_separator(text, is_end)? => {
-                out.extend_from_slice(b"X-Mailbox-Line: ");
-                Position::InField
-            }
-            Line::Stray | Line::Continuation => Position::Stray { searched: 0 },
+            Line::Stray => match judge_as_mbox_separator(text, is_end) {
+                StrayLine::InHeader => {
+                    out.extend_from_slice(b"X-Mailbox-Line: ");
+                    Position::InField
+                }
+                StrayLine::Outside => Position::Stray { searched: 0 },
+                StrayLine::Undecided => return None,
+            },
+            Line::Continuation => Position::Stray { searched: 0 },
         };
         Some(text)
     }
 
-    /// Whether an essential field stands between a stray line and an empty one; `None` if more text is needed.
-    fn header_goes_on(&mut self, text: &[u8], searched: usize, is_end: bool) -> Option<bool> {
+    /// A stray line is in the header if an essential field stands between it and an empty line.
+    fn judge_by_later_fields(&mut self, text: &[u8], searched: usize, is_end: bool) -> StrayLine {
         let ahead = text.get(..MAX_AHEAD).unwrap_or(text);
         let from = searched.saturating_sub(3);
         let Some(end) = memmem::find(ahead.get(from..).unwrap_or_default(), b"\r\n\r\n") else {
             self.position = Position::Stray {
                 searched: ahead.len(),
             };
-            return (is_end || ahead.len() == MAX_AHEAD).then_some(false);
+            if is_end || ahead.len() == MAX_AHEAD {
+                return StrayLine::Outside;
+            }
+            return StrayLine::Undecided;
         };
 
         let mut fields = split_header(ahead.split_at(from + end + 2).0)
             .skip(1)
             .filter_map(split_field);
-        Some(fields.any(|(name, _)| ESSENTIAL_FIELDS.contains(&name.as_slice())))
+        if fields.any(|(name, _)| ESSENTIAL_FIELDS.contains(&name.as_slice())) {
+            StrayLine::InHeader
+        } else {
+            StrayLine::Outside
+        }
     }
 }
 
@@ -214,16 +242,20 @@ fn classify(text: &[u8], is_end: bool) -> Option<Line> {
     }
 }
 
-/// Whether the text begins with `From …` and a field; `None` if more text is needed.
-fn is_mbox_separator(text: &[u8], is_end: bool) -> Option<bool> {
+/// A stray first line is in the header if it is `From …` and a field follows.
+fn judge_as_mbox_separator(text: &[u8], is_end: bool) -> StrayLine {
     if !text.starts_with(b"From ") && !text.starts_with(b">From ") {
-        return Some(false);
+        return StrayLine::Outside;
     }
     let (line, rest) = split_line(text);
     if line.len() > MAX_LINE {
-        return Some(false);
+        return StrayLine::Outside;
     }
-    Some(classify(rest, is_end)? == Line::Field)
+    match classify(rest, is_end) {
+        Some(Line::Field) => StrayLine::InHeader,
+        Some(_) => StrayLine::Outside,
+        None => StrayLine::Undecided,
+    }
 }
 
 /// The first line with its end, and the rest.
