@@ -239,6 +239,39 @@ async fn all_forms_of_addresses_and_text_are_taken() -> Result<()> {
 }
 
 #[tokio::test]
+async fn refusals_are_found() -> Result<()> {
+    let machine = Machine::new()?;
+    let node = machine.start_as_alice(&[]).await?;
+    let refused = async |search: &str| -> Result<_> {
+        let mut found = node.run(&format!("find '{search}'")).await?;
+        Ok(found["refused"].take())
+    };
+
+    // Asking whether an address exists sends nothing, so nothing is refused.
+    assert_eq!(machine.run("sendmail", &["-bv", "missing"], "").await?.0, 67);
+    assert_eq!(refused("missing@").await?, serde_json::json!([]));
+
+    // The last is refused before there is a session.
+    for (arguments, exit, stage, reason) in [
+        (&["missing"][..], 67, "recipient", "550 5.1.1"),
+        (&["-f", "bob", "alice"], 77, "sender", "553 5.7.1"),
+        (&["-f", "a\r\nb", "alice"], 65, "message", "is not an address"),
+    ] {
+        assert_eq!(
+            machine.run("sendmail", arguments, "x").await?.0,
+            exit,
+            "{arguments:?}"
+        );
+
+        let rows = refused(reason).await?;
+        assert_eq!(rows.as_array().map(Vec::len), Some(1), "{reason}: {rows}");
+        assert_eq!(rows[0]["refused"], stage, "{rows}");
+        assert_eq!(rows[0]["count"], 1, "{rows}");
+    }
+    node.stop().await
+}
+
+#[tokio::test]
 async fn nobody_writes_as_somebody_else() -> Result<()> {
     let machine = Machine::new()?;
     let node = machine.start_as_alice(&["smtp.max_message_size=1MiB"]).await?;

@@ -42,6 +42,42 @@ async fn recipients(api: &Http) -> Result<Vec<String>> {
 }
 
 #[tokio::test]
+async fn refusals_of_lmtp_are_found() -> Result<()> {
+    let node = Node::new(&[
+        "listeners.lmtp.protocol=lmtp",
+        "listeners.lmtp.bind=127.0.0.1:0",
+        "smtp.max_message_size=64KiB",
+    ])
+    .await?;
+    let mut lmtp = node.connect("lmtp").await?;
+    lmtp.expect("220").await?;
+    lmtp.ask("LHLO client.example", "250").await?;
+
+    refuse_recipient(&mut lmtp, "ann@client.example", "nobody@example.org").await?;
+    let row = only(&node, "ann@client").await?;
+    assert_eq!(
+        [&row["refused"], &row["to"], &row["reason"]],
+        ["recipient", "nobody@example.org", NO_MAILBOX]
+    );
+
+    // Each recipient gets a reply of its own, and is counted once.
+    lmtp.begin("large@client.example", &[ALICE, BOB]).await?;
+    lmtp.send(format!("{}.\r\n", "line\r\n".repeat(20_000))).await?;
+    lmtp.expect("552").await?;
+    lmtp.expect("552").await?;
+    for recipient in [ALICE, BOB] {
+        let row = only(&node, recipient).await?;
+        assert_eq!(
+            [&row["refused"], &row["from"]],
+            ["message", "large@client.example"]
+        );
+        assert_eq!(row["count"], 1);
+        has(&row["reason"], &["552 5.3.4"]);
+    }
+    node.stop().await
+}
+
+#[tokio::test]
 async fn each_stage_is_found_with_its_reason() -> Result<()> {
     let node = Node::new(&["smtp.max_message_size=64KiB"]).await?;
     let mut smtp = node.smtp().await?;
