@@ -47,7 +47,7 @@ def message(directory, program):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="a release build")
+    parser.add_argument("program", help="a build with --profile dist")
     parser.add_argument("--directory", help="on the disk that is measured; the default is that for temporary files")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()

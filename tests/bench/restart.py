@@ -142,7 +142,7 @@ def run(service, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="a release build")
+    parser.add_argument("program", help="a build with --profile dist")
     parser.add_argument("--clients", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--compare", action="store_true", help="add a round without a descriptor store")

@@ -20,8 +20,8 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
 PARSERS = "activesync auth calendar classifier dav dkim imap jmap jscalendar managesieve message pop3 safe-html search senders sieve smtp xml-text".split()
 PARSERS += "fuzz html5gum mail-parser quick-xml".split()
 INSTRUMENTED = PARSERS + "access connection directory groupware inbound jmap-submission operations outbound peers queue web".split()
-OPTIMISED = PARSERS + """base64ct bytes data-encoding encoding_rs http httparse icu_collections icu_normalizer idna imap-codec imap-types jiff jiff-core
-    miniz_oxide nom psl regex-lite ring serde_json tokio zstd-sys""".split()
+OPTIMISED = PARSERS + """aws-lc-rs aws-lc-sys base64ct bytes data-encoding encoding_rs http httparse icu_collections icu_normalizer idna imap-codec imap-types jiff jiff-core
+    miniz_oxide nom psl regex-lite serde_json tokio zstd-sys""".split()
 OPTIONS = "-max_len=4096 -dict=dictionary -report_slow_units=1200 -rss_limit_mb=1024 -artifact_prefix=findings/ -print_final_stats=1 -reload=0"
 # Only these need an account. All other targets read what a stranger can send, and come first.
 NEED_ACCOUNT = "dav imap_commands jmap_drafts jmap_requests jscalendar_json sieve_scripts texts vcard wbxml".split()

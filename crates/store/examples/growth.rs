@@ -4,7 +4,7 @@
 //! 100,000 messages one line is printed. A directory that has messages already is continued, so that a run
 //! can be stopped at any time:
 //!
-//! `cargo run --release -p store --example growth -- --dir DIR --messages 5000000`
+//! `cargo run --profile dist -p store --example growth -- --dir DIR --messages 5000000`
 //!
 //! CPU time and KiB written are those of the process for one message, with all compactions until then. The
 //! last column has for each keyspace the KiB that were written to its files for one message, and their size.
