@@ -54,6 +54,7 @@ pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
 pub fn upgrade(engine: &dyn Engine) -> Result<(), StoreError> {
     let mut upgrade = Upgrade { engine, converted: 0 };
     upgrade.table(&ACCOUNT_STATES, |_, old: OldAccountState| old.converted())?;
+    upgrade.table(&MAILBOXES, |_, old: OldMailbox| old.converted())?;
     upgrade.table(&STATES, |_, old: OldMailboxState| old.converted())?;
     upgrade.messages()?;
     upgrade.table(&spool::MESSAGES, |id, old: OldSpoolMessage| old.converted(id))?;

@@ -14,7 +14,10 @@ use crate::{
     record::{
         Record,
         directory::Domain,
-        mailbox::{DocumentId, Keyword, MailboxState, ModSeq, Parsed, SystemFlags, Uid, UidValidity},
+        mailbox::{
+            DocumentId, Keyword, Mailbox, MailboxName, MailboxState, ModSeq, Parsed, SpecialUse, SystemFlags,
+            Uid, UidValidity,
+        },
         records,
         spool::{Arrival, Attempt, Priority, RecipientState, Route, SpoolMessage, SpoolRecipient},
         state::{AccountState, Limits, Usage},
@@ -26,6 +29,7 @@ pub(super) const OLD_APPENDED: Table<(), ()> = Table::new(Keyspace::Once, b'a');
 
 records! {
     OldAccountState: "account's usage of format 3",
+    OldMailbox: "mailbox of format 3",
     OldMailboxState: "mailbox counters of format 3",
     OldMailboxMessage: "message of format 3",
     OldSpoolMessage: "spooled message of format 3",
@@ -68,6 +72,31 @@ impl OldAccountState {
             list_modseq: self.list_modseq,
             mailboxes: self.mailboxes,
             next_document: DocumentId::default(),
+        }
+    }
+}
+
+/// As the first programs of format 3 wrote it; later ones wrote the current record. That cannot be decoded as this one: its time
+/// would be the length of `rights`.
+#[derive(Serialize, Deserialize)]
+pub(super) struct OldMailbox {
+    name: MailboxName,
+    owner: AccountId,
+    special_use: Option<SpecialUse>,
+    subscribed: bool,
+    /// Always empty: no program could grant any.
+    rights: Vec<(String, u16)>,
+    created: Timestamp,
+}
+
+impl OldMailbox {
+    pub(super) fn converted(self) -> Mailbox {
+        Mailbox {
+            name: self.name,
+            owner: self.owner,
+            special_use: self.special_use,
+            unused: self.subscribed,
+            created: self.created,
         }
     }
 }
