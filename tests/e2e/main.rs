@@ -51,6 +51,7 @@ mod smtp;
 mod spam_filter;
 mod statsd;
 mod storage;
+mod stored_data;
 mod tenancy;
 mod tenant_mail;
 mod tenants;

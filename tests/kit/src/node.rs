@@ -77,14 +77,30 @@ impl Node {
         Self::start_with(home, home.open_store().await?, Vec::new()).await
     }
 
+    /// Starts a server whose wall clock runs from this time on, also for what it does at its start.
+    pub async fn start_at(home: &Home, time: Timestamp) -> anyhow::Result<Self> {
+        let now = Clock::system().timestamp();
+        let offset = time.as_millis().cast_signed() - now.as_millis().cast_signed();
+        Self::start_with_offset(home, home.open_store().await?, Vec::new(), offset).await
+    }
+
     /// Starts a server over an open store, and with more subscribers to its configuration.
     pub async fn start_with(
         home: &Home,
         store: Store,
         subscribers: Vec<ConfigSubscriber>,
     ) -> anyhow::Result<Self> {
+        Self::start_with_offset(home, store, subscribers, 0).await
+    }
+
+    async fn start_with_offset(
+        home: &Home,
+        store: Store,
+        subscribers: Vec<ConfigSubscriber>,
+        offset_millis: i64,
+    ) -> anyhow::Result<Self> {
         // A clock is copied freely; there are few servers, and this is eight octets for each.
-        let clock: &'static AtomicI64 = Box::leak(Box::default());
+        let clock: &'static AtomicI64 = Box::leak(Box::new(AtomicI64::new(offset_millis)));
         let setup = Setup {
             inherited: angarium::handover::Inherited::default(),
             loaded: home.sources().initial()?,

@@ -1,3 +1,5 @@
+mod stored_data;
+
 use std::fmt::Debug;
 
 use message::id::{Id, NodeId};

@@ -1,0 +1,165 @@
+"""The data sets of a format, each a story of one server."""
+
+import pathlib
+import secrets
+import signal
+import time
+
+import administration
+import basics
+import neighbours
+import traffic
+import users
+from server import until
+from writer import ALICE, BOB, Writer, letter
+
+# The counts for TLS and DMARC reports are saved five minutes after a start, and no command shows them.
+REPORT_SECONDS = 5 * 60 + 15
+
+NETWORK = [f"outbound.dns={neighbours.DNS}:53"]
+FEATURES = [
+    f"webhooks.allowed_networks={neighbours.WEB}/32",
+    "inbound.greylisting=true",
+    "inbound.greylisting_delay=1s",
+    f"otlp.url=http://{neighbours.WEB}/traces",
+    "notify.operators.kind=email",
+    "notify.operators.to=help-desk@example.org",
+    "alerts.interval=5s",
+    "queue.retry=1h",
+    'routes."discard.example".kind=discard',
+]
+
+
+def write_all(program: str, target: pathlib.Path) -> None:
+    with Writer(program, "killed") as writer:
+        killed(writer)
+        writer.pack(target)
+        has_features = writer.format() > 3
+
+    for story in [cluster, encrypted, plain] if has_features else [plain]:
+        with Writer(program, story.__name__) as writer:
+            story(writer)
+            writer.pack(target)
+
+
+def start_with_mail(writer: Writer, *settings: str) -> None:
+    basics.accounts(writer)
+    writer.start(*settings, *(NETWORK if writer.format() > 3 else []))
+    basics.mail(writer)
+
+
+def killed(writer: Writer) -> None:
+    start_with_mail(writer)
+    if writer.format() == 3:
+        # That program cannot return mail, and has no command to hold it: it holds what it gives up.
+        writer.start("queue.retry_longest=30s", "queue.retry_for=1m")
+        basics.queue(writer)
+        writer.wait_for("queue list", "held")
+    basics.kill_at_work(writer)
+
+
+def plain(writer: Writer) -> None:
+    start_with_mail(writer, "limits.unknown_commands=3", "store.chunk_size=64KiB")
+    basics.queue(writer)
+    basics.bans(writer)
+    basics.mail_to_delete(writer)
+    if writer.format() == 3:
+        basics.unswept_deletions(writer)
+        writer.note_inboxes(ALICE, BOB)
+        writer.back_up()
+        writer.stop()
+        return
+
+    with neighbours.certificate_authority() as acme:
+        use_every_feature(writer, acme)
+        writer.note_inboxes(ALICE, BOB, "carol@acme.example")
+        users.sync_states(writer)
+        writer.back_up()
+
+        # The authority still waits for the answer to a challenge when the server ends.
+        neighbours.CHALLENGE_IS_OPEN.clear()
+        writer.run("certificate renew slow.example.org")
+        until("a challenge is open", neighbours.CHALLENGE_IS_OPEN.is_set)
+        writer.stop()
+
+
+def use_every_feature(writer: Writer, acme: list[str]) -> None:
+    writer.start(*FEATURES, *acme, "acme.names=slow.example.org")
+    reports_are_saved = time.monotonic() + REPORT_SECONDS
+
+    for step in [
+        administration.tenants,
+        administration.rights,
+        administration.second_factor,
+        administration.dkim_keys,
+        traffic.outbound,
+        traffic.inbound,
+        traffic.lists,
+        users.filters,
+        users.folders,
+        users.groupware,
+        users.dav,
+        users.jmap,
+        users.devices,
+        administration.retention,
+        administration.alerts,
+        administration.certificate,
+    ]:
+        step(writer)
+    time.sleep(max(0, reports_are_saved - time.monotonic()))
+
+    basics.unswept_deletions(writer)
+    writer.run(f"collection delete {ALICE} Obsolete")
+    administration.webhooks(writer)
+    traffic.undelivered(writer)
+
+
+def encrypted(writer: Writer) -> None:
+    """Has mail with and without encryption, each in the bucket and on the disk."""
+    master_key = writer.facts["master_key"] = secrets.token_hex(32)
+    pathlib.Path("master-key").write_text(master_key)
+    pathlib.Path("bucket-secret").write_text("secret")
+    start_with_mail(
+        writer,
+        f"encryption.master_key=file:{pathlib.Path('master-key').resolve()}",
+        f"bucket.url=http://{neighbours.BUCKET}/mail",
+        "bucket.access_key=test",
+        f"bucket.secret_key=file:{pathlib.Path('bucket-secret').resolve()}",
+    )
+
+    writer.facts["recovery_key"] = writer.run("encryption enable")["recovery_key"]
+    writer.deliver(ALICE, letter("Encrypted in the bucket", lines=12_000))
+    writer.deliver("postmaster@example.org", letter("Deleted from the bucket"))
+    writer.wait_for_mail("postmaster@example.org", 1)
+    writer.start("store.tier_after=1s")
+    writer.wait_for("bucket status", '"objects": 6')
+
+    client = writer.pop3("postmaster@example.org")
+    client.dele(1)
+    client.quit()
+    writer.wait_for("bucket status", '"unused": 1')
+
+    neighbours.BUCKET_IS_FULL.set()
+    writer.deliver(ALICE, letter("Encrypted on the disk"))
+    until("an upload is refused", neighbours.UPLOAD_WAS_REFUSED.is_set)
+    writer.note_inboxes(ALICE, BOB)
+    writer.back_up()
+    writer.stop()
+
+    for path, content in neighbours.OBJECTS.items():
+        file = writer.directory / "bucket" / path.lstrip("/")
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(content)
+
+
+def cluster(writer: Writer) -> None:
+    """The only node of a cluster. It is killed, so that its last commands are in the replicated log."""
+    basics.accounts(writer)
+    writer.run(f"cluster init --address {neighbours.HOST}:2480 --name one")
+    writer.start(*NETWORK)
+    writer.wait_for("cluster status", '"state": "ready"')
+    basics.mail(writer)
+    writer.run("cluster token")
+    writer.note_inboxes(ALICE, BOB)
+    writer.back_up()
+    writer.stop(signal.SIGKILL)
