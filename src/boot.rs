@@ -463,6 +463,7 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     // Other users must not read mail.
     let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
     created.with_context(|| format!("cannot create the data directory {}", data.display()))?;
+    crate::old_data::convert(config, accept_truncation)?;
     let bucket = S3Bucket::open(config)?;
     let (store, report) = Store::open(data, options(config, accept_truncation))
         .with_context(|| format!("cannot open the store in {}", data.display()))?;

@@ -12,6 +12,7 @@ pub mod client;
 pub mod handover;
 pub mod limits;
 pub mod log;
+mod old_data;
 pub mod privileges;
 mod restart;
 pub mod sources;

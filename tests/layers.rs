@@ -25,6 +25,7 @@ fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
         ("crates", "activesync") => Some(&["calendar", "message", "search"]),
         ("crates", "dav" | "jscalendar") => Some(&["calendar", "message"]),
         ("crates", "senders") => Some(&["dkim", "message", "search", "xml-text"]),
+        ("crates", "legacy") => Some(&["message", "store"]),
         ("crates", "classifier" | "jmap" | "sieve") => Some(&["message", "search"]),
         ("crates", "imap") => Some(&["auth", "message", "search"]),
         ("crates", "managesieve" | "pop3" | "smtp") => Some(&["auth", "message"]),
@@ -48,6 +49,7 @@ fn dependencies_point_down() -> Result<()> {
             let other = dependency.name.as_str();
             let is_forbidden = match allowed(&folder, name) {
                 _ if dependency.kind != DependencyKind::Normal => false,
+                _ if other == "legacy" => name != "angarium",
                 Some(allowed) if dependency.path.is_some() => !allowed.contains(&other),
                 _ => is_pure && IMPURE.contains(&other),
             };

@@ -62,7 +62,13 @@ impl Check {
 fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     let config = sources.clone().or_file(INSTALLED.as_ref()).read()?.config;
     let checked = check_files(&config)?;
-    let verdict = match store::open::needs_conversion(&config.server.data)? {
+    let data = &config.server.data;
+    let needs_conversion = if crate::old_data::needs_conversion(data) {
+        Some(true)
+    } else {
+        store::open::needs_conversion(data)?
+    };
+    let verdict = match needs_conversion {
         None => "there is no store yet",
         Some(false) => "the store has the format of this version",
         Some(true) => "this version will convert the store, which cannot be undone: make a backup first",

@@ -105,6 +105,9 @@ fn perform_once(target: &Installation, invocation: &Invocation, title: Option<&s
 fn execute(target: &Installation, invocation: &Invocation, printer: &mut Printer<'_>) -> anyhow::Result<End> {
     let server = invocation.operation.spec.server;
     let request = input::request(invocation)?;
+    if let Some(end) = crate::old_data::answer(&request)? {
+        return Ok(end);
+    }
     Ok(match Client::connect(&target.data) {
         Ok(_) if server == Server::Stopped => {
             let data = target.data.display();

@@ -22,12 +22,12 @@ use serde_json::Value;
 use store::{
     backup::{self, RestoreBucket},
     options::Options,
-    salvage::{SalvageEvent, salvage},
+    salvage::SalvageEvent,
     store::Store,
 };
 
 use super::cluster;
-use crate::boot;
+use crate::{boot, old_data};
 
 /// Create the store from a backup; the data directory must be empty
 #[derive(Deserialize, JsonSchema)]
@@ -134,7 +134,9 @@ fn failed(problem: Problem) -> anyhow::Error {
 fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(NewDataDirectory, Timestamp)> {
     let data = &config.server.data;
     let (directory, name) = (Path::new(&request.directory), request.name.as_deref());
-    let manifest = if call.is_dry_run {
+    let manifest = if let Some(old) = old_data::restore(directory, name, data, call)? {
+        old
+    } else if call.is_dry_run {
         let (backups, _) = backup::list(directory)?;
         let mut newest_first = backups.into_iter().rev();
         let found = newest_first.find(|backup| name.is_none_or(|name| backup.name() == name));
@@ -167,7 +169,7 @@ fn salvage_to(new: &Path, damaged: &Path, call: &Call) -> anyhow::Result<(String
         ));
     }
     let lost = RefCell::new(Vec::new());
-    let summary = salvage(damaged, new, &|event| match event {
+    let summary = old_data::salvage(damaged, new, &|event| match event {
         SalvageEvent::Read(records) => {
             call.output.progress("records", records, None);
         }

@@ -85,6 +85,7 @@ impl Serve {
 async fn open(config: &Config, clock: Clock) -> anyhow::Result<(Store, OpenReport)> {
     let data = &config.server.data;
     if !is_member(data) {
+        crate::old_data::convert_at_start(config).await?;
         return open_store(config, false);
     }
     let _extension = systemd::extend_start();

@@ -23,6 +23,7 @@ mod compatibility;
 mod config;
 mod events;
 mod fairness;
+mod format_2;
 mod forwarding;
 mod hostile;
 mod http;
