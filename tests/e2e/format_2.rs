@@ -40,7 +40,7 @@ fn files(root: &Path) -> Result<Files> {
             let path = entry?.path();
             if path.is_dir() {
                 folders.push(path);
-            } else if !path.ends_with("lock") {
+            } else if path != root.join("lock") {
                 found.insert(path.strip_prefix(root)?.to_owned(), fs::read(&path)?);
             }
         }
@@ -152,11 +152,11 @@ async fn assert_whole(program: &Program) -> Result<()> {
         ("check store", &[" 0 findings"][..]),
         ("account show alice@example.org", &["works with PLAIN and SCRAM"]),
         ("account identity list alice@example.org", &["sales@example.net"]),
-        ("account show bob@example.org", &["4096"]),
-        ("tenant show default", &["50"]),
+        ("account show bob@example.org", &["\"limit_size\":4096"]),
+        ("tenant show default", &["\"limit_accounts\":50"]),
         ("domain show example.net", &[ALICE]),
         ("ban list", &["192.0.2.0/24", "spam"]),
-        ("audit list", &["alias add info@example.org"]),
+        ("audit list", &["alias delete info@example.org"]),
         ("queue list", &[BOB, "dave@example.org", "quota"]),
     ] {
         has(program.json(line).await?, expected);
