@@ -15,7 +15,6 @@ import subprocess
 import tarfile
 import tempfile
 import time
-import tomllib
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PACKAGING = ROOT / "packaging"
@@ -46,9 +45,7 @@ def build(target_directory, is_static):
     cargo_home = os.environ.get("CARGO_HOME") or pathlib.Path.home() / ".cargo"
     # The last match counts, and the target directory is usually in the source directory.
     paths = [f"{run('rustc', '--print', 'sysroot')}=/rust", f"{cargo_home}=/cargo", f"{ROOT}=/angarium", f"{target_directory}=/target"]
-    # These flags replace those of the configuration.
-    flags = tomllib.loads((ROOT / ".cargo/config.toml").read_text())["build"]["rustflags"]
-    flags += [f"--remap-path-prefix={path}" for path in paths]
+    flags = [f"--remap-path-prefix={path}" for path in paths]
     if is_static:
         flags += ["-Ctarget-feature=+crt-static", f"-Clink-arg={PACKAGING}/static.c", "-Clink-arg=-l:libc.a"]
     environment = os.environ | {
@@ -58,8 +55,8 @@ def build(target_directory, is_static):
         "SOURCE_DATE_EPOCH": str(EPOCH),
     }
     # With --target the flags do not apply to procedural macros, which cannot be static.
-    run("cargo", "build", "--release", "--locked", "--bin", "angarium", "--target", TARGET, env=environment)
-    return (target_directory / TARGET / "release/angarium").read_bytes()
+    run("cargo", "build", "--profile", "dist", "--locked", "--bin", "angarium", "--target", TARGET, env=environment)
+    return (target_directory / TARGET / "dist/angarium").read_bytes()
 
 
 def libraries(program):
@@ -149,11 +146,25 @@ def compress(content):
     return gzip.compress(content, 6, mtime=0)
 
 
+def manuals(program: pathlib.Path, zsh_directory: str) -> dict[str, bytes]:
+    """The man page and the completion scripts, by their paths below /usr or /usr/local, where zsh uses different directories."""
+    def printed(*words: str) -> bytes:
+        return (run(program, *words) + "\n").encode()
+
+    return {
+        "share/man/man1/angarium.1.gz": compress(printed("man")),
+        "share/bash-completion/completions/angarium": printed("completion", "bash"),
+        f"share/zsh/{zsh_directory}/_angarium": printed("completion", "zsh"),
+        "share/fish/vendor_completions.d/angarium.fish": printed("completion", "fish"),
+    }
+
+
 def debian_package(program, version, documents, work):
     files = {
         "usr/bin/angarium": program.read_bytes(),
         "usr/lib/sysusers.d/angarium.conf": (PACKAGING / "debian/sysusers.conf").read_bytes(),
         **{f"usr/share/doc/angarium/{name}": content for name, content in documents.items()},
+        **{f"usr/{path}": content for path, content in manuals(program, "vendor-completions").items()},
     }
     for unit in (ROOT / "docs/systemd").iterdir():
         files[f"lib/systemd/system/{unit.name}"] = unit.read_bytes().replace(b"/usr/local/bin/", b"/usr/bin/")
@@ -275,6 +286,7 @@ def main():
             run(program, "version")
             content = with_system | {"angarium": program.read_bytes(), "sysusers.conf": (PACKAGING / "debian/sysusers.conf").read_bytes()}
             content |= {unit.name: unit.read_bytes() for unit in (ROOT / "docs/systemd").iterdir()}
+            content |= manuals(program, "site-functions")
             name = f"angarium-{version}-{ARCHITECTURE}-static"
             files[f"{name}.tar.gz"] = compress(tar({f"{name}/{path}": it for path, it in content.items()}))
     files["SHA256SUMS"] = "".join(f"{sha256(files[name])}  {name}\n" for name in sorted(files)).encode()

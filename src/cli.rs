@@ -7,9 +7,11 @@ mod check;
 mod client;
 mod cluster;
 mod commands;
+mod completion;
 mod filter;
 mod help;
 mod input;
+mod man;
 mod offline;
 mod password;
 mod printer;
@@ -27,8 +29,11 @@ use crate::sources::{ConfigErrors, Overrides};
 
 /// A self-hosted mail server
 #[derive(Parser)]
-#[command(name = "angarium", version, after_help = help::FIRST_STEPS)]
+#[command(name = "angarium", version)]
+#[command(mut_args = |option| option.help_heading(None))]
 struct Arguments {
+    #[command(flatten)]
+    overrides: Overrides,
     #[command(subcommand)]
     command: Command,
 }
@@ -49,6 +54,10 @@ enum Command {
     Bench(bench::Bench),
     /// Send a message from standard input, as programs do with the sendmail of Unix
     Sendmail(sendmail::Sendmail),
+    /// Print the script that completes commands in bash, zsh or fish
+    Completion(completion::Completion),
+    /// Print the man page; read it with: angarium man | man -l -
+    Man,
     /// Print the version
     Version,
 }
@@ -78,8 +87,10 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     if matches!(arguments.as_slice(), [_, command, next, ..] if command == "sendmail" && next == "--") {
         arguments.insert(2, "--".into());
     }
-    let first = arguments.get(1).and_then(|first| first.to_str());
-    let matches = arguments::of_program(Arguments::command(), first).get_matches_from(&arguments);
+
+    let start = start_of_command(&arguments);
+    let first = arguments.get(start).and_then(|first| first.to_str());
+    let matches = program(first).get_matches_from(&arguments);
     run_matches(&matches).unwrap_or_else(|why| match why.downcast_ref::<ConfigErrors>() {
         Some(errors) => {
             eprintln!("angarium: the configuration has errors\n{errors}");
@@ -91,6 +102,27 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
             ExitCode::FAILURE
         }
     })
+}
+
+/// The command line of the program. It may lack the operations that do not begin with the word `first`.
+fn program(first: Option<&str>) -> clap::Command {
+    help::for_program(arguments::of_program(Arguments::command(), first))
+}
+
+/// The index of the first word after the name of the program and the options of [`Overrides`].
+fn start_of_command(arguments: &[OsString]) -> usize {
+    let mut start = 1;
+    while let Some(word) = arguments.get(start).map(|word| word.to_string_lossy()) {
+        let has_value = |prefix: &&str| word.starts_with(prefix);
+        if matches!(&*word, "-c" | "--config" | "--data" | "--set") {
+            start += 2;
+        } else if ["-c", "--config=", "--data=", "--set="].iter().any(has_value) {
+            start += 1;
+        } else {
+            break;
+        }
+    }
+    start.min(arguments.len())
 }
 
 /// Whether standard output is a broken pipe, as after `| head`. Socket errors do not match: they are wrapped in a context.
@@ -112,26 +144,51 @@ pub fn parse_line(line: &str) -> Result<operations::protocol::Request, String> {
 }
 
 fn run_matches(matches: &ArgMatches) -> anyhow::Result<ExitCode> {
-    let target = |matches| anyhow::Ok(Installation::of(Overrides::from_arg_matches(matches)?));
+    let leading = Overrides::from_arg_matches(matches)?;
+    let target = |matches| {
+        let mut overrides = Overrides::from_arg_matches(matches)?;
+        overrides.inherit(&leading);
+        anyhow::Ok(Installation::of(overrides))
+    };
+
     let exit = match (arguments::invocation(matches), matches.subcommand()) {
         (Some((invocation, matches)), _) => perform(&target(matches)?, &invocation)?,
         (None, Some(("watch", matches))) => watch(&target(matches)?, matches)?,
-        _ => {
-            return match Arguments::from_arg_matches(matches)?.command {
-                Command::Setup(setup) => setup.run(),
-                Command::Serve(serve) => serve.run(),
-                Command::Check(check) => check.run(),
-                Command::Shell(shell) => shell.run(),
-                Command::Bench(bench) => bench.run(),
-                Command::Sendmail(sendmail) => Ok(sendmail.run()),
-                Command::Version => {
-                    printer::print(concat!("angarium ", env!("CARGO_PKG_VERSION"), "\n"))?;
-                    Ok(ExitCode::SUCCESS)
-                }
-            };
-        }
+        _ => return Arguments::from_arg_matches(matches)?.run(),
     };
     Ok(ExitCode::from(exit.0))
+}
+
+impl Arguments {
+    /// Runs a command that is not an operation.
+    fn run(mut self) -> anyhow::Result<ExitCode> {
+        let leading = &self.overrides;
+        match &mut self.command {
+            Command::Serve(serve) => serve.sources.overrides.inherit(leading),
+            Command::Check(check) => check.sources().overrides.inherit(leading),
+            Command::Shell(shell) => shell.overrides.inherit(leading),
+            // Ignoring the options would make these act on another server than the one that was named.
+            Command::Setup(_) | Command::Sendmail(_) if *leading != Overrides::default() => {
+                eprintln!("angarium: setup and sendmail do not take --config, --data or --set");
+                return Ok(ExitCode::from(operations::Exit::USAGE.0));
+            }
+            _ => {}
+        }
+
+        let text = match self.command {
+            Command::Setup(setup) => return setup.run(),
+            Command::Serve(serve) => return serve.run(),
+            Command::Check(check) => return check.run(),
+            Command::Shell(shell) => return shell.run(),
+            Command::Bench(bench) => return bench.run(),
+            Command::Sendmail(sendmail) => return Ok(sendmail.run()),
+            Command::Completion(completion) => completion.script(&program(None))?,
+            Command::Man => man::page(program(None))?,
+            Command::Version => concat!("angarium ", env!("CARGO_PKG_VERSION"), "\n").to_owned(),
+        };
+        printer::print(&text)?;
+        Ok(ExitCode::SUCCESS)
+    }
 }
 
 /// The runtime for commands, which need only one thread.

@@ -19,7 +19,7 @@ use crate::certificate;
 pub const INSTALLED: &str = "/etc/angarium/angarium.toml";
 
 /// Options of all commands.
-#[derive(Clone, Debug, Default, clap::Args)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub struct Overrides {
     /// The configuration file (default: /etc/angarium/angarium.toml if it exists, except for serve and with --data)
     #[arg(short, long, value_name = "FILE", help_heading = "Configuration")]
@@ -34,6 +34,15 @@ pub struct Overrides {
         help_heading = "Configuration"
     )]
     pub set: Vec<String>,
+}
+
+impl Overrides {
+    /// Adds the options that stand before the command. Those after it override them.
+    pub(crate) fn inherit(&mut self, leading: &Self) {
+        self.config = self.config.take().or_else(|| leading.config.clone());
+        self.data = self.data.take().or_else(|| leading.data.clone());
+        self.set = [leading.set.as_slice(), self.set.as_slice()].concat();
+    }
 }
 
 /// Options of `serve` and `check config` that stand for settings.

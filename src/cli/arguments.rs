@@ -55,7 +55,7 @@ pub(super) fn of_shell() -> Command {
         .infer_subcommands(true)
         .subcommand(watch(Command::new("watch")))
         .subcommand(Command::new("quit").about("Leave the shell"));
-    add(shell, "", &operations(), |command| command)
+    help::for_shell(add(shell, "", &operations(), |command| command))
 }
 
 /// Adds the operations to the program. They take long to describe, so that only those are added that begin with the first
@@ -216,7 +216,7 @@ mod tests {
 
     #[test]
     fn every_command_has_a_description() {
-        let program = of_program(<crate::cli::Arguments as clap::CommandFactory>::command(), None);
+        let program = crate::cli::program(None);
         let mut commands = vec![&program];
         while let Some(command) = commands.pop() {
             assert!(command.get_about().is_some(), "{}", command.get_name());

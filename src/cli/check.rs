@@ -38,6 +38,13 @@ enum Explain {
 }
 
 impl Check {
+    pub(super) fn sources(&mut self) -> &mut Sources {
+        match self {
+            Self::Config(check) => &mut check.sources,
+            Self::Upgrade(sources) => sources,
+        }
+    }
+
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
         let check = match self {
             Self::Config(check) => check,

@@ -1,14 +1,122 @@
-//! Help texts that belong to no single operation.
+//! Help texts that belong to no single operation, and the list of commands by task.
 
-/// The end of `angarium help`.
-pub(super) const FIRST_STEPS: &str = "\
-Where to start:
-  angarium setup                           Set up a new server
-  angarium account add alice@example.org   Add an account and its domain
-  angarium domain dns example.org          Show the DNS records to publish
-  angarium today                           See what needs attention
-  angarium find alice@example.org          Find a message; trail ID tells what happened to it
-  angarium queue why                       See why mail waits";
+use clap::Command;
+
+/// The first commands of a new administrator.
+pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
+    ("angarium serve", "Try it: run a server for this machine only"),
+    ("angarium setup", "Set up a server for real mail"),
+    (
+        "angarium account add alice@example.org",
+        "Add an account and its domain",
+    ),
+    (
+        "angarium domain dns example.org",
+        "Show the DNS records to publish",
+    ),
+    ("angarium today", "See what needs attention"),
+    (
+        "angarium find alice@example.org",
+        "Find a message; trail ID tells what happened to it",
+    ),
+    ("angarium queue why", "See why mail waits"),
+];
+
+/// Each task with its commands, the most needed first. A command that is not here is missing from the help.
+const TASKS: [(&str, &str); 11] = [
+    (
+        "Run a server",
+        "setup serve status today check reload web certificate",
+    ),
+    ("Accounts and addresses", "account domain alias mailing-list"),
+    (
+        "Follow a message",
+        "find trail queue trace whatif sendmail suppression dmarc",
+    ),
+    (
+        "Mailboxes, rules and spam",
+        "mailbox mail rule sieve forwarding vacation filter",
+    ),
+    (
+        "Calendars, contacts and phones",
+        "collection event task contact resource device",
+    ),
+    (
+        "Backups and storage",
+        "backup restore salvage space maintenance bucket encryption",
+    ),
+    ("Access and abuse", "who kick ban role session token secret audit"),
+    (
+        "Organisations and retention",
+        "tenant tier retention archive hold",
+    ),
+    ("Cluster and monitoring", "cluster alert webhook log otlp"),
+    ("Diagnosis", "top tree actor stuck crash bench"),
+    ("This program", "shell watch completion man version quit"),
+];
+
+/// The visible commands of the program or of the shell, by task.
+pub(super) fn by_task(program: &Command) -> Vec<(&'static str, Vec<&Command>)> {
+    let mut tasks = Vec::new();
+    for (task, names) in TASKS {
+        let commands: Vec<&Command> = names
+            .split(' ')
+            .filter_map(|name| program.find_subcommand(name))
+            .collect();
+        if !commands.is_empty() {
+            tasks.push((task, commands));
+        }
+    }
+    tasks
+}
+
+/// Gives the program its help: the first steps, the commands by task, and the options.
+pub(super) fn for_program(program: Command) -> Command {
+    let steps = section("Where to start", &FIRST_STEPS, 40);
+    let template = "\
+{about}
+
+{usage-heading} {usage}
+
+{before-help}Options:
+{options}
+
+\"angarium help COMMAND\" explains a command, and \"man angarium\" all of them.
+";
+    let text = format!("{steps}\n\n{}", listing(&program));
+    program.before_help(text).help_template(template)
+}
+
+/// Gives the shell its help: the commands by task.
+pub(super) fn for_shell(shell: Command) -> Command {
+    let text = listing(&shell);
+    shell
+        .before_help(text)
+        .help_template("{before-help}\"help COMMAND\" explains a command.\n")
+}
+
+fn listing(program: &Command) -> String {
+    let row = |command: &&Command| {
+        let about = command.get_about().map(ToString::to_string);
+        (command.get_name().to_owned(), about.unwrap_or_default())
+    };
+
+    let mut sections = Vec::new();
+    for (task, commands) in by_task(program) {
+        let rows: Vec<(String, String)> = commands.iter().map(row).collect();
+        sections.push(section(task, &rows, 13));
+    }
+    sections.join("\n\n")
+}
+
+/// A heading and two columns, of which the first has this width.
+fn section(heading: &str, rows: &[(impl AsRef<str>, impl AsRef<str>)], width: usize) -> String {
+    let mut text = format!("{heading}:");
+    for (name, about) in rows {
+        text += &format!("\n  {:width$} {}", name.as_ref(), about.as_ref());
+    }
+    text
+}
 
 /// What the commands that begin with these words are for.
 pub(super) fn of_group(words: &str) -> Option<&'static str> {
@@ -67,4 +175,34 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "webhook" => "Manage webhooks, which send events to web servers",
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::{arguments::of_shell, program};
+
+    #[test]
+    fn every_command_belongs_to_one_task() {
+        let program = program(None);
+        let shell = of_shell();
+        let commands = program.get_subcommands().chain(shell.get_subcommands());
+        let mut visible: Vec<&str> = commands
+            .filter(|command| !command.is_hide_set())
+            .map(Command::get_name)
+            .collect();
+        visible.sort_unstable();
+        visible.dedup();
+
+        let mut listed: Vec<&str> = TASKS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+        listed.sort_unstable();
+        assert_eq!(listed, visible);
+    }
+
+    #[test]
+    fn the_first_steps_are_commands() {
+        for (line, _) in FIRST_STEPS {
+            program(None).try_get_matches_from(line.split(' ')).unwrap();
+        }
+    }
 }

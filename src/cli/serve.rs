@@ -33,7 +33,7 @@ use crate::{
 #[derive(Args)]
 pub(super) struct Serve {
     #[command(flatten)]
-    sources: Sources,
+    pub(super) sources: Sources,
     /// Only check the configuration, like "check config"
     #[arg(long)]
     validate_only: bool,

@@ -29,7 +29,7 @@ pub(super) struct Shell {
     #[arg(short = 'c', long = "command", value_name = "LINE")]
     lines: Vec<String>,
     #[command(flatten)]
-    overrides: Overrides,
+    pub(super) overrides: Overrides,
 }
 
 impl Shell {

@@ -30,6 +30,7 @@ from server import run_checks, until
 PACKAGING = pathlib.Path(__file__).resolve().parents[2] / "packaging"
 CONFIG = "/etc/angarium/angarium.toml"
 SETUP = ["setup", "--no-start", "--domain=example.org", "--account=alice"]
+COMPLETIONS = {"bash": "bash-completion/completions/angarium", "zsh": "zsh/vendor-completions/_angarium", "fish": "fish/vendor_completions.d/angarium.fish"}
 MANIFEST_VALUES = "hostname=mail.example.org,image.repository=registry.example.org/angarium,tls.acmeContact=postmaster@example.org"
 
 # What containers need, without the programs under test: namespaces, an overlay, devices, a control group and network interfaces.
@@ -57,6 +58,14 @@ for subject in [sys.argv[1] + " received", sys.argv[1] + " submitted", *sys.argv
     while not any(imap.select(it)[0] == "OK" and imap.search(None, "SUBJECT", f'"{subject}"')[1][0] for it in ("INBOX", "Junk")):
         assert time.monotonic() < deadline, subject
         time.sleep(0.1)
+"""
+
+# Asks the installed completion of bash about "angarium que".
+COMPLETE = """
+. /usr/share/bash-completion/completions/angarium
+COMP_WORDS=(angarium que) COMP_CWORD=1
+_angarium angarium que angarium
+echo "${COMPREPLY[@]}"
 """
 
 READY = "import http.client as web; it = web.HTTPConnection('127.0.0.1:9090'); it.request('GET', '/readyz'); print(it.getresponse().status)"
@@ -178,6 +187,13 @@ def the_bill_of_materials_lists_what_is_linked(work):
     assert {it["bom-ref"] for it in bom["components"]} == {ref for it in bom["dependencies"] for ref in it["dependsOn"]}
 
 
+def the_package_has_the_man_page_and_completions(work):
+    run("dpkg-deb", "--extract", file_of(work, "*.deb"), work / "manuals")
+    assert ".TH ANGARIUM 1" in run("zcat", work / "manuals/usr/share/man/man1/angarium.1.gz")
+    for shell, path in COMPLETIONS.items():
+        assert (work / "manuals/usr/share" / path).read_text().strip() == run(work / "angarium", "completion", shell)
+
+
 def the_debian_package_from_installation_to_purge(work):
     package = file_of(work, "*.deb")
     run("dpkg-deb", "--raw-extract", package, work / "newer")
@@ -190,6 +206,8 @@ def the_debian_package_from_installation_to_purge(work):
         shell("systemctl is-active exim4")
         started = time.monotonic()
         assert "angarium setup" in shell(f"apt-get install -y /mnt/release/{package.name}")
+        shell(f"cd /usr/share; ls man/man1/angarium.1.gz {' '.join(COMPLETIONS.values())}")
+        assert shell("bash -", input=COMPLETE) == "queue"
         shown = shell("python3 -", input=DIALOGUE)
         assert "example.org. IN MX 10 mail.example.org." in shown and "secret" not in shown, shown
         shell("newaliases; sendmail root", input="Subject: from cron\n\nText\n")
@@ -258,6 +276,7 @@ def the_static_program_runs_without_loading_libraries(work):
     with booted(work) as shell:
         shell("systemctl stop exim4; cd /root; tar -xf /mnt/release/*-static.tar.gz; mv angarium-*-static static")
         shell("cd /root/static; install angarium /usr/local/bin/; install -m 644 angarium.service /etc/systemd/system/")
+        shell("cp -r /root/static/share /usr/local/; cd /usr/local/share; ls man/man1/angarium.1.gz zsh/site-functions/_angarium")
         shell("systemd-sysusers /root/static/sysusers.conf; angarium setup --domain example.org --account alice", input="secret\n")
         shell("angarium sendmail root", input="Subject: from cron\n\nText\n")
         shell("python3 - first 'from cron'", input=MAIL)
@@ -366,7 +385,7 @@ def the_chart_renders_valid_objects_and_settings(work):
 
 def main():
     given, root = pathlib.Path(sys.argv[1]), pathlib.Path(os.environ["DEBIAN_ROOT"])
-    of_files = [the_bill_of_materials_lists_what_is_linked, the_chart_renders_valid_objects_and_settings]
+    of_files = [the_bill_of_materials_lists_what_is_linked, the_package_has_the_man_page_and_completions, the_chart_renders_valid_objects_and_settings]
     in_podman = [the_image_runs_without_privileges, three_containers_with_the_settings_of_the_chart_form_a_cluster]
     in_debian = [the_debian_package_from_installation_to_purge, setup_can_be_repeated_after_a_failure, the_ansible_role_installs_once]
     with tempfile.TemporaryDirectory() as work, concurrent.futures.ThreadPoolExecutor() as pool:
