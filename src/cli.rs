@@ -25,7 +25,10 @@ use std::{ffi::OsString, io, path::Path, process::ExitCode};
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use self::commands::{Installation, perform, watch};
-use crate::sources::{ConfigErrors, Overrides};
+use crate::{
+    legacy::{self, JsonVersion},
+    sources::{ConfigErrors, Overrides},
+};
 
 /// A self-hosted mail server
 #[derive(Parser)]
@@ -89,9 +92,15 @@ pub fn run_with(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 
     let start = start_of_command(&arguments);
+    let command = match legacy::translate(arguments.split_off(start)) {
+        Ok(command) => command,
+        Err(exit) => return ExitCode::from(exit.0),
+    };
+    arguments.extend(command.words);
+
     let first = arguments.get(start).and_then(|first| first.to_str());
     let matches = program(first).get_matches_from(&arguments);
-    run_matches(&matches).unwrap_or_else(|why| match why.downcast_ref::<ConfigErrors>() {
+    run_matches(&matches, command.json).unwrap_or_else(|why| match why.downcast_ref::<ConfigErrors>() {
         Some(errors) => {
             eprintln!("angarium: the configuration has errors\n{errors}");
             ExitCode::from(operations::Exit::USAGE.0)
@@ -143,7 +152,7 @@ pub fn parse_line(line: &str) -> Result<operations::protocol::Request, String> {
     Ok(invocation.request)
 }
 
-fn run_matches(matches: &ArgMatches) -> anyhow::Result<ExitCode> {
+fn run_matches(matches: &ArgMatches, json: JsonVersion) -> anyhow::Result<ExitCode> {
     let leading = Overrides::from_arg_matches(matches)?;
     let target = |matches| {
         let mut overrides = Overrides::from_arg_matches(matches)?;
@@ -152,8 +161,8 @@ fn run_matches(matches: &ArgMatches) -> anyhow::Result<ExitCode> {
     };
 
     let exit = match (arguments::invocation(matches), matches.subcommand()) {
-        (Some((invocation, matches)), _) => perform(&target(matches)?, &invocation)?,
-        (None, Some(("watch", matches))) => watch(&target(matches)?, matches)?,
+        (Some((invocation, matches)), _) => perform(&target(matches)?, &invocation.with_json(json))?,
+        (None, Some(("watch", matches))) => watch(&target(matches)?, matches, json)?,
         _ => return Arguments::from_arg_matches(matches)?.run(),
     };
     Ok(ExitCode::from(exit.0))

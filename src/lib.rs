@@ -10,6 +10,7 @@ pub mod certificate;
 pub mod cli;
 pub mod client;
 pub mod handover;
+mod legacy;
 pub mod limits;
 pub mod log;
 mod old_data;

@@ -13,7 +13,10 @@ use config::{CONFIG_FILE, ConfigError, MAX_FILE, Profile, Source, Sourced};
 
 use runtime::reload::{Loaded, Loader};
 
-use crate::certificate;
+use crate::{
+    certificate,
+    legacy::{OldSettings, Translated},
+};
 
 /// The configuration of the server that is installed on this machine.
 pub const INSTALLED: &str = "/etc/angarium/angarium.toml";
@@ -108,8 +111,17 @@ impl Sources {
     /// # Errors
     /// All errors in it.
     pub fn read(&self) -> Result<Sourced, ConfigErrors> {
-        let (sources, fallback) = self.all();
-        config::parse_sourced(&sources, fallback).map_err(ConfigErrors)
+        self.read_with_warnings().map(|(sourced, _)| sourced)
+    }
+
+    /// The same, with a warning for each setting that has an old name.
+    pub(crate) fn read_with_warnings(&self) -> Result<(Sourced, Vec<String>), ConfigErrors> {
+        let (sources, fallback, old) = self.all();
+        match config::parse_sourced(&sources, fallback) {
+            Ok(sourced) if old.errors.is_empty() => Ok((sourced, old.warnings)),
+            Ok(_) => Err(ConfigErrors(old.errors)),
+            Err(errors) => Err(ConfigErrors([old.errors, errors].concat())),
+        }
     }
 
     /// Reads the configuration without the files that it names.
@@ -117,25 +129,25 @@ impl Sources {
     /// # Errors
     /// As [`Self::read`].
     pub fn initial(&self) -> Result<Loaded, ConfigErrors> {
-        let sourced = self.read()?;
+        let (sourced, warnings) = self.read_with_warnings()?;
         Ok(Loaded {
             contents: certificate::contents(&sourced.config),
             sourced,
-            warnings: Vec::new(),
+            warnings,
         })
     }
 
     /// The data directory, even if the configuration has errors.
     #[must_use]
     pub fn data_directory(&self) -> PathBuf {
-        let (sources, fallback) = self.all();
+        let (sources, fallback, _) = self.all();
         config::data_directory(&sources, fallback)
     }
 
-    /// All sources, and the profile if none of them sets it. Later ones override earlier ones.
-    fn all(&self) -> (Vec<Source>, Profile) {
+    /// All sources, the profile if none of them sets it, and what became of old settings. Later sources override earlier ones.
+    fn all(&self) -> (Vec<Source>, Profile, Translated) {
         let text = |value: &OsString| value.to_string_lossy().into_owned();
-        let variables: Vec<(String, String)> = env::vars_os()
+        let mut variables: Vec<(String, String)> = env::vars_os()
             .map(|(name, value)| (text(&name), text(&value)))
             .collect();
         let named = variables
@@ -147,7 +159,10 @@ impl Sources {
             Some(_) => Profile::Production,
             None => Profile::Development,
         };
-        let mut sources: Vec<Source> = file.iter().map(|path| read_file(path)).collect();
+
+        let mut old = OldSettings::default();
+        let mut sources: Vec<Source> = file.iter().map(|path| read_file(path, &mut old)).collect();
+        old.take_from_environment(&mut variables);
         sources.extend(config::environment(variables));
         let Self { overrides, shortcuts } = self;
         let data = overrides.data.as_ref().map(|data| data.as_os_str().to_owned());
@@ -177,8 +192,14 @@ impl Sources {
         ] {
             sources.extend(is_given.then(|| Source::option(option, key, value)));
         }
-        sources.extend(overrides.set.iter().map(|set| Source::command_line(set)));
-        (sources, fallback)
+
+        let mut settings = overrides.set.clone();
+        old.take_from_command_line(&mut settings);
+        sources.extend(settings.iter().map(|set| Source::command_line(set)));
+
+        let mut old = old.translate();
+        sources.append(&mut old.sources);
+        (sources, fallback, old)
     }
 }
 
@@ -192,16 +213,17 @@ impl From<Overrides> for Sources {
 impl Loader for Sources {
     fn load(&self) -> Result<Loaded, Vec<String>> {
         let lines = |why: String| why.lines().map(str::to_owned).collect::<Vec<_>>();
-        let loaded = self.initial().map_err(|errors| lines(errors.to_string()))?;
+        let mut loaded = self.initial().map_err(|errors| lines(errors.to_string()))?;
         let config = &loaded.sourced.config;
         let checked = certificate::read_secrets(config).and_then(|()| certificate::check(config));
         let warnings = checked.map_err(|why| lines(format!("{why:#}")))?;
-        Ok(Loaded { warnings, ..loaded })
+        loaded.warnings.extend(warnings);
+        Ok(loaded)
     }
 }
 
 /// Reads a file, which may also be a pipe.
-fn read_file(path: &Path) -> Source {
+fn read_file(path: &Path, old: &mut OldSettings) -> Source {
     let read = || -> io::Result<Vec<u8>> {
         let mut content = Vec::new();
         // One byte more, to detect files that are too large.
@@ -211,7 +233,10 @@ fn read_file(path: &Path) -> Source {
     };
     let name = path.display().to_string();
     match read() {
-        Ok(content) => Source::file(&name, content),
+        Ok(mut content) => {
+            old.take_from_file(&name, &mut content);
+            Source::file(&name, content)
+        }
         Err(error) => Source::unreadable(&name, &error),
     }
 }

@@ -6,7 +6,10 @@ use serde_json::Value;
 use shell::table::OPERATIONS;
 
 use super::{help, offline};
-use crate::sources::Overrides;
+use crate::{
+    legacy::{JsonVersion, OldJson},
+    sources::Overrides,
+};
 
 /// An option of every operation.
 const JSON: &str = "json";
@@ -17,9 +20,17 @@ pub(super) struct Invocation {
     pub(super) operation: operations::CommandSchema,
     pub(super) request: Request,
     pub(super) is_json: bool,
+    /// Set if the answer is to be printed as JSON in the shape of before 1.0.
+    pub(super) old_json: Option<OldJson>,
 }
 
 impl Invocation {
+    /// Chooses the shape of its JSON, if it has `--json`.
+    pub(super) fn with_json(self, version: JsonVersion) -> Self {
+        let old_json = version.of(self.operation.spec.name).filter(|_| self.is_json);
+        Self { old_json, ..self }
+    }
+
     /// The command line without passwords.
     pub(super) fn line(&self) -> String {
         let Request {
@@ -197,6 +208,7 @@ pub(super) fn invocation(matches: &ArgMatches) -> Option<(Invocation, &ArgMatche
         operation,
         request,
         is_json: matches.get_flag(JSON),
+        old_json: None,
     };
     Some((invocation, matches))
 }

@@ -50,9 +50,10 @@ impl Check {
             Self::Config(check) => check,
             Self::Upgrade(sources) => return check_upgrade(sources),
         };
-        let sourced = check.sources.clone().or_file(INSTALLED.as_ref()).read()?;
+        let sources = check.sources.clone().or_file(INSTALLED.as_ref());
+        let (sourced, warnings) = sources.read_with_warnings()?;
         let Some(format) = check.explain else {
-            return check_files(&sourced.config);
+            return check_files(&sourced.config, &warnings);
         };
         let mut out = io::stdout().lock();
         for value in &sourced.values {
@@ -67,8 +68,10 @@ impl Check {
 }
 
 fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
-    let config = sources.clone().or_file(INSTALLED.as_ref()).read()?.config;
-    let checked = check_files(&config)?;
+    let (sourced, warnings) = sources.clone().or_file(INSTALLED.as_ref()).read_with_warnings()?;
+    let config = sourced.config;
+    let checked = check_files(&config, &warnings)?;
+
     let data = &config.server.data;
     let needs_conversion = if crate::old_data::needs_conversion(data) {
         Some(true)
@@ -84,11 +87,11 @@ fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     Ok(checked)
 }
 
-/// Checks the certificates and keys of a configuration without errors.
-pub(super) fn check_files(config: &Config) -> anyhow::Result<ExitCode> {
+/// Checks the certificates and keys of a configuration without errors, and prints its warnings.
+pub(super) fn check_files(config: &Config, warnings: &[String]) -> anyhow::Result<ExitCode> {
     let mut out = io::stdout();
     secrets::read_all(config)?;
-    for warning in certificate::check(config)? {
+    for warning in warnings.iter().chain(&certificate::check(config)?) {
         writeln!(out, "warning: {warning}")?;
     }
     for row in secrets::secret_rows(config) {

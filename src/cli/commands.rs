@@ -26,6 +26,7 @@ use super::{
 };
 use crate::{
     boot::{has_store, open_store},
+    legacy::JsonVersion,
     privileges,
     sources::{INSTALLED, Overrides, Sources},
 };
@@ -236,7 +237,7 @@ fn on_store(
 }
 
 /// Repeats the command that follows `watch`.
-pub(super) fn watch(target: &Installation, matches: &ArgMatches) -> anyhow::Result<Exit> {
+pub(super) fn watch(target: &Installation, matches: &ArgMatches, json: JsonVersion) -> anyhow::Result<Exit> {
     let every = matches
         .get_one::<String>("every")
         .and_then(|every| config::parse_duration(every));
@@ -246,7 +247,9 @@ pub(super) fn watch(target: &Installation, matches: &ArgMatches) -> anyhow::Resu
         Err(why) => return usage(&why),
     };
     let problem = match (every, arguments::invocation(&watched)) {
-        (Some(every), Some((watched, _))) if !watched.is_change() => return repeat(target, &watched, every),
+        (Some(every), Some((watched, _))) if !watched.is_change() => {
+            return repeat(target, &watched.with_json(json), every);
+        }
         (None, _) => "--every: expected a duration such as 2s",
         _ => "only commands that change nothing can be watched",
     };

@@ -15,6 +15,7 @@ use rustix::termios::tcgetwinsize;
 use serde_json::Value;
 
 use super::arguments::Invocation;
+use crate::legacy::OldJson;
 
 /// How often progress is printed.
 const PROGRESS: Duration = Duration::from_millis(300);
@@ -55,6 +56,12 @@ impl<'i> Printer<'i> {
 
     /// Prints rows as they come: JSON objects one a line, or text with one heading.
     fn follow(&mut self, part: &Value) -> io::Result<()> {
+        if let Some(old) = self.invocation.old_json {
+            return old
+                .blocks(part)
+                .iter()
+                .try_for_each(|block| print(&format!("{block}\n")));
+        }
         if self.invocation.is_json {
             let rows = part.as_array().into_iter().flatten();
             return rows.into_iter().try_for_each(|row| print(&format!("{row}\n")));
@@ -100,6 +107,9 @@ impl<'i> Printer<'i> {
         if self.progress.is_some() {
             eprint!("\r\u{1b}[K");
         }
+        if let Some(old) = self.invocation.old_json {
+            return self.end_as(old, end);
+        }
         let is_json = self.invocation.is_json;
         if let Some(message) = end.error {
             if is_json {
@@ -144,6 +154,21 @@ impl<'i> Printer<'i> {
         let rows = tcgetwinsize(io::stdout()).map_or(24, |size| usize::from(size.ws_row));
         let lines: Vec<&str> = text.lines().take(rows.saturating_sub(3)).collect();
         print(&format!("\u{1b}[H\u{1b}[2J{title}\n\n{}\n", lines.join("\n")))?;
+        Ok(end.exit)
+    }
+
+    fn end_as(mut self, old: OldJson, end: End) -> anyhow::Result<Exit> {
+        match end.answer {
+            Some(last) if self.follows => self.follow(&last)?,
+            Some(last) => join(&mut self.answer, last),
+            None => {}
+        }
+
+        let answer = old.answer(&self.answer, end.exit, end.error.as_deref());
+        print(&format!("{answer}\n"))?;
+        if let Some(message) = end.error {
+            eprintln!("angarium: {message}");
+        }
         Ok(end.exit)
     }
 }

@@ -49,7 +49,7 @@ impl Serve {
         let loaded = self.sources.initial()?;
         let config = &loaded.sourced.config;
         if self.validate_only {
-            return check::check_files(config);
+            return check::check_files(config, &loaded.warnings);
         }
         let has_changed_user = match &self.user {
             Some(user) => privileges::become_user(user, &config.server.data).map(|()| true)?,
@@ -58,6 +58,9 @@ impl Serve {
         let (logging, log) = log::start(&config.log)?;
         let descriptors = limits::raise_descriptors();
         tracing::info!(target: "angarium", descriptors, profile = %config.server.profile, "starting");
+        for warning in &loaded.warnings {
+            tracing::warn!(target: "angarium", warning, "the configuration has an old setting");
+        }
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
         let setup = Setup {
             loaded,

@@ -19,7 +19,7 @@ use super::{
     commands::{Installation, perform, usage, watch},
     runtime,
 };
-use crate::sources::Overrides;
+use crate::{legacy, sources::Overrides};
 
 /// Run commands interactively, with history and completion
 #[derive(clap::Args)]
@@ -109,10 +109,15 @@ fn perform_line(target: &Installation, line: &str) -> anyhow::Result<Exit> {
             return Ok(problem.exit());
         }
     };
-    match arguments::of_shell().try_get_matches_from(words) {
+    let command = match legacy::translate(words.into_iter().map(Into::into).collect()) {
+        Ok(command) => command,
+        Err(exit) => return Ok(exit),
+    };
+
+    match arguments::of_shell().try_get_matches_from(command.words) {
         Ok(matches) => match (arguments::invocation(&matches), matches.subcommand()) {
-            (Some((invocation, _)), _) => perform(target, &invocation),
-            (None, Some(("watch", matches))) => watch(target, matches),
+            (Some((invocation, _)), _) => perform(target, &invocation.with_json(command.json)),
+            (None, Some(("watch", matches))) => watch(target, matches, command.json),
             _ => Ok(Exit::DONE),
         },
         Err(why) => usage(&why),

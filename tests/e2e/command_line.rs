@@ -8,7 +8,9 @@ use std::{
 
 use anyhow::Result;
 use rustix::process::geteuid;
-use testkit::run;
+use testkit::{Process, run};
+
+use crate::has;
 
 #[tokio::test]
 async fn the_configuration_for_a_new_installation_is_valid() -> Result<()> {
@@ -122,5 +124,86 @@ async fn a_restored_mailbox_does_not_use_a_uid_twice() -> Result<()> {
     assert_eq!(before[0]["uid_next"], 2, "{before}");
     assert!(after[0]["uid_next"].as_u64() >= Some(2), "{after}");
     assert_eq!(after[0]["uid_validity"], before[0]["uid_validity"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn options_of_the_configuration_may_stand_before_the_command() -> Result<()> {
+    let program = crate::program(&[])?;
+    program.home.write_config("smtp.max_errors = 7")?;
+    let leading = |words: &[&str]| {
+        let mut command = program.bare(&[]);
+        command.args(testkit::arguments(&program.home)).args(words);
+        command
+    };
+    let printed =
+        async |words: &[&str]| anyhow::Ok(String::from_utf8(run(leading(words), "").await?.stdout)?);
+
+    let server = Process::start(leading(&["serve"]), &program.home).await?;
+    has(printed(&["domain", "add", "example.net"]).await?, &["done"]);
+    has(program.run("domain list").await?, &["example.net"]);
+    has(printed(&["shell", "-c", "domain list"]).await?, &["example.net"]);
+    has(printed(&["upkeep", "--json"]).await?, &["blocks"]);
+    server.stop().await?;
+
+    // Those after the command override them.
+    let explained = printed(&[
+        "check",
+        "config",
+        "--explain",
+        "--data=other",
+        "--set=store.reserve=2MiB",
+    ])
+    .await?;
+    has(
+        explained,
+        &[
+            "smtp.max_errors = 7",
+            "data = \"other\"",
+            "reserve = \"2MiB\"",
+            "reserve_file = \"0B\"",
+        ],
+    );
+
+    let refused = run(leading(&["setup"]), "").await?;
+    assert_eq!(refused.status.code(), Some(2));
+    has(String::from_utf8(refused.stderr)?, &["do not take --config"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn help_man_page_and_completions_have_the_commands() -> Result<()> {
+    let program = crate::program(&[])?;
+    let printed =
+        async |words: &[&str]| anyhow::Ok(String::from_utf8(run(program.bare(words), "").await?.stdout)?);
+
+    let help = printed(&["help"]).await?;
+    let position = |text: &str| help.find(text).unwrap();
+    assert!(position("Where to start:") < position("\n  setup "), "{help}");
+    assert!(
+        position("Accounts and addresses:") < position("\n  account "),
+        "{help}"
+    );
+    assert!(position("\n  account ") < position("\n  actor "), "{help}");
+
+    let page = printed(&["man"]).await?.replace('\\', "");
+    let operations = shell::table::OPERATIONS
+        .iter()
+        .map(|operation| operation.command.spec);
+    for spec in operations {
+        let heading = format!(".SS \"angarium {}", spec.name);
+        assert_eq!(page.contains(&heading), !spec.is_hidden, "{heading}");
+    }
+
+    for shell in ["zsh", "fish"] {
+        has(
+            printed(&["completion", shell]).await?,
+            &["app-password", "refuse-mail"],
+        );
+    }
+    let question = "COMP_WORDS=(angarium account app-password add --ex); COMP_CWORD=4
+        _angarium angarium --ex add; echo ${COMPREPLY[@]}";
+    let script = printed(&["completion", "bash"]).await? + question;
+    assert_eq!(run(Command::new("bash"), &script).await?.stdout, b"--expires\n");
     Ok(())
 }

@@ -36,6 +36,7 @@ mod limits;
 mod log;
 mod login;
 mod mail_api;
+mod old_spellings;
 mod organizer;
 mod outbound;
 mod proxy;

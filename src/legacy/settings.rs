@@ -1,0 +1,396 @@
+//! Takes old settings out of the sources of a configuration, and gives their values to their successors.
+//!
+//! If a source sets a successor itself, that counts, wherever the old setting is.
+
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+
+use config::{
+    ConfigError, OutboundConfig, SettingOrigin, Source, StoreConfig, parse_duration, print_duration,
+};
+use serde_json::Value;
+use toml::de::{DeTable, DeValue};
+
+const RETRY_FIRST: &str = "queue.retry_first";
+const RETRY_LONGEST: &str = "queue.retry_longest";
+const RETRY_FOR: &str = "queue.retry_for";
+const IDEMPOTENCE: &str = "store.idempotence_retention";
+const MAX_FEED: &str = "store.max_feed";
+const OLD: [&str; 5] = [RETRY_FIRST, RETRY_LONGEST, RETRY_FOR, IDEMPOTENCE, MAX_FEED];
+
+const RETRY: &str = "queue.retry";
+const EXPIRE: &str = "outbound.expire";
+const WARN_AFTER: &str = "outbound.warn_after";
+const TRAIL: &str = "store.trail_retention";
+const SUCCESSORS: [&str; 4] = [RETRY, EXPIRE, WARN_AFTER, TRAIL];
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_mins(1);
+const HOUR: Duration = Duration::from_hours(1);
+const DAY: Duration = Duration::from_hours(24);
+
+/// A setting as a source has it.
+#[derive(Clone)]
+struct Given {
+    /// Empty if it is not a text.
+    value: String,
+    origin: SettingOrigin,
+}
+
+/// Collects old settings. Sources must be passed in the order in which they override each other.
+#[derive(Default)]
+pub(crate) struct OldSettings {
+    /// Old settings and their successors, each from the last source that has it.
+    given: BTreeMap<&'static str, Given>,
+    /// The names of the empty tables below `routes` in the file. The default of `kind` was "local".
+    empty_routes: Vec<(String, SettingOrigin)>,
+    translated: Translated,
+}
+
+/// What the old settings mean today.
+#[derive(Default)]
+pub(crate) struct Translated {
+    /// To be applied after all others.
+    pub(crate) sources: Vec<Source>,
+    /// One for each old setting.
+    pub(crate) warnings: Vec<String>,
+    /// Old settings with wrong values.
+    pub(crate) errors: Vec<ConfigError>,
+}
+
+impl OldSettings {
+    /// Overwrites old settings with spaces, so that errors in the others keep their lines and columns.
+    pub(crate) fn take_from_file(&mut self, name: &str, content: &mut [u8]) {
+        // The parser of the configuration reports what is wrong with a file.
+        let Ok(text) = String::from_utf8(content.to_vec()) else {
+            return;
+        };
+        let (document, _) = DeTable::parse_recoverable(&text);
+        let section = |name: &str| document.get_ref().get(name)?.get_ref().as_table();
+
+        for setting in OLD.into_iter().chain(SUCCESSORS) {
+            let found = setting
+                .split_once('.')
+                .and_then(|(table, key)| section(table)?.get_key_value(key));
+            let Some((key, value)) = found.filter(|(_, value)| value.get_ref().as_table().is_none()) else {
+                continue;
+            };
+
+            let given = Given {
+                value: value.get_ref().as_str().unwrap_or_default().to_owned(),
+                origin: place(name, &text, key.span().start),
+            };
+            self.given.insert(setting, given);
+            if OLD.contains(&setting) {
+                blank(content, key.span().start..value.span().end);
+            }
+        }
+
+        for (route, settings) in section("routes").into_iter().flatten() {
+            if settings.get_ref().as_table().is_some_and(DeTable::is_empty) {
+                let origin = place(name, &text, route.span().start);
+                self.empty_routes.push((route.get_ref().to_string(), origin));
+            }
+        }
+    }
+
+    /// Removes old settings from the variables of the environment.
+    pub(crate) fn take_from_environment(&mut self, variables: &mut Vec<(String, String)>) {
+        variables.retain(|(name, value)| {
+            let Some(key) = name.strip_prefix("ANGARIUM__") else {
+                return true;
+            };
+            let key = key.to_lowercase().replace("__", ".");
+            !self.take(&key, value, SettingOrigin::Environment(name.as_str().into()))
+        });
+    }
+
+    /// Removes old settings from the values of `--set`.
+    pub(crate) fn take_from_command_line(&mut self, settings: &mut Vec<String>) {
+        settings.retain(|setting| {
+            let Some((key, value)) = setting.split_once('=') else {
+                return true;
+            };
+            let key = key.replace(['"', '\'', ' '], "");
+            !self.take(&key, value, SettingOrigin::CommandLine("--set".into()))
+        });
+    }
+
+    /// Notes a setting that is not in a file. Returns whether it is an old one.
+    fn take(&mut self, key: &str, value: &str, origin: SettingOrigin) -> bool {
+        if key.starts_with("routes") {
+            // It may complete a table that is empty in the file.
+            self.empty_routes.clear();
+        }
+        let Some(setting) = OLD.into_iter().chain(SUCCESSORS).find(|setting| *setting == key) else {
+            return false;
+        };
+
+        // The value may be quoted as in TOML.
+        let value = value.trim();
+        let parsed = DeValue::parse(value).ok();
+        let unquoted = parsed.as_ref().and_then(|parsed| parsed.get_ref().as_str());
+        let value = unquoted.unwrap_or(value).to_owned();
+        self.given.insert(setting, Given { value, origin });
+        OLD.contains(&setting)
+    }
+
+    /// Translates what was taken.
+    pub(crate) fn translate(mut self) -> Translated {
+        self.translate_waits();
+        self.translate_expiry();
+        self.translate_retention();
+        self.warn(MAX_FEED, "has no effect any more; remove it");
+
+        for (route, origin) in std::mem::take(&mut self.empty_routes) {
+            // A text in JSON is also one in TOML.
+            let key = format!("routes.{}.kind", Value::from(route));
+            self.translated
+                .sources
+                .push(source(&origin, &key, &"local".into()));
+            let warning =
+                format!("{origin}: {key} is not set, and has its old default; write kind = \"local\"");
+            self.translated.warnings.push(warning);
+        }
+        self.translated
+    }
+
+    /// The wait doubled from `retry_first` up to `retry_longest`.
+    fn translate_waits(&mut self) {
+        let first = self.duration(RETRY_FIRST, SECOND, DAY);
+        let longest = self.duration(RETRY_LONGEST, SECOND, DAY);
+        if first.is_none() && longest.is_none() {
+            return;
+        }
+        let mut wait = first.unwrap_or(30 * SECOND);
+        let longest = longest.unwrap_or(HOUR);
+        if wait > longest {
+            let message = format!("{RETRY_FIRST} is more than {RETRY_LONGEST}");
+            return self.error(
+                if first.is_some() {
+                    RETRY_FIRST
+                } else {
+                    RETRY_LONGEST
+                },
+                message,
+            );
+        }
+
+        let mut waits = vec![print_duration(wait)];
+        while wait < longest {
+            wait = longest.min(2 * wait);
+            waits.push(print_duration(wait));
+        }
+
+        let waits = Value::from(waits);
+        self.replace(RETRY_FIRST, RETRY, &waits, "");
+        self.replace(RETRY_LONGEST, RETRY, &waits, "");
+    }
+
+    fn translate_expiry(&mut self) {
+        let Some(time) = self.duration(RETRY_FOR, MINUTE, 30 * DAY) else {
+            return;
+        };
+        let value = Value::from(print_duration(time));
+        let note = " (mail is returned to its sender after that time, no longer held)";
+        self.replace(RETRY_FOR, EXPIRE, &value, note);
+
+        // The warning to the sender must not be due after the expiry.
+        let is_free = |key: &str| !self.given.contains_key(key);
+        if time < OutboundConfig::default().warn_after && is_free(EXPIRE) && is_free(WARN_AFTER) {
+            self.replace(RETRY_FOR, WARN_AFTER, &value, "");
+        }
+    }
+
+    /// Repeated deliveries are recognised by the trail of a message. The old setting may prolong that, but never shortens it.
+    fn translate_retention(&mut self) {
+        let Some(time) = self.duration(IDEMPOTENCE, HOUR, 3_650 * DAY) else {
+            return;
+        };
+        let time = time.max(StoreConfig::default().trail_retention);
+        self.replace(IDEMPOTENCE, TRAIL, &print_duration(time).into(), "");
+    }
+
+    /// The value of an old setting, if it is set and within these limits.
+    fn duration(&mut self, key: &str, least: Duration, most: Duration) -> Option<Duration> {
+        let duration = parse_duration(&self.given.get(key)?.value);
+        let duration = duration.filter(|duration| (least..=most).contains(duration));
+        if duration.is_none() {
+            let [least, most] = [least, most].map(print_duration);
+            self.error(key, format!("expected a duration from \"{least}\" to \"{most}\""));
+        }
+        duration
+    }
+
+    /// Sets the successor of an old setting, if that is set and the successor is not.
+    fn replace(&mut self, old: &str, new: &str, value: &Value, note: &str) {
+        if self.given.contains_key(new) {
+            return self.warn(
+                old,
+                &format!("is ignored, because its successor {new} is set; remove it"),
+            );
+        }
+        if let Some(given) = self.given.get(old) {
+            self.translated.sources.push(source(&given.origin, new, value));
+            self.warn(
+                old,
+                &format!("now stands for {new} = {value}{note}; write that instead"),
+            );
+        }
+    }
+
+    fn warn(&mut self, key: &str, text: &str) {
+        if let Some(Given { origin, .. }) = self.given.get(key) {
+            self.translated.warnings.push(format!("{origin}: {key} {text}"));
+        }
+    }
+
+    fn error(&mut self, key: &str, message: String) {
+        if let Some(given) = self.given.get(key) {
+            self.translated.errors.push(ConfigError {
+                origin: given.origin.clone(),
+                key: key.to_owned(),
+                message,
+            });
+        }
+    }
+}
+
+/// One setting from the same kind of source as an old one, and in a file from the same line.
+fn source(origin: &SettingOrigin, key: &str, value: &Value) -> Source {
+    match origin {
+        SettingOrigin::File(name, Some((line, _))) => {
+            let lines_before = "\n".repeat(line.saturating_sub(1));
+            Source::file(name, format!("{lines_before}{key} = {value}"))
+        }
+        _ => Source::option(&origin.to_string(), key, &value.to_string()),
+    }
+}
+
+fn place(file: &str, text: &str, at: usize) -> SettingOrigin {
+    let before = text.get(..at).unwrap_or_default();
+    let line = before.matches('\n').count() + 1;
+    let column = before.rsplit('\n').next().unwrap_or_default().len() + 1;
+    SettingOrigin::File(file.into(), Some((line, column)))
+}
+
+/// Overwrites `key = value` in a table, as `section.key = value`, or with its comma in `{ … }`.
+fn blank(content: &mut [u8], setting: Range<usize>) {
+    let before = content.get(..setting.start).unwrap_or_default();
+    let separator = before.iter().rposition(|byte| b"\n{,".contains(byte));
+    let start = separator.map_or(0, |at| at + 1);
+
+    let after = content.get(setting.end..).unwrap_or_default();
+    let rest = after.trim_ascii_start().strip_prefix(b",").unwrap_or(after);
+    let end = content.len() - rest.len();
+
+    for byte in content.get_mut(start..end).unwrap_or_default() {
+        if *byte != b'\n' {
+            *byte = b' ';
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use config::{Config, Profile};
+
+    use super::*;
+
+    /// The configuration and the warnings, or the errors.
+    fn read(file: &str, set: &[&str]) -> Result<(Config, String), String> {
+        let mut content = file.as_bytes().to_vec();
+        let mut set: Vec<String> = set.iter().map(|setting| (*setting).to_owned()).collect();
+        let mut old = OldSettings::default();
+        old.take_from_file("file", &mut content);
+        old.take_from_command_line(&mut set);
+        let translated = old.translate();
+        if let Some(error) = translated.errors.first() {
+            return Err(error.to_string());
+        }
+
+        let mut sources = vec![Source::file("file", content)];
+        sources.extend(set.iter().map(|setting| Source::command_line(setting)));
+        sources.extend(translated.sources);
+        let config = config::parse(&sources, Profile::Development).map_err(|errors| errors[0].to_string())?;
+        Ok((config, translated.warnings.join("\n")))
+    }
+
+    #[test]
+    fn every_way_to_write_a_key_is_found() {
+        for file in [
+            "[queue]\nretry_first = '20m' # {,\nworkers = 3",
+            "[queue]\r\n\"retry_first\" = \"\"\"\r\n20m\"\"\"\r\nworkers = 3\r\n",
+            "queue . retry_first = '20m'\nqueue.workers = 3",
+            "queue = { retry_first = '20m', workers = 3 }",
+            "queue = { workers = 3, retry_first = '20m' }",
+            "queue = { retry_longest = '1h', workers = 3, retry_first = '20m' }",
+        ] {
+            let (config, _) = read(file, &[]).unwrap();
+            assert_eq!(config.queue.retry, [20 * MINUTE, 40 * MINUTE, HOUR], "{file}");
+            assert_eq!(config.queue.workers, 3);
+        }
+    }
+
+    #[test]
+    fn later_sources_override_and_a_successor_counts() {
+        let file = "[queue]\nretry_first = '1s'\nretry_longest = '3s'";
+        let (config, _) = read(file, &["queue.retry_first=\"2s\""]).unwrap();
+        assert_eq!(config.queue.retry, [2 * SECOND, 3 * SECOND]);
+
+        let (config, warnings) = read(file, &["queue.retry=1h"]).unwrap();
+        assert_eq!(config.queue.retry, [HOUR]);
+        assert!(
+            warnings.contains("file:2:1: queue.retry_first is ignored"),
+            "{warnings}"
+        );
+    }
+
+    #[test]
+    fn other_settings_stay_valid_and_trails_are_not_shortened() {
+        let (config, _) = read("queue.retry_for = '2h'\nstore.idempotence_retention = '1h'", &[]).unwrap();
+        assert_eq!(
+            [config.outbound.expire, config.outbound.warn_after],
+            [2 * HOUR; 2]
+        );
+        assert_eq!(config.store.trail_retention, 14 * DAY);
+    }
+
+    #[test]
+    fn only_an_empty_route_is_local() {
+        let file = "[routes.'example.org']";
+        let (config, _) = read(file, &[]).unwrap();
+        assert_eq!(config.routes.values().next().unwrap().kind.word(), "local");
+
+        let (config, _) = read(file, &["routes.'example.org'.host=relay.example.org"]).unwrap();
+        assert_eq!(config.routes.values().next().unwrap().kind.word(), "smarthost");
+    }
+
+    #[test]
+    fn errors_have_their_places() {
+        for (file, expected) in [
+            (
+                "[queue]\nretry_for = 'long'",
+                "file:2:1: queue.retry_for: expected a duration from",
+            ),
+            (
+                "[queue]\nretry_first = 5",
+                "file:2:1: queue.retry_first: expected a duration from",
+            ),
+            (
+                "[queue]\nretry_first = '2h'",
+                "file:2:1: queue.retry_first: queue.retry_first is more",
+            ),
+            (
+                "[queue.retry_first]",
+                "file:1:8: queue.retry_first: unknown setting",
+            ),
+            (
+                "[store]\nmax_feed = 1\nfeed = 2",
+                "file:3:1: store.feed: unknown setting",
+            ),
+        ] {
+            let error = read(file, &[]).unwrap_err();
+            assert!(error.starts_with(expected), "{error}");
+        }
+    }
+}
