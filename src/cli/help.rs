@@ -31,7 +31,7 @@ const TASKS: [(&str, &str); 11] = [
     ("Accounts and addresses", "account domain alias mailing-list"),
     (
         "Follow a message",
-        "find trail queue trace whatif sendmail suppression dmarc",
+        "find trail refusals queue trace whatif sendmail suppression dmarc",
     ),
     (
         "Mailboxes, rules and spam",

@@ -83,6 +83,10 @@ fn rewrite(words: &mut Words) -> Outcome {
             Outcome::Renamed("log level")
         }
         ["audit", "list", ..] if words.rename("--before", "--after") => Outcome::Renamed("audit list"),
+        ["backup", "verify", _, _] => {
+            words.argument_to_option(3, "--name");
+            Outcome::Renamed("backup verify")
+        }
         ["bench", ..] if words.remove("--no-ceiling") => Outcome::Renamed("bench"),
         ["reload", "list"] => Outcome::Gone("reload list", NO_ROLLBACK),
         ["reload"] if words.has("--rollback") => Outcome::Gone("reload", NO_ROLLBACK),
@@ -202,6 +206,10 @@ mod tests {
                 "check store --data d",
             ),
             ("log level --set a=b --reason r", "log list --set a=b"),
+            (
+                "backup verify --aside a -- d n",
+                "backup verify --aside a --name=n -- d",
+            ),
             ("migrate --reason", "check store"),
             (
                 "watch --json --every 1s upkeep",
@@ -221,6 +229,7 @@ mod tests {
             "actor suspend kill --dry-run",
             "actor susp /a --dry-run",
             "audit list --after x",
+            "backup verify d --name n --aside a",
             "log level --dry debug",
             "log level --help",
             "reload --reason list",

@@ -173,7 +173,7 @@ fn of_process(operation: &str, answer: &Value) -> Option<Vec<Value>> {
         )],
         "top" => vec![
             fields(answer, "hostname up=uptime commands waiting_commands free_space"),
-            fields(answer, "waiting=waiting_recipients"),
+            fields(answer, "waiting=waiting_recipients assigned=delivering"),
             table(
                 member(answer, "classes"),
                 "class running parked suspended depth crashed",

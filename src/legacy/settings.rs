@@ -23,6 +23,9 @@ const WARN_AFTER: &str = "outbound.warn_after";
 const TRAIL: &str = "store.trail_retention";
 const SUCCESSORS: [&str; 4] = [RETRY, EXPIRE, WARN_AFTER, TRAIL];
 
+/// A route of the kind "local" changed nothing, and "mx" is today's kind for "as without a route".
+const LOCAL_ROUTE: &str = "is of the old kind \"local\", which is now \"mx\", as without a route; remove it";
+
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_mins(1);
 const HOUR: Duration = Duration::from_hours(1);
@@ -41,7 +44,7 @@ struct Given {
 pub(crate) struct OldSettings {
     /// Old settings and their successors, each from the last source that has it.
     given: BTreeMap<&'static str, Given>,
-    /// The names of the empty tables below `routes` in the file. The default of `kind` was "local".
+    /// The empty tables below `routes` in the file. The default of `kind` was "local".
     empty_routes: Vec<(String, SettingOrigin)>,
     translated: Translated,
 }
@@ -86,16 +89,27 @@ impl OldSettings {
         }
 
         for (route, settings) in section("routes").into_iter().flatten() {
-            if settings.get_ref().as_table().is_some_and(DeTable::is_empty) {
-                let origin = place(name, &text, route.span().start);
-                self.empty_routes.push((route.get_ref().to_string(), origin));
+            let origin = place(name, &text, route.span().start);
+            // A text in JSON is also one in TOML.
+            let route = format!("routes.{}", Value::from(route.get_ref().as_ref()));
+            let settings = settings.get_ref();
+
+            if let Some(kind) = settings.get("kind")
+                && kind.get_ref().as_str() == Some("local")
+                && let Some(value) = content.get_mut(kind.span())
+            {
+                value.fill(b' ');
+                value.iter_mut().zip(b"'mx'").for_each(|(old, new)| *old = *new);
+                self.warn_of_route(&origin, &route);
+            } else if settings.as_table().is_some_and(DeTable::is_empty) {
+                self.empty_routes.push((route, origin));
             }
         }
     }
 
     /// Removes old settings from the variables of the environment.
     pub(crate) fn take_from_environment(&mut self, variables: &mut Vec<(String, String)>) {
-        variables.retain(|(name, value)| {
+        variables.retain_mut(|(name, value)| {
             let Some(key) = name.strip_prefix("ANGARIUM__") else {
                 return true;
             };
@@ -106,31 +120,48 @@ impl OldSettings {
 
     /// Removes old settings from the values of `--set`.
     pub(crate) fn take_from_command_line(&mut self, settings: &mut Vec<String>) {
-        settings.retain(|setting| {
+        settings.retain_mut(|setting| {
             let Some((key, value)) = setting.split_once('=') else {
                 return true;
             };
-            let key = key.replace(['"', '\'', ' '], "");
-            !self.take(&key, value, SettingOrigin::CommandLine("--set".into()))
+            let plain_key = key.replace(['"', '\'', ' '], "");
+            let mut value = value.to_owned();
+
+            let is_old = self.take(&plain_key, &mut value, SettingOrigin::CommandLine("--set".into()));
+            *setting = format!("{key}={value}");
+            !is_old
         });
     }
 
-    /// Notes a setting that is not in a file. Returns whether it is an old one.
-    fn take(&mut self, key: &str, value: &str, origin: SettingOrigin) -> bool {
+    /// Notes a setting that is not in a file, and replaces an old value. Returns whether the setting itself is an old one.
+    fn take(&mut self, key: &str, value: &mut String, origin: SettingOrigin) -> bool {
+        // The value may be quoted as in TOML.
+        let parsed = DeValue::parse(value.trim()).ok();
+        let unquoted = parsed.as_ref().and_then(|parsed| parsed.get_ref().as_str());
+        let unquoted = unquoted.unwrap_or(value.trim()).to_owned();
+        drop(parsed);
+
         if key.starts_with("routes") {
             // It may complete a table that is empty in the file.
             self.empty_routes.clear();
+            if let Some(route) = key.strip_suffix(".kind")
+                && unquoted == "local"
+            {
+                "mx".clone_into(value);
+                self.warn_of_route(&origin, route);
+            }
         }
+
         let Some(setting) = OLD.into_iter().chain(SUCCESSORS).find(|setting| *setting == key) else {
             return false;
         };
-
-        // The value may be quoted as in TOML.
-        let value = value.trim();
-        let parsed = DeValue::parse(value).ok();
-        let unquoted = parsed.as_ref().and_then(|parsed| parsed.get_ref().as_str());
-        let value = unquoted.unwrap_or(value).to_owned();
-        self.given.insert(setting, Given { value, origin });
+        self.given.insert(
+            setting,
+            Given {
+                value: unquoted,
+                origin,
+            },
+        );
         OLD.contains(&setting)
     }
 
@@ -142,14 +173,9 @@ impl OldSettings {
         self.warn(MAX_FEED, "has no effect any more; remove it");
 
         for (route, origin) in std::mem::take(&mut self.empty_routes) {
-            // A text in JSON is also one in TOML.
-            let key = format!("routes.{}.kind", Value::from(route));
-            self.translated
-                .sources
-                .push(source(&origin, &key, &"local".into()));
-            let warning =
-                format!("{origin}: {key} is not set, and has its old default; write kind = \"local\"");
-            self.translated.warnings.push(warning);
+            let kind = source(&origin, &format!("{route}.kind"), &"mx".into());
+            self.translated.sources.push(kind);
+            self.warn_of_route(&origin, &route);
         }
         self.translated
     }
@@ -242,6 +268,12 @@ impl OldSettings {
         if let Some(Given { origin, .. }) = self.given.get(key) {
             self.translated.warnings.push(format!("{origin}: {key} {text}"));
         }
+    }
+
+    fn warn_of_route(&mut self, origin: &SettingOrigin, route: &str) {
+        self.translated
+            .warnings
+            .push(format!("{origin}: {route} {LOCAL_ROUTE}"));
     }
 
     fn error(&mut self, key: &str, message: String) {
@@ -356,13 +388,24 @@ mod tests {
     }
 
     #[test]
-    fn only_an_empty_route_is_local() {
-        let file = "[routes.'example.org']";
-        let (config, _) = read(file, &[]).unwrap();
-        assert_eq!(config.routes.values().next().unwrap().kind.word(), "local");
-
-        let (config, _) = read(file, &["routes.'example.org'.host=relay.example.org"]).unwrap();
-        assert_eq!(config.routes.values().next().unwrap().kind.word(), "smarthost");
+    fn a_local_route_is_as_none() {
+        let empty = "[routes.'example.org']";
+        let local = "routes.'example.org'.kind = 'local'";
+        let discard = "routes.'example.org'.kind = 'discard'";
+        for (file, set, expected) in [
+            (empty, &[][..], "mx"),
+            (
+                empty,
+                &["routes.'example.org'.host=relay.example.org"],
+                "smarthost",
+            ),
+            (local, &[], "mx"),
+            (local, &[discard], "discard"),
+            (discard, &[local], "mx"),
+        ] {
+            let (config, _) = read(file, set).unwrap();
+            assert_eq!(config.routes.values().next().unwrap().kind.word(), expected);
+        }
     }
 
     #[test]

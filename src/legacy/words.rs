@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 /// The options with a value, of all commands whose arguments are rewritten.
-const WITH_VALUE: [&str; 7] = [
+const WITH_VALUE: [&str; 9] = [
     "--config",
     "--data",
     "--set",
@@ -11,6 +11,8 @@ const WITH_VALUE: [&str; 7] = [
     "--node",
     "--every",
     "--rollback",
+    "--aside",
+    "--name",
 ];
 
 /// The words from the name of a command on.
@@ -43,6 +45,15 @@ impl Words {
     pub(super) fn replace_argument(&mut self, number: usize, words: &[&str]) {
         if let Some(&at) = self.positions().get(number) {
             self.0.splice(at..=at, words.iter().map(OsString::from));
+        }
+    }
+
+    /// Makes an argument the value of an option.
+    pub(super) fn argument_to_option(&mut self, number: usize, option: &str) {
+        if let Some(&at) = self.positions().get(number) {
+            let mut word = OsString::from(format!("{option}="));
+            word.push(self.0.remove(at));
+            self.0.insert(self.end_of_options(), word);
         }
     }
 

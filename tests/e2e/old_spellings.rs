@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
-use testkit::{Client, PASSWORD, Process, Program, eventually, run};
+use testkit::{Client, PASSWORD, Process, Program, eventually, retry, run};
 
 use crate::has;
 
@@ -18,7 +18,24 @@ const SESSION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/before-1.0/ses
 const CONFIGURATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/before-1.0/angarium.toml");
 
 /// The members of the old JSON that have no successor, by verb. The documentation lists the same.
-const LOST: &[(&str, &str)] = &[];
+const LOST: [(&str, &str); 6] = [
+    (
+        "check store --repair --apply",
+        "receipt.at receipt.dry_run receipt.id receipt.touches receipt.what",
+    ),
+    ("tenant show", "fields.number"),
+    ("audit show", "fields.ended"),
+    ("crash show", "fields.phase_now fields.restarts_since_the_start"),
+    (
+        "reload",
+        "fields.acknowledged fields.lost fields.no_answer_in_time fields.told",
+    ),
+    (
+        "overview",
+        "fields.commands fields.deliveries fields.hostname table.busy table.handled table.restarted \
+       table.takes_p50 table.takes_p99 table.waits_p99",
+    ),
+];
 
 #[tokio::test]
 async fn every_old_command_and_option_works() -> Result<()> {
@@ -148,6 +165,7 @@ async fn every_old_setting_is_read_from_a_file_from_options_and_from_the_environ
         expected.remove(gone).unwrap();
     }
     expected.insert("queue.retry", json!(["10s", "20s", "40s", "1m"]));
+    expected.insert("routes.\"bench.test\".kind", json!("mx"));
     expected.insert("outbound.expire", json!("3d"));
     expected.insert("store.trail_retention", json!("14d"));
 
@@ -244,7 +262,17 @@ struct Session {
 
 impl Session {
     fn new(program: Program) -> Result<Self> {
-        program.home.write_config("")?;
+        // `bench` checks the certificate against the address that it connects to.
+        let made = rcgen::generate_simple_self_signed(["example.org".to_owned(), "127.0.0.1".to_owned()])?;
+        fs::write(program.home.path().join("certificate.pem"), made.cert.pem())?;
+        fs::write(
+            program.home.path().join("key.pem"),
+            made.signing_key.serialize_pem(),
+        )?;
+        program
+            .home
+            .write_config("tls = { certificate = 'certificate.pem', key = 'key.pem' }")?;
+
         Ok(Self {
             program,
             server: None,
@@ -268,6 +296,14 @@ impl Session {
         } else if let Some(code) = first.strip_prefix('!') {
             let output = self.run(rest).await?;
             ensure!(output.status.code() == Some(code.parse()?), "{output:?}");
+        } else if first == "bench" {
+            // On a busy machine its time may be over before the first message.
+            let attempt = async || {
+                let output = self.run(line).await?;
+                ensure!(output.status.success(), "{output:?}");
+                Ok(output)
+            };
+            return Ok(describe(&retry(line, attempt).await?));
         } else if first != "#" {
             let output = self.run(line).await?;
             self.remember(&output);
@@ -283,18 +319,17 @@ impl Session {
                 for listener in ["mx", "submission", "pop3"] {
                     self.values.insert(listener, server.of(listener)?.to_string());
                 }
-                let certificate = self.program.home.certificate();
-                self.values
-                    .insert("certificate", certificate.display().to_string());
                 self.server = Some(server);
             }
             (":connect", Some(server)) => self.client = Some(server.smtp().await?),
-            (":send", Some(server)) => {
-                let id = server
-                    .smtp()
-                    .await?
-                    .deliver(argument, "Subject: x\r\n\r\n")
-                    .await?;
+            (":begin", Some(server)) => {
+                let client = self.client.insert(server.smtp().await?);
+                client.begin("a@client.example", &[argument]).await?;
+            }
+            (":finish", Some(_)) => {
+                let mut client = self.client.take().unwrap();
+                client.send("Subject: x\r\n\r\n.\r\n").await?;
+                let id = testkit::message_id(&client.reply().await?)?;
                 self.values.insert("message", id.to_string());
             }
             (":until", Some(_)) => {
@@ -385,6 +420,8 @@ fn describe(output: &Output) -> Vec<String> {
     let mut add = |place: &str, object: &Value| {
         for (name, value) in object.as_object().into_iter().flatten() {
             let kind = match value {
+                // It is null unless an actor happens to be busy.
+                _ if name == "oldest" => continue,
                 Value::Bool(_) => "bool",
                 Value::Number(_) => "number",
                 Value::String(_) => "string",
