@@ -53,7 +53,8 @@ impl Check {
         let sources = check.sources.clone().or_file(INSTALLED.as_ref());
         let (sourced, warnings) = sources.read_with_warnings()?;
         let Some(format) = check.explain else {
-            return check_files(&sourced.config, &warnings);
+            print_warnings(&warnings)?;
+            return check_files(&sourced.config);
         };
         let mut out = io::stdout().lock();
         for value in &sourced.values {
@@ -69,8 +70,10 @@ impl Check {
 
 fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     let (sourced, warnings) = sources.clone().or_file(INSTALLED.as_ref()).read_with_warnings()?;
+    print_warnings(&warnings)?;
+
     let config = sourced.config;
-    let checked = check_files(&config, &warnings)?;
+    let checked = check_files(&config)?;
 
     let data = &config.server.data;
     let needs_conversion = if crate::old_data::needs_conversion(data) {
@@ -87,13 +90,18 @@ fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     Ok(checked)
 }
 
-/// Checks the certificates and keys of a configuration without errors, and prints its warnings.
-pub(super) fn check_files(config: &Config, warnings: &[String]) -> anyhow::Result<ExitCode> {
+pub(super) fn print_warnings(warnings: &[String]) -> io::Result<()> {
+    let mut out = io::stdout();
+    warnings
+        .iter()
+        .try_for_each(|warning| writeln!(out, "warning: {warning}"))
+}
+
+/// Checks the certificates and keys of a configuration without errors.
+pub(super) fn check_files(config: &Config) -> anyhow::Result<ExitCode> {
     let mut out = io::stdout();
     secrets::read_all(config)?;
-    for warning in warnings.iter().chain(&certificate::check(config)?) {
-        writeln!(out, "warning: {warning}")?;
-    }
+    print_warnings(&certificate::check(config)?)?;
     for row in secrets::secret_rows(config) {
         if let Some(why) = row.error {
             writeln!(

@@ -49,7 +49,8 @@ impl Serve {
         let loaded = self.sources.initial()?;
         let config = &loaded.sourced.config;
         if self.validate_only {
-            return check::check_files(config, &loaded.warnings);
+            check::print_warnings(&loaded.warnings)?;
+            return check::check_files(config);
         }
         let has_changed_user = match &self.user {
             Some(user) => privileges::become_user(user, &config.server.data).map(|()| true)?,
