@@ -223,8 +223,8 @@ def drive_reload(server, graphite):
 
 
 def documented():
-    """All names in docs/metrics.md, with each value of their labels."""
-    text = (ROOT / "docs/metrics.md").read_text()
+    """All names in docs/metrics.md and the old ones that are still sent, with each value of their labels."""
+    text = (ROOT / "docs/old-spellings.md").read_text() + (ROOT / "docs/metrics.md").read_text()
     names = re.findall(r"^\| `([a-z0-9_.<>]+)` \| `angarium_", text, re.M)
     for section in text.split("## Values of ")[1:]:
         label, values = re.match("`(<.+>)`", section)[1], re.findall(r"^\* `([\w-]+)`$", section, re.M)

@@ -4,6 +4,7 @@
 //! Recording changes atomic integers; [`statsd`] and [`prometheus`] read them.
 
 mod label;
+mod legacy;
 pub mod metric;
 pub mod names;
 pub mod page;

@@ -3,14 +3,14 @@
 use std::fmt::{self, Write as _};
 
 use crate::{
+    legacy::all_metrics,
     metric::{Metric, Unit, Values},
-    names::TABLE,
 };
 
 /// All metrics.
 pub fn render() -> String {
     let mut text = String::new();
-    for metric in TABLE {
+    for metric in all_metrics() {
         // Writing to a string cannot fail.
         let _ = write(&mut text, metric);
     }
@@ -84,7 +84,7 @@ mod tests {
                 "{line} is not in:\n{text}"
             );
         }
-        let names: BTreeSet<String> = TABLE.iter().map(Metric::prometheus_name).collect();
-        assert_eq!(names.len(), TABLE.len());
+        let names: BTreeSet<String> = all_metrics().map(Metric::prometheus_name).collect();
+        assert_eq!(names.len(), all_metrics().count());
     }
 }

@@ -22,8 +22,8 @@ use tokio::{net::lookup_host, task::JoinSet, time::Instant};
 
 use crate::{
     STATSD_LINES_DROPPED, STATSD_LINES_SENT,
+    legacy::all_metrics,
     metric::{STATSD_ENABLED, Unit, Values, take_values},
-    names::TABLE,
 };
 
 /// How often values of histograms are sent. Counters and gauges are sent every `statsd.interval`.
@@ -221,7 +221,7 @@ impl State {
 fn enable_statsd(is_enabled: bool) {
     STATSD_ENABLED.store(is_enabled, Relaxed);
     drop(take_values());
-    for metric in TABLE {
+    for metric in all_metrics() {
         match metric.values {
             Values::Counter(counter) => counter.forget_growth(),
             Values::CounterFamily(counters) => {
@@ -280,7 +280,7 @@ impl Daemon {
         let key = |name: &str, unit: Unit| Key::from_name(format!("{name}{}", unit.statsd_suffix()));
         let counter = |key: &Key, growth| self.exporter.register_counter(key, &METADATA).increment(growth);
         let gauge = |key: &Key, value| self.exporter.register_gauge(key, &METADATA).set(value as f64);
-        for metric in TABLE {
+        for metric in all_metrics() {
             let (name, unit) = (metric.name, metric.unit);
             match metric.values {
                 Values::Counter(metric) => counter(&key(name, unit), metric.take_growth()),
@@ -413,6 +413,7 @@ mod tests {
             "store.disk.free:1099511627776|g",
             "process.clock.uptime_us:1500000|g",
             "actors.limits.running:3|g",
+            "store.upkeep.done:0|c",
         ] {
             assert!(
                 lines.contains(&format!("mail.angarium.3.{line}")),
