@@ -1,4 +1,4 @@
-//! JMAP: log-in, uploads and push. `tests/interop/jmap_*.py` have the details.
+//! JMAP: log-in, uploads and push. `tests/transcripts/jmap` has the details.
 
 mod irregular;
 

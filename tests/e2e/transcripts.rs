@@ -10,6 +10,8 @@ use tokio::task::{JoinSet, LocalSet};
 
 use self::format::{Step, Transcript, matches};
 
+mod http;
+
 #[cfg(test)]
 #[path = "../transcripts/format.rs"]
 mod format;
