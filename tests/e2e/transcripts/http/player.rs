@@ -71,6 +71,9 @@ impl<'t> Player<'t> {
         self.forget_response()?;
         ensure!(self.begun.is_empty(), "a request of @begin has no answer: line");
 
+        let checked = self.server.admin("check store").await?;
+        ensure!(!checked.is_unexpected, "check store: {}", checked.summary());
+
         self.events = None;
         self.server.stop().await
     }

@@ -1,6 +1,6 @@
 //! The program under test, the mail server that gets what it sends, and the requests that are not HTTP.
 
-use std::{collections::BTreeMap, net::SocketAddr};
+use std::{cell::RefCell, collections::BTreeMap, net::SocketAddr};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
@@ -63,13 +63,13 @@ impl Server {
     /// Runs an operation over the administration socket.
     pub(super) async fn admin(&mut self, line: &str) -> Result<Response> {
         self.running().await?;
-        let answer = Shell::connect(&self.program.home.socket())
-            .await?
-            .ask(line)
-            .await?;
+        let mut shell = Shell::connect(&self.program.home.socket()).await?;
+        shell.send(request(line)?).await?;
+        let answer = shell.answer().await?;
 
         if answer.exit != 0 {
-            return Ok(Response::of_text(&answer.exit.to_string(), false, answer.error));
+            let told = format!("{} {}", answer.error, answer.value);
+            return Ok(Response::of_text(&answer.exit.to_string(), false, told));
         }
         Ok(Response::of_json("0", true, &answer.value))
     }
@@ -148,4 +148,18 @@ impl Server {
         }
         Response::of_json("ok", true, &self.sent.clone().into())
     }
+}
+
+/// What is sent for a command line. Parsing one takes longer than running it, and most are the same in many transcripts.
+fn request(line: &str) -> Result<String> {
+    thread_local! {
+        static PARSED: RefCell<BTreeMap<String, String>> = RefCell::default();
+    }
+
+    PARSED.with_borrow_mut(|parsed| {
+        if !parsed.contains_key(line) {
+            parsed.insert(line.to_owned(), testkit::request(line)?);
+        }
+        Ok(parsed[line].clone())
+    })
 }
