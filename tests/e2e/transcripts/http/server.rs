@@ -3,7 +3,8 @@
 use std::{cell::RefCell, collections::BTreeMap, net::SocketAddr};
 
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::Value;
+use operations::protocol::VERSION;
+use serde_json::{Value, json};
 use testkit::{Imap, MailServer, PASSWORD, Process, Program, Shell, message_id, retry};
 
 use super::{response::Response, steps::first_word, text::from_bytes};
@@ -62,9 +63,13 @@ impl Server {
 
     /// Runs an operation over the administration socket.
     pub(super) async fn admin(&mut self, line: &str) -> Result<Response> {
+        self.operation(&request(line)?).await
+    }
+
+    async fn operation(&mut self, request: &str) -> Result<Response> {
         self.running().await?;
         let mut shell = Shell::connect(&self.program.home.socket()).await?;
-        shell.send(request(line)?).await?;
+        shell.send(request).await?;
         let answer = shell.answer().await?;
 
         if answer.exit != 0 {
@@ -133,8 +138,10 @@ impl Server {
         };
         let id = message_id(&client.send_message(words[0], &[words[1]], message).await?)?;
 
+        let request =
+            json!({"version": VERSION, "operation": "trail", "request": {"message": id.to_string()}});
         retry("the delivery", async || {
-            let trail = self.admin(&format!("trail {id}")).await?;
+            let trail = self.operation(&format!("{request}\n")).await?;
             ensure!(trail.tree.select("/state")? == ["delivered"], "{}", trail.body);
             Ok(trail)
         })
