@@ -110,10 +110,6 @@ class Phone:
         connection.request(method, f"{PATH}?{query}", body, fields | dict(headers))
         return connection
 
-    def post(self, *request, **options):
-        """The response, with its body as `data`."""
-        return self.response(self.begin(*request, **options))
-
     @staticmethod
     def response(connection):
         response = connection.getresponse()
@@ -185,9 +181,6 @@ class Phone:
     def begin_ping(self, ids, seconds=60):
         folders = "".join(f"<Folder><Id>{id}</Id><Class>Email</Class></Folder>" for id in ids)
         return self.begin("Ping", f"<Ping><HeartbeatInterval>{seconds}</HeartbeatInterval><Folders>{folders}</Folders></Ping>")
-
-    def ping(self, ids, seconds=60):
-        return self.finish(self.begin_ping(ids, seconds))
 
     def send(self, message, command="SendMail", client_id=None, more="<SaveInSentItems/>"):
         """None, or the status of a refusal."""
