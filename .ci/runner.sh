@@ -34,9 +34,11 @@ start_step() {
         limit=7200
     fi
 
-    # Bash ignores SIGINT and SIGQUIT in background jobs, and the servers under test would inherit that.
+    # The log must exist before `tail` looks for it.
     : >"$RUN/$name.log"
-    "$@" timeout --verbose --kill-after=10 "${ANGARIUM_STEP_SECONDS:-$limit}" env --default-signal=INT,QUIT \
+
+    # Bash ignores SIGINT and SIGQUIT in background jobs, and the servers under test would inherit that.
+    "$@" env --default-signal=INT,QUIT timeout --verbose --kill-after=10 "${ANGARIUM_STEP_SECONDS:-$limit}" \
         bash -euo pipefail -c "source .ci/steps.sh; step_${name//-/_}" </dev/null >>"$RUN/$name.log" 2>&1 &
     STEP_PROCESS=$!
     echo "$STEP_PROCESS" >"$RUN/$name.pid"
