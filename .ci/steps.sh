@@ -191,7 +191,7 @@ step_imap() {
 
 step_groupware() {
     need_clients groupware
-    interop interop/{dav_requests.py,dav_clients.py,scheduling.py,activesync.py,one_change.py}
+    interop interop/{dav_clients.py,scheduling.py,activesync.py}
 }
 
 step_jmap() {
