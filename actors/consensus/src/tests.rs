@@ -174,7 +174,7 @@ async fn a_leader_whose_reads_hang_is_not_current() {
     let is_current = || cluster.consensus(leader).status().is_current;
     until(|| is_current().then_some(())).await;
     let (engine, store) = (cluster.engine(leader), cluster.store(leader));
-    let hanging = engine.reads.lock();
+    let hanging = engine.reads.lock().unwrap();
     tokio::spawn(async move { accept(&store, 0, 100).await });
     until(|| (!is_current()).then_some(())).await;
     drop(hanging);
