@@ -145,7 +145,7 @@ def a_new_program_checks_beside_the_running_one(service):
     path = service.data / "format"
     original = path.read_text()
     title, current = original.rsplit(" ", 1)
-    for step, code, text in (1, 1, "reads store format"), (-2, 1, "reads store format"), (-1, 0, "convert"), (0, 0, "has the format"):
+    for step, code, text in (1, 1, "reads store format"), (-int(current), 1, "reads store format"), (-2, 0, "convert"), (-1, 0, "convert"), (0, 0, "has the format"):
         path.write_text(f"{title} {int(current) + step}\n")
         assert (answer := check())[0] == code and text in answer[1], answer
     assert check("--set=smtp.no_such_setting=1")[0] == 2
