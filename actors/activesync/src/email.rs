@@ -428,7 +428,7 @@ fn category(keyword: &Keyword) -> Option<String> {
     })
 }
 
-/// With the line ends of mail.
+/// The plain text of an HTML body, with CRLF line endings.
 pub(crate) fn html_to_text(html: &str) -> String {
     search::html_to_text(html).replace('\n', "\r\n")
 }

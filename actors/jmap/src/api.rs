@@ -158,10 +158,12 @@ pub(crate) async fn run(
         }
         Ok(text)
     };
-    match has_changes {
+
+    if has_changes {
         // In a task, so that it runs to completion even if the client disconnects.
-        true => tokio::spawn(boxed(calls)).await?,
-        false => calls.await,
+        tokio::spawn(boxed(calls)).await?
+    } else {
+        calls.await
     }
 }
 

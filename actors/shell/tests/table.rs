@@ -13,7 +13,8 @@ fn the_table_is_consistent() {
         .collect();
     assert_eq!(names.len(), OPERATIONS.len(), "an operation is there twice");
     for command in OPERATIONS.iter().map(|operation| operation.command) {
-        let (spec, name) = (command.spec, command.spec.name);
+        let spec = command.spec;
+        let name = spec.name;
         assert!(!command.summary().is_empty(), "{name} has no doc comment");
         let fields = command.fields();
         let is_optional = |field: &Field| field.name == spec.argument && !field.is_required;
