@@ -5,8 +5,10 @@
 //! are woken one after the other, only for as long as jobs wait.
 //!
 //! A job leaves the queue when its caller is cancelled, so the limits on sessions, requests and deliveries also bound the queue.
-//! Tenants share the threads by the rules in `lanes`.
+//! Tenants share the threads by the rules in `lanes`, and the processors by those in `cpu_shares`.
 
+mod background;
+mod cpu_shares;
 mod lanes;
 
 use std::{
@@ -16,6 +18,7 @@ use std::{
     panic::{self, AssertUnwindSafe},
     sync::Arc,
     task::{Context, Poll, Wake, Waker},
+    time::Instant,
 };
 
 use futures_util::future::BoxFuture;
@@ -28,7 +31,10 @@ use tokio::{
     sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot},
 };
 
-use self::lanes::Lanes;
+use self::{
+    cpu_shares::{CpuShares, Priority, thread_time},
+    lanes::Lanes,
+};
 
 thread_local! {
     /// The pool whose job this thread runs.
@@ -61,6 +67,7 @@ pub struct BlockingPool {
     queue: Arc<Mutex<JobQueue>>,
     /// For whom this copy runs jobs; `None` for the server itself.
     tenant: Option<TenantId>,
+    cpu_shares: Arc<CpuShares>,
 }
 
 #[derive(Default)]
@@ -107,17 +114,25 @@ impl BlockingPool {
         let pool = Self {
             queue: Arc::default(),
             tenant: None,
+            cpu_shares: Arc::new(CpuShares::of_this_machine()),
         };
         pool.resize(limit);
         pool
+    }
+
+    /// Counts the CPU time that a tenant uses in this pool together with what it uses in another.
+    #[must_use]
+    pub fn sharing_cpu_with(mut self, other: &Self) -> Self {
+        self.cpu_shares = Arc::clone(&other.cpu_shares);
+        self
     }
 
     /// A copy for the jobs of a tenant. These get threads beyond the limit if other tenants occupy all.
     #[must_use]
     pub fn of_tenant(&self, tenant: Option<TenantId>) -> Self {
         Self {
-            queue: Arc::clone(&self.queue),
             tenant,
+            ..self.clone()
         }
     }
 
@@ -209,6 +224,10 @@ impl BlockingPool {
         let pool = self.clone();
         match SCHEDULER.get() {
             Some(schedule) => schedule("read", Box::new(move || pool.run_jobs())),
+            // The runtime may have to start a thread, which must not inherit the priority of this one.
+            None if background::is_current_thread() => {
+                runtime.spawn(async { drop(tokio::task::spawn_blocking(move || pool.run_jobs())) });
+            }
             None => drop(runtime.spawn_blocking(move || pool.run_jobs())),
         }
     }
@@ -219,13 +238,38 @@ impl BlockingPool {
         while let Some((tenant, job)) = queue.start_next() {
             // This job may take long, and the others must not wait for it.
             self.add_thread(queue);
-            POOL.set(Some(self.of_tenant(tenant)));
-            // The panic hook logs a panic, and the caller finds the channel closed.
-            let _ = panic::catch_unwind(AssertUnwindSafe(|| drop(job.result.send((job.work)()))));
-            PERMIT.set(None);
+            self.of_tenant(tenant).run_with_priority(job);
+
             queue = self.lock();
             queue.lanes.release(tenant);
         }
+    }
+
+    fn run_with_priority(self, job: Job) {
+        // A simulation must not depend on the machine's clocks.
+        let Some(tenant) = self.tenant.filter(|_| SCHEDULER.get().is_none()) else {
+            return self.run_here(job);
+        };
+
+        match self.cpu_shares.begin(tenant, Instant::now()) {
+            Priority::Alone => self.run_here(job),
+            Priority::Normal => self.run_and_charge(tenant, job),
+            Priority::Background => background::run(move || self.run_and_charge(tenant, job)),
+        }
+    }
+
+    fn run_and_charge(self, tenant: TenantId, job: Job) {
+        let cpu_shares = Arc::clone(&self.cpu_shares);
+        let before = thread_time();
+        self.run_here(job);
+        cpu_shares.charge(tenant, thread_time().saturating_sub(before), Instant::now());
+    }
+
+    fn run_here(self, job: Job) {
+        POOL.set(Some(self));
+        // The panic hook logs a panic, and the caller finds the channel closed.
+        let _ = panic::catch_unwind(AssertUnwindSafe(|| drop(job.result.send((job.work)()))));
+        PERMIT.set(None);
         POOL.set(None);
     }
 
@@ -300,6 +344,28 @@ mod tests {
             })
         });
         assert_eq!(try_join_all(jobs).await.unwrap(), [0; 4]);
+    }
+
+    #[tokio::test]
+    async fn only_a_busy_tenant_works_in_the_background_of_all_pools() {
+        let pool = BlockingPool::new(1);
+        let [busy, calm] = [1, 2].map(|id| pool.of_tenant(Some(TenantId::new(id))));
+        assert!(!calm.run(background::is_current_thread).await.unwrap());
+
+        let hour = std::time::Duration::from_secs(3600);
+        pool.cpu_shares.charge(TenantId::new(1), hour, Instant::now());
+        let other = BlockingPool::new(1).sharing_cpu_with(&pool);
+        assert!(
+            other
+                .of_tenant(busy.tenant)
+                .run(background::is_current_thread)
+                .await
+                .unwrap()
+        );
+        assert!(!calm.run(background::is_current_thread).await.unwrap());
+
+        assert!(busy.run::<()>(|| panic!("on purpose")).await.is_err());
+        assert_eq!(busy.run(|| 7).await.unwrap(), 7);
     }
 
     #[tokio::test]

@@ -93,7 +93,7 @@ impl Node {
     #[must_use]
     pub fn with_own_pool(&self, config: &Config) -> Self {
         Self {
-            reads: BlockingPool::new(config.store.readers as usize),
+            reads: BlockingPool::new(config.store.readers as usize).sharing_cpu_with(&self.reads),
             account_threads: Arc::default(),
             ..self.clone()
         }

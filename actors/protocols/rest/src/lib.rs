@@ -132,7 +132,8 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     let credential = authenticate(site, &request)?;
     let admission = api.limits.admit(site, &credential)?;
     let mut context = site.admin.of_tenant(credential.caller.reach.tenant());
-    context.node.reads = admission.threads();
+    let threads = admission.threads().sharing_cpu_with(&context.node.reads);
+    context.node.reads = threads.of_tenant(credential.caller.reach.tenant());
     let context = narrow(context, resource.tenant.clone()).await?;
     let client = ApiClient {
         api: Arc::clone(api),

@@ -81,7 +81,7 @@ impl TenantBranches {
             limits: limits.clone(),
             spam_filter: SpamFilter::default(),
             open_mailboxes: OpenMailboxes::default(),
-            mailbox_reads: BlockingPool::new(1),
+            mailbox_reads: BlockingPool::new(1).sharing_cpu_with(&node.reads),
             known: Arc::default(),
         }
     }
@@ -198,9 +198,10 @@ impl TenantBranches {
             is_branch_used: Arc::new(move || mailboxes.count() > 0 || has_remote_mail.load(Relaxed)),
         };
         // Large messages and expensive scripts must not delay sessions or other tenants.
-        let args = move |settings: &Settings| local::Args {
-            node: args.node.with_own_pool(settings.of()),
-            ..args.clone()
+        let args = move |settings: &Settings| {
+            let mut node = args.node.with_own_pool(settings.of());
+            node.reads = node.reads.of_tenant(Some(tenant));
+            local::Args { node, ..args.clone() }
         };
         let (queue, address) = child::<LocalQueue>("queue", Restart::Permanent, args);
         // The queue starts the deliveries, and knows only those that it has started.
