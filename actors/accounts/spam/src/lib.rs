@@ -26,7 +26,7 @@ pub use self::{
         FilterForget, FilterLearn, FilterScore, FilterServerForget, FilterServerShow, FilterShare,
         FilterShow, FilterUnshare,
     },
-    verdict::{Verdict, probability_at_delivery},
+    verdict::{JudgedMessage, SharedSample, Verdict, probability_at_delivery},
 };
 
 /// Whether the tier of the tenant includes the filter. Blocks.

@@ -282,6 +282,32 @@ async fn mail_is_judged_once_there_is_a_model() {
 }
 
 #[tokio::test]
+async fn a_message_is_read_once_for_all_of_its_recipients() {
+    let Account { node, key, filter } = &Account::new(30, 10).await;
+    let stored = node
+        .accept_text(text(true, 99).as_bytes(), |_| {})
+        .await
+        .blob
+        .clone();
+    let missing = BlobRef {
+        id: node.ids.id(),
+        ..stored.clone()
+    };
+
+    let sample = SharedSample::default();
+    for blob in [&stored, &missing] {
+        let message = JudgedMessage {
+            blob,
+            text: None,
+            is_author_proven: false,
+            sample: sample.clone(),
+        };
+        let verdict = filter.judge_message(node, &node.config, *key, message).await;
+        assert!(verdict.unwrap().is_junk);
+    }
+}
+
+#[tokio::test]
 async fn the_least_recently_used_model_leaves_the_cache() {
     let account = Account::new(30, 10).await;
     let other = ModelKey {

@@ -1,6 +1,9 @@
 //! The verdict at delivery, and the header field that records it.
 
-use std::panic::catch_unwind;
+use std::{
+    panic::catch_unwind,
+    sync::{Arc, OnceLock},
+};
 
 use config::Config;
 use memchr::memmem;
@@ -30,10 +33,24 @@ pub struct Verdict {
     pub reason: String,
 }
 
+/// The tokens of one message. The first verdict reads them, and those for its other recipients use them again.
+#[derive(Clone, Default)]
+pub struct SharedSample(Arc<OnceLock<Sample>>);
+
+/// A message to judge.
+pub struct JudgedMessage<'a> {
+    /// Where it is stored.
+    pub blob: &'a BlobRef,
+    /// The whole message, if the change feed has just reported it: then it has reported all earlier training, too.
+    pub text: Option<&'a [u8]>,
+    /// Whether DMARC has passed.
+    pub is_author_proven: bool,
+    /// Its tokens, if they have been read.
+    pub sample: SharedSample,
+}
+
 impl SpamFilter {
-    /// Judges a message for an account. `None` without a model, and after an error.
-    ///
-    /// `text` is the whole message, if the change feed has just reported it: then it has reported all earlier training, too.
+    /// Like [`Self::judge_message`], for a message with one recipient.
     pub async fn judge(
         &self,
         node: &Node,
@@ -43,14 +60,43 @@ impl SpamFilter {
         text: Option<&[u8]>,
         is_author_proven: bool,
     ) -> Option<Verdict> {
+        let message = JudgedMessage {
+            blob,
+            text,
+            is_author_proven,
+            sample: SharedSample::default(),
+        };
+        self.judge_message(node, config, model, message).await
+    }
+
+    /// Judges a message for an account. `None` without a model, and after an error.
+    pub async fn judge_message(
+        &self,
+        node: &Node,
+        config: &Config,
+        model: ModelKey,
+        message: JudgedMessage<'_>,
+    ) -> Option<Verdict> {
         if !self.may_judge(model) {
             return None;
         }
+
+        let JudgedMessage {
+            blob,
+            text,
+            is_author_proven,
+            sample: SharedSample(sample),
+        } = message;
         let judged = if let Some(text) = text.filter(|text| text.len() <= MAX_INLINE_OCTETS)
             && let Some(classifier) = self.cached_classifier(model)
         {
-            catch_unwind(|| Verdict::of(&classifier, &Sample::of(text, is_author_proven)))
-                .map_err(|_| Problem::failed("the classifier panicked"))
+            catch_unwind(|| {
+                Verdict::of(
+                    &classifier,
+                    sample.get_or_init(|| Sample::of(text, is_author_proven)),
+                )
+            })
+            .map_err(|_| Problem::failed("the classifier panicked"))
         } else {
             let (filter, blob, budget) = (self.clone(), blob.clone(), config.queue.filter_cache);
             let judge = move |store: &Store| -> Result<_, Problem> {
@@ -58,8 +104,13 @@ impl SpamFilter {
                 if classifier.account.is_none() && classifier.server.is_none() {
                     return Ok(None);
                 }
+                if let Some(sample) = sample.get() {
+                    return Ok(Verdict::of(&classifier, sample));
+                }
+
                 let message = beginning(store, model.tenant, &blob, MAX_MESSAGE_OCTETS)?;
-                Ok(Verdict::of(&classifier, &Sample::of(&message, is_author_proven)))
+                let sample = sample.get_or_init(|| Sample::of(&message, is_author_proven));
+                Ok(Verdict::of(&classifier, sample))
             };
             node.try_read(judge).await
         };

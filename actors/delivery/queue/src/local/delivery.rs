@@ -31,7 +31,7 @@ use message::{
     received::{Received, delivery_fields},
 };
 use runtime::node::Node;
-use spam::SpamFilter;
+use spam::{JudgedMessage, SharedSample, SpamFilter};
 use store::{
     blob::BlobError,
     command::{Append, Command, Spooled},
@@ -419,11 +419,18 @@ impl State {
             tenant: args.tenant,
             account,
         };
-        let text = attempt.text.as_deref();
-        let is_proven = message.screening.is_author_proven;
+        let judged = JudgedMessage {
+            blob,
+            text: attempt.text.as_deref(),
+            is_author_proven: message.screening.is_author_proven,
+            sample: match message.recipients {
+                1 => SharedSample::default(),
+                _ => args.recent.shared(attempt.recipient.message).sample,
+            },
+        };
         let verdict = args
             .spam_filter
-            .judge(&args.node, &attempt.config, model, blob, text, is_proven);
+            .judge_message(&args.node, &attempt.config, model, judged);
         if let Some(verdict) = verdict.await {
             findings.private_fields += &verdict.field;
             // A reason from the arrival of the message comes first.

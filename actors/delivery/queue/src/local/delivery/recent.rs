@@ -7,6 +7,7 @@ use std::{
 
 use message::{AccountId, MessageId};
 use parking_lot::Mutex;
+use spam::SharedSample;
 use tokio::sync::OnceCell;
 
 use super::scan::Content;
@@ -16,8 +17,12 @@ const MAX_ACCOUNTS: usize = 10_000;
 /// The recipients of a message are due together, so few are enough. Most take some KiB, and the worst about a MiB.
 const MAX_MESSAGES: usize = 16;
 
-/// Filled by the first delivery of a message, for which the others wait.
-type SharedContent = Arc<OnceCell<Arc<Content>>>;
+/// What the first delivery of a message finds out for the others, which wait for it.
+#[derive(Clone, Default)]
+pub(super) struct Shared {
+    pub(super) content: Arc<OnceCell<Arc<Content>>>,
+    pub(super) sample: SharedSample,
+}
 
 /// The accounts and messages of the last deliveries.
 #[derive(Clone, Default)]
@@ -25,7 +30,7 @@ pub struct RecentDeliveries {
     /// The committer has their counters in memory.
     accounts: Arc<Mutex<HashSet<AccountId>>>,
     /// The one that was used last comes first.
-    messages: Arc<Mutex<VecDeque<(MessageId, SharedContent)>>>,
+    messages: Arc<Mutex<VecDeque<(MessageId, Shared)>>>,
 }
 
 /// The name of [`RecentDeliveries`] in version 1.0.
@@ -41,14 +46,14 @@ impl RecentDeliveries {
         accounts.insert(account)
     }
 
-    pub(super) fn content(&self, message: MessageId) -> SharedContent {
+    pub(super) fn shared(&self, message: MessageId) -> Shared {
         let mut messages = self.messages.lock();
         let position = messages.iter().position(|(id, _)| *id == message);
         let known = position.and_then(|position| messages.remove(position));
-        let content = known.map(|(_, content)| content).unwrap_or_default();
+        let shared = known.map(|(_, shared)| shared).unwrap_or_default();
 
-        messages.push_front((message, Arc::clone(&content)));
+        messages.push_front((message, shared.clone()));
         messages.truncate(MAX_MESSAGES);
-        content
+        shared
     }
 }

@@ -104,7 +104,7 @@ impl State {
             return self.parse(attempt, fields, replaced).await;
         }
 
-        let shared = self.args.recent.content(attempt.recipient.message);
+        let shared = self.args.recent.shared(attempt.recipient.message).content;
         let content = shared.get_or_try_init(|| Box::pin(self.parse(attempt, fields, 0)));
         content.await.cloned()
     }
