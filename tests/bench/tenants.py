@@ -4,6 +4,7 @@ B fetches 200 messages a second, and receives 100. A delivery lasts from MAIL un
 Each round has all phases in a random order, so that drift hits all alike:
 
   quiet, control  A does nothing; their difference is the noise
+  machine         a loop outside of the server has the lowest priority: what the kernel's scheduler costs
   reads           16 accounts of A search, sort and fetch without a pause, on 48 connections
   mail            A receives 20 messages a second, each with 500 parts and 50 recipients
   worst           both, and four accounts write metadata without a pause
@@ -18,15 +19,18 @@ import base64
 import collections
 import concurrent.futures
 import contextlib
+import os
 import random
 import smtplib
+import subprocess
 import sys
 import tempfile
 import time
 
 from servers import PASSWORD, Connection, Server, percentile, until
 
-PHASES = ["quiet", "control", "reads", "mail", "worst", "faults"]
+LOADS = ["reads", "mail", "worst", "faults"]
+PHASES = ["quiet", "control", "machine", *LOADS]
 PHASE_SECONDS = 1.5
 MAX_FACTOR = 2
 MAX_NOISE = 1.25
@@ -149,6 +153,12 @@ def faults_of_a(server, start):
     return {"kills": kills}
 
 
+def spin(start):
+    seconds = start + PHASE_SECONDS - time.monotonic()
+    subprocess.run(["timeout", f"{seconds:.2f}", "sh", "-c", "while :; do :; done"], check=False)
+    return {}
+
+
 def load_of_a(server, phase):
     """Functions with their arguments, except for the time of the start."""
     ports = server.ports
@@ -156,7 +166,8 @@ def load_of_a(server, phase):
     writes = [(commands_of_a, ports, user, METADATA) for user in WRITERS]
     mail = [(mail_of_a, ports, USERS_OF_A, LARGE)]
     faults = [(mail_of_a, ports, USERS_OF_A[:1], SMALL), (faults_of_a, server)]
-    return {"reads": reads, "mail": mail, "worst": reads + mail + writes, "faults": faults}.get(phase, [])
+    loads = {"machine": [(spin,)], "reads": reads, "mail": mail, "worst": reads + mail + writes, "faults": faults}
+    return loads.get(phase, [])
 
 
 def prepare(server):
@@ -185,6 +196,11 @@ def settle(server, phase):
     until("the queue is empty", lambda: not server.shell("queue", "list", "--limit", "1")["items"], 30)
 
 
+def yield_to_others():
+    """The clients of A stand for other machines, so they must not take the processors from B."""
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+
+
 def measure(server, seconds):
     """Returns the times of B by action and phase, and what A has done in each phase."""
     actions = {"FETCH": fetches_of_b, "delivery": deliveries_of_b}
@@ -193,7 +209,9 @@ def measure(server, seconds):
     deadline = time.monotonic() + seconds
 
     # B has processes of its own, so that it does not wait for the interpreter of A.
-    with concurrent.futures.ProcessPoolExecutor(2) as b, concurrent.futures.ThreadPoolExecutor(64) as a:
+    b = concurrent.futures.ProcessPoolExecutor(2)
+    a = concurrent.futures.ThreadPoolExecutor(64, initializer=yield_to_others)
+    with b, a:
         while time.monotonic() < deadline:
             for phase in random.sample(PHASES, len(PHASES)):
                 # Everybody logs in before it.
@@ -231,7 +249,7 @@ def report(times, work):
 
         if not 1 / MAX_NOISE <= factors["control"] <= MAX_NOISE:
             failures.append(f"{action}: no result, because the control differs too much")
-        elif slow := [phase for phase in PHASES if factors[phase] > MAX_FACTOR]:
+        elif slow := [phase for phase in LOADS if factors[phase] > MAX_FACTOR]:
             failures.append(f"{action}: the p99 more than doubles in {', '.join(slow)}")
 
     for phase, counts in work.items():
