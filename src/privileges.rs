@@ -80,6 +80,33 @@ pub fn as_owner<T: Send>(data: &Path, work: impl FnOnce() -> anyhow::Result<T> +
     thread::scope(|scope| scope.spawn(unprivileged).join()).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
+/// Checks that the user of the service can read a file. Unless this process is root and that user exists, it cannot tell.
+///
+/// # Errors
+/// When the user cannot open the file.
+pub(crate) fn check_readable(name: &str, path: &Path) -> anyhow::Result<()> {
+    let Some(user) = User::from_name(name)?.filter(|_| geteuid().is_root()) else {
+        return Ok(());
+    };
+    let groups = getgrouplist(&std::ffi::CString::new(name)?, user.gid)?;
+    let groups = Vec::from_iter(groups.into_iter().map(|group| Gid::from_raw(group.as_raw())));
+
+    let open = || {
+        change(
+            Uid::from_raw(user.uid.as_raw()),
+            Gid::from_raw(user.gid.as_raw()),
+            &groups,
+        )?;
+        fs::File::open(path).map(drop).with_context(|| {
+            format!(
+                "the user {name}, as which the server runs, cannot read {}",
+                path.display()
+            )
+        })
+    };
+    thread::scope(|scope| scope.spawn(open).join()).unwrap_or_else(|panic| resume_unwind(panic))
+}
+
 fn other_owner(data: &Path) -> Option<fs::Metadata> {
     let owner = fs::metadata(data.join("format")).or_else(|_| fs::metadata(data));
     owner.ok().filter(|owner| geteuid().is_root() && owner.uid() != 0)

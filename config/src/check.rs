@@ -1,6 +1,7 @@
 //! Checks settings against each other.
 
 mod alerts;
+mod directories;
 mod relays;
 mod routes;
 
@@ -50,6 +51,8 @@ pub(crate) fn check(draft: &mut Draft) {
     checks.scanners();
     checks.routes();
     checks.relays();
+    checks.directories();
+    checks.tag_separators();
     checks.limits();
     checks.bucket();
     checks.receivers();

@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use message::DomainName;
+use message::{DomainName, EmailAddress, ReversePath};
 
 use crate::{
     draft::path,
@@ -14,6 +14,7 @@ use crate::{
         alerts::{AlertReceiver, AlertsConfig},
         auth::{AuthConfig, OAuthConfig},
         cluster::ClusterConfig,
+        directory::DirectoryConfig,
         inbound::{DnsList, InboundConfig},
         limits::LimitsConfig,
         listener::{CertificateConfig, Listener, TlsConfig, TlsMode},
@@ -101,8 +102,10 @@ sections! {
     auth: AuthConfig,
     /// Log-ins with access tokens.
     oauth: OAuthConfig,
-    /// Log-ins of administrators through an OpenID provider.
+    /// Logins to the pages through an OpenID provider.
     oidc: OidcConfig,
+    /// LDAP directories, by any name.
+    directory: BTreeMap<String, DirectoryConfig>,
     /// Rate limits and bans.
     limits: LimitsConfig,
     /// Other programs that check messages, by name.
@@ -148,6 +151,21 @@ impl Config {
             .or_else(of_sender)
             .or_else(|| routes.get(format!("tenant:{tenant}").as_str()))
             .or_else(|| routes.get("*"))
+    }
+
+    /// Like [`Self::route`], but a route for the address of the sender comes before that for its domain.
+    pub fn route_of_sender(&self, to: &DomainName, from: &ReversePath, tenant: &str) -> Option<&RouteConfig> {
+        let ReversePath::Address(sender) = from else {
+            return self.route(to, None, tenant);
+        };
+        let of_address =
+            |address: &EmailAddress| self.routes.get(format!("from:{}", address.lookup_key()).as_str());
+
+        let by_recipient = self.routes.get(to.as_str());
+        by_recipient
+            .or_else(|| of_address(sender))
+            .or_else(|| of_address(&sender.base()))
+            .or_else(|| self.route(to, sender.domain().name(), tenant))
     }
 
     /// The host names of this node and of the others in its cluster, in the same order on all of them.

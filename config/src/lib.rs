@@ -48,6 +48,7 @@ pub use section::SettingScope;
 pub use sections::alerts::{ALERT_RULES, AlertReceiver, AlertsConfig, ReceiverKind};
 pub use sections::auth::{AuthConfig, OAuthConfig};
 pub use sections::cluster::ClusterConfig;
+pub use sections::directory::{DirectoryConfig, DirectoryPreset, LdapUrl};
 pub use sections::inbound::{DnsList, InboundAction, InboundConfig};
 pub use sections::limits::LimitsConfig;
 pub use sections::listener::{

@@ -134,3 +134,15 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "Alerts or the heartbeat cannot be sent", evidence: "angarium alert list"}
+      - alert: AngariumDirectory
+        expr: angarium_alerts_level{rule="directory"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "An LDAP directory cannot be synchronised, or only in part", evidence: "angarium directory status"}
+      - alert: AngariumScript
+        expr: angarium_alerts_level{rule="script"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "A Sieve script has failed in the last 24 hours", evidence: "angarium trail MESSAGE"}

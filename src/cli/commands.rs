@@ -59,6 +59,11 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
         // Each run takes as long as it measures.
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
         "filter score" => perform_once(target, &filter::score(invocation)?, None),
+        "restore" => perform_once(
+            target,
+            offline::of_account(invocation)?.as_ref().unwrap_or(invocation),
+            None,
+        ),
         "filter learn" => learn(target, invocation),
         "cluster init" | "cluster join" if Client::connect(&target.data).is_ok() => {
             let exit = perform_once(target, invocation, None)?;

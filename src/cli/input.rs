@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{self, Read as _},
+    io::{self, Read as _, Write as _},
 };
 
 use anyhow::{Context as _, ensure};
@@ -16,12 +16,34 @@ pub(super) fn request(invocation: &Invocation) -> anyhow::Result<Request> {
     let (mut request, field) = (invocation.request.clone(), invocation.operation.spec.input);
     if !field.is_empty() {
         let content = read(request.request.get(field), MAX_REQUEST)?;
-        ensure!(content.len() < MAX_REQUEST, "the {field} is too large");
-        let text = String::from_utf8(config::text::to_utf8(content))
-            .with_context(|| format!("cannot read the {field}; save it as UTF-8"))?;
+        let text = if request.operation == "account import" {
+            spreadsheet(&content)?
+        } else {
+            ensure!(content.len() < MAX_REQUEST, "the {field} is too large");
+            String::from_utf8(config::text::to_utf8(content))
+                .with_context(|| format!("cannot read the {field}; save it as UTF-8"))?
+        };
         request.request.insert(field.to_owned(), text.into());
     }
     Ok(request)
+}
+
+/// The text of a CSV file in any usual character set.
+fn spreadsheet(content: &[u8]) -> anyhow::Result<String> {
+    let is_workbook = content.starts_with(b"PK\x03\x04") || content.starts_with(b"\xd0\xcf\x11\xe0");
+    ensure!(!is_workbook, "the file is a workbook; save its sheet as CSV");
+
+    let (text, note) = contact_csv::table::decode(content);
+    // The request has it as JSON, with escapes.
+    let limit = MAX_REQUEST - (8 << 10);
+    ensure!(
+        content.len() < MAX_REQUEST && serde_json::to_string(&text)?.len() < limit,
+        "the file is larger than about 400 kB; import it in parts, each with the row of titles"
+    );
+    if let Some(note) = note {
+        writeln!(io::stderr(), "note: {note}")?;
+    }
+    Ok(text)
 }
 
 /// At most `limit` bytes of the file that an argument names, or of standard input if there is none or it is `-`.

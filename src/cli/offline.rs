@@ -12,7 +12,7 @@ use operation_schema::{
     protocol::{self, End, JsonAnswer, Request},
 };
 use runtime::{
-    admin::{AdminContext, Call, Changed},
+    admin::{AdminContext, Call, Changed, Registered},
     clock::Clock,
     id_generator::IdGenerator,
 };
@@ -26,10 +26,10 @@ use store::{
     store::Store,
 };
 
-use super::cluster;
+use super::{arguments::Invocation, cluster};
 use crate::{boot, old_data};
 
-/// Create the store from a backup; the data directory must be empty
+/// Create the store from a backup, in an empty data directory; or with --account, restore one account into a running server
 #[derive(Deserialize, JsonSchema)]
 struct Restore {
     /// Directory of the backups
@@ -37,6 +37,33 @@ struct Restore {
     directory: String,
     /// Name of the backup; the newest unless given
     name: Option<String>,
+    /// Only add what this account had and lacks now, as account restore does
+    account: Option<String>,
+    /// With --account: only this folder and those below it
+    folder: Option<String>,
+}
+
+/// The `account restore` that `restore --account` stands for.
+pub(super) fn of_account(invocation: &Invocation) -> anyhow::Result<Option<Invocation>> {
+    let Restore { account, folder, .. } = serde_json::from_value(invocation.request.request.clone().into())?;
+    let Some(address) = account else {
+        anyhow::ensure!(folder.is_none(), "--folder needs --account");
+        return Ok(None);
+    };
+
+    let mut invocation = invocation.clone();
+    invocation.operation = Registered::of::<migration::AccountRestore>().command;
+    invocation
+        .operation
+        .spec
+        .name
+        .clone_into(&mut invocation.request.operation);
+    invocation.request.request.remove("account");
+    invocation
+        .request
+        .request
+        .insert("address".to_owned(), address.into());
+    Ok(Some(invocation))
 }
 
 /// Copy what can be read of a damaged store to a new data directory; the damaged store is not changed

@@ -30,6 +30,9 @@ use crate::{
     sources::{INSTALLED, Overrides, Sources},
 };
 
+/// The user in the packaged service.
+const SERVICE_USER: &str = "angarium";
+
 const TEMPLATE: &str = include_str!("../../config/production.toml");
 const UNIT: &str = "angarium.service";
 /// The longest answer to a question, in bytes.
@@ -133,6 +136,7 @@ impl FirstSetup {
         ];
         for (key, path) in [("certificate", &self.certificate), ("key", &self.key)] {
             if let Some(path) = path {
+                crate::privileges::check_readable(SERVICE_USER, &path::absolute(path)?)?;
                 settings.push((key, serde_json::to_value(path::absolute(path)?)?));
             }
         }
@@ -161,7 +165,7 @@ impl FirstSetup {
 fn next_steps(config: &Config, domain: &str) -> String {
     let hostname = config.server.hostname.as_str();
     let mut text = format!(
-        "\nPublish these records. {hostname} also needs A and AAAA records with the public addresses of this machine,\n\
+        "\nPublish those of these records that are missing or different. {hostname} also needs A and AAAA records with the public addresses of this machine,\n\
          and each address a PTR record with that name. Then:\n\n"
     );
     if Client::connect(&config.server.data).is_err() {

@@ -269,7 +269,7 @@ async fn passwords_and_identities_apply_at_once() -> Result<()> {
         (
             "identity add alice@example.org x@elsewhere.example",
             1,
-            "no such domain",
+            "no local domain",
         ),
         ("identity add alice@example.org x", 2, "neither an address"),
         (
@@ -475,9 +475,12 @@ async fn a_renamed_account_keeps_its_sessions_and_aliases() -> Result<()> {
             found.push(recipient(&mut client, address).await?.starts_with("250 "));
         }
         assert_eq!(found, reached, "{line}");
-        // The open session may send as the account's present address alone.
+        // The open session may send as the account's present address, and as the old one if that was kept.
         let address = if **line == back { ALICE } else { MILLER };
-        for (sender, expected) in [(ALICE, address == ALICE), (MILLER, address == MILLER)] {
+        for (sender, expected) in [
+            (ALICE, address == ALICE || **line == keep),
+            (MILLER, address == MILLER),
+        ] {
             let reply = open.command(&format!("MAIL FROM:<{sender}>")).await?;
             assert_eq!(reply.starts_with("250 "), expected, "{line}: {sender}: {reply}");
             open.ask("RSET", "250 ").await?;
@@ -501,6 +504,12 @@ async fn a_deleted_account_ends_its_sessions() -> Result<()> {
     assert_eq!(answer["receipt"]["dry_run"], true);
     pop3.ask("NOOP", "+OK").await?;
     shell.run("account delete alice@example.org").await?;
+    pop3.expect("-ERR ").await?;
+    pop3.closed().await?;
+
+    shell.run("account undelete alice@example.org").await?;
+    let mut pop3 = node.mailbox_of("alice").await?;
+    shell.run("account delete alice@example.org --now").await?;
     assert!(pop3.expect("-ERR ").await?.contains("the mailbox is gone"));
     pop3.closed().await?;
     assert!(node.pop3_login(ALICE, PASSWORD).await?.starts_with("-ERR [AUTH]"));

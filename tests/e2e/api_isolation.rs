@@ -79,6 +79,10 @@ impl Described {
         let is_below = |start| self.path.starts_with(start);
         Some(match field {
             "address" if is_below("/aliases") => "alias",
+            "address" if is_below("/groups") => "group",
+            "address" if is_below("/deleted-accounts") => "deleted",
+            "with" | "hand_to" => "account",
+            "of" => "domain",
             "address" | "after" if is_below("/lists") && (field == "address" || self.path == "/lists") => {
                 "list"
             }
@@ -240,6 +244,10 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
     )
     .await?
     .expect(200)?;
+    let (group, deleted) = (format!("staff@{domain}"), format!("left@{domain}"));
+    add("groups", json!({"address": group, "members": [account]})).await?;
+    add("accounts", json!({"address": deleted, "no_password": true})).await?;
+    shell.run(&format!("account delete {deleted}")).await?;
     let list = format!("team@{domain}");
     add("lists", json!({"address": list})).await?;
     add(&format!("lists/{list}/members"), json!({"members": [account]})).await?;
@@ -298,6 +306,8 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
         ("webhook", first("webhooks").await?),
         ("account", account),
         ("alias", alias),
+        ("group", group),
+        ("deleted", deleted),
         ("list", list),
         ("hold", format!("case-{name}")),
         ("domain", domain),

@@ -156,6 +156,7 @@ async fn objects_are_deleted_with_their_last_reference_or_their_tenant() -> Resu
     for command in ["SELECT Archive", "STORE 1 +FLAGS \\Deleted", "CLOSE"] {
         imap.ok(command).await?;
     }
+    node.run("mail purge alice@example.org").await?;
     has_objects(&node, 0).await?;
     assert!(s3.paths().is_empty());
     node.stop().await

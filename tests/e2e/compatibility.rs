@@ -26,13 +26,29 @@ async fn the_interface_of_version_1_is_kept() -> Result<()> {
         let is_kept = |word: &&str| {
             current
                 .get(subject)
-                .is_some_and(|kept| kept.iter().any(|it| it == word))
+                .is_some_and(|kept| kept.iter().any(|it| it == word || requires_less(it, word)))
         };
         let lost = words.split(' ').filter(|word| !is_kept(word));
         missing.extend(lost.map(|word| format!("{subject}: {word}")));
     }
     assert!(missing.is_empty(), "removed or changed: {missing:#?}");
     Ok(())
+}
+
+/// A request that was complete still is if one of its fields has become optional.
+fn requires_less(now: &str, before: &str) -> bool {
+    let fields = |word: &str| {
+        Some(
+            word.strip_prefix("required(")?
+                .strip_suffix(')')?
+                .split_terminator(',')
+                .map(str::to_owned)
+                .collect::<Vec<_>>(),
+        )
+    };
+    fields(now)
+        .zip(fields(before))
+        .is_some_and(|(now, before)| before.starts_with(&now))
 }
 
 #[tokio::test]

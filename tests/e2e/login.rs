@@ -391,7 +391,7 @@ async fn open_sessions_follow_changes_of_their_account() -> Result<()> {
     idle.ask("MAIL FROM:<sales@example.org>", "553 5.7.1").await?;
     message_id(&idle.send_message(ALICE, &[BOB], TEXT).await?)?;
 
-    shell.run("account delete alice@example.org").await?;
+    shell.run("account delete alice@example.org --now").await?;
     idle.ask("MAIL FROM:<alice@example.org>", "553 5.7.1").await?;
     envelope.ask("DATA", "354").await?;
     for (client, rest) in [

@@ -67,6 +67,7 @@ mod text_files;
 mod tls;
 mod transcripts;
 mod transfer;
+mod undelete;
 mod web_listener;
 mod webhooks;
 

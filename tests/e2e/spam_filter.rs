@@ -201,7 +201,7 @@ async fn it_learns_from_the_owner_until_the_account_is_deleted() -> Result<()> {
         each_training(&node.server.store.snapshot(), |model, _| models.push(model)).map(|()| models)
     };
     let model = models()?[0];
-    node.run(&format!("account delete {ALICE}")).await?;
+    node.run(&format!("account delete {ALICE} --now")).await?;
     // It begins a round when it starts.
     node.kill("/store/sweeper").await?;
     eventually("the training is removed", async || Ok(models()?.is_empty())).await?;

@@ -5,6 +5,7 @@ mod administration;
 mod encryption;
 mod keys;
 mod mail;
+mod people;
 mod users;
 
 use std::{

@@ -54,7 +54,7 @@ async fn a_tenant_has_its_own_domains_and_accounts() -> Result<()> {
             .collect();
         assert_eq!(first, shown, "{line}");
     }
-    assert!(program.run("account list").await?.ends_with("\tacme\n"));
+    assert!(program.run("account list").await?.contains("\tacme\t"));
 
     program.run("alias delete info@tenant.example").await?;
     program.run(&format!("account delete {BOB}")).await?;

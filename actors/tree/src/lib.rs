@@ -258,6 +258,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .with(reloader_address.clone())
         .with(parts.ports.clone())
         .with(Renewals::default())
+        .with(provisioning::Synchronisations::default())
         .with(otlp::OtlpReports::default())
         .with(parts.stop.clone())
         .with(maintenance_address);
@@ -332,6 +333,10 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
                 .node
                 .restarted_with_role(permanent::<TenantKeeper>("tenancy", keeper_args)),
         )
+        .child(parts.node.on_leader(permanent::<provisioning::Synchroniser>(
+            "synchroniser",
+            admin.clone(),
+        )))
         .child(permanent::<RoutineChecks>("checks", (checks, admin.clone())))
         .child(shared.scanners.supervisor())
         // Before the listeners, so that administrators can watch the server start and drain.

@@ -10,6 +10,7 @@ use jmap_server::{Capability, Jmap, JmapContext};
 use mail_api::MailService;
 use net::WebClients;
 use pages::PagesContext;
+use provisioning::scim::ScimContext;
 use rest::{Api, RestContext, events::EventStreams};
 use runtime::admin::RunningServices;
 
@@ -62,11 +63,16 @@ impl WebProtocols {
 
     /// DAV comes first, because it also answers some methods at `/`.
     pub(super) fn router(&self) -> Router {
+        let scim = ScimContext {
+            limits: Arc::clone(&self.rest.api.limits),
+        };
+
         Router::default()
             .with(self.dav.clone())
             .with(self.activesync.clone())
             .with(self.jmap.clone())
             .with(self.rest.clone())
+            .with(scim)
             .with(self.pages.clone())
     }
 

@@ -17,7 +17,7 @@ use crate::{
 #[rustfmt::skip]
 pub const ALERT_RULES: &[&str] = &[
     "quorum", "cluster", "disk", "store", "bucket", "encryption", "parked", "scanner", "secret", "certificate", "held", "paused",
-    "waiting", "crash", "backup", "tenant", "mailbox", "dns", "webhook", "pending_domain", "notify",
+    "waiting", "crash", "backup", "tenant", "mailbox", "dns", "webhook", "pending_domain", "notify", "directory", "script",
 ];
 
 section! {

@@ -41,6 +41,13 @@ section! {
         /// fail, for example mutt with TLS 1.3.
         channel_binding: bool = false;
 
+        /// The fewest characters of a password that a user chooses. Administrators can set any.
+        min_password_length: u32 = 8, 1..=128;
+
+        /// How hard such a password must be to guess, from 0 (any) to 4. A common password is 0 or 1, and 2 takes a million
+        /// guesses.
+        min_password_strength: u32 = 2, 0..=4;
+
         /// The domain of users that log in without one. If it is not set, they cannot.
         default_domain: Option<DomainName> = None;
 

@@ -11,8 +11,8 @@ use crate::{
 };
 
 section! {
-    /// Log-ins of administrators to the web console through an OpenID provider. Register
-    /// the path /api/v1/session/oidc/callback of the console there as the redirect URI.
+    /// Logins to the console, the webmail and the account page through an OpenID provider. Register
+    /// the path /api/v1/session/oidc/callback of this server there as the redirect URI.
     pub struct OidcConfig: Shared {
         /// The provider, as in the claim "iss" of its tokens. If it is not set, this log-in is not offered.
         issuer: Option<HttpsUrl> = None;
@@ -33,8 +33,12 @@ section! {
         groups_claim: String = "groups".to_owned();
 
         /// The roles of groups: "GROUP=operator", "GROUP=tenant-admin TENANT", "GROUP=help-desk TENANT",
-        /// "GROUP=auditor TENANT" or "GROUP=domain-admin DOMAIN...". The first that matches counts; other users are refused.
+        /// "GROUP=auditor TENANT" or "GROUP=domain-admin DOMAIN...". The first that matches counts.
         roles: Vec<GroupRole> = Vec::new();
+
+        /// The claim with the address of an account, such as "email". If it is set, users log in to their accounts. They must not
+        /// be able to choose its value at the provider.
+        account_claim: Option<String> = None;
     }
 }
 

@@ -142,7 +142,7 @@ section! {
         kind: RouteKind = RouteKind::SmartHost;
 
         /// Whether mail to the domain is accepted from everybody, as by a gateway or a backup MX. Otherwise only users who have
-        /// logged in can send it.
+        /// logged in can send it. For a local domain, this is about the addresses that it does not have.
         relay: bool = false;
 
         /// The name or IP address of the smart host or LMTP server.
@@ -266,7 +266,7 @@ impl fmt::Display for MailSource {
     }
 }
 
-/// The mail that a route is for: `example.org`, `from:example.org`, `tenant:acme` or `*`.
+/// The mail that a route is for: `example.org`, `from:example.org`, `from:alice@example.org`, `tenant:acme` or `*`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouteName(String);
 
@@ -304,12 +304,16 @@ impl Name for RouteName {
             ("", _) => DomainName::parse_utf8(value)
                 .ok()
                 .map(|domain| domain.to_string()),
+            ("from", _) if value.contains('@') => message::EmailAddress::parse_utf8(value)
+                .ok()
+                .map(|address| format!("from:{}", address.lookup_key())),
             ("from", _) => DomainName::parse_utf8(value)
                 .ok()
                 .map(|domain| format!("from:{domain}")),
             _ => None,
         };
-        name.map(Self)
-            .ok_or("\"example.org\", \"from:example.org\", \"tenant:acme\" or \"*\"")
+        name.map(Self).ok_or(
+            "\"example.org\", \"from:example.org\", \"from:alice@example.org\", \"tenant:acme\" or \"*\"",
+        )
     }
 }

@@ -68,6 +68,10 @@ section! {
         /// field. It loses mail of printers and scripts. SMTP smuggling is prevented without it.
         strict: bool = false;
 
+        /// The characters that begin the tag of an address, such as "+-". Mail for alice+shop reaches alice, unless that address
+        /// exists itself.
+        tag_separators: String = "+".to_owned();
+
         /// How long clients of "smtp" listeners wait for the greeting. Spammers often do not wait; see early_talkers.
         greeting_delay: Duration = Duration::ZERO, Duration::ZERO..=MINUTE;
 
@@ -145,6 +149,9 @@ section! {
 
         /// The same for Trash.
         trash_retention: Duration = Duration::ZERO, Duration::ZERO..=3_650 * DAY;
+
+        /// Whether users get a message when they have used 80 and 95 % of their quota.
+        quota_warnings: bool = true;
     }
 }
 

@@ -63,6 +63,13 @@ section! {
         /// How long ids of expunged messages are kept, so that IMAP clients can resynchronise quickly (RFC 7162).
         expunged_retention: Duration = 30 * DAY, HOUR..=MAX_RETENTION => Shared;
 
+        /// How long "angarium account undelete" can bring back a deleted account. With "0s" it is deleted at once.
+        undelete_accounts: Duration = 30 * DAY, Duration::ZERO..=MAX_RETENTION => Shared;
+
+        /// How long "angarium mail undelete" can bring back deleted mail. It counts for no quota, and is removed earlier when the
+        /// disk is nearly full. With "0s" it is deleted at once.
+        undelete_mail: Duration = 14 * DAY, Duration::ZERO..=MAX_RETENTION => Shared;
+
         /// How long the data of a message stays on the local disk before it moves to the bucket, if bucket.url is set.
         tier_after: Duration = 30 * DAY, SECOND..=MAX_RETENTION => Shared;
 

@@ -9,6 +9,7 @@
 
 pub mod app_password;
 mod expiring_map;
+pub mod imported;
 pub mod jwt;
 mod login;
 pub mod password;
@@ -16,6 +17,7 @@ pub mod password_cache;
 pub mod sasl;
 pub mod saslprep;
 mod secret;
+pub mod strength;
 pub mod throttle;
 pub mod verifier;
 

@@ -1,4 +1,4 @@
-//! Password hashes: Argon2id in the PHC string format.
+//! Password hashes: Argon2id in the PHC string format, or [imported](crate::imported) ones.
 //!
 //! A stored hash contains its own cost, so whoever can write one could demand any amount of work. The cost is checked when a
 //! hash is parsed.
@@ -11,7 +11,10 @@ use base64ct::{Base64Unpadded, Encoding};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::secret::Secret;
+use crate::{
+    imported::{HashError, Imported},
+    secret::Secret,
+};
 
 /// Octets of the longest password.
 pub const MAX_PASSWORD: usize = 1024;
@@ -72,7 +75,7 @@ impl Default for Cost {
     }
 }
 
-/// The hash of a password: a PHC string with a valid cost. Not printed by `Debug`.
+/// The hash of a password, with a valid cost. Only an imported one begins with its scheme in braces. Not printed by `Debug`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct PasswordHash(String);
@@ -113,7 +116,33 @@ impl PasswordHash {
         Ok(Self(text.to_owned()))
     }
 
-    /// The PHC string.
+    /// Parses a hash that other software has made.
+    pub fn import(text: &str) -> Result<Self, HashError> {
+        Imported::parse(text)?;
+        let scheme = if text.starts_with('{') { "" } else { "{CRYPT}" };
+        Ok(Self(format!("{scheme}{text}")))
+    }
+
+    /// Parses the text of a hash of either kind.
+    pub fn from_stored(text: &str) -> Result<Self, PasswordError> {
+        if text.starts_with('{') {
+            Self::import(text).map_err(|_| PasswordError::Format)
+        } else {
+            Self::from_phc(text)
+        }
+    }
+
+    /// Whether other software has made it. That did not prepare the password with SASLprep.
+    pub fn is_imported(&self) -> bool {
+        self.0.starts_with('{')
+    }
+
+    /// Whether it is imported, and can be replaced by a hash of this password, which it has verified.
+    pub fn may_be_replaced(&self, password: &Secret) -> bool {
+        self.is_imported() && Imported::parse(&self.0).is_ok_and(|hash| hash.proves(password.expose()))
+    }
+
+    /// The PHC string, or the text of an imported hash.
     pub fn to_phc(&self) -> &str {
         &self.0
     }
@@ -135,6 +164,10 @@ impl PasswordHash {
     /// Whether the password is the one that was hashed. It takes the same time for every password of valid length.
     pub fn verify(&self, password: &Secret) -> bool {
         let is_valid = (1..=MAX_PASSWORD).contains(&password.len());
+        if self.is_imported() {
+            return is_valid && Imported::parse(&self.0).is_ok_and(|hash| hash.verify(password.expose()));
+        }
+
         let hash = argon2::PasswordHash::new(&self.0).ok().filter(|_| is_valid);
         hash.is_some_and(|hash| {
             Argon2::default()
@@ -160,7 +193,7 @@ impl TryFrom<String> for PasswordHash {
     type Error = PasswordError;
 
     fn try_from(text: String) -> Result<Self, PasswordError> {
-        Self::from_phc(&text)
+        Self::from_stored(&text)
     }
 }
 

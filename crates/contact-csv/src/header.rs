@@ -189,7 +189,7 @@ impl<'a> Header<'a> {
 }
 
 /// The separator that Excel's `sep=;` names, and the text after that line.
-fn declared_separator(text: &str) -> Option<(char, &str)> {
+pub(crate) fn declared_separator(text: &str) -> Option<(char, &str)> {
     let (line, rest) = text.split_once('\n')?;
     let (word, value) = line.trim_start_matches('"').split_at_checked(4)?;
     let separator = value.chars().next().filter(|it| *it != '"')?;

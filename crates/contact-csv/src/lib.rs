@@ -2,13 +2,14 @@
 //!
 //! `text` decodes a file, `rows` splits it, and `header` finds the separator and the row whose titles `columns` knows.
 //! `card` turns each row below it into a vCard. Nothing is dropped in silence: what has no field in a card, or cannot be
-//! read, goes into the card's note and is reported.
+//! read, goes into the card's note and is reported. [`table`] reads other files of spreadsheets in the same way.
 
 mod card;
 mod columns;
 mod dates;
 mod header;
 mod rows;
+pub mod table;
 #[cfg(test)]
 mod tests;
 mod text;

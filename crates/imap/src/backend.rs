@@ -44,6 +44,26 @@ pub trait Backend: MessageSource + Send + Sync {
     fn subscriptions(&self) -> Result<Vec<MailboxName>>;
     /// Who has access to a mailbox besides its owner.
     fn acl(&self, mailbox: MailboxRef) -> Result<Vec<(AccountId, Rights)>>;
+    /// The rights of a user other than its owner, also those that come from groups.
+    fn rights(&self, mailbox: MailboxRef, user: AccountId) -> Result<Rights> {
+        let entry = self
+            .acl(mailbox)?
+            .into_iter()
+            .find(|(grantee, _)| *grantee == user);
+        Ok(entry.map_or(Rights::NONE, |(_, rights)| rights))
+    }
+    /// Whom an identifier in an ACL stands for. It may also be a group, or `anyone`.
+    fn grantee(&self, identifier: &str) -> Option<AccountId> {
+        self.account(identifier)
+    }
+    /// The identifier of a grantee.
+    fn identifier(&self, grantee: AccountId) -> Option<String> {
+        self.address(grantee)
+    }
+    /// The account whose mailboxes are the public folders, if there are any.
+    fn public_owner(&self) -> Option<AccountId> {
+        None
+    }
     /// The shared entries and the user's private ones, of a mailbox or of the server.
     fn metadata(&self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>>;
     /// Changes the list of mailboxes or their properties.

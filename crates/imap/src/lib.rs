@@ -34,7 +34,7 @@ pub mod view;
 
 pub use failure::{ImapError, Result};
 pub use fetch::content::OpenMessage;
-pub use namespace::OTHER_USERS;
+pub use namespace::{OTHER_USERS, PUBLIC_FOLDERS};
 pub use numbers::NumberSet;
 pub use parser::Parser;
 pub use query::{

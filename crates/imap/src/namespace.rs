@@ -1,4 +1,5 @@
-//! Mailboxes as one user sees them: their own without a prefix, shared ones under `Other Users/<address>/`. RFC 2342
+//! Mailboxes as one user sees them: their own without a prefix, shared ones under `Other Users/<address>/`, and public ones
+//! under `Public Folders/`. RFC 2342
 
 use message::{
     AccountId,
@@ -14,6 +15,9 @@ use crate::{
 
 /// The first level of the names of shared mailboxes.
 pub const OTHER_USERS: &str = "Other Users";
+
+/// The first level of the names of public folders.
+pub const PUBLIC_FOLDERS: &str = "Public Folders";
 
 pub(crate) fn parse_special_use(attribute: &str) -> Result<SpecialUse> {
     SpecialUse::parse(attribute).ok_or(no("[USEATTR] this special use is not supported"))
@@ -82,6 +86,16 @@ impl Namespace<'_> {
     pub(crate) fn locate(self, given: &str) -> Result<(AccountId, MailboxName)> {
         let name = self.name(given)?;
         let (first, rest) = name.as_str().split_once('/').unwrap_or((name.as_str(), ""));
+        // A mailbox that the user had before there were public folders stays reachable.
+        if first == PUBLIC_FOLDERS
+            && let Some(owner) = self.backend.public_owner()
+            && self.backend.find(self.user, &name).is_err()
+        {
+            return Ok((
+                owner,
+                MailboxName::new(rest).map_err(|_| ImapError::NoSuchMailbox)?,
+            ));
+        }
         if first != OTHER_USERS {
             return Ok((self.user, name));
         }
@@ -130,17 +144,14 @@ impl Namespace<'_> {
         if mailbox.owner == self.user {
             return Ok(Rights::ALL);
         }
-        let entry = self
-            .backend
-            .acl(mailbox)?
-            .into_iter()
-            .find(|(grantee, _)| *grantee == self.user);
-        Ok(entry.map_or(Rights::NONE, |(_, rights)| rights))
+        self.backend.rights(mailbox, self.user)
     }
 
     fn visible(self, info: MailboxInfo) -> Result<VisibleMailbox> {
         let (name, special_use) = if info.mailbox.owner == self.user {
             (info.name.to_string(), info.special_use.map(SpecialUse::attribute))
+        } else if self.backend.public_owner() == Some(info.mailbox.owner) {
+            (format!("{PUBLIC_FOLDERS}/{}", info.name), None)
         } else {
             let owner = self
                 .backend

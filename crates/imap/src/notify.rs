@@ -9,7 +9,7 @@ use crate::{
     backend::MailboxRef,
     failure::{ImapError, Result, no},
     fetch::item::FetchItem,
-    namespace::{Namespace, OTHER_USERS, parents},
+    namespace::{Namespace, OTHER_USERS, PUBLIC_FOLDERS, parents},
     string::{astring, put, untagged},
     view::MailboxCounters,
 };
@@ -62,7 +62,7 @@ pub(crate) struct AccountSnapshot {
 impl Notifications {
     fn wants(&self, name: &str, event: fn(&WantedEvents) -> bool) -> bool {
         let matching = self.others.iter().find(|(filter, _)| match filter {
-            MailboxFilter::Personal => parents(name).next() != Some(OTHER_USERS),
+            MailboxFilter::Personal => !matches!(parents(name).next(), Some(OTHER_USERS | PUBLIC_FOLDERS)),
             MailboxFilter::Subscribed => self.reported.subscriptions.contains(name),
             MailboxFilter::Subtrees(roots) => parents(name).chain([name]).any(|name| roots.contains(name)),
             MailboxFilter::Names(names) => names.contains(name),

@@ -114,6 +114,22 @@ impl MailboxView {
         }
     }
 
+    /// A copy in which each message has the system flags that a function returns for it.
+    #[must_use]
+    pub fn with_flags(&self, flags_of: impl Fn(&MessageRow) -> SystemFlags) -> Self {
+        let mut view = self.clone();
+        view.counters.unseen = 0;
+        for chunk in &mut view.chunks {
+            if chunk.rows.iter().any(|row| flags_of(row) != row.flags) {
+                for row in &mut Arc::make_mut(chunk).rows {
+                    row.flags = flags_of(row);
+                }
+            }
+            view.counters.unseen += chunk.rows.iter().filter(|row| row.flags.unseen()).count() as u32;
+        }
+        view
+    }
+
     /// Removes messages.
     pub fn remove(&mut self, uids: &NumberSet) {
         self.uids = Arc::new(self.uids.without(uids));

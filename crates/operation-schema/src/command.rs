@@ -195,11 +195,20 @@ impl CommandSchema {
         self.request_fields().into_iter().find(Field::is_secret)
     }
 
-    /// That field, unless the request says where the password is, in a field such as `password_from`.
+    /// That field, unless the request says where the password is, in a field such as `password_from`, or has one of the fields
+    /// that the schema of the password lists in `x-unless`.
     #[must_use]
     pub fn secret_for(&self, request: &Map<String, Value>) -> Option<Field> {
-        self.secret()
-            .filter(|field| !request.contains_key(&format!("{}_from", field.name)))
+        let field = self.secret()?;
+        let is_given =
+            |name: &str| !matches!(request.get(name), None | Some(Value::Null | Value::Bool(false)));
+
+        let schema = self.request();
+        let alternatives = schema.pointer(&format!("/properties/{}/x-unless", field.name));
+        let mut alternatives = alternatives.and_then(Value::as_array).into_iter().flatten();
+        let is_replaced = alternatives.any(|name| name.as_str().is_some_and(is_given));
+
+        (!is_replaced && !request.contains_key(&format!("{}_from", field.name))).then_some(field)
     }
 
     /// The command line of a request, without passwords and content.

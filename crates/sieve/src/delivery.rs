@@ -53,6 +53,14 @@ pub trait AccountAccess {
     /// Why it cannot be sent.
     fn permit_sending(&mut self, to: &EmailAddress) -> Result<(), String>;
 
+    /// A script of the server to include, or why it is invalid.
+    fn global_script(&mut self, _name: &str) -> Option<Result<Arc<Script>, String>> {
+        None
+    }
+    /// The characters that begin the detail of an address. RFC 5233 §4
+    fn tag_separators(&self) -> &str {
+        "+"
+    }
     /// The mailbox that a name in a script stands for.
     fn resolve_mailbox(&mut self, written: MailboxName) -> MailboxName {
         written

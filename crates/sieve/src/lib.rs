@@ -15,6 +15,7 @@ mod language;
 mod lexer;
 mod matching;
 mod parser;
+mod references;
 mod regex;
 mod run;
 mod values;
@@ -23,7 +24,8 @@ pub use delivery::{
     AccountAccess, Circumstances, Delivery, Outgoing, OutgoingContent, Plan, Remembered, StoredCopy,
     VirusScan,
 };
-pub use run::run;
+pub use references::References;
+pub use run::{run, run_stages};
 
 /// Octets of a script.
 pub const MAX_SCRIPT_OCTETS: usize = 256 * 1024;

@@ -38,25 +38,33 @@ pub fn run(
     delivery: &Delivery<'_>,
     account: &mut dyn AccountAccess,
 ) -> Plan {
-    let mut run = Run::new(delivery, account);
-    for (name, script) in scripts {
-        run.has_vacation = false;
-        match run.script(name, script) {
-            Ok(Flow::Stop) => break,
-            Ok(Flow::Next | Flow::Return | Flow::Break(_)) => {}
-            Err(why) => {
-                let note = format!(
-                    "the script {:?} failed: {why}",
-                    run.running.last().unwrap_or(name)
-                );
-                let mut run = Run::new(delivery, account);
-                run.plan.notes.push(note);
-                run.plan.has_failed = true;
+    run_stages(&[scripts], delivery, account)
+}
+
+/// Like [`run`], for the scripts of the server around those of an account. `stop` ends only its stage, and the next stage runs
+/// unless the implicit keep is cancelled. If a script fails, the plan is that of the other stages, with a note: a user's mistake must
+/// not turn off the rules of the server.
+pub fn run_stages(
+    stages: &[&[(String, Arc<Script>)]],
+    delivery: &Delivery<'_>,
+    account: &mut dyn AccountAccess,
+) -> Plan {
+    let mut stages = stages.to_vec();
+    let mut failures = Vec::new();
+    loop {
+        let mut run = Run::new(delivery, account);
+        match run.stages(&stages) {
+            Ok(()) => {
+                run.plan.has_failed = !failures.is_empty();
+                run.plan.notes.splice(..0, failures);
                 return run.finish();
+            }
+            Err((stage, note)) => {
+                stages.remove(stage);
+                failures.push(note);
             }
         }
     }
-    run.finish()
 }
 
 /// What follows a command.
@@ -122,6 +130,27 @@ impl<'r> Run<'r> {
         }
     }
 
+    /// Fails with the number of a stage and a note.
+    fn stages(&mut self, stages: &[&[(String, Arc<Script>)]]) -> Result<(), (usize, String)> {
+        for (stage, scripts) in stages.iter().enumerate() {
+            if self.is_handled {
+                break;
+            }
+            for (name, script) in *scripts {
+                self.has_vacation = false;
+                match self.script(name, script) {
+                    Ok(Flow::Stop) => break,
+                    Ok(Flow::Next | Flow::Return | Flow::Break(_)) => {}
+                    Err(why) => {
+                        let name = self.running.last().unwrap_or(name);
+                        return Err((stage, format!("the script {name:?} failed: {why}")));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn script(&mut self, name: &str, script: &Script) -> Result<Flow, Error> {
         self.running.push(name.to_owned());
         let outer = mem::replace(&mut self.variables.scope, Scope::new(script.has_variables));
@@ -154,7 +183,7 @@ impl<'r> Run<'r> {
                 Command::Stop => Flow::Stop,
                 Command::Return => Flow::Return,
                 Command::Include => match self.find_included(&node.arguments).map_err(error)? {
-                    Some(script) => self.script(node.arguments.text("script"), &script)?,
+                    Some(script) => self.script(&included_name(&node.arguments), &script)?,
                     None => continue,
                 },
                 _ => self.act(node).map(|()| Flow::Next).map_err(error)?,
@@ -167,14 +196,7 @@ impl<'r> Run<'r> {
     }
 
     fn find_included(&mut self, arguments: &Arguments) -> Checked<Option<Arc<Script>>> {
-        let name = arguments.text("script").to_owned();
-        let missing = |kind| match arguments.has("optional") {
-            true => Ok(None),
-            false => Err(format!("there is no {kind} {name:?}")),
-        };
-        if arguments.has("global") {
-            return missing("global script");
-        }
+        let name = included_name(arguments);
         let is_running = self.running.contains(&name);
         if arguments.has("once") && (is_running || self.included.contains(&name)) {
             return Ok(None);
@@ -189,12 +211,30 @@ impl<'r> Run<'r> {
         )?;
         at_most(self.included.len() + 1, MAX_INCLUDES, "included scripts")?;
         self.included.push(name.clone());
-        match self.account.script(&name) {
+
+        let written = arguments.text("script");
+        let (kind, found) = if arguments.has("global") {
+            ("global script", self.account.global_script(written))
+        } else {
+            ("script", self.account.script(written))
+        };
+        match found {
             Some(script) => script
                 .map(Some)
-                .map_err(|why| format!("the script {name:?} is invalid: {why}")),
-            None => missing("script"),
+                .map_err(|why| format!("the {kind} {written:?} is invalid: {why}")),
+            None if arguments.has("optional") => Ok(None),
+            None => Err(format!("there is no {kind} {written:?}")),
         }
+    }
+}
+
+/// A global script and a personal one may have the same name. RFC 6609 §3.2
+fn included_name(arguments: &Arguments) -> String {
+    let name = arguments.text("script");
+    if arguments.has("global") {
+        format!("{name} (global)")
+    } else {
+        name.to_owned()
     }
 }
 

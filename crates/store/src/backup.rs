@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::restore::NewStore;
 pub use self::{
     objects::RestoreBucket,
-    restore::{Restored, Verified, restore, restore_with_bucket, verify_backup},
+    restore::{Restored, Verified, restore, restore_part, restore_with_bucket, verify_backup},
     take::{Taken, take},
 };
 use crate::{

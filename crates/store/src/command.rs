@@ -11,6 +11,7 @@ pub mod credential;
 pub mod deliver;
 pub mod domain;
 pub mod events;
+pub mod expunged;
 pub mod filter;
 pub mod import;
 pub mod items;
@@ -20,6 +21,7 @@ pub mod messages;
 pub mod offload;
 pub mod operator;
 pub mod outbox;
+pub mod people;
 pub mod plan;
 pub mod properties;
 mod references;
@@ -53,9 +55,10 @@ pub use credential::{
 };
 pub use deliver::{Deliver, Filing, SCRIPT_PROTOCOL, TrackedName};
 pub use domain::{
-    AddDkimKey, CreateAlias, CreateDomain, DeleteAlias, DeleteDomain, RetireDkimKey, SetCatchAll,
+    AddDkimKey, CreateAlias, CreateDomain, DeleteAlias, DeleteDomain, RetireDkimKey, SetAlias, SetCatchAll,
 };
 pub use events::{Emit, Receivers, SetWebhook};
+pub use expunged::{ExpungeForGood, ForgetExpunged, Unexpunge};
 pub use filter::{MAX_TRAINED, Train, TrainingChange};
 pub use import::{CopyMessages, ImportMessages, MAX_COPIED, MAX_IMPORTED, MAX_IMPORTED_OCTETS, NewMessage};
 pub use items::{ItemVersion, MoveItem, PutItem, RemoveItem};
@@ -64,11 +67,13 @@ pub use mailbox::{
     CreateMailbox, DeleteMailbox, MAX_MAILBOXES, NewMailbox, RenameMailbox, RenamedMailbox, RequireEmpty,
 };
 pub use messages::{
-    Append, ChangeFlags, Expunge, FlagChange, LAST_UID, MAX_EXPUNGED, MAX_FLAGGED, RequireMessage,
+    Append, ChangeFlags, ChangeOwnFlags, Expunge, FlagChange, LAST_UID, MAX_EXPUNGED, MAX_FLAGGED,
+    RequireMessage,
 };
 pub use offload::Offload;
 pub use operator::{Ban, BanDuration, SetMaintenanceJob, Unban, WriteAuditEntry};
 pub use outbox::{ChangeOutbox, EmailMove, OutboxChange};
+pub use people::{Rehash, RetireAccount, SetProfile, UndeleteAccount};
 pub use properties::{MarkRecent, SetAcl, SetMetadata, Subscribe};
 pub use retention::ExpireArchived;
 pub use save::{MAX_SAVED_OCTETS, Save};
@@ -214,6 +219,15 @@ commands! {
     SetList(Box<SetList>),
     Bulk(Box<Bulk>),
     IfUnchanged(Box<IfUnchanged>),
+    SetProfile(Box<SetProfile>),
+    Rehash(Rehash),
+    RetireAccount(RetireAccount),
+    UndeleteAccount(UndeleteAccount),
+    SetAlias(SetAlias),
+    ChangeOwnFlags(ChangeOwnFlags),
+    ExpungeForGood(ExpungeForGood),
+    Unexpunge(Unexpunge),
+    ForgetExpunged(ForgetExpunged),
 }
 
 /// How many commands a [`Batch`] may have.
@@ -270,6 +284,8 @@ impl Command {
                 | Self::Append(_)
                 | Self::Settle(_)
                 | Self::ChangeFlags(_)
+                | Self::ChangeOwnFlags(_)
+                | Self::ForgetExpunged(_)
                 | Self::MarkRecent(_)
                 | Self::PauseDomain(_)
                 | Self::Erase(_)

@@ -17,6 +17,7 @@ pub mod collection;
 pub mod directory;
 pub mod dmarc;
 pub mod encryption;
+pub mod expunged;
 pub mod filter;
 pub mod inbound;
 pub mod jmap;
@@ -24,6 +25,7 @@ pub mod mailbox;
 pub mod once;
 pub mod outbound;
 pub mod outbox;
+pub mod people;
 pub mod retention;
 pub mod script;
 pub mod spool;
@@ -70,6 +72,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         directory::TABLES,
         dmarc::TABLES,
         encryption::TABLES,
+        expunged::TABLES,
         filter::TABLES,
         inbound::TABLES,
         jmap::TABLES,
@@ -77,6 +80,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         once::TABLES,
         outbound::TABLES,
         outbox::TABLES,
+        people::TABLES,
         retention::TABLES,
         script::TABLES,
         spool::TABLES,

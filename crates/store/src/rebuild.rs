@@ -24,6 +24,7 @@ use crate::{
             COLLECTION_LISTS, COLLECTION_STATES, ITEM_CHANGES, ITEM_NAMES, ITEM_UIDS, REMOVED_ITEMS,
         },
         directory::{DOMAIN_NAMES, MAINTENANCE_JOBS, TENANT_NAMES},
+        expunged::EXPUNGED,
         jmap::UPLOADED_BLOBS,
         mailbox::{self, ACCOUNT_STATES, BLOB_TOMBSTONES, CHANGED, MailboxKey, SHARED, STATES, VANISHED},
         retention::{ARCHIVED, LEGAL_HOLDS},
@@ -83,6 +84,7 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
     rebuild.spool()?;
     rebuild.uploads()?;
     rebuild.archives()?;
+    rebuild.expunged()?;
     rebuild.find_messages()?;
     rebuild.inboxes()?;
     rebuild.remove_orphans()?;
@@ -211,6 +213,18 @@ impl Rebuild<'_> {
             if self.refer(tenant, row.blob, Some(row.octets))?.is_none() {
                 (self.lost)(format!("archived message {id}"));
                 self.delete(ARCHIVED.named(tenant, &id))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The same for deleted messages that can come back.
+    fn expunged(&self) -> Result<(), StoreError> {
+        for row in EXPUNGED.all(&self.view())? {
+            let (tenant, name, row) = row?;
+            let bytes = row.size.saturating_sub(row.prefix.len() as u64);
+            if self.refer(tenant, row.blob, Some(bytes))?.is_none() {
+                self.delete(EXPUNGED.named(tenant, &name))?;
             }
         }
         Ok(())

@@ -154,6 +154,10 @@ impl StoreCheck<'_> {
             check.refer(tenant, row.blob);
             Ok(())
         })?;
+        self.each(&crate::key::expunged::EXPUNGED, |check, _, tenant, _, row| {
+            check.refer(tenant, row.blob);
+            Ok(())
+        })?;
         self.blobs()?;
         self.objects()?;
         self.each(&AUDIT, |check, key, _, id, entry| {

@@ -37,7 +37,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         writer.pack(target)
         has_features = writer.format() > 3
 
-    write(program, target, [cluster, encrypted, interrupted, plain, sealed] if has_features else [plain])
+    write(program, target, [cluster, encrypted, interrupted, people, plain, sealed] if has_features else [plain])
 
 
 def write(program: str, target: pathlib.Path, stories: list[Callable[[Writer], None]]) -> None:
@@ -208,3 +208,42 @@ def sealed(writer: Writer) -> None:
     writer.note_inboxes(ALICE, BOB)
     writer.back_up()
     writer.stop(signal.SIGKILL)
+
+
+def people(writer: Writer) -> None:
+    start_with_mail(writer)
+    writer.run_all(f"""
+        account name {ALICE} "Alice Miller"
+        group add desk@example.org {ALICE} {BOB} --mailbox --own-seen --calendar --send-as
+        domain add old.example
+        domain alias old.example example.org
+        sender deny pest.example
+        account sender allow {ALICE} friends.example
+    """)
+    writer.run("sieve global put first --stage before", "keep;")
+    writer.deliver("desk@example.org", letter("For the desk", to="desk@example.org"))
+    writer.wait_for("account show desk@example.org", '"messages": 1')
+
+    client = writer.imap(ALICE)
+    client.select('"Other Users/desk@example.org/INBOX"')
+    client.store("1", "+FLAGS", r"(\Seen)")
+    client.create("Lost")
+    client.append("Lost", "", "", letter("Deleted by mistake").encode())
+    client.select("Lost")
+    client.store("1", "+FLAGS", r"(\Deleted)")
+    client.close()
+
+    writer.run("account add gone@example.org")
+    writer.deliver("gone@example.org", letter("Waits with its account", to="gone@example.org"))
+    writer.wait_for_mail("gone@example.org", 1)
+    writer.run("account delete gone@example.org")
+
+    # The backup has a deleted mailbox whose message is not reaped yet.
+    writer.run(f"actor suspend {basics.SWEEPER}")
+    client.create("Dropped")
+    client.append("Dropped", "", "", letter("Deleted with its folder").encode())
+    client.delete("Dropped")
+    client.logout()
+    writer.back_up()
+    writer.run(f"actor resume {basics.SWEEPER}")
+    writer.stop()

@@ -9,6 +9,7 @@
 mod audit;
 mod credential;
 mod grants;
+pub mod invitation;
 pub mod link;
 mod rights;
 pub mod roles;

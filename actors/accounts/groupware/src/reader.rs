@@ -11,6 +11,7 @@ use message::{
 use store::{
     blob::BlobRef,
     key::{blob::chunk, mailbox::MailboxKey},
+    read::people,
     read::{collection as stored, directory},
     record::collection::{
         AccessLevel, CollectionKind, Item, ItemContent, ItemOutline, MAX_DEPTH, MAX_NAME_OCTETS, Properties,
@@ -206,11 +207,25 @@ impl<'r> Reader<'r> {
 
     fn keys(&self) -> Result<impl Iterator<Item = MailboxKey>> {
         let list = stored::list(self.view, self.tenant, self.account)?;
-        let all = list
-            .own
-            .into_iter()
-            .map(|id| (self.account, id))
-            .chain(list.shared);
+        let mut shared = list.shared;
+        for (id, group) in people::groups_of(self.view, self.tenant, self.account)? {
+            let of_group = stored::list(self.view, self.tenant, id)?;
+            shared.extend(
+                of_group
+                    .shared
+                    .into_iter()
+                    .filter(|(owner, _)| *owner != self.account),
+            );
+            shared.extend(
+                of_group
+                    .own
+                    .into_iter()
+                    .filter(|_| group.has_calendar)
+                    .map(|own| (id, own)),
+            );
+        }
+
+        let all = list.own.into_iter().map(|id| (self.account, id)).chain(shared);
         let keys = all.map(|(owner, id)| MailboxKey::new(self.tenant, owner, id));
         Ok(keys.chain(self.link))
     }
@@ -223,12 +238,31 @@ impl<'r> Reader<'r> {
         let Some((mut row, state)) = stored::collection(self.view, key)? else {
             return Ok(None);
         };
+        let mut through_groups = None;
+        if self.account != row.owner {
+            if people::deleted_account(self.view, self.tenant, row.owner)?.is_some() {
+                return Ok(None);
+            }
+            for (id, group) in people::groups_of(self.view, self.tenant, self.account)? {
+                let is_its_calendar =
+                    id == row.owner && group.has_calendar && row.kind == CollectionKind::Calendar;
+                let granted = row.shares.get(&id).map(|share| share.access);
+                through_groups = through_groups
+                    .max(granted)
+                    .max(is_its_calendar.then_some(AccessLevel::Write));
+            }
+        }
+
         let (mut shares, mut link) = (Vec::new(), None);
         let access = match row.shares.remove(&self.account) {
             Some(share) => {
                 row.properties.extend(share.properties);
                 shares.push((self.account, share.access));
-                share.access
+                through_groups.map_or(share.access, |access| access.max(share.access))
+            }
+            None if let Some(access) = through_groups => {
+                shares.push((self.account, access));
+                access
             }
             None if self.link == Some(key) => AccessLevel::Read,
             None if self.account == row.owner => {

@@ -141,7 +141,14 @@ impl<'a> Scheduling<'a> {
                 recipients.into_iter().partition(|(to, ..)| to.needs_utf8());
             for recipients in [ascii, international] {
                 if !recipients.is_empty() {
-                    drafts.push(MailDraft::new(message, self.delegate(), recipients, self.now)?);
+                    let name = self.directory.name(self.owner);
+                    drafts.push(MailDraft::new(
+                        message,
+                        name,
+                        self.delegate(),
+                        recipients,
+                        self.now,
+                    )?);
                 }
             }
         }
@@ -152,10 +159,25 @@ impl<'a> Scheduling<'a> {
         Ok(drafts)
     }
 
-    /// Applies the rule of submission to From. In place of an alias without an identity, the account's address sends, as SENT-BY.
+    /// Names the author, and applies the rule of submission to From. In place of an address that the account may not send as, the account's address sends, as SENT-BY.
     /// A reply keeps the alias, because the organizer takes it only from the address that was invited.
     fn check_author(&self, message: &mut ItipMessage) -> Result<()> {
         let method = Method::of(&message.calendar);
+        if let Some(name) = self.directory.name(self.owner) {
+            let role = if method == Method::Reply {
+                "ATTENDEE"
+            } else {
+                "ORGANIZER"
+            };
+            for entry in message.calendar.entries_mut() {
+                let own = entry
+                    .all_mut(role)
+                    .filter(|line| line.address().as_ref() == Some(&message.from));
+                own.filter(|line| line.param("CN").is_none())
+                    .for_each(|line| line.set_param("CN", name));
+            }
+        }
+
         let Ok(alias) = EmailAddress::parse_utf8(&message.from) else {
             return Ok(());
         };

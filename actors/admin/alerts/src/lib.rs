@@ -5,6 +5,7 @@
 
 mod actor;
 pub mod notify;
+mod people;
 pub mod routine;
 mod server;
 mod surveys;
@@ -110,6 +111,8 @@ enum AttentionKind {
     Webhook,
     PendingDomain,
     Notify,
+    Directory,
+    Script,
 }
 
 /// The result of a routine check.

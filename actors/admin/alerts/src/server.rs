@@ -36,6 +36,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_backup(report, context).await?;
     add_certificates(report, context).await?;
     add_secrets(report, context);
+    crate::people::add_to(report, context)?;
     add_scanners(report, context).await?;
     add_actors(report, context.running()?).await
 }

@@ -5,6 +5,7 @@
 //! `files` and `remote` (IMAP) add messages through `import`. `maildir` and `mbox` write one format each, and read the messages through
 //! `exporter`.
 //! `archive` is the export that users download, with the `items` of their collections. `audit` reads the archive of a tenant.
+//! `restore` imports one account from a backup.
 
 mod archive;
 mod audit;
@@ -20,6 +21,7 @@ mod mbox;
 mod progress;
 mod remote;
 mod report;
+mod restore;
 mod zip;
 
 pub use self::{
@@ -30,4 +32,5 @@ pub use self::{
     files::{Import, ImportMaildir, ImportMbox, InputWriter, send_files},
     inspect::{MailboxCheck, MailboxList},
     remote::ImportImap,
+    restore::AccountRestore,
 };

@@ -1,24 +1,26 @@
 //! The table of all operations, and how a request becomes a call of one.
 
-use access::{link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
+use access::{invitation::AccountInvite, link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
 use alerts::notify::operations::*;
 use calendar_api::*;
 use connection::trace::operations::{TraceImap, TraceManageSieve, TracePop3, TraceSmtp};
 use directory::{
     Directory,
     accounts::*,
+    aliases::*,
+    deleted::{AccountDeleted, AccountPurge, AccountUndelete},
     dkim_keys::*,
     dns::{DomainCheck, DomainDns},
     domains::*,
     history::AccountHistory,
     lists::{members::*, settings::*},
     passwords::*,
-    rename::AccountRename,
+    profiles::AccountName,
     suppressions::*,
 };
 use limits::operations::{BanAdd, BanList, BanRemove};
 use maintenance::{encryption::*, operations::*};
-use managesieve_server::{forwarding::*, operations::*, rules::*};
+use managesieve_server::{forwarding::*, global::*, operations::*, rules::*};
 use membership::operations::*;
 use message::{EmailAddress, NodeId};
 use migration::*;
@@ -29,6 +31,11 @@ use operation_schema::{
     Server, Spec,
     protocol::{End, Frame, JsonAnswer, Request},
 };
+use people::{
+    break_in::*, deleted_mail::*, groups::*, leaver::AccountLeave, public_folders::*, rename::Rename,
+    senders::*, sharing::*,
+};
+use provisioning::{csv::*, operations::*};
 use queue::{
     admin::{changes::*, domains::QueueDomains, messages::*, trace::Trace, trail, webhook::WebhookDelete},
     moderation::*,
@@ -76,7 +83,7 @@ const TABLE: &[Registered] = &[
     of::<AccountLimit>().patch("/accounts/{address}", AccountsWrite, Level::Domain),
     of::<AccountList>().get("/accounts", AccountsRead, Level::Domain),
     of::<AccountPassword>().put("/accounts/{address}/password", PasswordsWrite, Level::Domain),
-    of::<AccountRename>().post("/accounts/{address}/rename", AccountsWrite, Level::Domain),
+    of::<Rename>().post("/accounts/{address}/rename", AccountsWrite, Level::Domain),
     of::<AccountResume>().post("/accounts/{address}/resume", PasswordsWrite, Level::Domain),
     of::<AccountShow>().get("/accounts/{address}", AccountsRead, Level::Account),
     of::<AccountSuspend>().post("/accounts/{address}/suspend", PasswordsWrite, Level::Domain),
@@ -86,6 +93,48 @@ const TABLE: &[Registered] = &[
     of::<IdentityAdd>().post("/accounts/{address}/identities", AccountsWrite, Level::Domain),
     of::<IdentityList>().get("/accounts/{address}/identities", AccountsRead, Level::Account),
     of::<IdentityRemove>().delete("/accounts/{address}/identities/{identity}", AccountsWrite, Level::Domain),
+    of::<AccountName>().put("/accounts/{address}/name", AccountsWrite, Level::Domain),
+    of::<AccountInvite>().post("/accounts/{address}/invitation", PasswordsWrite, Level::Domain),
+    of::<AccountLeave>().post("/accounts/{address}/leave", AccountsWrite, Level::Domain),
+    of::<AccountExposure>().get("/accounts/{address}/exposure", PasswordsWrite, Level::Domain),
+    of::<AccountSecure>().post("/accounts/{address}/secure", PasswordsWrite, Level::Domain),
+    of::<AccountImport>().post("/account-imports", AccountsWrite, Level::Tenant),
+    of::<AccountCsv>().get("/account-csv", AccountsRead, Level::Tenant),
+    // Deletions that can be undone
+    of::<AccountDeleted>().get("/deleted-accounts", AccountsRead, Level::Domain),
+    of::<AccountUndelete>().post("/deleted-accounts/{address}/undelete", AccountsWrite, Level::Domain),
+    of::<AccountPurge>().delete("/deleted-accounts/{address}", AccountsWrite, Level::Domain),
+    of::<AccountRestore>().post("/store/account-restores", ServerWrite, Level::Server),
+    of::<MailDeleted>().get("/accounts/{address}/deleted-messages", MailRead, Level::Account),
+    // It shows no mail, so the help desk may do it as well as the owner.
+    of::<MailUndelete>().post("/accounts/{address}/undelete-messages", PasswordsWrite, Level::Account),
+    of::<MailPurge>().delete("/accounts/{address}/deleted-messages", MailWrite, Level::Account),
+    // Groups, shared mailboxes and directories
+    of::<GroupAdd>().post("/groups", AccountsWrite, Level::Domain),
+    of::<GroupDelete>().delete("/groups/{address}", AccountsWrite, Level::Domain),
+    of::<GroupList>().get("/groups", AccountsRead, Level::Domain),
+    of::<GroupSet>().patch("/groups/{address}", AccountsWrite, Level::Domain),
+    of::<GroupShow>().get("/groups/{address}", AccountsRead, Level::Domain),
+    of::<GroupMemberAdd>().post("/groups/{address}/add-members", AccountsWrite, Level::Domain),
+    of::<GroupMemberRemove>().post("/groups/{address}/remove-members", AccountsWrite, Level::Domain),
+    of::<MailboxRights>().get("/accounts/{address}/shares", PasswordsWrite, Level::Account),
+    of::<MailboxShare>().post("/accounts/{address}/shares", AccountsWrite, Level::Domain),
+    of::<PublicFolderAdd>().post("/public-folders", AccountsWrite, Level::Tenant),
+    of::<PublicFolderDelete>().delete("/public-folders/{folder}", AccountsWrite, Level::Tenant),
+    of::<PublicFolderList>().get("/public-folders", AccountsRead, Level::Tenant),
+    of::<DirectoryStatus>().on_leader().get("/directories", ServerRead, Level::Server),
+    of::<DirectorySync>().on_leader().post("/directory-syncs", ServerWrite, Level::Server),
+    of::<DirectoryTest>().get("/directory-entries/{user}", ServerWrite, Level::Server),
+    of::<DirectoryRelease>().post("/accounts/{address}/release", AccountsWrite, Level::Tenant),
+    // Allowed and denied senders
+    of::<SenderAllow>().post("/senders/{sender}/allow", DomainsWrite, Level::Tenant),
+    of::<SenderDeny>().post("/senders/{sender}/deny", DomainsWrite, Level::Tenant),
+    of::<SenderList>().get("/senders", DomainsRead, Level::Tenant),
+    of::<SenderRemove>().delete("/senders/{sender}", DomainsWrite, Level::Tenant),
+    of::<AccountSenderAllow>().post("/accounts/{address}/senders/{sender}/allow", MailWrite, Level::Account),
+    of::<AccountSenderDeny>().post("/accounts/{address}/senders/{sender}/deny", MailWrite, Level::Account),
+    of::<AccountSenderList>().get("/accounts/{address}/senders", MailRead, Level::Account),
+    of::<AccountSenderRemove>().delete("/accounts/{address}/senders/{sender}", MailWrite, Level::Account),
     // Personal data, retention and the archive
     of::<crate::export::AccountExport>(),
     of::<crate::export::AccountDownload>().get("/accounts/{address}/export.zip", MailRead, Level::Account).produces("application/zip"),
@@ -123,6 +172,10 @@ const TABLE: &[Registered] = &[
     of::<SieveCheck>().post("/accounts/{address}/script-check", MailRead, Level::Account),
     of::<SieveActivate>().put("/accounts/{address}/active-script", MailWrite, Level::Account),
     of::<SieveDeactivate>().delete("/accounts/{address}/active-script", MailWrite, Level::Account),
+    of::<GlobalScriptList>().get("/global-scripts", ServerRead, Level::Server),
+    of::<GlobalScriptShow>().get("/global-scripts/{name}", ServerRead, Level::Server),
+    of::<GlobalScriptPut>().put("/global-scripts/{name}", ServerWrite, Level::Server),
+    of::<GlobalScriptDelete>().delete("/global-scripts/{name}", ServerWrite, Level::Server),
     of::<RuleList>().get("/accounts/{address}/rules", MailRead, Level::Account),
     of::<RuleAdd>().post("/accounts/{address}/rules", MailWrite, Level::Account),
     of::<RuleDelete>().delete("/accounts/{address}/rules/{rule}", MailWrite, Level::Account),
@@ -206,6 +259,8 @@ const TABLE: &[Registered] = &[
     of::<acme::CertificateRenew>().on_leader().post("/certificates/{name}/renew", ServerWrite, Level::Server),
     of::<acme::CertificateRollKey>().on_leader().post("/certificates/{name}/roll-key", ServerWrite, Level::Server),
     of::<DomainAdd>().post("/domains", DomainsWrite, Level::Tenant),
+    of::<DomainAlias>().put("/domains/{domain}/alias", DomainsWrite, Level::Tenant),
+    of::<DomainRecipients>().put("/domains/{domain}/recipients", AccountsWrite, Level::Domain),
     of::<DomainCatchAll>().put("/domains/{domain}/catch-all", DomainsWrite, Level::Domain),
     of::<DomainCheck>().get("/domains/{domain}/dns", DomainsRead, Level::Domain),
     of::<DomainDelete>().delete("/domains/{domain}", DomainsWrite, Level::Tenant),
@@ -225,6 +280,9 @@ const TABLE: &[Registered] = &[
     of::<LogoShow>().get("/domains/{domain}/logo", DomainsRead, Level::Domain).produces("image/png"),
     of::<DmarcReports>().get("/domains/{domain}/dmarc-reports", DomainsRead, Level::Domain),
     of::<AliasAdd>().post("/aliases", AccountsWrite, Level::Domain),
+    of::<AliasSet>().put("/aliases/{address}", AccountsWrite, Level::Domain),
+    of::<AliasMemberAdd>().post("/aliases/{address}/add-members", AccountsWrite, Level::Domain),
+    of::<AliasMemberRemove>().post("/aliases/{address}/remove-members", AccountsWrite, Level::Domain),
     of::<AliasDelete>().delete("/aliases/{address}", AccountsWrite, Level::Domain),
     of::<AliasList>().get("/aliases", AccountsRead, Level::Domain),
     of::<AliasShow>().get("/aliases/{address}", AccountsRead, Level::Domain),
@@ -317,6 +375,7 @@ const TABLE: &[Registered] = &[
     of::<BackupVerify>(),
     of::<CheckStore>().post("/store/check", ServerWrite, Level::Server),
     of::<SpaceShow>().get("/store", ServerRead, Level::Server),
+    of::<SpaceDeleted>().get("/store/deleted", ServerRead, Level::Server),
     of::<SpaceReclaim>().post("/store/reclaim", ServerWrite, Level::Server),
     of::<BucketStatus>().get("/store/bucket", ServerRead, Level::Server),
     of::<otlp::OtlpStatus>().on_leader().get("/otlp", ServerRead, Level::Server),
@@ -523,12 +582,13 @@ pub struct Complete {
 }
 
 /// Operations whose first column has the values of a format.
-const SOURCES: [(&str, &str); 11] = [
+const SOURCES: [(&str, &str); 12] = [
     ("account", "account list"),
     ("actor", "tree"),
     ("alias", "alias list"),
     ("crash", "crash list"),
     ("domain", "domain list"),
+    ("group", "group list"),
     ("list", "mailing-list list"),
     ("message", "queue list"),
     ("receipt", "audit list"),

@@ -235,11 +235,9 @@ async fn plan(
     let (tenant, pause) = context.read(read).await?;
     let tenant = tenant.map(|tenant| tenant.name).unwrap_or_default();
     let config = context.config();
-    let from = match &sender {
-        ReversePath::Address(address) => address.domain().name(),
-        ReversePath::Null => None,
-    };
-    let route = config.route(domain, from, &tenant).map(ToString::to_string);
+    let route = config
+        .route_of_sender(domain, &sender, &tenant)
+        .map(ToString::to_string);
     planned.route = route.unwrap_or_else(|| "mail servers of the domain".to_owned());
     let pool = context.service::<ConnectionPool>()?;
     let facts = RouteFacts {

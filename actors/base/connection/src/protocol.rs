@@ -4,6 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use auth::sasl::{Mechanism, Mechanisms};
 use config::{Config, Listener, PlaintextAuth, Protocol, TlsMode};
+use directory::Directory;
 use telemetry::metric::{Counter, Gauge};
 
 use crate::{listener::refusal::RefusalReplies, trace::TracedProtocol};
@@ -45,15 +46,38 @@ pub struct SessionSettings<S> {
     pub remote: Arc<S>,
     /// For clients on this host, which may be allowed to log in without TLS.
     pub loopback: Arc<S>,
+    /// The same two without SCRAM.
+    without_scram: [Arc<S>; 2],
 }
 
 impl<S> SessionSettings<S> {
     /// Calls `make` with the SASL mechanisms for each kind of client.
     pub fn new(config: &Config, listener: &Listener, make: impl Fn(Mechanisms) -> S) -> Self {
+        let without_scram = |is_loopback| {
+            let mut offered = mechanisms(config, listener, is_loopback);
+            offered.clear.retain(|mechanism| !mechanism.is_scram());
+            offered.tls.retain(|mechanism| !mechanism.is_scram());
+            Arc::new(make(offered))
+        };
         Self {
+            without_scram: [false, true].map(without_scram),
             remote: Arc::new(make(mechanisms(config, listener, false))),
             loopback: Arc::new(make(mechanisms(config, listener, true))),
         }
+    }
+
+    /// The settings for a client, with the mechanisms that work for all accounts.
+    #[must_use]
+    pub fn for_client(&self, peer: IpAddr, directory: &Directory) -> Arc<S> {
+        if directory.snapshot().allows_scram() {
+            return self.for_peer(peer);
+        }
+        let [remote, loopback] = &self.without_scram;
+        Arc::clone(if peer.to_canonical().is_loopback() {
+            loopback
+        } else {
+            remote
+        })
     }
 
     /// The settings for a client.

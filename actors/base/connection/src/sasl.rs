@@ -73,6 +73,7 @@ impl Logins {
             (Some(name), _) => format!("the app password \"{name}\""),
             (None, "EXTERNAL") => "a certificate".to_owned(),
             (None, "OAUTHBEARER" | "XOAUTH2") => "a token of the OpenID provider".to_owned(),
+            (None, "oidc") => "single sign-on".to_owned(),
             (None, _) => "the password".to_owned(),
         };
         if let Some(tenant) = self.directory.snapshot().tenant(account) {
@@ -257,7 +258,11 @@ impl Sasl {
                 LoginStep::Denied(LoginDenial::Credentials)
             }
             Ok(PasswordResult::Throttled) => self.defer(&name, mechanism, "too many failures"),
-            Ok(PasswordResult::Busy) => self.defer(&name, mechanism, "too many log-ins at once"),
+            Ok(PasswordResult::Busy) => self.defer(
+                &name,
+                mechanism,
+                "too many log-ins at once, or the LDAP directory is down",
+            ),
             Err(_) => LoginStep::Denied(LoginDenial::Temporary),
         }
     }

@@ -1,7 +1,7 @@
 //! Operations on accounts, and the functions that the first start uses.
 
 use auth::{PasswordHash, ScramVerifier, Secret, VerifierError};
-use config::ByteSize;
+use config::{AuthConfig, ByteSize};
 use message::{
     address::{Domain, DomainName, EmailAddress},
     id::{AccountId, TenantId},
@@ -13,23 +13,28 @@ use serde::{Deserialize, Serialize};
 use store::{
     apply::{Rejected, rejected::Noun},
     command::{
-        Command, CreateAccount, CreateDomain, DeleteAccount, LimitAccount, NewMailbox, ResumeAccount,
-        SuspendAccount,
+        Batch, Command, CreateAccount, CreateDomain, DeleteAccount, LimitAccount, NewMailbox, ResumeAccount,
+        SetProfile, SuspendAccount,
     },
     propose::ProposeError,
-    read::{ReadError, directory, mailbox, tenant::plan},
+    read::{ReadError, directory, mailbox, people, script, tenant::plan},
     record::{
         directory::{self as records, AddressOwner},
+        people::Profile,
+        script::RuleAction,
         state::{AccountState, Limits},
         tenant::Resource,
     },
     store::Store,
+    view::View,
 };
 
 use super::{
-    argument, commit, dkim_keys, find_domain,
+    argument, commit, current_snapshot, deleted, dkim_keys, find_domain, has_format_level,
     listing::Listing,
-    suspended,
+    new_password::NewPassword,
+    profiles::{self, FullName},
+    require_format_level, suspended,
     tenants::{changed_limits, create, limit_options, prepare},
 };
 
@@ -74,24 +79,27 @@ pub async fn hash(
     password: Secret,
 ) -> Result<(records::Password, ScramSupport), Problem> {
     let auth = context.config().auth.clone();
-    context
-        .reads
-        .run(move || {
-            let cost = crate::authenticator::cost(&auth)?;
-            let prepared = auth::saslprep::for_hash(password.clone());
-            let hash = PasswordHash::create(&prepared, rand::random(), cost)?.into();
-            let iterations = auth.scram.then_some(auth.scram_iterations);
-            let verifier =
-                iterations.map(|iterations| ScramVerifier::create(&password, rand::random(), iterations));
-            let (scram, works) = match verifier {
-                Some(Ok(verifier)) => (Some(verifier.to_text()), ScramSupport::Works),
-                Some(Err(VerifierError::Password)) => (None, ScramSupport::Impossible),
-                Some(Err(why)) => return Err(why.into()),
-                None => (None, ScramSupport::Works),
-            };
-            Ok((records::Password { hash, scram }, works))
-        })
-        .await?
+    context.reads.run(move || hash_with(&auth, &password)).await?
+}
+
+/// The same on a thread that may block.
+///
+/// # Errors
+/// As [`hash`].
+pub fn hash_with(auth: &AuthConfig, password: &Secret) -> Result<(records::Password, ScramSupport), Problem> {
+    let cost = crate::authenticator::cost(auth)?;
+    let prepared = auth::saslprep::for_hash(password.clone());
+    let hash = PasswordHash::create(&prepared, rand::random(), cost)?.into();
+
+    let iterations = auth.scram.then_some(auth.scram_iterations);
+    let verifier = iterations.map(|iterations| ScramVerifier::create(password, rand::random(), iterations));
+    let (scram, works) = match verifier {
+        Some(Ok(verifier)) => (Some(verifier.to_text()), ScramSupport::Works),
+        Some(Err(VerifierError::Password)) => (None, ScramSupport::Impossible),
+        Some(Err(why)) => return Err(why.into()),
+        None => (None, ScramSupport::Works),
+    };
+    Ok((records::Password { hash, scram }, works))
 }
 
 /// Creates an account with its first mailboxes. A new domain is created for the default tenant; the result says whether this call did that.
@@ -103,8 +111,23 @@ pub async fn add(
     address: EmailAddress,
     password: Secret,
 ) -> Result<(ScramSupport, bool), Problem> {
-    let domain = domain_of_account(&address)?.clone();
+    domain_of_account(&address)?;
     let (password, scram) = hash(context, password).await?;
+    let is_new_domain = add_with(context, address, Some(password), Profile::default()).await?;
+    Ok((scram, is_new_domain))
+}
+
+/// Like [`add`], with a profile, and with a password that is hashed already or without one.
+///
+/// # Errors
+/// As [`add`].
+pub async fn add_with(
+    context: &AdminContext,
+    address: EmailAddress,
+    password: Option<records::Password>,
+    profile: Profile,
+) -> Result<bool, Problem> {
+    let domain = domain_of_account(&address)?.clone();
     prepare(context).await?;
     let name = domain.clone();
     let known = context
@@ -119,22 +142,49 @@ pub async fn add(
         };
         is_new_domain = create(context, Command::CreateDomain(domain)).await?;
     }
-    let account = CreateAccount {
-        tenant: known.or(context.store.tenant()).unwrap_or(DEFAULT_TENANT),
-        account: context.ids.id(),
-        address: address.clone(),
-        password: Some(password),
-        limits: Limits::default(),
-        mailboxes: NewMailbox::first(std::array::from_fn(|_| context.ids.id())),
+
+    let tenant = known.or(context.store.tenant()).unwrap_or(DEFAULT_TENANT);
+    let account = new_account(context, tenant, address.clone(), password);
+    let command = if profile == Profile::default() {
+        Command::CreateAccount(account)
+    } else {
+        let set = SetProfile {
+            tenant,
+            account: account.account,
+            before: Profile::default(),
+            after: profile,
+        };
+        Command::Batch(Batch(vec![
+            Command::CreateAccount(account),
+            profiles::command(set),
+        ]))
     };
-    match commit(context, Command::CreateAccount(account)).await {
-        Ok(_) => Ok((scram, is_new_domain)),
+    match commit(context, command).await {
+        Ok(_) => Ok(is_new_domain),
         Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(taken(&address)),
         Err(why) => Err(Problem::failed(format!("cannot add {address}: {why}"))),
     }
 }
 
-/// Deletes an account with its mailboxes. Disk space is reclaimed later.
+/// The command for an account with a new id, the usual mailboxes, and no quota.
+#[must_use]
+pub fn new_account(
+    context: &AdminContext,
+    tenant: TenantId,
+    address: EmailAddress,
+    password: Option<records::Password>,
+) -> CreateAccount {
+    CreateAccount {
+        tenant,
+        account: context.ids.id(),
+        address,
+        password,
+        limits: Limits::default(),
+        mailboxes: NewMailbox::first(std::array::from_fn(|_| context.ids.id())),
+    }
+}
+
+/// Deletes an account for good, with its mailboxes. Disk space is reclaimed later.
 ///
 /// # Errors
 /// When there is no such account, or the store cannot be written.
@@ -154,11 +204,12 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
         .read(move |store| mailbox::names(&store.snapshot(), tenant, id))
         .await?;
     // The store checks this, too, but only after the account has left its lists.
-    let holds = context.read(move |store| store::read::retention::holds(&store.snapshot(), tenant));
-    if holds.await?.on(&[id]).is_some() {
-        return Err(Problem::failed(format!("{address} is under a legal hold")));
+    check_not_held(context, tenant, id, &address).await?;
+    // One that was deleted before has left them, and its address may be another account's by now.
+    let is_retired = context.read(move |store| people::deleted_account(&store.snapshot(), tenant, id));
+    if is_retired.await?.is_none() {
+        crate::lists::leave_all(context, tenant, &address).await?;
     }
-    crate::lists::leave_all(context, tenant, &address).await?;
     Ok(Command::DeleteAccount(DeleteAccount {
         tenant,
         account: id,
@@ -168,12 +219,47 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
     }))
 }
 
+async fn check_not_held(
+    context: &AdminContext,
+    tenant: TenantId,
+    id: AccountId,
+    address: &EmailAddress,
+) -> Result<(), Problem> {
+    let holds = context.read(move |store| store::read::retention::holds(&store.snapshot(), tenant));
+    if holds.await?.on(&[id]).is_some() {
+        return Err(Problem::failed(format!("{address} is under a legal hold")));
+    }
+    Ok(())
+}
+
+/// Checks that an address is unused, and otherwise says what has it. Blocks.
+///
+/// # Errors
+/// When it is used, or the store cannot be read.
+pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> {
+    let Some((tenant, found)) = directory::find_address(view, address)? else {
+        return Ok(());
+    };
+    let by = match found.owner {
+        AddressOwner::Account(id) if people::profile(view, tenant, id)?.group.is_some() => {
+            "a group; group member add adds to it"
+        }
+        AddressOwner::Account(_) => "an account; forwarding set passes its mail on",
+        AddressOwner::Alias(_) => "an alias; alias set changes it",
+        AddressOwner::List(_) => "a mailing list",
+    };
+    Err(Problem::failed(format!("{address} is taken by {by}")))
+}
+
 pub(super) fn taken(address: &EmailAddress) -> Problem {
     Problem::failed(format!("{address} is taken"))
 }
 
 /// The domain of an address that an account may have.
-pub(super) fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, Problem> {
+///
+/// # Errors
+/// When it has a tag, or no domain name.
+pub fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, Problem> {
     match address.domain() {
         Domain::Name(_) if address.detail().is_some() => Err(Problem::failed(
             "an account has no +tag: it receives mail for all of them",
@@ -192,7 +278,7 @@ pub async fn find(context: &AdminContext, address: &EmailAddress) -> Result<Foun
 }
 
 /// The same on a thread that may block.
-pub(super) fn find_in(store: &Store, address: &EmailAddress) -> Result<FoundAccount, Problem> {
+pub fn find_in(store: &Store, address: &EmailAddress) -> Result<FoundAccount, Problem> {
     let snapshot = store.snapshot();
     let found = directory::find_address(&snapshot, address)?;
     let (tenant, id) = match found.map(|(tenant, found)| (tenant, found.owner)) {
@@ -232,7 +318,10 @@ fn check_room(store: &Store, tenant: TenantId) -> Result<(), Problem> {
 pub struct AccountAdd {
     /// The address, such as alice@example.org
     address: Arg<EmailAddress>,
-    password: Arg<Secret>,
+    /// The full name, such as "Alice Miller"
+    name: Option<Arg<FullName>>,
+    #[serde(flatten)]
+    password: NewPassword,
 }
 
 impl Operation for AccountAdd {
@@ -240,33 +329,80 @@ impl Operation for AccountAdd {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let (address, password) = (self.address.0, self.password.0);
-        let domain = domain_of_account(&address)?.clone();
-        // Only the operator gets a new domain this way; a tenant must prove that it is its own.
-        if context.store.tenant().is_some() {
-            find_domain(context, &domain).await?;
+        let address = self.address.0;
+        let password = self.password.checked(context, call).await?;
+        let profile = Profile {
+            name: self.name.map(|name| name.0.0).unwrap_or_default(),
+            ..Profile::default()
+        };
+        if profile != Profile::default() {
+            require_format_level(context).await?;
         }
-        if find(context, &address).await.is_ok() {
-            return Err(taken(&address));
-        }
-        let mut what = format!("add the account {address}");
-        match find_domain(context, &domain).await {
-            Ok((tenant, _)) => context.read(move |store| check_room(store, tenant)).await?,
-            Err(_) => what += &format!(" and the new domain {domain}"),
-        }
+
         let change = call
-            .change(what)
+            .change(check_new(context, &address, "account").await?)
             .undone_by(format!("account delete {}", argument(&address)));
         let at = context.clone();
         let work = async move {
-            let (scram, is_new_domain) = add(&at, address, password).await?;
-            if is_new_domain {
-                dkim_keys::add(&at, DEFAULT_TENANT, &domain, at.clock.timestamp()).await?;
-            }
-            Ok(scram.notes())
+            let (password, mut notes) = password.stored(&at).await?;
+            notes
+                .notes
+                .extend(add_with_domain(&at, address, password, profile).await?);
+            Ok(notes)
         };
         change.make(context, work).await
     }
+}
+
+/// Checks that an account or a group can be added, and describes that change.
+///
+/// # Errors
+/// When it cannot.
+pub async fn check_new(
+    context: &AdminContext,
+    address: &EmailAddress,
+    kind: &str,
+) -> Result<String, Problem> {
+    let domain = domain_of_account(address)?;
+    // Only the operator gets a new domain this way; a tenant must prove that it is its own.
+    if context.store.tenant().is_some() {
+        find_domain(context, domain).await?;
+    }
+    let wanted = address.clone();
+    context
+        .read(move |store| check_unused(&store.snapshot(), &wanted))
+        .await?;
+
+    let mut what = format!("add the {kind} {address}");
+    match find_domain(context, domain).await {
+        Ok((tenant, _)) => context.read(move |store| check_room(store, tenant)).await?,
+        Err(_) => what += &format!(" and the new domain {domain}"),
+    }
+    Ok(what)
+}
+
+/// Like [`add_with`], and gives a new domain its DKIM keys. Returns a note if that domain may be a typing error.
+///
+/// # Errors
+/// As [`add`].
+pub async fn add_with_domain(
+    context: &AdminContext,
+    address: EmailAddress,
+    password: Option<records::Password>,
+    profile: Profile,
+) -> Result<Option<String>, Problem> {
+    let domain = domain_of_account(&address)?.clone();
+    let before = current_snapshot(context).await?;
+    if !add_with(context, address, password, profile).await? {
+        return Ok(None);
+    }
+    dkim_keys::add(context, DEFAULT_TENANT, &domain, context.clock.timestamp()).await?;
+
+    let is_similar = |other: &&DomainName| strsim::damerau_levenshtein(other.as_str(), domain.as_str()) <= 2;
+    let similar = before.domain_names().filter(is_similar).min();
+    Ok(similar.map(|other| {
+        format!("{domain} is now a local domain, and looks like {other}; if it is a typing error, use account rename and domain delete {domain}")
+    }))
 }
 
 /// List the accounts with their usage and limits
@@ -288,6 +424,7 @@ pub struct AccountRow {
     suspended: Option<Time>,
     /// Null if the server has only one.
     tenant: Option<String>,
+    name: Option<String>,
 }
 
 impl Operation for AccountList {
@@ -302,6 +439,10 @@ impl Operation for AccountList {
                 let AddressOwner::Account(id) = known.owner else {
                     return Ok(None);
                 };
+                let profile = people::profile(&view, tenant, id)?;
+                if profile.group.is_some() {
+                    return Ok(None);
+                }
                 // A missing or damaged record is a finding of check store.
                 let (account, state) = match (
                     directory::account(&view, tenant, id),
@@ -321,6 +462,7 @@ impl Operation for AccountList {
                     limit_messages: state.limits.messages,
                     suspended: account.suspended.map(|it| it.since.into()),
                     tenant: name,
+                    name: Some(profile.name).filter(|name| !name.is_empty()),
                 }))
             })
         };
@@ -340,14 +482,24 @@ pub struct AccountShow {
 #[derive(Serialize, JsonSchema)]
 pub struct AccountDetails {
     address: String,
+    name: Option<String>,
     id: String,
     tenant: Option<String>,
+    /// The LDAP directory from which it is synchronised, or scim.
+    directory: Option<String>,
     created: Time,
     suspended: Option<Time>,
     incoming_mail: &'static str,
     password: &'static str,
     app_passwords: usize,
     identities: usize,
+    groups: Vec<String>,
+    /// Whether its mail is forwarded; forwarding show says where to.
+    forwarded: bool,
+    /// How many Sieve scripts it has; sieve list names them.
+    scripts: usize,
+    /// Whether one of them is active.
+    active_script: bool,
     messages: u64,
     size: Octets,
     limit_size: Option<Octets>,
@@ -374,9 +526,24 @@ impl Operation for AccountShow {
             let (found, view) = (find_in(store, &self.address)?, store.snapshot());
             let name = directory::tenant(&view, found.tenant)?.map(|tenant| tenant.name);
             let mailboxes = mailbox::mailboxes(&view, found.tenant, found.id)?;
-            Ok::<_, Problem>((found, name, mailboxes))
+            let scripts = script::script_list(&view, found.tenant, found.id)?;
+            let rules = script::mail_rules(&view, found.tenant, found.id)?.rules;
+            let is_forwarded = rules
+                .iter()
+                .any(|rule| matches!(rule.action, RuleAction::Forward { .. }));
+            Ok::<_, Problem>((found, name, mailboxes, scripts, is_forwarded))
         };
-        let (found, name, mailboxes) = context.read(read).await?;
+        let (found, name, mailboxes, scripts, forwarded) = context.read(read).await?;
+        let profile = profiles::read(context, found.tenant, found.id).await?;
+        let snapshot = current_snapshot(context).await?;
+        let groups = profile.groups.iter().filter_map(|group| snapshot.address(*group));
+        let mut groups = Vec::from_iter(groups.map(|address| address.shown().to_string()));
+        groups.sort_unstable();
+        let is_outside = profile
+            .origin
+            .as_ref()
+            .is_some_and(|origin| origin.distinguished_name.is_some());
+
         let FoundAccount {
             id, record, state, ..
         } = found;
@@ -390,7 +557,13 @@ impl Operation for AccountShow {
         Ok(AccountDetails {
             address: record.address.shown().to_string(),
             id: id.to_string(),
+            name: Some(profile.name).filter(|name| !name.is_empty()),
             tenant: name,
+            directory: profile.origin.map(|origin| origin.source),
+            groups,
+            forwarded,
+            scripts: scripts.names.len(),
+            active_script: scripts.active.is_some(),
             created: record.created.into(),
             suspended: record.suspended.map(|it| it.since.into()),
             incoming_mail: match record.suspended {
@@ -398,7 +571,10 @@ impl Operation for AccountShow {
                 Some(_) | None => "accepted",
             },
             password: match &record.password {
+                _ if is_outside => "in its directory",
+                None if profile.invitation.is_some() => "none yet, invited",
                 None => "none, only app passwords",
+                Some(password) if password.hash.starts_with('{') => "imported, replaced at the next login",
                 Some(password) if password.scram.is_some() => "set, works with PLAIN and SCRAM",
                 Some(_) => "set, works with PLAIN only",
             },
@@ -413,30 +589,67 @@ impl Operation for AccountShow {
     }
 }
 
-/// Delete an account with all its mail at once, and end its sessions; account erase also gives a receipt
+/// Delete an account and end its sessions; its address is free at once, and account undelete brings it back for 30 days
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountDelete {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
+    /// Delete it for good, with all its mail; account erase also gives a receipt
+    #[serde(default)]
+    now: bool,
+}
+
+impl AccountDelete {
+    /// The request that deletes an account so that it can come back.
+    #[must_use]
+    pub const fn of(address: EmailAddress) -> Self {
+        Self {
+            address: Arg(address),
+            now: false,
+        }
+    }
 }
 
 impl Operation for AccountDelete {
-    const SPEC: Spec = Spec::permanent("account delete", "its mail is deleted");
+    const SPEC: Spec = Spec::change("account delete", "account undelete");
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let FoundAccount { record, state, .. } = find(context, &self.address).await?;
-        let messages = state.usage.messages;
-        let (address, count) = (&record.address, state.mailboxes);
+        let account = find(context, &self.address).await?;
+        let address = account.record.address.clone();
+        check_not_held(context, account.tenant, account.id, &address).await?;
+        let retention = context.config().store.undelete_accounts;
+        let is_kept = !self.now && !retention.is_zero() && has_format_level(context).await?;
+
+        let messages = account.state.usage.messages;
+        let count = account.state.mailboxes;
         let what = format!("delete the account {address} with {messages} messages in {count} mailboxes");
-        let (at, address) = (context.clone(), record.address);
+        let change = if is_kept {
+            call.change(what)
+                .undone_by(format!("account undelete {}", argument(&address)))
+        } else {
+            call.change(what + ", for good")
+        };
+
+        let at = context.clone();
         let work = async move {
-            delete(&at, &address).await?;
-            Ok(Notes::default())
+            if is_kept {
+                deleted::retire(&at, &account).await?;
+            } else {
+                delete(&at, &address).await?;
+            }
+
+            let name = domain_of_account(&address)?;
+            let is_empty = find_domain(&at, name)
+                .await
+                .is_ok_and(|(_, domain)| domain.addresses == 0);
+            let note =
+                format!("{name} has no address left, and stays a local domain until domain delete {name}");
+            Ok(Notes::from(Vec::from_iter(is_empty.then_some(note))))
         };
         let touches = usize::try_from(messages.saturating_add(1)).unwrap_or(usize::MAX);
-        call.change(what).touching(touches).make(context, work).await
+        change.touching(touches).make(context, work).await
     }
 }
 
@@ -517,6 +730,7 @@ impl Operation for AccountSuspend {
             Some(before) => suspend_line(&address, before.refuses_mail),
             None => format!("account resume {}", argument(&address)),
         };
+        let is_newly_suspended = record.suspended.is_none();
         let suspend = SuspendAccount {
             tenant,
             account: id,
@@ -525,10 +739,22 @@ impl Operation for AccountSuspend {
         let at = context.clone();
         let work = async move {
             commit(&at, Command::SuspendAccount(suspend)).await?;
-            let notes = match suspended::end_sessions(&at, &|account| account == id).await {
+            let mut notes = match suspended::end_sessions(&at, &|account| account == id).await {
                 0 => Vec::new(),
                 count => vec![format!("{count} sessions were told to end")],
             };
+
+            let rules = at
+                .read(move |store| script::mail_rules(&store.snapshot(), tenant, id))
+                .await?;
+            let is_forwarded = rules
+                .rules
+                .iter()
+                .any(|rule| matches!(rule.action, RuleAction::Forward { .. }));
+            if is_newly_suspended && (is_forwarded || rules.vacation.is_some()) {
+                let note = "its forwarding and vacation reply stop; to keep them, set them again, or use account leave";
+                notes.push(note.to_owned());
+            }
             Ok(Notes { notes })
         };
         call.change(format!("suspend {}; its mail is {mail}", address.shown()))

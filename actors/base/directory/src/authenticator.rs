@@ -4,13 +4,18 @@
 //! Supervised by `/` (permanent). It keeps failed log-ins in memory. If it dies, these are lost, and log-ins
 //! in progress get a temporary error.
 //!
+//! An imported hash is replaced at the first login. A password in an LDAP directory is checked by a bind; while that is down, logins get
+//! a temporary error.
+//!
 //! A suspended account is refused like a wrong password, with the same delay and cost. Its password may have been
 //! stolen, and the thief must not learn that it is right.
 
+mod binds;
+mod checks;
 mod permits;
 mod verified;
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{net::IpAddr, pin::Pin, sync::Arc, time::Duration};
 
 use auth::{
     AppPassword, Cost, LoginName, LoginThrottle, PasswordHash, PasswordHolder, ScramVerifier, Secret,
@@ -24,9 +29,13 @@ use store::record::directory::Protocol;
 use supervision::{Actor, ActorError, Context, Inspection, Reply, Settings, boxed};
 use tokio::{sync::Semaphore, task::JoinSet};
 
-use self::permits::{LoginPermits, PermitLimits};
+use self::{
+    binds::{BindAdmission, FailedBinds},
+    checks::{LdapEntry, Reference},
+    permits::{LoginPermits, PermitLimits},
+};
 pub use self::{permits::LoginPermit, verified::VerifiedPasswords};
-use crate::{Credentials, Directory};
+use crate::{Credentials, Directory, ldap};
 
 /// One permit in so many is reserved for addresses from which the account has logged in before.
 const RESERVED_SHARE: u32 = 4;
@@ -90,12 +99,19 @@ enum LoginRequest {
     FindVerifier(Reply<VerifierResult>),
 }
 
-/// An attempt whose password was hashed.
+/// An attempt whose password was checked.
 pub struct HashedAttempt {
     attempt: LoginAttempt,
-    /// The account and its password, if it was the right one.
-    verified: Option<(AccountId, Arc<Credentials>, Secret)>,
+    password: Secret,
+    outcome: Checked,
     reply: Reply<PasswordResult>,
+}
+
+enum Checked {
+    /// With what the password matches, if it is the right one.
+    Hashed(Option<Reference>),
+    /// With the answer of the directory.
+    Bound(Reference, Result<bool, String>),
 }
 
 /// The result of verifying a password.
@@ -107,7 +123,7 @@ pub enum PasswordResult {
     Wrong,
     /// There were too many failures from the address.
     Throttled,
-    /// Too many log-ins are in progress.
+    /// Too many log-ins are in progress, or the LDAP directory of the account cannot be asked.
     Busy,
 }
 
@@ -158,6 +174,7 @@ pub struct State {
     exchanges: LoginPermits,
     /// Passwords hashed since the start.
     hashes: u64,
+    binds: FailedBinds,
     tasks: JoinSet<()>,
 }
 
@@ -178,6 +195,7 @@ impl Actor for Authenticator {
             hashing: LoginPermits::new(hashing_limits(auth)),
             exchanges: LoginPermits::new(exchange_limits(auth)),
             hashes: 0,
+            binds: FailedBinds::new(),
             clock: args.clock,
             directory: args.directory,
             tasks: JoinSet::new(),
@@ -280,8 +298,15 @@ impl State {
         let address = attempt.name.address();
         let account = address.and_then(|address| snapshot.login(address));
         let found = account.and_then(|(account, credentials)| Some((account, credentials.scram.clone()?)));
+        // The password from before it was synchronised must not work any more.
+        let is_outside = |account| {
+            let origin = snapshot
+                .profile(account)
+                .and_then(|profile| profile.origin.as_ref());
+            origin.is_some_and(|origin| origin.distinguished_name.is_some())
+        };
         let (account, verifier) = match found {
-            Some((account, verifier)) if self.needs_app_password(account, attempt) => {
+            Some((account, verifier)) if self.needs_app_password(account, attempt) || is_outside(account) => {
                 (None, verifier.barred(&decoy))
             }
             Some((account, verifier)) => (Some(account), verifier),
@@ -309,47 +334,95 @@ impl State {
         password: Secret,
         reply: Reply<PasswordResult>,
     ) {
-        let address = attempt.name.address();
-        let account = address.and_then(|address| self.directory.snapshot().login(address));
+        let config = ctx.settings().shared_of::<Config>();
+        let snapshot = self.directory.snapshot();
+        let account = attempt.name.address().and_then(|address| snapshot.login(address));
+        let reference = account
+            .as_ref()
+            .filter(|(account, _)| !self.needs_app_password(*account, &attempt))
+            .and_then(|(account, credentials)| {
+                Reference::of(&snapshot, &config, *account, credentials.password.as_ref())
+            });
+
         if let Some((account, credentials)) = &account
-            && self.matches_without_hash(*account, credentials, &attempt, &password)
+            && (self.is_app_password(credentials, &attempt, &password)
+                || reference
+                    .as_ref()
+                    .is_some_and(|it| self.is_cached(it, &attempt, &password)))
         {
             self.succeed(&attempt);
             reply.send(PasswordResult::Correct(*account));
             return;
         }
-        let account = account.filter(|(account, _)| !self.needs_app_password(*account, &attempt));
+
         let Some(permit) = self.hashing.take(attempt.peer, is_known_address) else {
             reply.send(PasswordResult::Busy);
             return;
         };
-        self.hashes += 1;
-        let (decoy, workers, me) = (Arc::clone(&self.decoy), Arc::clone(&self.workers), ctx.address());
-        let password = saslprep::for_hash(password);
-        self.tasks.spawn(boxed(async move {
-            let Ok(worker) = workers.acquire().await else {
-                return;
-            };
-            // One hash in every case.
-            let hashed = tokio::task::spawn_blocking(move || {
-                if let Some((account, credentials)) = account
-                    && let Some(hash) = &credentials.password
-                {
-                    return hash.verify(&password).then_some((account, credentials, password));
+        let entry = reference.as_ref().and_then(|reference| reference.entry.clone());
+        let check: Pin<Box<dyn Future<Output = Checked> + Send>> = match (reference, entry) {
+            (Some(reference), Some(entry)) => {
+                match self.admit_bind(&reference, &entry, &password, is_known_address) {
+                    BindAdmission::Ask => Box::pin(bind(reference, entry, password.clone())),
+                    BindAdmission::KnownWrong => Box::pin(async { Checked::Hashed(None) }),
+                    BindAdmission::Wait => return reply.send(PasswordResult::Throttled),
                 }
-                // The compiler must not remove the unused hash.
-                let _ = std::hint::black_box(decoy.verify(&password));
-                None
-            });
-            let verified = hashed.await.ok().flatten();
-            drop((worker, permit));
+            }
+            (reference, _) => Box::pin(self.hash(reference, password.clone(), config)),
+        };
+
+        let me = ctx.address();
+        self.tasks.spawn(boxed(async move {
+            let outcome = check.await;
+            drop(permit);
             // This task ends with the actor, so the actor is there.
             let _ = me.cast(Msg::Hashed(HashedAttempt {
                 attempt,
-                verified,
+                password,
+                outcome,
                 reply,
             }));
         }));
+    }
+
+    fn hash(
+        &mut self,
+        reference: Option<Reference>,
+        password: Secret,
+        config: Arc<Config>,
+    ) -> impl Future<Output = Checked> + use<> {
+        self.hashes += 1;
+        let decoy = Arc::clone(&self.decoy);
+        let workers = Arc::clone(&self.workers);
+        let directory = self.directory.clone();
+
+        async move {
+            let worker = workers.acquire().await;
+            let compare = move || checks::compare(reference, &password, &decoy, &config.auth);
+            let verified = tokio::task::spawn_blocking(compare).await.ok().flatten();
+            drop(worker);
+
+            match verified {
+                Some(verified) => Checked::Hashed(Some(verified.replace_hash(&directory).await)),
+                None => Checked::Hashed(None),
+            }
+        }
+    }
+
+    fn admit_bind(
+        &mut self,
+        reference: &Reference,
+        entry: &LdapEntry,
+        password: &Secret,
+        is_known_address: bool,
+    ) -> BindAdmission {
+        let limit = match entry.directory.max_failed_binds as usize {
+            0 => return BindAdmission::Ask,
+            limit if is_known_address || limit == 1 => limit,
+            limit => limit - 1,
+        };
+        self.binds
+            .admit(self.clock.tick(), reference.account, password, limit)
     }
 
     /// Mail programs cannot ask for a second factor, so the password of an account that has one does not work for them.
@@ -358,31 +431,22 @@ impl State {
             && self.directory.snapshot().access.second_factors.contains(&account)
     }
 
-    /// Whether it is an app password, or a password that was verified recently.
-    fn matches_without_hash(
-        &self,
-        account: AccountId,
-        credentials: &Credentials,
-        attempt: &LoginAttempt,
-        password: &Secret,
-    ) -> bool {
-        if let Some(given) = AppPassword::parse(password) {
-            let now = self.clock.timestamp();
-            let mut known = credentials.app_passwords.iter();
-            if known.any(|known| given.matches(&known.hash) && known.opens(attempt.protocol, now)) {
-                return true;
-            }
-        }
-        if self.needs_app_password(account, attempt) {
-            return false;
-        }
-        let Some(hash) = &credentials.password else {
+    fn is_app_password(&self, credentials: &Credentials, attempt: &LoginAttempt, password: &Secret) -> bool {
+        let Some(given) = AppPassword::parse(password) else {
             return false;
         };
-        let (prepared, mut cache) = (saslprep::for_hash(password.clone()), self.cache.lock());
-        let is_cached = cache.contains(self.clock.tick(), account, hash, &prepared);
+        let now = self.clock.timestamp();
+        let mut known = credentials.app_passwords.iter();
+        known.any(|known| given.matches(&known.hash) && known.opens(attempt.protocol, now))
+    }
+
+    /// Whether the password was verified recently.
+    fn is_cached(&self, reference: &Reference, attempt: &LoginAttempt, password: &Secret) -> bool {
+        let prepared = saslprep::for_hash(password.clone());
+        let mut cache = self.cache.lock();
+        let is_cached = cache.contains(self.clock.tick(), reference.account, &reference.hash, &prepared);
         if is_cached && let Some(holder) = attempt.holder.clone() {
-            cache.hold(holder, account, hash, &prepared);
+            cache.hold(holder, reference.account, &reference.hash, &prepared);
         }
         is_cached
     }
@@ -390,21 +454,33 @@ impl State {
     fn hashed(&mut self, ctx: &Context<Msg>, hashed: HashedAttempt) {
         let HashedAttempt {
             attempt,
-            verified,
+            password,
+            outcome,
             reply,
         } = hashed;
-        let Some((account, credentials, password)) = verified else {
+        let verified = match outcome {
+            Checked::Hashed(verified) => verified,
+            Checked::Bound(reference, answer) => {
+                self.binds.finish(reference.account, &password, &answer);
+                match answer {
+                    Ok(is_right) => is_right.then_some(reference),
+                    Err(_) => return reply.send(PasswordResult::Busy),
+                }
+            }
+        };
+        let Some(Reference { account, hash, .. }) = verified else {
             return self.fail(ctx, &attempt, move || reply.send(PasswordResult::Wrong));
         };
         self.succeed(&attempt);
-        if let Some(hash) = &credentials.password {
-            let lifetime = ctx.settings().of::<Config>().auth.remember;
-            let mut cache = self.cache.lock();
-            cache.insert(self.clock.tick(), lifetime, account, hash, &password);
-            if let Some(holder) = attempt.holder.filter(|_| !lifetime.is_zero()) {
-                cache.hold(holder, account, hash, &password);
-            }
+
+        let lifetime = ctx.settings().of::<Config>().auth.remember;
+        let prepared = saslprep::for_hash(password);
+        let mut cache = self.cache.lock();
+        cache.insert(self.clock.tick(), lifetime, account, &hash, &prepared);
+        if let Some(holder) = attempt.holder.filter(|_| !lifetime.is_zero()) {
+            cache.hold(holder, account, &hash, &prepared);
         }
+        drop(cache);
         reply.send(PasswordResult::Correct(account));
     }
 
@@ -423,6 +499,14 @@ impl State {
             answer();
         }));
     }
+}
+
+async fn bind(reference: Reference, entry: Arc<LdapEntry>, password: Secret) -> Checked {
+    let answer = ldap::check_password(&entry.directory, &entry.name, password.expose()).await;
+    if let Err(why) = &answer {
+        tracing::warn!(target: "angarium::authenticator", directory = entry.source, why, "cannot check a password at the LDAP directory");
+    }
+    Checked::Bound(reference, answer)
 }
 
 fn throttle_limits(auth: &AuthConfig) -> ThrottleLimits {

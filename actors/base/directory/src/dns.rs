@@ -72,7 +72,7 @@ pub struct DnsRow {
     pub kind: &'static str,
     /// `published`, `missing`, `different` or `not checked`.
     pub state: &'static str,
-    /// What should be published.
+    /// What should be published; if the state is `published`, what is.
     pub value: String,
     /// What is published instead, or why it was not checked.
     pub detail: Option<String>,
@@ -103,12 +103,15 @@ pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Prob
     // Without a DNS server the records are still listed, as not checked.
     let resolver = Resolver::new(&DnsSettings::of(config), false);
     // All at once, because a DNS server that does not answer takes its time for each.
-    let checks = needed(domain, config).into_iter().map(|record| {
+    let checks = needed(domain, config).into_iter().map(|mut record| {
         let resolver = resolver.clone();
         tokio::spawn(boxed(async move {
             let lookup = async { record.published(&resolver?).await };
             let (state, detail) = match lookup.await {
-                Ok(published) => record.compare(&published),
+                Ok(published) => {
+                    record.keep_published(&published);
+                    record.compare(&published)
+                }
                 Err(why) => ("not checked", Some(why.to_string())),
             };
             DnsRow {
@@ -351,16 +354,36 @@ impl Record {
         }
     }
 
-    fn compare(&self, published: &[String]) -> (&'static str, Option<String>) {
-        let is_enough = |published: &String| {
-            let words = format!(" {} ", published.replace(';', " ").replace(" +", " "));
-            self.needed
-                .iter()
-                .any(|needed| words.contains(&format!(" {needed} ")))
+    fn is_met_by(&self, published: &str) -> bool {
+        let words = format!(" {} ", published.replace(';', " ").replace(" +", " "));
+        self.needed
+            .iter()
+            .any(|needed| words.contains(&format!(" {needed} ")))
+    }
+
+    /// Changes the value so that pasting it loses nothing: a record that is enough stays, and SPF keeps its other senders.
+    fn keep_published(&mut self, published: &[String]) {
+        // Such a text cannot be shown as a line of a zone file.
+        let is_plain = |text: &&String| {
+            text.bytes()
+                .all(|byte| (b' '..=b'~').contains(&byte) && !b"\"\\".contains(&byte))
         };
+        let mut plain = published.iter().filter(is_plain);
+
+        if let Some(enough) = plain.clone().find(|text| self.is_met_by(text)) {
+            self.value.clone_from(enough);
+        } else if let (Some(others), Some(own)) = (
+            plain.find_map(|text| text.strip_prefix("v=spf1 ")),
+            self.needed.first(),
+        ) {
+            self.value = format!("v=spf1 {own} {others}");
+        }
+    }
+
+    fn compare(&self, published: &[String]) -> (&'static str, Option<String>) {
         if published.is_empty() {
             ("missing", None)
-        } else if published.iter().any(is_enough) {
+        } else if published.iter().any(|text| self.is_met_by(text)) {
             ("published", None)
         } else {
             (

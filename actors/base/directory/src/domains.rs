@@ -10,19 +10,23 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
     apply::{Rejected, rejected::Noun},
-    command::{Command, CreateAlias, DeleteAlias, DeleteDomain, SetCatchAll},
+    command::{Command, CreateAlias, DeleteAlias, DeleteDomain, SetAlias, SetCatchAll},
     propose::ProposeError,
     read::{ReadError, directory, tenant::plan},
     record::{
-        directory::{Address, AddressOwner, Domain, MAX_ALIAS_TARGETS},
+        directory::{Address, AddressOwner, Domain},
         spool::Route,
     },
     view::View,
 };
 
 use super::{
-    Resolution, accounts::taken, argument, commit, current_snapshot, find_domain, listing::Listing, make,
-    tenants,
+    Resolution,
+    accounts::{check_unused, taken},
+    aliases::Destination,
+    argument, commit, current_snapshot, find_domain,
+    listing::Listing,
+    make, tenants,
 };
 
 /// Addresses of a domain that are listed.
@@ -177,6 +181,8 @@ pub struct DomainDetails {
     created: Time,
     address_count: u32,
     catch_all: Option<String>,
+    /// The domain that it stands for, if it is an alias domain.
+    alias_of: Option<String>,
     /// The first 1000 addresses.
     addresses: Vec<AddressRow>,
 }
@@ -195,6 +201,7 @@ impl Operation for DomainShow {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<DomainDetails, Problem> {
         let name = self.domain.0;
         let (tenant, domain) = find_domain(context, &name).await?;
+        let groups = current_snapshot(context).await?;
         let (tenant, addresses) = context
             .read(move |store| {
                 let (snapshot, mut rows) = (store.snapshot(), Vec::new());
@@ -203,6 +210,7 @@ impl Operation for DomainShow {
                         rows.push(AddressRow {
                             address: known.address.shown().to_string(),
                             kind: match known.owner {
+                                AddressOwner::Account(id) if groups.group(id).is_some() => "group",
                                 AddressOwner::Account(_) => "account",
                                 AddressOwner::Alias(_) => "alias",
                                 AddressOwner::List(_) => "list",
@@ -220,6 +228,10 @@ impl Operation for DomainShow {
             tenant,
             created: domain.created.into(),
             address_count: domain.addresses,
+            alias_of: current_snapshot(context)
+                .await?
+                .main_domain(&domain.name)
+                .map(|main| main.shown().to_string()),
             catch_all: domain.catch_all.map(|address| address.shown().to_string()),
             addresses,
         })
@@ -227,7 +239,7 @@ impl Operation for DomainShow {
 }
 
 /// The alias of an address with its tenant and targets.
-async fn find_alias(
+pub(crate) async fn find_alias(
     context: &AdminContext,
     address: &EmailAddress,
 ) -> Result<(TenantId, EmailAddress, Vec<EmailAddress>), Problem> {
@@ -254,9 +266,7 @@ pub(super) fn check_target(address: &EmailAddress) -> Result<&DomainName, Proble
 pub(super) fn check_new_alias(view: &View, address: &EmailAddress) -> Result<TenantId, Problem> {
     let domain = address.domain().name().ok_or_else(|| foreign(address))?;
     let tenant = directory::tenant_of_domain(view, domain)?.ok_or_else(|| foreign(address))?;
-    if directory::find_address(view, address)?.is_some() {
-        return Err(taken(address));
-    }
+    check_unused(view, address)?;
     plan(view, tenant)?
         .check_active()
         .map_err(ProposeError::Rejected)?;
@@ -278,7 +288,7 @@ pub(super) async fn commit_address(
 }
 
 /// Addresses as they are typed.
-fn joined(addresses: &[EmailAddress]) -> String {
+pub(crate) fn joined(addresses: &[EmailAddress]) -> String {
     let words: Vec<String> = addresses.iter().map(argument).collect();
     words.join(" ")
 }
@@ -286,43 +296,46 @@ fn joined(addresses: &[EmailAddress]) -> String {
 /// Forward mail for an address to others
 #[derive(Deserialize, JsonSchema)]
 pub struct AliasAdd {
-    /// The alias, an address in a local domain
+    /// The alias, an address in a local domain; * stands for any text, as in invoice-*@example.org
     address: Arg<EmailAddress>,
-    /// Addresses that receive its mail
-    targets: Vec<Arg<EmailAddress>>,
+    #[serde(flatten)]
+    destination: Destination,
 }
 
 impl Operation for AliasAdd {
-    const SPEC: Spec = Spec::change("alias add", "alias delete");
+    const SPEC: Spec = Spec::change("alias add", "alias delete").argument("targets");
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let address = self.address.0;
-        let targets: Vec<EmailAddress> = self.targets.into_iter().map(|target| target.0).collect();
-        if targets.len() > MAX_ALIAS_TARGETS {
-            return Err(Problem::usage(format!(
-                "an alias has at most {MAX_ALIAS_TARGETS} targets"
-            )));
-        }
-        for target in &targets {
-            check_target(target)?;
-        }
+        let (targets, what) = self.destination.checked(context, &address).await?;
         let alias = address.clone();
         let tenant = context
             .read(move |store| check_new_alias(&store.snapshot(), &alias))
             .await?;
+
         let change = call
-            .change(format!("forward mail for {address} to {}", joined(&targets)))
+            .change(what)
             .undone_by(format!("alias delete {}", argument(&address)));
         let at = context.clone();
         let work = async move {
             let notes = unknown_targets(&at, &address, targets.clone()).await?;
-            let create = CreateAlias {
-                tenant,
-                address: address.clone(),
-                targets,
+            // The nodes of version 1.0 know only the second.
+            let command = if targets.is_empty() {
+                Command::SetAlias(SetAlias {
+                    tenant,
+                    address: address.clone(),
+                    before: None,
+                    after: targets,
+                })
+            } else {
+                Command::CreateAlias(CreateAlias {
+                    tenant,
+                    address: address.clone(),
+                    targets,
+                })
             };
-            commit_address(&at, Command::CreateAlias(create), &address).await?;
+            commit_address(&at, command, &address).await?;
             Ok(notes)
         };
         change.make(context, work).await
@@ -330,12 +343,12 @@ impl Operation for AliasAdd {
 }
 
 /// Points out probable typing errors. It looks only in the domain of the alias, because the caller may have no right to see others.
-async fn unknown_targets(
+pub(crate) async fn unknown_targets(
     context: &AdminContext,
     alias: &EmailAddress,
     mut targets: Vec<EmailAddress>,
 ) -> Result<Notes, Problem> {
-    targets.retain(|target| target.domain() == alias.domain());
+    targets.retain(|target| target.domain() == alias.domain() && target != alias);
     context
         .read(move |store| {
             let (view, mut notes) = (store.snapshot(), Vec::new());
@@ -365,9 +378,13 @@ impl Operation for AliasDelete {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let (tenant, address, targets) = find_alias(context, &self.address).await?;
-        let targets = joined(&targets);
+        let what = match targets.as_slice() {
+            [] => format!("no longer discard mail for {address}"),
+            _ => format!("no longer forward mail for {address} to {}", joined(&targets)),
+        };
+        let targets = Destination::words(&targets);
         let change = call
-            .change(format!("no longer forward mail for {address} to {targets}"))
+            .change(what)
             .undone_by(format!("alias add {} {targets}", argument(&address)));
         let delete = DeleteAlias { tenant, address };
         make(change, context, Command::DeleteAlias(delete)).await
@@ -438,9 +455,9 @@ impl Operation for AliasShow {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<AliasDetails, Problem> {
         let (_, address, targets) = find_alias(context, &self.address).await?;
         let directory = current_snapshot(context).await?;
-        let resolution = directory.resolve(&address);
+        let resolution = directory.resolve_whole(&address);
         let routes: &[_] = match &resolution {
-            Resolution::Local(_, routes) => routes,
+            Resolution::Local(_, routes) if !targets.is_empty() => routes,
             _ => &[],
         };
         let receivers = routes.iter().map(|(address, route)| {
@@ -453,6 +470,7 @@ impl Operation for AliasShow {
         Ok(AliasDetails {
             address: address.shown().to_string(),
             mail: match resolution {
+                Resolution::Local(..) if targets.is_empty() => "is discarded",
                 Resolution::Local(..) => "is delivered",
                 Resolution::Discard => "is discarded by a route of the configuration",
                 Resolution::Unknown => "is refused: no target exists",

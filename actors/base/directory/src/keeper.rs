@@ -2,7 +2,7 @@
 //!
 //! Supervised by `/` (permanent). If it dies, the directory stays as it is until its successor has read the store.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use config::Config;
 use operation_schema::Problem;
@@ -57,6 +57,8 @@ pub struct State {
     follower: JoinSet<()>,
     /// Requests to that task, at most one for each session.
     catching_up: mpsc::UnboundedSender<Reply<()>>,
+    /// The directory has a weak reference to it.
+    _writer: Arc<(Node, Address<Msg>)>,
 }
 
 impl Actor for DirectoryKeeper {
@@ -79,7 +81,10 @@ impl Actor for DirectoryKeeper {
                 .member
                 .get_or_init(|| (args.node.clone(), ctx.address()));
         }
+        let writer = Arc::new((args.node.clone(), ctx.address()));
+        *args.directory.writer.lock() = Arc::downgrade(&writer);
         Ok(State {
+            _writer: writer,
             args,
             follower,
             catching_up,

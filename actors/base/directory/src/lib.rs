@@ -8,17 +8,23 @@
 
 pub mod access;
 pub mod accounts;
+pub mod aliases;
 pub mod authenticator;
+pub mod deleted;
 pub mod discovery;
 pub mod dkim_keys;
 pub mod dns;
 pub mod domains;
 pub mod history;
 mod keeper;
+pub mod ldap;
 mod listing;
 pub mod lists;
+pub mod new_password;
 pub mod passwords;
+pub mod profiles;
 pub mod rename;
+pub mod script_failures;
 pub mod snapshot;
 pub mod suppressions;
 pub mod suspended;
@@ -27,7 +33,7 @@ mod threads;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
 };
 
 use arc_swap::ArcSwap;
@@ -38,14 +44,23 @@ use runtime::{
     admin::{self, AdminContext, Changed, Notes},
     node::Node,
 };
-use store::{command::Command, propose::Answer, read, record, store::Store};
+use store::{
+    command::Command,
+    propose::{Answer, ProposeError},
+    read, record,
+    store::Store,
+};
 use supervision::Address;
 use tokio::sync::watch;
 
 pub use self::keeper::{Args, DirectoryKeeper, Msg, publish, publish_if};
 pub use self::snapshot::{
-    Credentials, DirectorySnapshot, DirectoryTenant, LocalUsers, Resolution, Routes, SenderRight, Tenants,
+    Credentials, DirectorySnapshot, DirectoryTenant, LocalUsers, Resolution, Routes, SenderRight,
+    SenderScope, Tenants,
 };
+
+/// The keeper with its node.
+type Keeper = (Node, Address<Msg>);
 
 /// The current snapshot of the directory. Copies share it.
 #[derive(Clone, Default)]
@@ -53,8 +68,12 @@ pub struct Directory {
     snapshot: Arc<ArcSwap<DirectorySnapshot>>,
     tenants: watch::Sender<Arc<Tenants>>,
     api_calls: Arc<Mutex<BTreeMap<TenantId, u64>>>,
+    /// The accounts whose Sieve scripts have failed lately.
+    pub script_failures: script_failures::ScriptFailures,
     /// Set in a cluster: this node, and the keeper.
-    member: Arc<OnceLock<(Node, Address<Msg>)>>,
+    member: Arc<OnceLock<Keeper>>,
+    /// The same on any node, while the keeper runs. It must not keep the store open.
+    writer: Arc<Mutex<Weak<Keeper>>>,
 }
 
 impl From<DirectorySnapshot> for Directory {
@@ -94,6 +113,13 @@ impl Directory {
             self.catch_up().await?;
         }
         Ok(self.snapshot())
+    }
+
+    /// Like [`commit`], for actors that have no node.
+    async fn commit(&self, command: Command) -> Answer {
+        let writer = self.writer.lock().upgrade().ok_or(ProposeError::Overloaded)?;
+        let (node, keeper) = &*writer;
+        publish(node, Some(keeper), command).await
     }
 
     /// The tenants, now and after each change of one.
@@ -145,6 +171,32 @@ pub async fn current_snapshot(context: &AdminContext) -> Result<Arc<DirectorySna
     Ok(context.node.read(read).await?)
 }
 
+/// The [format level](Node::has_format_level) of profiles, imported hashes, edited aliases, rules for many accounts, and deletions
+/// that can be undone.
+pub const FORMAT_LEVEL: u32 = 5;
+
+/// Whether all nodes have [`FORMAT_LEVEL`].
+///
+/// # Errors
+/// When the store cannot be read.
+pub async fn has_format_level(context: &AdminContext) -> Result<bool, Problem> {
+    let node = context.of_tenant(None).node;
+    context.read(move |_| node.has_format_level(FORMAT_LEVEL)).await
+}
+
+/// Refuses what older nodes of a cluster would not understand.
+///
+/// # Errors
+/// When there is such a node.
+pub async fn require_format_level(context: &AdminContext) -> Result<(), Problem> {
+    if !has_format_level(context).await? {
+        return Err(Problem::failed(
+            "this works when all nodes of the cluster are upgraded",
+        ));
+    }
+    Ok(())
+}
+
 /// A local domain and its tenant.
 pub async fn find_domain(
     context: &AdminContext,
@@ -181,7 +233,7 @@ pub async fn make(
 }
 
 /// A value as an argument of the command that undoes a change. Addresses can contain quotes and spaces.
-fn argument(value: &impl ToString) -> String {
+pub fn argument(value: &impl ToString) -> String {
     operation_schema::words::quoted(&value.to_string())
 }
 

@@ -24,6 +24,7 @@ use store::{
         RecordError,
         directory::AddressOwner,
         list::{ListMember, MailingList, PostingPolicy},
+        people::FormerMembership,
         spool::Screening,
     },
     view::View,
@@ -286,6 +287,62 @@ pub(crate) fn replacing(
         }
     }
     Ok(commands)
+}
+
+/// What an address is in the lists of a tenant, and the commands that end that. Blocks.
+pub(crate) fn leaving(
+    view: &View,
+    tenant: TenantId,
+    address: &EmailAddress,
+) -> Result<(Vec<FormerMembership>, Vec<Command>), Problem> {
+    let key = address.lookup_key();
+    let mut former = Vec::new();
+    for (list, member) in lists_with(view, tenant, address)? {
+        let is_moderator = list.settings.moderators.iter().any(|it| it.lookup_key() == key);
+        if is_moderator || member.is_some() {
+            former.push(FormerMembership {
+                list: list.address,
+                member,
+                is_moderator,
+            });
+        }
+    }
+    Ok((former, replacing(view, tenant, address, None)?))
+}
+
+/// Undoes [`leaving`]. Returns a note for each list where that has failed.
+pub(crate) async fn rejoin(
+    context: &AdminContext,
+    address: &EmailAddress,
+    former: Vec<FormerMembership>,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    for FormerMembership {
+        list,
+        member,
+        is_moderator,
+    } in former
+    {
+        let joined = async {
+            let known = KnownList::find(context, &list).await?;
+            let mut after = known.settings.clone();
+            if is_moderator && !after.moderators.contains(address) {
+                after.moderators.push(address.clone());
+            }
+
+            let mut commands = vec![known.revised(after)];
+            if let Some(member) = member {
+                let address = address.clone();
+                commands.push(Command::Save(known.saving(&ListMember { address, ..member })?));
+            }
+            crate::commit(context, Command::Batch(Batch(commands))).await?;
+            Ok::<_, Problem>(())
+        };
+        if let Err(why) = joined.await {
+            notes.push(format!("it is not back on the list {list}: {why}"));
+        }
+    }
+    notes
 }
 
 /// Removes an address from the members and moderators of all lists of a tenant.

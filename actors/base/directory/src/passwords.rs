@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use auth::{AppPassword, Secret};
+use auth::AppPassword;
 use message::address::EmailAddress;
 use operation_schema::{Problem, Scope, Spec, Time, words::quoted};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
@@ -14,9 +14,11 @@ use store::{
 };
 
 use super::{
-    accounts::{FoundAccount, find, hash},
+    accounts::{FoundAccount, find},
     argument, commit,
     history::record_use,
+    new_password::NewPassword,
+    profiles,
 };
 
 /// Set the password of an account; its web sessions end, connections of mail programs continue
@@ -25,7 +27,8 @@ pub struct AccountPassword {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
-    password: Arg<Secret>,
+    #[serde(flatten)]
+    password: NewPassword,
 }
 
 impl Operation for AccountPassword {
@@ -34,20 +37,22 @@ impl Operation for AccountPassword {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = find(context, &self.address).await?;
+        profiles::check_own_password(context, &account).await?;
+        let password = self.password.checked(context, call).await?;
         record_use(context, call, &account, "set the password").await?;
         let FoundAccount {
             tenant, id, record, ..
         } = account;
-        let (at, password) = (context.clone(), self.password.0);
+        let at = context.clone();
         let work = async move {
-            let (password, scram) = hash(&at, password).await?;
+            let (password, notes) = password.stored(&at).await?;
             let set = SetPassword {
                 tenant,
                 account: id,
-                password: Some(password),
+                password,
             };
             commit(&at, Command::SetPassword(set)).await?;
-            Ok(scram.notes())
+            Ok(notes)
         };
         call.change(format!("set the password of {}", record.address.shown()))
             .make(context, work)
@@ -239,6 +244,17 @@ impl Operation for IdentityAdd {
             tenant, id, record, ..
         } = find(context, &self.address).await?;
         let (address, identity) = (record.address, self.identity.0);
+        let snapshot = super::current_snapshot(context).await?;
+        if identity
+            .domain()
+            .and_then(|domain| snapshot.tenant_of_domain(domain))
+            != Some(tenant)
+        {
+            return Err(Problem::not_found(format!(
+                "{identity} is in no local domain of this tenant, so SPF and DKIM would fail for it; add the domain with domain add"
+            )));
+        }
+
         let change = call
             .change(format!("allow {address} to send as {identity}"))
             .undone_by(format!(

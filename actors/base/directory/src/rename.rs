@@ -19,12 +19,16 @@ use store::{
 };
 
 use super::{
-    accounts::{FoundAccount, domain_of_account, find_in, taken},
+    accounts::{FoundAccount, domain_of_account, find, find_in, taken},
     argument,
     domains::{commit_address, foreign},
+    has_format_level, profiles,
 };
 
-/// Rename an account; its mail stays, and aliases, catch-alls and mailing lists follow
+/// How many of its earlier addresses still log in to an account.
+pub const MAX_FORMER_LOGINS: usize = 10;
+
+/// Rename an account; its mail stays, and aliases, catch-alls, mailing lists and forwardings follow
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountRename {
     /// Address of the account
@@ -32,7 +36,7 @@ pub struct AccountRename {
     address: Arg<EmailAddress>,
     /// The new address
     new_address: Arg<EmailAddress>,
-    /// Keep the old address as an alias
+    /// Keep the old address as an alias, which still logs in and sends
     #[serde(default)]
     keep_alias: bool,
 }
@@ -42,7 +46,39 @@ impl Operation for AccountRename {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        self.run_with(context, call, Vec::new(), Vec::new()).await
+    }
+}
+
+impl AccountRename {
+    /// The old address and the new one.
+    #[must_use]
+    pub const fn addresses(&self) -> [&EmailAddress; 2] {
+        [&self.address.0, &self.new_address.0]
+    }
+
+    /// Runs it, with further commands in its batch and further notes in its answer.
+    ///
+    /// # Errors
+    /// When the account cannot have the new address.
+    pub async fn run_with(
+        self,
+        context: &AdminContext,
+        call: &Call,
+        mut more: Vec<Command>,
+        more_notes: Vec<String>,
+    ) -> Result<Changed, Problem> {
         domain_of_account(&self.new_address)?;
+        if self.keep_alias && has_format_level(context).await? {
+            let account = find(context, &self.address).await?;
+            let mut set = profiles::edit(context, &account).await?;
+            let former = &mut set.after.former_logins;
+            former.retain(|it| it.lookup_key() != self.new_address.lookup_key());
+            former.insert(0, account.record.address);
+            former.truncate(MAX_FORMER_LOGINS);
+            more.push(profiles::command(set));
+        }
+
         let renaming = context
             .read(move |store| find_references(store, &self.address, self.new_address.0, self.keep_alias))
             .await?;
@@ -67,16 +103,39 @@ impl Operation for AccountRename {
                 argument(&from)
             )
         });
-        let notes = Notes::from(notes.collect::<Vec<_>>());
+        let mut notes = Notes::from(notes.chain(more_notes).collect::<Vec<_>>());
+        if !renaming.command.keeps_alias && from.lookup_key() != to.lookup_key() {
+            notes.notes.push(format!(
+                "{from} neither logs in nor gets mail any more; --keep-alias would keep both"
+            ));
+        }
         let at = context.clone();
         let work = async move {
             let mut commands = renaming.lists;
             commands.insert(0, Command::RenameAccount(renaming.command));
+            commands.extend(more);
             commit_address(&at, Command::Batch(Batch(commands)), &to).await?;
             Ok(notes)
         };
         change.make(context, work).await
     }
+}
+
+/// The commands that rename an account, with its aliases, catch-alls and mailing lists. Blocks.
+///
+/// # Errors
+/// When the account cannot have the new address.
+pub fn commands(
+    store: &Store,
+    from: &EmailAddress,
+    to: EmailAddress,
+    keeps_alias: bool,
+) -> Result<Vec<Command>, Problem> {
+    let Renaming {
+        command, mut lists, ..
+    } = find_references(store, from, to, keeps_alias)?;
+    lists.insert(0, Command::RenameAccount(command));
+    Ok(lists)
 }
 
 /// The changes that a new address needs.

@@ -1,12 +1,16 @@
 //! A snapshot of the directory: finds out where mail for an address goes, and who may log in and send.
 
+mod groups;
 mod load;
 mod local_users;
+mod lookup;
+mod parts;
+mod policy;
 mod resolve;
 mod return_path;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{Arc, OnceLock},
 };
 
@@ -15,16 +19,19 @@ use config::Feature;
 use message::{AccountId, Domain, DomainName, EmailAddress, MailboxId, TenantId, list::ListSigner};
 use operation_schema::Problem;
 use parking_lot::Mutex;
-use rpds::HashTrieMapSync;
+use rpds::{HashTrieMapSync, HashTrieSetSync};
 use store::record::{
     directory::{AddressOwner, AppPassword, DecoyKey, Suspension},
     list::MailingList,
+    people::Profile,
     spool::Route,
     tenant::{Resource, Status, TenantPlan},
 };
 
+use self::policy::PolicyIndex;
 pub use self::{
     local_users::{LocalUsers, SenderRight},
+    policy::{SenderScope, sender_patterns},
     resolve::{Resolution, Routes},
 };
 use super::{access::AccessIndex, dkim_keys::KeyCell};
@@ -40,10 +47,21 @@ pub struct DirectorySnapshot {
     /// Accounts and aliases by the lookup key of their address.
     addresses: HashTrieMapSync<String, AddressOwner>,
     accounts: HashTrieMapSync<AccountId, DirectoryAccount>,
+    /// The direct members of each group.
+    members: HashTrieMapSync<AccountId, HashTrieSetSync<AccountId>>,
+    /// The group that has the public folders of a tenant.
+    public_owners: HashTrieMapSync<TenantId, AccountId>,
+    /// The local parts of the aliases with `*` in each domain, the longest first.
+    patterns: HashTrieMapSync<DomainName, Vec<String>>,
+    policy: PolicyIndex,
     /// Records and parts of the directory that could not be read. An address that is not found may be in one of them.
     unreadable: usize,
     /// Domains whose mail is accepted because of a route of the configuration. `true`: it is discarded.
     routed: Arc<HashMap<DomainName, bool>>,
+    /// Domains whose route leads to another server, which has the addresses that are not here.
+    split: Arc<HashSet<DomainName>>,
+    /// `smtp.tag_separators` without `+`.
+    other_separators: String,
     /// The name of this server, which has a postmaster, too.
     hostname: Option<DomainName>,
     /// Results of [`postmaster`](Self::postmaster), which looks at all domains and accounts. Every change starts a new cache.
@@ -56,6 +74,10 @@ pub struct DirectorySnapshot {
     iterations: BTreeMap<u32, u64>,
     /// The iterations of new verifiers.
     usual_iterations: u32,
+    /// How many accounts that are not suspended have an imported hash.
+    imported_hashes: usize,
+    /// How many have their password in an LDAP directory.
+    outside_passwords: usize,
 }
 
 /// All tenants of the server.
@@ -94,6 +116,7 @@ struct DirectoryAccount {
     has_scripts: bool,
     /// Whether it has a quota.
     is_limited: bool,
+    profile: Arc<Profile>,
 }
 
 /// The passwords of an account.
@@ -138,7 +161,11 @@ impl DirectorySnapshot {
     /// The account of a user of this machine: that of its address, or the only one to which an alias of this name leads. Catch-alls
     /// do not count.
     pub fn local_user(&self, address: &EmailAddress) -> Option<AccountId> {
-        self.addresses.get(&address.lookup_key())?;
+        if let AddressOwner::Account(account) = self.addresses.get(&address.lookup_key())?
+            && self.group(*account).is_some()
+        {
+            return None;
+        }
         match self.resolve(address) {
             Resolution::Local(_, routes) => match routes.as_slice() {
                 [(_, Route::Local(account))] => Some(*account),
@@ -172,10 +199,10 @@ impl DirectorySnapshot {
             .collect()
     }
 
-    /// The account of a normalised login name, with its passwords; none if it is suspended.
+    /// The account of a normalised login name, with its passwords; none if it is suspended, or a group.
     pub fn login(&self, name: &str) -> Option<(AccountId, Arc<Credentials>)> {
         let (id, account) = self.named(name)?;
-        let is_active = !self.is_locked(account);
+        let is_active = !self.is_locked(account) && account.profile.group.is_none();
         is_active.then(|| (id, Arc::clone(&account.credentials)))
     }
 
@@ -224,8 +251,51 @@ impl DirectorySnapshot {
     fn named(&self, name: &str) -> Option<(AccountId, &DirectoryAccount)> {
         match self.addresses.get(name)? {
             AddressOwner::Account(id) => Some((*id, self.accounts.get(id)?)),
-            AddressOwner::Alias(_) | AddressOwner::List(_) => None,
+            AddressOwner::Alias(targets) => self.renamed_from(name, targets),
+            AddressOwner::List(_) => None,
         }
+    }
+
+    /// The account that had this address, if the alias still leads to it alone.
+    fn renamed_from(&self, name: &str, targets: &[EmailAddress]) -> Option<(AccountId, &DirectoryAccount)> {
+        let [target] = targets else { return None };
+        let AddressOwner::Account(id) = self.addresses.get(&target.lookup_key())? else {
+            return None;
+        };
+
+        let account = self.accounts.get(id)?;
+        let mut former = account.profile.former_logins.iter();
+        former.any(|it| it.lookup_key() == name).then_some((*id, account))
+    }
+
+    /// How many accounts that are not suspended still have a hash that other software has made.
+    pub const fn imported_hashes(&self) -> usize {
+        self.imported_hashes
+    }
+
+    /// Whether SCRAM may be offered. Clients choose it before they name the user, and it fails for imported hashes and for
+    /// passwords in an LDAP directory.
+    pub const fn allows_scram(&self) -> bool {
+        self.imported_hashes == 0 && self.outside_passwords == 0
+    }
+
+    /// The profile of an account.
+    pub fn profile(&self, account: AccountId) -> Option<&Profile> {
+        self.accounts.get(&account).map(|account| &*account.profile)
+    }
+
+    /// The full name of an account, if it has one.
+    pub fn name(&self, account: AccountId) -> Option<&str> {
+        Some(self.profile(account)?.name.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// The accounts and groups of a tenant, in no order.
+    pub fn accounts_of(&self, tenant: TenantId) -> impl Iterator<Item = AccountId> {
+        let accounts = self
+            .accounts
+            .iter()
+            .filter(move |(_, account)| account.tenant == tenant);
+        accounts.map(|(id, _)| *id)
     }
 
     /// SCRAM verifiers for unknown accounts, if there is a key for them.
@@ -257,19 +327,38 @@ impl DirectorySnapshot {
         Ok(ListSigner::new(&key.key, list.settings.id))
     }
 
-    /// Whether an account may send as an address: its own, with any tag, or one of its identities in a local domain.
-    pub fn may_send_as(&self, account: AccountId, address: &EmailAddress) -> bool {
-        let (Some(account), Domain::Name(domain)) = (self.accounts.get(&account), address.domain()) else {
+    /// Whether an account may send as an address, with any tag: its own, one of its identities in a local domain, an alias that
+    /// leads to it alone, that of a group which allows it, or one of these in an alias domain.
+    pub fn may_send_as(&self, id: AccountId, address: &EmailAddress) -> bool {
+        let (Some(account), Domain::Name(domain)) = (self.accounts.get(&id), address.domain()) else {
             return false;
         };
         if self.own_domain(account.tenant, address).is_none() {
             return false;
         }
-        let [exact, base] = [address.lookup_key(), address.base().lookup_key()];
+
         // A tagged address may be an account or alias itself.
-        let is_free = !self.addresses.contains_key(&exact);
-        let mut own = account.addresses.iter();
-        own.any(|own| *own == exact || (is_free && *own == base)) || account.domains.contains(domain)
+        let found = self.find_untagged(address);
+        let key = match &found {
+            Some((owned, _)) => owned.lookup_key(),
+            None => address.base().lookup_key(),
+        };
+        let is_identity = account
+            .addresses
+            .iter()
+            .any(|own| *own == key || *own == address.lookup_key());
+        if is_identity || account.domains.contains(domain) {
+            return true;
+        }
+
+        match found {
+            Some((_, AddressOwner::Account(other))) => self.may_send_as_group(id, *other),
+            Some((alias, AddressOwner::Alias(_))) => self.local_user(&alias) == Some(id),
+            Some((_, AddressOwner::List(_))) => false,
+            None => self
+                .in_main_domain(address)
+                .is_some_and(|address| self.may_send_as(id, &address)),
+        }
     }
 
     /// Whether a quota applies to an account, its own or that of the tenant.

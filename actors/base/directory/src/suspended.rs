@@ -12,7 +12,7 @@ const SERVICE: &str = "end suspended sessions";
 /// How long another node may take to catch up and to ask its sessions.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
-/// Tells the sessions of accounts that were just suspended to end. Returns how many there were.
+/// Tells the sessions of accounts that were just suspended or deleted to end. Returns how many there were.
 pub async fn end_sessions(context: &AdminContext, is_meant: &(dyn Fn(AccountId) -> bool + Sync)) -> usize {
     let here = end_those_of(context, is_meant).await;
     let elsewhere: Vec<usize> = context.ask_others(SERVICE, &(), ANSWER_LIMIT).await;
@@ -27,7 +27,11 @@ pub fn serve(context: &AdminContext, directory: &Directory) {
         async move {
             // A node that cannot catch up ends all its sessions.
             drop(directory.catch_up().await);
-            end_those_of(&context, &|account| directory.is_suspended(account)).await
+            end_those_of(&context, &|account| {
+                let snapshot = directory.snapshot();
+                snapshot.is_suspended(account) || snapshot.tenant(account).is_none()
+            })
+            .await
         }
     });
 }

@@ -3,7 +3,7 @@
 use store::record::reason::ReasonKind;
 
 /// The most values that a label may have.
-pub(crate) const MAX_LABEL_VALUES: usize = 48;
+pub(crate) const MAX_LABEL_VALUES: usize = 56;
 
 const _: () = assert!(CLASSES.len() <= MAX_LABEL_VALUES && ReasonKind::NAMES.len() <= MAX_LABEL_VALUES);
 
@@ -97,6 +97,7 @@ pub const CLASSES: &[&str] = &[
     "store_maintenance",
     "store_offloader",
     "store_sweeper",
+    "synchroniser",
     "tenant_keeper",
     "tls_reporter",
     "web_connection",

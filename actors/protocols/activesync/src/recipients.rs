@@ -30,7 +30,7 @@ const NO_CERTIFICATE: u8 = 7;
 const NO_AVAILABILITY: u8 = 163;
 const NO_PICTURE: u8 = 173;
 
-/// For each text, the active accounts whose address has all its words. Blocks.
+/// For each text, the active accounts whose name or address has all its words. Blocks.
 fn colleagues(
     client: &Client,
     reader: &Reader<'_>,
@@ -46,10 +46,13 @@ fn colleagues(
             break;
         }
         let (_, known) = known?;
-        if !matches!(known.owner, AddressOwner::Account(account) if !directory.is_suspended(account)) {
-            continue;
-        }
-        let shown = known.address.shown().to_string().to_lowercase();
+        let name = match known.owner {
+            AddressOwner::Account(account) if directory.is_in_address_book(account) => {
+                directory.name(account)
+            }
+            _ => continue,
+        };
+        let shown = format!("{} {}", name.unwrap_or_default(), known.address.shown()).to_lowercase();
         for (words, found) in searches.iter_mut().filter(|search| is_open(search)) {
             found.extend(
                 words
@@ -62,14 +65,23 @@ fn colleagues(
     Ok(searches.into_iter().map(|(_, found)| found).collect())
 }
 
-/// The children of `Properties` for each account that a text finds. Accounts have no other name than their address. Blocks.
+/// The full name of an account of the client's tenant, or else the address.
+fn display_name(client: &Client, address: &EmailAddress) -> String {
+    let directory = client.user.groupware.directory.snapshot();
+    let account = directory.account(&address.lookup_key());
+    let colleague = account.filter(|account| directory.tenant(*account) == Some(client.tenant));
+    let name = colleague.and_then(|account| directory.name(account));
+    name.map_or_else(|| address.shown().to_string(), str::to_owned)
+}
+
+/// The children of `Properties` for each account that a text finds. Blocks.
 pub(crate) fn gal(client: &Client, reader: &Reader<'_>, text: &str) -> Result<Vec<Vec<Element>>, Problem> {
     let found = colleagues(client, reader, &[text.to_owned()])?
         .into_iter()
         .flatten();
     let properties = |address: EmailAddress| {
         vec![
-            gal::DisplayName.text(address.shown()),
+            gal::DisplayName.text(display_name(client, &address)),
             gal::Alias.text(address.local().as_str()),
             gal::EmailAddress.text(&address),
         ]
@@ -145,7 +157,7 @@ async fn recipient(
     let tenant = calendar_account(&directory, address).and_then(|account| directory.tenant(account));
     let mut recipient = resolve::Recipient.with([
         resolve::Type.text(if tenant == Some(client.tenant) { 1 } else { 2 }),
-        resolve::DisplayName.text(address.shown()),
+        resolve::DisplayName.text(display_name(client, address)),
         resolve::EmailAddress.text(address),
     ]);
     if let Some(range) = range {

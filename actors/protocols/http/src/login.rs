@@ -113,6 +113,7 @@ fn refuse_for(
 pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Problem> {
     let (method, uri) = (request.head.method.clone(), request.head.uri.clone());
     let (request, has_oidc) = (&mut request, site.config.oidc.issuer.is_some());
+    let has_oidc_for_accounts = has_oidc && site.config.oidc.account_claim.is_some();
     match (method.as_str(), uri.path().strip_prefix(PATH).unwrap_or_default()) {
         ("GET", "") => match authenticate(site, request) {
             Err(_) if parameter(request, "optional") == "true" => Ok(http::json(&Value::Null)),
@@ -122,8 +123,12 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
         ("DELETE", "") => log_out(site, request).await,
         ("GET", "/methods") => Ok(http::json(&json!({
             "oidc": has_oidc && is_console(site, request),
+            "oidc_for_accounts": has_oidc_for_accounts,
             "hostname": site.config.server.hostname.as_str(),
         }))),
+        ("POST", "/invitation") => account::accept_invitation(site, request).await,
+        ("GET", "/oidc") if has_oidc_for_accounts => Ok(oidc::begin(site, request).await),
+        ("GET", "/oidc/callback") if has_oidc_for_accounts => Ok(oidc::finish(site, request).await),
         ("PUT", "/password") => account::change_password(site, request).await,
         ("POST", "/totp") => account::propose_totp(site, request).await,
         ("PUT", "/totp") => account::enable_totp(site, request).await,

@@ -38,11 +38,12 @@ use store::{
         mailbox::{self, MailboxEntry},
     },
     record::mailbox::{FlagChange, Flags, MailboxName, ModSeq, Rights, Uid},
+    record::people::ANYONE,
     view::View,
 };
 use supervision::boxed;
 
-use crate::{commits::Commits, metadata};
+use crate::{commits::Commits, metadata, own_seen::OwnSeenView};
 
 /// What every IMAP session of a listener needs.
 pub struct Parts {
@@ -70,10 +71,18 @@ pub(crate) struct StoreBackend {
     /// The selected mailbox, during IDLE or after NOTIFY.
     pub(crate) subscription: Option<Subscription>,
     pub(crate) own_view: Mutex<OwnView>,
+    pub(crate) own_seen: Mutex<OwnSeenView>,
     pub(crate) commits: Commits,
 }
 
 impl StoreBackend {
+    /// The user, if each reader has their own `\Seen` in this mailbox.
+    fn own_seen_reader(&self, mailbox: MailboxRef) -> Option<AccountId> {
+        let (_, user) = self.user.filter(|(_, user)| *user != mailbox.owner)?;
+        let directory = self.parts.logins.directory.snapshot();
+        directory.group(mailbox.owner)?.has_own_seen.then_some(user)
+    }
+
     pub(crate) fn set_user(&mut self, account: AccountId) {
         self.user = self
             .parts
@@ -305,6 +314,33 @@ impl Backend for StoreBackend {
         mailbox::acl(&self.snapshot(), self.key(mailbox)?).map_err(unavailable)
     }
 
+    fn rights(&self, mailbox: MailboxRef, user: AccountId) -> Result<Rights> {
+        mailbox::rights(&self.snapshot(), self.key(mailbox)?, user).map_err(unavailable)
+    }
+
+    fn grantee(&self, identifier: &str) -> Option<AccountId> {
+        // Dovecot also has the second name. The nodes of version 1.0 know neither.
+        let is_anyone = ["anyone", "authenticated"]
+            .iter()
+            .any(|name| identifier.eq_ignore_ascii_case(name));
+        if is_anyone && self.parts.node.has_format_level(directory::FORMAT_LEVEL).ok()? {
+            return Some(ANYONE);
+        }
+        self.account(identifier.strip_prefix("group=").unwrap_or(identifier))
+    }
+
+    fn identifier(&self, grantee: AccountId) -> Option<String> {
+        if grantee == ANYONE {
+            return Some("anyone".to_owned());
+        }
+        self.address(grantee)
+    }
+
+    fn public_owner(&self) -> Option<AccountId> {
+        let (tenant, _) = self.user?;
+        self.parts.logins.directory.snapshot().public_owner(tenant)
+    }
+
     fn metadata(&self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>> {
         let (tenant, user) = self.user()?;
         let (owner, id) = mailbox.map_or((user, None), |mailbox| (mailbox.owner, Some(mailbox.id)));
@@ -325,6 +361,9 @@ impl Backend for StoreBackend {
     }
 
     fn counters(&self, mailbox: MailboxRef) -> Result<MailboxCounters> {
+        if self.own_seen_reader(mailbox).is_some() {
+            return Ok(self.view(mailbox)?.counters);
+        }
         Ok(views::counters(&found(mailbox::state(
             &self.snapshot(),
             self.key(mailbox)?,
@@ -333,7 +372,12 @@ impl Backend for StoreBackend {
 
     fn view(&self, mailbox: MailboxRef) -> Result<Arc<MailboxView>> {
         let Parts { views, node, .. } = &*self.parts;
-        found(views.view_with(&node.store, self.key(mailbox)?, &mut self.own_view.lock()))
+        let key = self.key(mailbox)?;
+        let view = found(views.view_with(&node.store, key, &mut self.own_view.lock()))?;
+        match self.own_seen_reader(mailbox) {
+            Some(reader) => self.own_seen.lock().view(&node.store, key, reader, view),
+            None => Ok(view),
+        }
     }
 
     fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>> {
@@ -445,8 +489,9 @@ impl Backend for StoreBackend {
                 change,
                 unchanged_since: unchanged_since.map(ModSeq::new),
             };
+            let reader = self.own_seen_reader(mailbox);
             let (key, action) = (change.mailbox, MailAction::of_flags(&change.change));
-            let modified = self.commits.change_flags(change, uids).await?;
+            let modified = self.commits.change_flags(change, reader, uids).await?;
             // What others do in a shared mailbox does not train the filter of its owner.
             if let Some(action) = action
                 && key.account == self.user()?.1

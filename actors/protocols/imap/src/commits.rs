@@ -7,7 +7,7 @@ use std::{collections::VecDeque, sync::Arc};
 use imap::{ImapError, NumberSet, Result, backend::CopiedUids};
 use mailbox::upload::Upload;
 use message::{
-    CommandId, TenantId, Timestamp,
+    AccountId, CommandId, TenantId, Timestamp,
     mailbox::{Flags, Uid},
 };
 use parking_lot::{Mutex, MutexGuard};
@@ -246,15 +246,21 @@ impl Commits {
         Ok(())
     }
 
-    pub(crate) async fn change_flags(&mut self, change: ChangeFlags, uids: &NumberSet) -> Result<NumberSet> {
+    pub(crate) async fn change_flags(
+        &mut self,
+        change: ChangeFlags,
+        reader: Option<AccountId>,
+        uids: &NumberSet,
+    ) -> Result<NumberSet> {
         let mut modified = Vec::new();
         for (count, uids) in batches(uids, MAX_FLAGGED) {
             if let Outcome::FlagsChanged(batch) = self
                 .commit(
-                    Command::ChangeFlags(ChangeFlags {
+                    ChangeFlags {
                         uids,
                         ..change.clone()
-                    }),
+                    }
+                    .by(reader),
                     count,
                 )
                 .await?

@@ -8,6 +8,7 @@ mod backend;
 mod commits;
 mod errors;
 mod metadata;
+mod own_seen;
 
 use std::{sync::Arc, task::Wake};
 
@@ -104,7 +105,9 @@ impl Session for ImapSession {
 
     fn start(parts: Arc<Parts>, connection: Arc<ConnectionState>) -> Self {
         let mut state = connection.checkpoint().unwrap_or_else(|| {
-            let settings = parts.settings.for_peer(connection.peer.ip());
+            let settings = parts
+                .settings
+                .for_client(connection.peer.ip(), &parts.logins.directory);
             Checkpoint {
                 server: Arc::new(ImapServer::new(settings, parts.node.clock.tick())),
                 journal: TurnJournal::default(),
@@ -122,6 +125,7 @@ impl Session for ImapSession {
             watch: parts.watchers.watch(Arc::clone(&connection).into()),
             subscription: None,
             own_view: Mutex::default(),
+            own_seen: Default::default(),
             commits: Commits::new(parts.node.clone(), state.journal.clone(), has_crashed),
         });
         if let Some(account) = state.server.user() {

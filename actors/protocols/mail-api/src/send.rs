@@ -223,7 +223,10 @@ impl MailSendRaw {
             ),
         };
         let missing = [
-            envelope.from.is_empty().then(|| format!("From: {from}\r\n")),
+            envelope
+                .from
+                .is_empty()
+                .then(|| from_field(context, &self.address, &from)),
             envelope
                 .date
                 .is_none()
@@ -357,4 +360,21 @@ fn refusal(Refused { command, reply }: Refused) -> Problem {
         kind,
         format!("nothing was sent, because {what} is refused: {reply}"),
     )
+}
+
+/// From with the name of the account, if it has one.
+fn from_field(context: &AdminContext, account: &EmailAddress, from: &EmailAddress) -> String {
+    let name = context
+        .service::<directory::Directory>()
+        .ok()
+        .and_then(|directory| {
+            let snapshot = directory.snapshot();
+            snapshot
+                .name(snapshot.account(&account.lookup_key())?)
+                .map(message::compose::display_name)
+        });
+    match name {
+        Some(name) => format!("From: {name}<{from}>\r\n"),
+        None => format!("From: {from}\r\n"),
+    }
 }

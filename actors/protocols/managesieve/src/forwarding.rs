@@ -1,13 +1,25 @@
 //! Forwarding of all mail but junk. It is kept as a rule, which runs before the others and which the operations on rules do not show.
 
-use message::EmailAddress;
+use directory::{DirectorySnapshot, profiles};
+use message::{EmailAddress, TenantId};
 use operation_schema::{Problem, Scope, Spec, words::quoted};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::record::script::{MailRule, RuleAction, RuleField};
+use store::{
+    command::{Command, SetMailRules, SetProfile},
+    read::{
+        people,
+        script::{mail_rules, read_active_scripts},
+    },
+    record::{
+        people::Absence,
+        script::{MailRule, MailRules, RuleAction, RuleField},
+    },
+    view::View,
+};
 
-use crate::rules::{read, save};
+use crate::rules::{read, save, save_to_send, with_script};
 
 /// The forwarding of an account.
 #[derive(Serialize, JsonSchema)]
@@ -77,17 +89,9 @@ impl Operation for ForwardingSet {
         let account = directory::accounts::find(context, &self.address).await?;
         directory::history::record_use(context, call, &account, &format!("forwarded the mail to {to}"))
             .await?;
-        let rule = MailRule {
-            id: 0,
-            field: RuleField::NotJunk,
-            value: String::new(),
-            action: RuleAction::Forward {
-                to,
-                keep: !self.no_copy,
-            },
-        };
-        set.new.rules.insert(0, rule);
-        save(context, change, set).await
+        replace(&mut set.new, Some((&self.to, !self.no_copy)));
+        let allow = |absence: &mut Absence| absence.forwards_to = Some(self.to.0);
+        save_to_send(context, change, set, &self.address, allow).await
     }
 }
 
@@ -116,4 +120,92 @@ impl Operation for ForwardingOff {
 
 fn is_forwarding(rule: &MailRule) -> bool {
     rule.field == RuleField::NotJunk
+}
+
+/// Where these rules forward to, and whether they keep a copy.
+#[must_use]
+pub fn target(rules: &MailRules) -> Option<(&str, bool)> {
+    rules.rules.iter().find_map(|rule| match &rule.action {
+        RuleAction::Forward { to, keep } => Some((to.as_str(), *keep)),
+        _ => None,
+    })
+}
+
+/// Sets or removes the forwarding in these rules.
+pub fn replace(rules: &mut MailRules, target: Option<(&EmailAddress, bool)>) {
+    rules.rules.retain(|rule| !is_forwarding(rule));
+    if let Some((to, keep)) = target {
+        let rule = MailRule {
+            id: 0,
+            field: RuleField::NotJunk,
+            value: String::new(),
+            action: RuleAction::Forward {
+                to: to.to_string(),
+                keep,
+            },
+        };
+        rules.rules.insert(0, rule);
+    }
+}
+
+/// The commands that make the forwardings of a tenant follow a renamed account, and notes on the scripts that do not. Blocks.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn following(
+    view: &View,
+    snapshot: &DirectorySnapshot,
+    tenant: TenantId,
+    [from, to]: [&EmailAddress; 2],
+) -> Result<(Vec<Command>, Vec<String>), Problem> {
+    let is_old =
+        |text: &str| EmailAddress::parse_utf8(text).is_ok_and(|it| it.lookup_key() == from.lookup_key());
+    let (mut commands, mut notes) = (Vec::new(), Vec::new());
+
+    for account in snapshot
+        .accounts_of(tenant)
+        .filter(|account| snapshot.has_scripts(*account))
+    {
+        let old = mail_rules(view, tenant, account)?;
+        let Some((_, keep)) = target(&old).filter(|(target, _)| is_old(target)) else {
+            let sources = read_active_scripts(view, tenant, account)?;
+            let mut scripts = sources
+                .iter()
+                .filter_map(|(_, source)| sieve::Script::compile(source).ok());
+            if scripts.any(|script| script.references().recipients.iter().any(|it| is_old(it))) {
+                notes.extend(
+                    snapshot
+                        .address(account)
+                        .map(|it| format!("a Sieve script of {it} still redirects to {from}")),
+                );
+            }
+            continue;
+        };
+
+        let mut new = old.clone();
+        replace(&mut new, Some((to, keep)));
+        commands.push(with_script(SetMailRules {
+            tenant,
+            account,
+            old,
+            new,
+        })?);
+
+        let before = people::profile(view, tenant, account)?;
+        let mut after = before.clone();
+        if let Some(allowed) = after
+            .absence
+            .as_mut()
+            .and_then(|absence| absence.forwards_to.as_mut())
+        {
+            allowed.clone_from(to);
+            commands.push(profiles::command(SetProfile {
+                tenant,
+                account,
+                before,
+                after,
+            }));
+        }
+    }
+    Ok((commands, notes))
 }

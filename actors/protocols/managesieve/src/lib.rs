@@ -1,10 +1,11 @@
 //! The Sieve scripts and the rules of accounts: ManageSieve sessions, and the operations of shell and REST API. The queue runs them.
 //!
 //! [`session`] and [`operations`] edit scripts. [`rules`] edits rules and the vacation reply, and [`forwarding`] one more rule;
-//! of these `generate.rs` makes a script.
+//! of these `generate.rs` makes a script. [`global`] edits the scripts of the server.
 
 pub mod forwarding;
 mod generate;
+pub mod global;
 pub mod operations;
 pub mod rules;
 pub mod session;

@@ -1,7 +1,10 @@
 //! Operations on Sieve scripts.
 
-use directory::accounts::{FoundAccount, find};
-use message::EmailAddress;
+use directory::{
+    DirectorySnapshot,
+    accounts::{FoundAccount, find},
+};
+use message::{EmailAddress, mailbox::MailboxName};
 use operation_schema::{Exit, Problem, Scope, Spec, command::TEXT, words::quoted};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation, Word};
 use schemars::JsonSchema;
@@ -9,11 +12,15 @@ use serde::{Deserialize, Serialize};
 use store::{
     apply::Rejected,
     command::{ChangeScripts, Command, ScriptChange},
-    read::script::{read_script, script_list},
+    read::{
+        mailbox,
+        script::{read_script, script_list},
+    },
     record::script::ScriptList,
+    view::View,
 };
 
-struct ScriptName(String);
+pub(crate) struct ScriptName(pub(crate) String);
 
 impl Word for ScriptName {
     const FORMAT: &'static str = "script";
@@ -65,7 +72,7 @@ impl Operation for SieveList {
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("x-document" = "script"))]
 pub struct ScriptText {
-    script: String,
+    pub(crate) script: String,
 }
 
 /// Print a Sieve script
@@ -263,9 +270,8 @@ async fn make(
             "a script can redirect mail, so this needs the scopes mail:read and mail:send, too",
         ));
     }
-    let FoundAccount {
-        tenant, id: account, ..
-    } = find(context, address).await?;
+    let found = find(context, address).await?;
+    let (tenant, account) = (found.tenant, found.id);
     let list = context
         .read(move |store| script_list(&store.snapshot(), tenant, account))
         .await?;
@@ -278,12 +284,62 @@ async fn make(
         Rejected::NoSuchScript => no_script(),
         why => Problem::failed(why.to_string()),
     })?;
+    directory::history::record_use(context, call, &found, &describe(&change)).await?;
+
+    let notes = match &change {
+        ScriptChange::Put { source, .. } => {
+            let (source, snapshot) = (source.clone(), directory::current_snapshot(context).await?);
+            context
+                .read(move |store| missing(&store.snapshot(), &snapshot, &found, &source))
+                .await?
+        }
+        _ => Vec::new(),
+    };
     let command = Command::ChangeScripts(ChangeScripts {
         tenant,
         account,
         change,
     });
-    directory::make(recorded, context, command).await
+    let at = context.clone();
+    let work = async move {
+        directory::commit(&at, command).await?;
+        if let Ok(directory) = at.service::<directory::Directory>() {
+            directory.script_failures.forget(account);
+        }
+        Ok(notes.into())
+    };
+    recorded.make(context, work).await
+}
+
+/// Names the mailboxes and global scripts for lack of which a script would fail. Blocks.
+fn missing(
+    view: &View,
+    snapshot: &DirectorySnapshot,
+    account: &FoundAccount,
+    source: &str,
+) -> Result<Vec<String>, Problem> {
+    const MAX_NOTES: usize = 20;
+
+    let needed = sieve::Script::compile(source)?.references();
+    let existing = mailbox::names(view, account.tenant, account.id)?;
+    let exists = |name: &str| {
+        MailboxName::new(name).is_ok_and(|name| existing.iter().any(|(known, _)| *known == name))
+    };
+    let lacks = |name: &&String| !exists(name) && !imap::utf7::decode(name).is_some_and(|name| exists(&name));
+
+    let mailboxes = needed
+        .mailboxes
+        .iter()
+        .filter(lacks)
+        .map(|name| format!("mailbox {name:?}"));
+    let scripts = needed
+        .global_scripts
+        .iter()
+        .filter(|name| snapshot.global_script(name).is_none());
+    let all = mailboxes.chain(scripts.map(|name| format!("global script {name:?}")));
+    let note =
+        |what| format!("there is no {what}; where the script needs it, it fails and the mail stays in INBOX");
+    Ok(all.take(MAX_NOTES).map(note).collect())
 }
 
 /// A change in words, without the text of the script.

@@ -1,7 +1,10 @@
 //! Operations on rules and the vacation reply, for people who write no Sieve. Their receipts do not say what a rule matches:
 //! administrators without the mail scopes read the audit log.
 
-use directory::accounts::{FoundAccount, find};
+use directory::{
+    accounts::{FoundAccount, find},
+    profiles,
+};
 use message::{EmailAddress, mailbox::MailboxName, time::Timestamp};
 use operation_schema::{Problem, Scope, Spec, command::TEXT, words::quoted};
 use runtime::{
@@ -11,10 +14,11 @@ use runtime::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
-    command::{Command, SetMailRules},
+    command::{Batch, Command, SetMailRules},
     read::script::mail_rules,
     record::{
         directory::Identity,
+        people::Absence,
         script::{MAX_RULES, MailRule, MailRules, RuleAction, RuleField, VacationReply},
     },
 };
@@ -347,7 +351,10 @@ impl Operation for VacationSet {
         if set.old.vacation.is_none() {
             change = change.undone_by(format!("vacation off {}", quoted(&address)));
         }
-        save(context, change, set).await
+        save_to_send(context, change, set, &self.address, |absence| {
+            absence.replies = true
+        })
+        .await
     }
 }
 
@@ -379,7 +386,10 @@ impl Operation for VacationOff {
 }
 
 /// The rules of an account, as a command that changes nothing yet.
-pub(crate) async fn read(context: &AdminContext, address: &EmailAddress) -> Result<SetMailRules, Problem> {
+///
+/// # Errors
+/// When there is no such account.
+pub async fn read(context: &AdminContext, address: &EmailAddress) -> Result<SetMailRules, Problem> {
     let FoundAccount { tenant, id, .. } = find(context, address).await?;
     let old = context
         .read(move |store| mail_rules(&store.snapshot(), tenant, id))
@@ -398,6 +408,25 @@ pub(crate) async fn save(
     set: SetMailRules,
 ) -> Result<Changed, Problem> {
     directory::make(change, context, command(context, set).await?).await
+}
+
+/// Like [`save`], for rules that send mail. A suspended account sends only what is allowed here.
+pub(crate) async fn save_to_send(
+    context: &AdminContext,
+    change: Change<'_>,
+    set: SetMailRules,
+    address: &EmailAddress,
+    allow: impl FnOnce(&mut Absence) + Send,
+) -> Result<Changed, Problem> {
+    let account = find(context, address).await?;
+    if account.record.suspended.is_none() {
+        return save(context, change, set).await;
+    }
+
+    let mut profile = profiles::edit(context, &account).await?;
+    allow(profile.after.absence.get_or_insert_default());
+    let both = vec![command(context, set).await?, profiles::command(profile)];
+    directory::make(change, context, Command::Batch(Batch(both))).await
 }
 
 /// Sets or deletes the vacation reply for a mail program of the account's owner.
@@ -468,13 +497,18 @@ pub fn check_vacation_html(html: &str) -> Result<(), Problem> {
     check_text("htmlBody", &html.replace(['\r', '\n', '\t'], " "), MAX_REPLY_HTML)
 }
 
-async fn command(context: &AdminContext, mut set: SetMailRules) -> Result<Command, Problem> {
+/// The command for changed rules, with their script.
+///
+/// # Errors
+/// When the script is not valid.
+pub async fn command(context: &AdminContext, set: SetMailRules) -> Result<Command, Problem> {
+    context.read(move |_| with_script(set)).await
+}
+
+/// Blocks.
+pub(crate) fn with_script(mut set: SetMailRules) -> Result<Command, Problem> {
     set.new.source = crate::generate::script(&set.new);
-    let checked = context
-        .node
-        .read(move |_| crate::check(&set.new.source).map(|()| set));
-    let set = checked
-        .await?
+    crate::check(&set.new.source)
         .map_err(|why| Problem::failed(format!("these rules cannot be used: {}", why.text)))?;
     Ok(Command::SetMailRules(Box::new(set)))
 }

@@ -110,7 +110,9 @@ impl Session for ManageSieveSession {
         let server = match connection.checkpoint() {
             Some(Checkpoint(server)) => server.recover(connection.is_interrupted()),
             None => {
-                let settings = parts.settings.for_peer(connection.peer.ip());
+                let settings = parts
+                    .settings
+                    .for_client(connection.peer.ip(), &parts.logins.directory);
                 ManageSieveServer::new(settings, connection.security(), parts.node.clock.tick())
             }
         };
@@ -202,7 +204,12 @@ async fn execute(
             ProposeError::Rejected(Rejected::TooLarge { .. }) => ScriptRefusal::TooMany,
             why => temporary(why),
         })?;
+    parts.logins.directory.script_failures.forget(account);
     // Whoever steals a password often adds a redirect.
+    parts
+        .logins
+        .recorder
+        .record(tenant, account, format!("ManageSieve: {what}"), peer.ip());
     tracing::info!(target: "angarium::security", %peer, %account, what, "scripts were changed over ManageSieve");
     Ok(ScriptAnswer::Done)
 }

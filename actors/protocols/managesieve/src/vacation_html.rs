@@ -23,7 +23,7 @@ pub fn set(rules: &mut MailRules, html: Option<&str>) {
 }
 
 /// Sets or deletes the reply for a client that knows only text. The HTML stays as long as the text does.
-pub(crate) fn replace_reply(rules: &mut MailRules, reply: Option<VacationReply>) {
+pub fn replace_reply(rules: &mut MailRules, reply: Option<VacationReply>) {
     let text = |rules: &MailRules| {
         Some(
             rules

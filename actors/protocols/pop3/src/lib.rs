@@ -119,7 +119,9 @@ impl Session for Pop3Session {
                 ..checkpoint
             },
             None => {
-                let settings = parts.settings.for_peer(connection.peer.ip());
+                let settings = parts
+                    .settings
+                    .for_client(connection.peer.ip(), &parts.logins.directory);
                 Checkpoint {
                     server: Pop3Server::new(settings, connection.security(), parts.node.clock.tick()),
                     opened: None,

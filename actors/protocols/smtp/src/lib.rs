@@ -121,10 +121,12 @@ pub struct Parts {
 impl Parts {
     /// The settings for a client.
     fn settings(&self, peer: IpAddr) -> Arc<SmtpSettings> {
-        let mut settings = self.settings.for_peer(peer);
+        let mut settings = self.settings.for_client(peer, &self.logins.directory);
         if Network::any_contains(&self.proxies, peer) {
             // The clients of a proxy on this host are not on this host.
-            settings = Arc::clone(&self.settings.remote);
+            settings = self
+                .settings
+                .for_client(std::net::Ipv4Addr::UNSPECIFIED.into(), &self.logins.directory);
             Arc::make_mut(&mut settings).xclient = true;
         }
         if self.relay(peer).is_some() {

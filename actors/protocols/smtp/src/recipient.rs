@@ -12,7 +12,10 @@ use mx::Maildir;
 use smtp::{RecipientPath, SmtpReply, reply::table};
 use store::{
     command::DEFAULT_TENANT,
-    record::spool::{MAX_RECIPIENTS, Route},
+    record::{
+        policy::SenderVerdict,
+        spool::{MAX_RECIPIENTS, Route},
+    },
 };
 use supervision::Settings;
 
@@ -49,8 +52,14 @@ impl SmtpSession {
         }
 
         let mut tenant = self.state.tenant;
+        let local_tenant = address
+            .domain()
+            .name()
+            .and_then(|name| self.directory().tenant_of_domain(name));
         let routes: Routes = match self.resolve(&address, may_relay).await? {
-            Resolution::Local(recipient_tenant, routes) => {
+            Resolution::Local(recipient_tenant, mut routes) => {
+                self.refuse_denied_sender(recipient_tenant, &address, &mut routes)?;
+
                 // A message without a tenant gets that of its first local recipient.
                 let message_tenant = *tenant.get_or_insert(recipient_tenant);
                 let is_same_tenant = message_tenant == recipient_tenant;
@@ -74,7 +83,12 @@ impl SmtpSession {
                 self.check_suppressed(&address).await?;
                 vec![self.remote(address.clone())?]
             }
-            Resolution::Relay => vec![self.remote(address.clone())?],
+            Resolution::Relay => {
+                let mut routes = vec![self.remote(address.clone())?];
+                self.refuse_denied_sender(local_tenant.unwrap_or(DEFAULT_TENANT), &address, &mut routes)?;
+                routes
+            }
+            Resolution::Foreign if local_tenant.is_some() => return Err(table::NO_SUCH_MAILBOX),
             Resolution::Foreign => return Err(table::RELAY_DENIED),
             Resolution::AliasLoop | Resolution::Unreadable => return Err(table::LOCAL_ERROR),
         };
@@ -102,6 +116,38 @@ impl SmtpSession {
         self.state.addressees = addressees;
         self.state.tenant = tenant.or(forwarding_tenant);
         Ok(routes)
+    }
+
+    /// Removes the routes to those who deny the sender, and refuses the recipient if none is left. The postmaster stays reachable,
+    /// so that a sender can ask why. RFC 5321 §4.5.1
+    fn refuse_denied_sender(
+        &self,
+        tenant: TenantId,
+        to: &EmailAddress,
+        routes: &mut Routes,
+    ) -> Result<(), SmtpReply> {
+        let directory = self.directory();
+        let Some(ReversePath::Address(sender)) = self.mail().map(|mail| &mail.reverse_path) else {
+            return Ok(());
+        };
+        if !directory.has_sender_rules() || to.local().folded() == LocalPart::postmaster().as_str() {
+            return Ok(());
+        }
+
+        routes.retain(|(_, route)| {
+            let account = match route {
+                Route::Local(account) => Some(*account),
+                _ => None,
+            };
+            directory.sender_verdict(tenant, account, sender) != Some(SenderVerdict::Deny)
+        });
+        if routes.is_empty() {
+            return Err(SmtpReply::new(
+                "550 5.7.1",
+                "The recipient takes no mail from this sender",
+            ));
+        }
+        Ok(())
     }
 
     /// A recipient is refused for good only by a node that has caught up with its cluster.
@@ -169,7 +215,11 @@ impl SmtpSession {
         match address.domain().name() {
             None => Err(table::NO_ADDRESS_LITERALS),
             // It would come back.
-            Some(domain) if *domain == self.parts.home => Err(table::NO_SUCH_DOMAIN),
+            Some(domain)
+                if *domain == self.parts.home && self.directory().tenant_of_domain(domain).is_none() =>
+            {
+                Err(table::NO_SUCH_DOMAIN)
+            }
             Some(domain) => {
                 let route = Route::Remote(domain.clone());
                 Ok((address, route))
@@ -222,15 +272,12 @@ impl SmtpSession {
         address: &EmailAddress,
         domain: &DomainName,
     ) -> Result<(), SmtpReply> {
-        let sender = match self.mail().map(|mail| &mail.reverse_path) {
-            Some(ReversePath::Address(sender)) => sender.domain().name(),
-            _ => None,
-        };
+        let sender = self.mail().map_or(&ReversePath::Null, |mail| &mail.reverse_path);
         let parts = &self.parts;
         let directory = self.directory();
         let tenant = directory.tenants().get(&self.tenant());
         let tenant = tenant.map_or("", |tenant| &tenant.name);
-        let Some(route) = config.route(domain, sender, tenant) else {
+        let Some(route) = config.route_of_sender(domain, sender, tenant) else {
             return Ok(());
         };
 

@@ -5,6 +5,7 @@
 //! bounded number of records with one command, and can be repeated.
 
 mod expiring;
+mod expunged;
 mod quarantine;
 mod retention;
 mod retention_clock;
@@ -25,9 +26,9 @@ use runtime::node::Node;
 use spam::MailAction;
 use store::{
     apply::{Outcome, Rejected},
-    command::{Command, Expunge, MAX_SWEEP, Sweep, SweepRows},
+    command::{Command, Expunge, ExpungeForGood, MAX_SWEEP, Sweep, SweepRows},
     engine::StoreError,
-    key::{SYSTEM_TENANT, mailbox::MailboxKey},
+    key::{SYSTEM_TENANT, expunged::keeps_expunged, mailbox::MailboxKey},
     propose::ProposeError,
     read::{
         ReadError, audit,
@@ -44,8 +45,8 @@ use store::{
 use supervision::{Actor, ActorError, Context, Timer};
 use tokio::time::Instant;
 
-use self::expiring::EXPIRING;
 pub use self::retention_clock::RetentionClock;
+use self::{expiring::EXPIRING, expunged::Due};
 
 /// How often it looks for expired records.
 const INTERVAL: Duration = Duration::from_secs(15 * 60);
@@ -106,6 +107,10 @@ enum Expired {
     Deleted,
     /// What the spam filter has learned for deleted accounts.
     Training,
+    /// Deleted messages that nobody can bring back: their account is gone, or the server keeps none.
+    Unwanted,
+    /// Deleted messages that have been kept for long enough.
+    Expunged,
     Results,
     Trail,
     WebhookAttempts,
@@ -120,9 +125,11 @@ enum Expired {
 
 impl Expired {
     /// What each tenant has.
-    const OF_TENANTS: [Self; 7] = [
+    const OF_TENANTS: [Self; 9] = [
         Self::Deleted,
         Self::Training,
+        Self::Unwanted,
+        Self::Expunged,
         Self::Trail,
         Self::Quarantine,
         Self::WebhookAttempts,
@@ -213,7 +220,8 @@ impl State {
             tracing::info!(target: "angarium::store", %tenant, messages, "deleting expired messages from the archive");
         }
         let key = match &command {
-            Command::Expunge(Expunge { mailbox, uids, .. }) => {
+            Command::Expunge(Expunge { mailbox, uids, .. })
+            | Command::ExpungeForGood(ExpungeForGood(Expunge { mailbox, uids, .. })) => {
                 spam::observe(&self.node, MailAction::Expiring, *mailbox, uids.iter().copied()).await;
                 Some(*mailbox)
             }
@@ -282,8 +290,11 @@ impl Round {
                     (None, None)
                 }
             };
-            let is_for_age =
-                command.is_some() && !matches!(search.kind, Expired::Deleted | Expired::Training);
+            let is_for_age = command.is_some()
+                && !matches!(
+                    search.kind,
+                    Expired::Deleted | Expired::Training | Expired::Unwanted
+                );
             // While the clock may be wrong, nothing is removed for its age.
             let is_untrusted = is_for_age && !self.retention.is_trusted(now, tick, snapshot);
             if command.is_some() && !is_untrusted {
@@ -315,6 +326,21 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
     let (before, rows) = match search.kind {
         Expired::Deleted => return Ok((next_reap(snapshot, tenant)?.map(Command::Reap), None)),
         Expired::Training => return Ok(expiring::training_of_deleted_account(snapshot, search)?),
+        Expired::Unwanted => {
+            let due = if store.undelete_mail.is_zero() {
+                Due::All
+            } else {
+                Due::None
+            };
+            return expunged::of_next_account(snapshot, search, due);
+        }
+        Expired::Expunged => {
+            return expunged::of_next_account(
+                snapshot,
+                search,
+                Due::DeletedBefore(now - store.undelete_mail),
+            );
+        }
         Expired::Mailboxes => return in_mailboxes(snapshot, config, search, now),
         Expired::Archive => return retention::in_archive(snapshot, search, now),
         Expired::Quarantine => {
@@ -386,7 +412,13 @@ fn in_mailboxes(
                 && holds.on(&[account]).is_none()
                 && let Some(expunge) = retention::expired_messages(snapshot, mailbox, kept, now)?
             {
-                return Ok((Some(Command::Expunge(expunge)), position));
+                // Without the mark, older nodes may be in the cluster.
+                let command = if snapshot.has(&keeps_expunged())? {
+                    Command::ExpungeForGood(ExpungeForGood(expunge))
+                } else {
+                    Command::Expunge(expunge)
+                };
+                return Ok((Some(command), position));
             }
             if entry.state.vanished == 0 {
                 continue;
@@ -412,7 +444,7 @@ fn in_mailboxes(
 pub async fn remove_leftovers(node: &Node, config: Arc<Config>, tenant: TenantId) -> Result<(), Problem> {
     let tables = (0..EXPIRING.len()).map(Expired::Table);
     let of_system = tables.clone().map(|kind| (SYSTEM_TENANT, kind));
-    let kinds = tables.chain([Expired::Training, Expired::Deleted]);
+    let kinds = tables.chain([Expired::Training, Expired::Deleted, Expired::Unwanted]);
     let searches: Vec<_> = kinds.map(|kind| (tenant, kind)).chain(of_system).collect();
     for (tenant, kind) in searches {
         let mut position = None;

@@ -7,7 +7,7 @@
 use config::Config;
 use directory::{
     accounts::{self, FoundAccount},
-    commit,
+    commit, deleted,
     suspended::end_sessions,
 };
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
@@ -23,9 +23,13 @@ use store::{
         ReadError,
         directory::{account, account_state, addresses},
         outbound::{saved, saved_after},
+        people::{deleted_account, deleted_accounts},
         retention::{holds, policy},
     },
-    record::{directory::AddressOwner, retention::AccountErasure},
+    record::{
+        directory::{Account, AddressOwner},
+        retention::AccountErasure,
+    },
     view::View,
 };
 use tokio::sync::Mutex;
@@ -48,6 +52,26 @@ pub(crate) fn erasures(
     Ok(rows.into_iter().filter_map(parse).collect())
 }
 
+/// The record of an account, also of a deleted one that can come back.
+fn record_of(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<Account>, ReadError> {
+    let deleted = deleted_account(view, tenant, id)?.map(|it| it.account);
+    Ok(account(view, tenant, id)?.or(deleted))
+}
+
+/// The account with an address, or else the one that had it last. Also says whether that is deleted.
+async fn find_to_erase(
+    context: &AdminContext,
+    address: &EmailAddress,
+) -> Result<(FoundAccount, bool), Problem> {
+    match accounts::find(context, address).await {
+        Ok(found) => Ok((found, false)),
+        Err(why) => {
+            let last = deleted::with_address(context, address).await?.into_iter().next();
+            last.map(|it| (it.into_account(), true)).ok_or(why)
+        }
+    }
+}
+
 /// Continues an erasure as far as legal holds allow.
 pub(crate) async fn resume(context: &AdminContext, tenant: TenantId, id: AccountId) -> Result<(), Problem> {
     let _erasing = ERASING.lock().await;
@@ -58,7 +82,7 @@ pub(crate) async fn resume(context: &AdminContext, tenant: TenantId, id: Account
     }
     let read = context.read(move |store| {
         let view = store.snapshot();
-        let is_deleted = account(&view, tenant, id)?.is_none();
+        let is_deleted = record_of(&view, tenant, id)?.is_none();
         let erasure = saved(&view, &ACCOUNT_ERASURES, tenant, &id.to_string())?;
         Ok::<_, ReadError>(erasure.filter(|it| is_deleted && it.finished.is_none()))
     });
@@ -79,7 +103,7 @@ pub(crate) async fn resume(context: &AdminContext, tenant: TenantId, id: Account
 /// meanwhile. Blocks.
 fn first_step(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<(FoundAccount, Save)>, Problem> {
     let name = id.to_string();
-    let found = account(view, tenant, id)?.zip(account_state(view, tenant, id)?);
+    let found = record_of(view, tenant, id)?.zip(account_state(view, tenant, id)?);
     let Some(((record, state), before)) = found.zip(saved(view, &ACCOUNT_ERASURES, tenant, &name)?) else {
         return Ok(None);
     };
@@ -162,7 +186,7 @@ fn receipt(
         stays: Vec::new(),
     };
     let Some(finished) = erasure.finished else {
-        if let Some(why) = hold.filter(|_| matches!(account(view, tenant, id), Ok(Some(_)))) {
+        if let Some(why) = hold.filter(|_| matches!(record_of(view, tenant, id), Ok(Some(_)))) {
             receipt.state = "held";
             receipt.stays = vec![stays("all its data; it is suspended", None, &why)];
         }
@@ -174,6 +198,16 @@ fn receipt(
         let until = hold.is_none().then_some(finished + retention);
         let why = hold.as_deref().unwrap_or("the tenant keeps an archive");
         receipt.stays.push(stays("its mail in the archive", until, why));
+    }
+    for (_, other) in deleted_accounts(view, tenant)? {
+        if other.account.address.lookup_key() == erasure.address.lookup_key() {
+            let until = Some(other.at + config.store.undelete_accounts);
+            receipt.stays.push(stays(
+                "another deleted account with this address",
+                until,
+                "account erase again erases it",
+            ));
+        }
     }
     receipt.stays.extend(always_remaining(config, finished));
     let alias = |it| stays(&format!("the alias {it}"), None, "it leads to the address");
@@ -205,7 +239,7 @@ fn always_remaining(config: &Config, finished: Timestamp) -> [RemainingData; 9] 
     ]
 }
 
-/// Delete an account like account delete, with a receipt that says what stays, why and until when; waits for legal holds
+/// Delete an account for good, also a deleted one, with a receipt that says what stays, why and until when; waits for legal holds
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountErase {
     /// Address of the account
@@ -218,12 +252,15 @@ impl Operation for AccountErase {
     type Answer = Changed<ErasureReceipt>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let FoundAccount {
-            tenant,
-            id,
-            record,
-            state,
-        } = accounts::find(context, &self.address).await?;
+        let (
+            FoundAccount {
+                tenant,
+                id,
+                record,
+                state,
+            },
+            is_deleted,
+        ) = find_to_erase(context, &self.address).await?;
         let (address, messages) = (record.address, state.usage.messages);
         let holds = context
             .read(move |store| holds(&store.snapshot(), tenant))
@@ -259,7 +296,7 @@ impl Operation for AccountErase {
                 let save = Save::new(&ACCOUNT_ERASURES, tenant, &name, &erasure)?;
                 both.push(Command::Save(save.replacing::<AccountErasure>(None)?));
             }
-            if !record.suspended.is_some_and(|it| it.refuses_mail) {
+            if !is_deleted && !record.suspended.is_some_and(|it| it.refuses_mail) {
                 both.push(Command::SuspendAccount(suspend));
             }
             commit(&at, Command::Batch(Batch(both))).await?;

@@ -1,5 +1,5 @@
 //! The tenant keeper: once a minute and after a reload it applies changed tiers, sends notices about limits, records usage,
-//! erases tenants that were deleted 30 days ago, and continues erasures of accounts.
+//! deletes for good the tenants and accounts that have waited long enough, and continues erasures of accounts.
 //! On a follower of a cluster it only records the API calls of this node.
 //!
 //! Supervised by `/` (permanent). What is to be done follows from the store, so its death loses only API calls that it is writing.
@@ -32,9 +32,9 @@ use tokio::{task::JoinSet, time::Instant};
 use crate::{
     account_erasure::{self, erasures},
     erasure::{RESTORABLE, erase, reports},
-    notices, set_plan,
+    notices, quota_warnings, set_plan,
     tiers::follow_tier,
-    usage,
+    undelete, usage,
 };
 
 /// The time between rounds.
@@ -93,6 +93,11 @@ impl Actor for TenantKeeper {
         let config = ctx.settings().shared_of::<Config>();
         let is_leading = state.args.context.is_leading();
         if is_leading {
+            let Args { context, directory } = &state.args;
+            log_failure(
+                "keep deleted mail",
+                undelete::follow_settings(context, directory).await,
+            );
             state.apply_plan(&config, matches!(msg, Msg::Configured)).await;
         }
         // A start writes as little as possible: the disk may be full.
@@ -101,6 +106,7 @@ impl Actor for TenantKeeper {
             log_failure("record usage", usage::record_api_calls(context, directory).await);
             if is_leading {
                 log_failure("record usage", usage::record_sizes(context, directory).await);
+                log_failure("check quotas", quota_warnings::send_due(context, directory).await);
             }
         }
         if is_leading {
@@ -174,6 +180,7 @@ impl State {
         let read = context.read(move |store| {
             let view = store.snapshot();
             let mut removal = expired(&view, &directory, &config, now)?;
+            removal.purges = undelete::expired_accounts(&view, &config, now)?;
             // While the clock may be wrong, nothing is removed for its age.
             if !removal.is_empty() && !retention.is_trusted(now, tick, &view) {
                 removal = Removal::default();
@@ -196,7 +203,7 @@ impl State {
                     removal.tenants.insert(tenant);
                 }
             }
-            Ok::<_, ReadError>((removal, retention))
+            Ok::<_, Problem>((removal, retention))
         });
         let removal;
         (removal, self.retention) = read.await?;
@@ -212,12 +219,17 @@ impl State {
 struct Removal {
     tenants: BTreeSet<TenantId>,
     accounts: Vec<(TenantId, AccountId)>,
+    /// They delete accounts for good.
+    purges: Vec<Command>,
     records: Vec<Save>,
 }
 
 impl Removal {
     fn is_empty(&self) -> bool {
-        self.tenants.is_empty() && self.accounts.is_empty() && self.records.is_empty()
+        self.tenants.is_empty()
+            && self.accounts.is_empty()
+            && self.purges.is_empty()
+            && self.records.is_empty()
     }
 
     async fn run(self, context: AdminContext) {
@@ -235,6 +247,9 @@ impl Removal {
                 "erase accounts",
                 account_erasure::resume(&context, tenant, account).await,
             );
+        }
+        for purge in self.purges {
+            log_failure("delete accounts", commit(&context, purge).await);
         }
         for delete in self.records {
             log_failure("remove old records", context.propose(Command::Save(delete)).await);

@@ -14,10 +14,12 @@ pub mod domains;
 pub mod erasure;
 pub mod keeper;
 pub mod notices;
+mod quota_warnings;
 pub mod retention;
 pub mod status;
 pub mod tenants;
 pub mod tiers;
+mod undelete;
 pub mod usage;
 
 use message::id::TenantId;

@@ -28,10 +28,10 @@ use store::{
 };
 
 /// Parts of a limit at which the tenant is told, in percent.
-const THRESHOLDS: [u64; 2] = [80, 95];
+pub(crate) const THRESHOLDS: [u64; 2] = [80, 95];
 
 /// A notice is repeated only after usage was so many percent below its threshold.
-const HYSTERESIS: u64 = 10;
+pub(crate) const HYSTERESIS: u64 = 10;
 
 /// Sends the notices that are due. Mail, events and the record that they were sent are one batch.
 pub(crate) async fn send_due(
@@ -134,7 +134,7 @@ pub async fn mail(context: &AdminContext, to: Resolution, text: &[u8], actor: &s
 }
 
 /// Writes the message of [`mail`], and returns the command that queues it.
-async fn write_mail(
+pub(crate) async fn write_mail(
     context: &AdminContext,
     to: Resolution,
     text: &[u8],

@@ -1,4 +1,5 @@
-//! The commands of ACL. Identifiers are the addresses of accounts of the same tenant; the owner always has all rights. RFC 4314
+//! The commands of ACL. Identifiers are `anyone`, and the addresses of accounts and groups of the same tenant;
+//! the owner always has all rights. RFC 4314
 
 use message::mailbox::Rights;
 
@@ -31,7 +32,7 @@ pub(super) async fn set(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, has_
     let mailbox = namespace.find(&name, Rights::ADMINISTER)?.info.mailbox;
     let grantee = cx
         .backend
-        .account(&identifier)
+        .grantee(&identifier)
         .ok_or(no("[CANNOT] no user has this address"))?;
     if grantee != mailbox.owner {
         cx.backend
@@ -56,7 +57,7 @@ pub(super) fn get(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Complet
     let (name, acl) = (namespace.encode(&found.name), cx.backend.acl(found.info.mailbox)?);
     put!(cx.out, "* ACL ", name);
     for (account, rights) in [(found.info.mailbox.owner, Rights::ALL)].into_iter().chain(acl) {
-        if let Some(address) = cx.backend.address(account) {
+        if let Some(address) = cx.backend.identifier(account) {
             put!(cx.out, " ", astring(&address), " ", astring(&letters(rights)));
         }
     }
@@ -69,7 +70,7 @@ pub(super) fn list_rights(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
     let (name, identifier) = (args.space()?.text()?, args.space()?.text()?);
     args.end()?;
     let found = namespace.find(&name, Rights::ADMINISTER)?;
-    let rights = match cx.backend.account(&identifier) {
+    let rights = match cx.backend.grantee(&identifier) {
         Some(account) if account == found.info.mailbox.owner => &letters(Rights::ALL),
         Some(_) => "\"\" l r s w i p k x t e a c d",
         None => "\"\"",

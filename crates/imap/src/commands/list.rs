@@ -7,7 +7,7 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, Result},
     list::{ListCommand, ListReplies, ListRequest},
-    namespace::OTHER_USERS,
+    namespace::{OTHER_USERS, PUBLIC_FOLDERS},
     parser::Parser,
     session::QueuedReply,
     string::untagged,
@@ -53,6 +53,13 @@ pub(crate) fn write(cx: &mut CommandContext<'_>, replies: &ListReplies, done: &m
 pub(super) fn namespace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     cx.session.authenticated()?;
     args.end()?;
-    untagged!(cx.out, r#"NAMESPACE (("" "/")) (("{OTHER_USERS}/" "/")) NIL"#);
+    let public = match cx.backend.public_owner() {
+        Some(_) => format!(r#"(("{PUBLIC_FOLDERS}/" "/"))"#),
+        None => "NIL".to_owned(),
+    };
+    untagged!(
+        cx.out,
+        r#"NAMESPACE (("" "/")) (("{OTHER_USERS}/" "/")) {public}"#
+    );
     COMPLETED
 }

@@ -86,7 +86,7 @@ impl<'r> Run<'r> {
                 let fields = self.fields(arguments)?;
                 let addresses = fields.iter().flat_map(Field::addresses);
                 addresses
-                    .filter_map(|address| address_part(arguments, &address))
+                    .filter_map(|address| address_part(arguments, &address, self.account.tag_separators()))
                     .collect()
             }
             Test::Envelope => arguments
@@ -192,7 +192,7 @@ impl<'r> Run<'r> {
             self.delivery.sender
         };
         match address {
-            Some(address) => address_part(arguments, &Address::of(address)),
+            Some(address) => address_part(arguments, &Address::of(address), self.account.tag_separators()),
             // Each part of `<>` is empty, and it does not count. RFC 5228 §5.4, RFC 5231 §4.2
             None => (!arguments.has("count")).then(String::new),
         }
@@ -305,7 +305,7 @@ pub(super) fn select(
 }
 
 /// Only `:all` matches a malformed address. RFC 5228 §2.7.4, RFC 5233 §4
-fn address_part(arguments: &Arguments, address: &Address) -> Option<String> {
+fn address_part(arguments: &Arguments, address: &Address, separators: &str) -> Option<String> {
     let Some(tag) = ["localpart", "domain", "user", "detail"]
         .into_iter()
         .find(|tag| arguments.has(tag))
@@ -318,8 +318,8 @@ fn address_part(arguments: &Arguments, address: &Address) -> Option<String> {
 
     let part = match tag {
         "domain" => &address.domain,
-        "user" => address.local.split('+').next()?,
-        "detail" => address.local.split_once('+')?.1,
+        "user" => address.local.split(|c| separators.contains(c)).next()?,
+        "detail" => address.local.split_once(|c| separators.contains(c))?.1,
         _ => &address.local,
     };
     Some(part.to_owned())

@@ -17,7 +17,10 @@ use crate::{
     blob::MasterKeySource,
     disk::{self, Lock},
     engine::{Engine, Group, StoreError, Write, fjall::FjallEngine},
-    key::encryption::{mark, sealed_mark},
+    key::{
+        Key,
+        encryption::{mark, sealed_mark},
+    },
     open::{ENCRYPTED_FORMAT, FORMAT, Layout, OpenError, PREVIOUS_FORMAT, SEALED_FORMAT},
     options::Options,
     sequence::{self, Mark},
@@ -73,6 +76,28 @@ pub fn restore_with_bucket(
     bucket: Option<RestoreBucket<'_>>,
     mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
+    restore_keys(dir, name, data, bucket, &|_| true, &mut watch)
+}
+
+/// Like [`restore`], but only the wanted records: for reading one account without room for all. Such a store is not consistent.
+pub fn restore_part(
+    dir: &Path,
+    name: Option<&str>,
+    data: &Path,
+    is_wanted: &dyn Fn(&Key) -> bool,
+    watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
+) -> Result<Restored, BackupError> {
+    restore_keys(dir, name, data, None, is_wanted, watch).inspect_err(|_| drop(remove_unfinished(data)))
+}
+
+fn restore_keys(
+    dir: &Path,
+    name: Option<&str>,
+    data: &Path,
+    bucket: Option<RestoreBucket<'_>>,
+    is_wanted: &dyn Fn(&Key) -> bool,
+    watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
+) -> Result<Restored, BackupError> {
     let backups = BackupDir::open(dir)?;
     let manifest = find(dir, name)?;
     if ![PREVIOUS_FORMAT, FORMAT, ENCRYPTED_FORMAT, SEALED_FORMAT].contains(&manifest.format) {
@@ -93,6 +118,9 @@ pub fn restore_with_bucket(
             progress.records += 1;
             if record.0 == mark_key {
                 found_mark.clone_from(&record.1);
+            }
+            if !is_wanted(&record.0) {
+                return Ok(());
             }
             Ok(objects
                 .convert(record)?

@@ -12,6 +12,7 @@ use super::{
     credential::check_password,
     domain::count_address,
     mailbox::{MAX_MAILBOXES, NewMailbox, add_mailbox, delete_mailbox},
+    people::release_address,
     plan::plan,
     properties::notify_grantees,
     retention::{HELD, holds},
@@ -22,10 +23,12 @@ use crate::{
         access::{ACCESS_HISTORIES, ROLES, SECOND_FACTORS},
         directory::{account, address, domain},
         mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
+        people::{SENDER_RULES, deleted_account, profile},
     },
     record::{
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Password},
         mailbox::{DocumentId, MailboxName, ModSeq, Named, UidValidity},
+        people::DeletedAccount,
         properties::Subscriptions,
         state::{AccountState, Limits, TenantState, Usage},
         tenant::{Resource, TenantPlan},
@@ -119,7 +122,7 @@ impl CreateAccount {
     }
 }
 
-/// Deletes an account with its mailboxes and collections. Their contents are removed later, by [`Reap`](super::Reap).
+/// Deletes an account for good, also a [retired](super::RetireAccount) one, with its mailboxes and collections. Their contents are removed later, by [`Reap`](super::Reap).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAccount {
     /// The account's tenant.
@@ -140,11 +143,12 @@ impl DeleteAccount {
         if holds(self.tenant, tx)?.on(&[self.account]).is_some() {
             return Err(HELD);
         }
-        let (key, state_key) = (
-            account(self.tenant, self.account),
-            account_state(self.tenant, self.account),
-        );
-        let row: Account = tx.get(&key, Rejected::NoSuchAccount)?;
+        let state_key = account_state(self.tenant, self.account);
+        let retired: Option<DeletedAccount> = tx.find(&deleted_account(self.tenant, self.account))?;
+        let row: Account = match &retired {
+            Some(retired) => retired.account.clone(),
+            None => tx.get(&account(self.tenant, self.account), Rejected::NoSuchAccount)?,
+        };
         let state: AccountState = tx.get(&state_key, Rejected::NoSuchAccount)?;
         if row.address != self.address {
             return Err(Rejected::Stale("the account has another address"));
@@ -163,15 +167,11 @@ impl DeleteAccount {
             let key = MailboxKey::new(self.tenant, self.account, *mailbox);
             delete_mailbox(&key, text, state.modseq, tx)?;
         }
-        count_address(self.tenant, &self.address, -1, tx)?;
         let tenant_key = tenant_state(self.tenant);
         let mut tenant: TenantState = tx.get(&tenant_key, Rejected::NoSuchTenant)?;
-        tenant.accounts = tenant.accounts.saturating_sub(1);
         tenant.usage = tenant.usage.minus(state.usage);
         tenant.next_uid_validity = tenant.next_uid_validity.max(state.next_uid_validity);
         tx.put(tenant_key, &tenant)?;
-        tx.delete(key);
-        tx.delete(address(self.tenant, &self.address.lookup_key()));
         tx.delete(state_key);
         super::script::delete_all(self.tenant, self.account, tx)?;
         super::outbox::delete_all(self.tenant, self.account, tx)?;
@@ -185,14 +185,22 @@ impl DeleteAccount {
         for key in [
             ROLES.named(self.tenant, &id),
             SECOND_FACTORS.named(self.tenant, &id),
+            SENDER_RULES.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {
                 tx.notify(Change::Access(key.clone()));
                 tx.delete(key);
             }
         }
-        tx.notify(Change::Account(self.tenant, self.account));
-        tx.notify(Change::Address(self.tenant, self.address.clone()));
+        if tx.exists(&profile(self.tenant, self.account))? {
+            tx.delete(profile(self.tenant, self.account));
+        }
+
+        if retired.is_some() {
+            tx.delete(deleted_account(self.tenant, self.account));
+        } else {
+            release_address(self.tenant, self.account, &self.address, tx)?;
+        }
         Ok(Outcome::Done)
     }
 }
@@ -252,10 +260,14 @@ pub struct FollowingAlias {
 
 /// How many aliases, and how many domains, one [`RenameAccount`] may change.
 pub const MAX_FOLLOWING: usize = 200;
+/// How many targets these aliases may have together, so that the longest addresses fit into one write.
+pub const MAX_FOLLOWING_TARGETS: usize = 30_000;
 
 impl RenameAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         bounded("following aliases", self.aliases.len(), MAX_FOLLOWING)?;
+        let targets = self.aliases.iter().map(|alias| alias.after.len()).sum();
+        bounded("targets of following aliases", targets, MAX_FOLLOWING_TARGETS)?;
         bounded("following domains", self.domains.len(), MAX_FOLLOWING)?;
         let key = account(self.tenant, self.account);
         let mut row: Account = tx.get(&key, Rejected::NoSuchAccount)?;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{CopyMessages, Expunge, MAX_COPIED, import::USUAL_COPY_OCTETS};
 use crate::{
     apply::{Outcome, Rejected, Transaction, bounded},
-    key::bulk::step as step_key,
+    key::{bulk::step as step_key, mailbox::MailboxKey},
     record::bulk::{BulkRemoval, BulkStep},
 };
 
@@ -114,7 +114,7 @@ fn run(step: BulkStep, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
             };
             return moving.apply(tx);
         }
-        BulkRemoval::Expunge => uids,
+        BulkRemoval::Expunge => return expunge(mailbox, uids).apply(tx),
         BulkRemoval::UndoCopyOf(source, originals) => {
             // The messages of a deleted mailbox are removed later than its state.
             let has_source = tx.exists(&source.state())?;
@@ -127,11 +127,13 @@ fn run(step: BulkStep, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
             spare
         }
     };
+    expunge(mailbox, uids).for_good(tx)
+}
 
-    let expunge = Expunge {
+const fn expunge(mailbox: MailboxKey, uids: Vec<Uid>) -> Expunge {
+    Expunge {
         mailbox,
         uids,
         only_deleted: false,
-    };
-    expunge.apply(tx)
+    }
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     collection,
+    expunged::keeping_of_deleted,
     messages::{MAX_EXPUNGED, remove_message},
     references::delete_chunks,
 };
@@ -18,6 +19,7 @@ use crate::{
     key::{
         Key,
         directory::ban as ban_key,
+        expunged::kept_mailbox,
         mailbox::{MailboxKey, blob_tombstone},
         once,
         spool::message as message_key,
@@ -27,6 +29,7 @@ use crate::{
     record::{
         ban::{Ban, Network},
         bucket::CHUNKS_PER_OBJECT,
+        expunged::KeptMailbox,
         mailbox::{BlobTombstone, MailboxMessage, MailboxState, MailboxTombstone, ModSeq, Uid, Vanished},
     },
 };
@@ -80,8 +83,9 @@ impl Reap {
             } => {
                 bounded("messages", uids.len(), MAX_EXPUNGED)?;
                 self.reap_mailbox(*account, *mailbox, tx, |key, rest, tx| {
+                    let kept = keeping_of_deleted(key, tx)?;
                     for &uid in uids {
-                        let reaped = reap_message(key, uid, tx)?;
+                        let reaped = reap_message(key, uid, kept.as_ref(), tx)?;
                         rest.messages = rest.messages.saturating_sub(reaped.into());
                     }
                     Ok(())
@@ -130,6 +134,9 @@ impl Reap {
         reap(&key, &mut rest, tx)?;
         if rest.messages == 0 && rest.vanished == 0 {
             tx.delete(key.tombstone());
+            if tx.exists(&kept_mailbox(&key))? {
+                tx.delete(kept_mailbox(&key));
+            }
             return Ok(true);
         }
         tx.put(key.tombstone(), &rest)?;
@@ -155,13 +162,18 @@ impl Reap {
 }
 
 /// Deletes a message of a deleted mailbox, also if its record is damaged; says whether it was there.
-fn reap_message(key: &MailboxKey, uid: Uid, tx: &mut Transaction<'_>) -> Result<bool, Rejected> {
+fn reap_message(
+    key: &MailboxKey,
+    uid: Uid,
+    kept: Option<&KeptMailbox>,
+    tx: &mut Transaction<'_>,
+) -> Result<bool, Rejected> {
     let message_key = key.message(uid);
     if !tx.exists(&message_key)? {
         return Ok(false);
     }
     match tx.find_undamaged::<MailboxMessage>(&message_key)? {
-        Some(message) => remove_message(key, uid, &message, tx)?,
+        Some(message) => remove_message(key, uid, &message, kept, tx)?,
         None => {
             tx.delete(message_key);
             tx.delete(key.summary(uid));

@@ -5,11 +5,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
-    key::directory::{account, decoy_key, domain},
-    record::directory::{
-        Account, AppPassword, DECOY_KEY_OCTETS, DecoyKey, Identity, MAX_APP_PASSWORD_NAME_OCTETS,
-        MAX_APP_PASSWORDS, MAX_IDENTITIES, MAX_PASSWORD_OCTETS, MAX_SCRAM_OCTETS, Password, Protocol,
-        Suspension,
+    key::{
+        directory::{account, decoy_key, domain},
+        people::profile,
+    },
+    record::{
+        directory::{
+            Account, AppPassword, DECOY_KEY_OCTETS, DecoyKey, Identity, MAX_APP_PASSWORD_NAME_OCTETS,
+            MAX_APP_PASSWORDS, MAX_IDENTITIES, MAX_PASSWORD_OCTETS, MAX_SCRAM_OCTETS, Password, Protocol,
+            Suspension,
+        },
+        people::Profile,
     },
 };
 
@@ -28,7 +34,22 @@ fn change(
     Ok(Outcome::Done)
 }
 
-/// Changes the password of an account. Application passwords stay.
+/// Changes the profile of an account, if it has one.
+fn change_profile(
+    tenant: TenantId,
+    id: AccountId,
+    tx: &mut Transaction<'_>,
+    change: impl FnOnce(&mut Profile),
+) -> Result<(), Rejected> {
+    let key = profile(tenant, id);
+    let Some(mut row) = tx.find_undamaged(&key)? else {
+        return Ok(());
+    };
+    change(&mut row);
+    tx.put(key, &row)
+}
+
+/// Changes the password of an account, and ends an invitation to choose it. Application passwords stay.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SetPassword {
     /// The account's tenant.
@@ -42,6 +63,7 @@ pub struct SetPassword {
 impl SetPassword {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         check_password(self.password.as_ref())?;
+        change_profile(self.tenant, self.account, tx, |profile| profile.invitation = None)?;
         change(self.tenant, self.account, tx, |row| {
             row.password.clone_from(&self.password);
             Ok(())
@@ -211,6 +233,13 @@ pub struct ResumeAccount {
 impl ResumeAccount {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         tx.delete(crate::key::retention::ACCOUNT_ERASURES.named(self.tenant, &self.account.to_string()));
+        // What was allowed during one suspension must not be allowed during the next.
+        change_profile(self.tenant, self.account, tx, |profile| {
+            profile.absence = None;
+            if let Some(origin) = &mut profile.origin {
+                origin.has_suspended = false;
+            }
+        })?;
         change(self.tenant, self.account, tx, |row| {
             row.suspended.take().map(drop).ok_or(Rejected::NotSuspended)
         })

@@ -12,6 +12,7 @@ use crate::{
     key::{
         directory::{address, domain, domain_name},
         mailbox::tenant_state,
+        people::ALIAS_DOMAINS,
         tenant::{BRANDINGS, PENDING_DOMAINS},
     },
     record::{
@@ -166,6 +167,11 @@ impl DeleteDomain {
         }
         tx.delete(key);
         tx.delete(BRANDINGS.named(self.tenant, self.name.as_str()));
+        let alias = ALIAS_DOMAINS.named(self.tenant, self.name.as_str());
+        if tx.exists(&alias)? {
+            tx.notify(Change::Access(alias.clone()));
+            tx.delete(alias);
+        }
         tx.delete(domain_name(&self.name));
         tx.notify(Change::Domain(self.tenant, self.name.clone()));
         Ok(Outcome::Done)
@@ -198,6 +204,43 @@ impl CreateAlias {
         let row = Address {
             address: self.address.clone(),
             owner: AddressOwner::Alias(self.targets.clone()),
+        };
+        tx.put(key, &row)?;
+        tx.notify(Change::Address(self.tenant, self.address.clone()));
+        Ok(Outcome::Done)
+    }
+}
+
+/// Creates an alias or replaces its targets, unless it has changed since the caller has read it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SetAlias {
+    /// The alias's tenant.
+    pub tenant: TenantId,
+    /// An address in a domain of the tenant.
+    pub address: EmailAddress,
+    /// Its targets; `None` if the address is unused.
+    pub before: Option<Vec<EmailAddress>>,
+    /// At most [`MAX_ALIAS_TARGETS`] addresses. Without any, its mail is discarded.
+    pub after: Vec<EmailAddress>,
+}
+
+impl SetAlias {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        plan(self.tenant, tx)?.check_active()?;
+        bounded("targets", self.after.len(), MAX_ALIAS_TARGETS)?;
+
+        let key = address(self.tenant, &self.address.lookup_key());
+        let owner = tx.find::<Address>(&key)?.map(|row| row.owner);
+        match (owner, &self.before) {
+            (None, None) => count_address(self.tenant, &self.address, 1, tx)?,
+            (Some(_), None) => return Err(Rejected::Exists(Noun::Address)),
+            (Some(AddressOwner::Alias(targets)), Some(before)) if targets == *before => {}
+            (_, Some(_)) => return Err(Rejected::Stale("the alias was changed at the same time")),
+        }
+
+        let row = Address {
+            address: self.address.clone(),
+            owner: AddressOwner::Alias(self.after.clone()),
         };
         tx.put(key, &row)?;
         tx.notify(Change::Address(self.tenant, self.address.clone()));

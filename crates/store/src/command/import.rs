@@ -213,5 +213,5 @@ fn expunge(mailbox: MailboxKey, uids: Vec<Uid>, tx: &mut Transaction<'_>) -> Res
         uids,
         only_deleted: false,
     }
-    .apply(tx)
+    .for_good(tx)
 }

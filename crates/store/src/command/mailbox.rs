@@ -6,6 +6,7 @@ use message::id::{AccountId, MailboxId, TenantId};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    expunged::keeping,
     properties::{Subscribe, inherit_acl, notify_grantees},
     tenant::reduce_usage,
 };
@@ -15,7 +16,10 @@ use crate::{
         change::{MailboxChange, MailboxEvent},
         rejected::Noun,
     },
-    key::mailbox::{MailboxKey, account_state, metadata, name},
+    key::{
+        expunged::kept_mailbox,
+        mailbox::{MailboxKey, account_state, metadata, name},
+    },
     record::{
         mailbox::{
             FIRST_MAILBOXES, MAX_MAILBOX_NAME_OCTETS, Mailbox, MailboxName, MailboxState, MailboxTombstone,
@@ -224,7 +228,11 @@ impl DeleteMailbox {
         }
         list_changed(key.tenant, key.account, &mut account, tx)?;
         notify_grantees(key.tenant, key.account, [key.mailbox], tx)?;
+        let kept = keeping(key, tx)?;
         let usage = delete_mailbox(key, &mailbox.name, account.modseq, tx)?;
+        if let Some(kept) = kept.filter(|_| usage.messages > 0) {
+            tx.put(kept_mailbox(key), &kept)?;
+        }
         account.usage = account.usage.minus(usage);
         account.mailboxes = account.mailboxes.saturating_sub(1);
         tx.put(account_key, &account)?;

@@ -10,6 +10,7 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 use super::{
+    expunged::{keep, keeping},
     mailbox::next_modseq,
     mailbox_state,
     references::{count_reference, release_blob},
@@ -25,14 +26,17 @@ use crate::{
     },
     key::{
         mailbox::{MailboxKey, account_state, tenant_state},
+        people::own_seen,
         trail::TrailKey,
     },
     record::{
+        expunged::KeptMailbox,
         mailbox::{
             ChangeMark, DocumentId, Flags, Keywords, MAX_KEYWORDS, MAX_MAILBOX_KEYWORDS, MAX_PREFIX_OCTETS,
             MAX_SUMMARY_OCTETS, MailboxMessage, MailboxState, MessageSummary, ModSeq, Parsed, StoredFlags,
             SystemFlags, Uid, Vanished, VanishedMessage,
         },
+        seen::OwnSeen,
         spool::RecipientNumber,
         state::{AccountState, TenantState, Usage},
         trail::{TrailEvent, TrailStep},
@@ -302,8 +306,50 @@ pub struct ChangeFlags {
 /// How many messages one command may change.
 pub const MAX_FLAGGED: usize = 1000;
 
-impl ChangeFlags {
+/// Like [`ChangeFlags`], for a reader who has their own `\Seen` in this mailbox. The other flags are shared.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ChangeOwnFlags {
+    /// An account other than the owner.
+    pub reader: AccountId,
+    /// The change.
+    pub change: ChangeFlags,
+}
+
+impl ChangeOwnFlags {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let mailbox = &self.change.mailbox;
+        let key = own_seen(mailbox.tenant, mailbox.account, self.reader);
+        let before: OwnSeen = tx.find_undamaged(&key)?.unwrap_or_default();
+
+        let mut after = before.clone();
+        let outcome = self.change.apply_for(Some(&mut after), tx)?;
+        if after != before {
+            tx.put(key, &after)?;
+        }
+        Ok(outcome)
+    }
+}
+
+impl ChangeFlags {
+    /// The command, for the owner or for a reader with their own `\Seen`.
+    #[must_use]
+    pub fn by(self, reader: Option<AccountId>) -> super::Command {
+        match reader {
+            Some(reader) => super::Command::ChangeOwnFlags(ChangeOwnFlags { reader, change: self }),
+            None => super::Command::ChangeFlags(self),
+        }
+    }
+
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        self.apply_for(None, tx)
+    }
+
+    /// A change of only the reader's `\Seen` gives a new MODSEQ, too: that is how their other clients find it.
+    fn apply_for(
+        &self,
+        mut own: Option<&mut OwnSeen>,
+        tx: &mut Transaction<'_>,
+    ) -> Result<Outcome, Rejected> {
         bounded("messages", self.uids.len(), MAX_FLAGGED)?;
         let key = &self.mailbox;
         let account_key = account_state(key.tenant, key.account);
@@ -328,15 +374,25 @@ impl ChangeFlags {
                 outcome.modified.push(uid);
                 continue;
             }
-            let flags = match &self.change {
-                FlagChange::Add(_) => message.flags.with(&flags),
-                FlagChange::Remove(_) => message.flags.without(&flags),
+
+            let mut shown = message.flags.clone();
+            if let Some(own) = &own {
+                shown.system = own.flags(message.document, shown.system);
+            }
+            let mut flags = match &self.change {
+                FlagChange::Add(_) => shown.with(&flags),
+                FlagChange::Remove(_) => shown.without(&flags),
                 FlagChange::Replace(_) => flags.clone(),
             };
             bounded("keywords", flags.keywords().len(), MAX_KEYWORDS)?;
-            if flags == message.flags {
+            if flags == shown {
                 continue;
             }
+            if let Some(own) = &mut own {
+                own.set(message.document, !flags.system.unseen());
+                flags.system = with_seen_of(message.flags.system, flags.system);
+            }
+
             if message.flags.system.deleted() {
                 deleted.push(VanishedMessage::of(uid, &message));
             }
@@ -377,8 +433,16 @@ impl ChangeFlags {
     }
 }
 
+const fn with_seen_of(stored: SystemFlags, flags: SystemFlags) -> SystemFlags {
+    if stored.unseen() {
+        flags.without(SystemFlags::SEEN)
+    } else {
+        flags.with(SystemFlags::SEEN)
+    }
+}
+
 /// Deletes messages from a mailbox, and their data when nothing else refers to it. Missing messages are
-/// skipped.
+/// skipped. While the store [keeps deleted messages](crate::record::expunged::KeepsExpunged), they can come back.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Expunge {
     /// The mailbox.
@@ -394,6 +458,16 @@ pub const MAX_EXPUNGED: usize = 1000;
 
 impl Expunge {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let kept = keeping(&self.mailbox, tx)?;
+        self.remove(kept.as_ref(), tx)
+    }
+
+    /// For messages that live on elsewhere, or must not come back.
+    pub(super) fn for_good(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        self.remove(None, tx)
+    }
+
+    fn remove(&self, kept: Option<&KeptMailbox>, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         bounded("messages", self.uids.len(), MAX_EXPUNGED)?;
         let key = &self.mailbox;
         let account_key = account_state(key.tenant, key.account);
@@ -410,7 +484,7 @@ impl Expunge {
             }
             removed = removed.plus(Usage::of_message(message.size));
             count_flags(&mut mailbox, Some(message.flags.system), None);
-            remove_message(key, uid, &message, tx)?;
+            remove_message(key, uid, &message, kept, tx)?;
             messages.push(VanishedMessage::of(uid, &message));
         }
         let uids: Vec<Uid> = messages.iter().map(|message| message.uid).collect();
@@ -437,17 +511,22 @@ impl Expunge {
     }
 }
 
-/// Deletes the records of a message, and its reference to its data.
+/// Deletes the records of a message and, unless it is kept, its reference to its data.
 pub(super) fn remove_message(
     key: &MailboxKey,
     uid: Uid,
     message: &MailboxMessage,
+    kept: Option<&KeptMailbox>,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
+    match kept {
+        Some(mailbox) => keep(key, mailbox, uid, message, tx)?,
+        None => release_blob(key.tenant, message.blob(), tx)?,
+    }
     delete_changed(key, uid, message, tx);
     tx.delete(key.message(uid));
     tx.delete(key.summary(uid));
-    release_blob(key.tenant, message.blob(), tx)
+    Ok(())
 }
 
 /// Deletes a message's entry in the index of changed messages. One that never changed has none.

@@ -328,7 +328,7 @@ impl ChangeOutbox {
                 uids: vec![uid],
                 only_deleted: false,
             };
-            expunge.apply(tx)?;
+            expunge.for_good(tx)?;
         }
         Ok((moved.to, copied.uids.first().ok_or_else(gone)?.1))
     }

@@ -9,9 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::{mailbox_state, require_account};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
-    key::mailbox::{self as keys, MailboxKey, account_state},
+    key::{
+        mailbox::{self as keys, MailboxKey, account_state},
+        people::profile,
+    },
     record::{
         mailbox::{Mailbox, MailboxName, Rights, SpecialUse, Uid},
+        people::{ANYONE, Profile},
         properties::{
             Acl, MAX_GRANTEES, MAX_METADATA_ENTRIES, MAX_METADATA_OCTETS, MAX_SHARED, MAX_SUBSCRIPTIONS,
             Metadata, RecentMark, SharedMailboxes, Subscriptions,
@@ -56,7 +60,7 @@ impl Subscribe {
 pub struct SetAcl {
     /// The mailbox.
     pub mailbox: MailboxKey,
-    /// An account other than its owner.
+    /// An account other than its owner, a group, or [`ANYONE`].
     pub grantee: AccountId,
     /// Rights that are removed first: [`Rights::ALL`] to replace them.
     pub remove: Rights,
@@ -68,7 +72,9 @@ impl SetAcl {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let (key, tenant) = (&self.mailbox, self.mailbox.tenant);
         mailbox_state(key, tx)?;
-        require_account(tenant, self.grantee, tx)?;
+        if self.grantee != ANYONE {
+            require_account(tenant, self.grantee, tx)?;
+        }
         if self.grantee == key.account {
             return Err(Rejected::NotPermitted("the owner always has all rights"));
         }
@@ -109,7 +115,7 @@ pub(super) fn inherit_acl(
 fn current_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> {
     let mut current = Acl::default();
     for (grantee, rights) in tx.find::<Acl>(&key.acl())?.unwrap_or_default().0 {
-        if tx.exists(&account_state(key.tenant, grantee))? {
+        if grantee == ANYONE || tx.exists(&account_state(key.tenant, grantee))? {
             current.0.insert(grantee, rights);
         }
     }
@@ -181,10 +187,17 @@ impl SetMetadata {
         let (tenant, account) = (self.tenant, self.account);
         require_account(tenant, account, tx)?;
         let mut users = BTreeSet::from([account]);
+        // The members of groups are not listed anywhere. The caller has checked the rights of the user.
+        let mut has_groups = false;
         if let Some(mailbox) = self.mailbox {
             let key = MailboxKey::new(tenant, account, mailbox);
             mailbox_state(&key, tx)?;
             users.extend(current_acl(&key, tx)?.0.into_keys());
+            has_groups = users.contains(&ANYONE);
+            for user in &users {
+                let profile: Option<Profile> = tx.find_undamaged(&profile(tenant, *user))?;
+                has_groups |= profile.is_some_and(|profile| profile.group.is_some());
+            }
             if let Some(special_use) = self.special_use {
                 let row: Mailbox = tx.get(&key.mailbox(), Rejected::NoSuchMailbox)?;
                 tx.put(key.mailbox(), &Mailbox { special_use, ..row })?;
@@ -192,7 +205,7 @@ impl SetMetadata {
         } else if self.special_use.is_some() {
             return Err(Rejected::NotPermitted("only a mailbox has a special use"));
         }
-        if !users.contains(&self.user) {
+        if !has_groups && !users.contains(&self.user) {
             return Err(Rejected::NotPermitted("the user has no rights"));
         }
 
@@ -206,7 +219,7 @@ impl SetMetadata {
                 None => entries.remove(name),
             };
         }
-        by_user.retain(|user, _| user.is_none_or(|user| users.contains(&user)));
+        by_user.retain(|user, _| has_groups || user.is_none_or(|user| users.contains(&user)));
         for entries in by_user.values() {
             let octets = entries.iter().map(|(name, value)| name.len() + value.len());
             bounded("metadata entries", entries.len(), MAX_METADATA_ENTRIES)?;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
-    key::{Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS},
+    key::{Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy},
     record::{self, Record, RecordError},
 };
 
@@ -89,7 +89,7 @@ impl Save {
         if self.expected.as_ref() == Some(&self.value) {
             return Ok(Outcome::Done);
         }
-        if is_of_access(&self.key) {
+        if is_of_access(&self.key) || is_of_policy(&self.key) {
             tx.notify(Change::Access(self.key.clone()));
         } else if JMAP_SUBSCRIPTIONS.has(&self.key) {
             tx.notify(Change::Subscriptions(self.key.clone()));

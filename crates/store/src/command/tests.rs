@@ -16,7 +16,7 @@ use crate::{
     key::{self, Key, Keyspace, PREFIX_OCTETS, mailbox::MailboxKey},
     record::{
         self,
-        directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Suspension},
+        directory::{Account, Address, AddressOwner, Domain, Suspension},
         mailbox::*,
         outbox::{MAX_HELD, MAX_SUBMISSIONS, Outbox, SubmittedEnvelope, SubmittedMail, UndoStatus},
         properties::*,
@@ -845,7 +845,9 @@ fn the_most_that_follows_an_account_fits_a_batch() {
         let domain = format!("{}.{}.example.org", "y".repeat(63), "z".repeat(63));
         EmailAddress::parse(format!("{local}@{}{domain}", "w.".repeat(of)).as_bytes()).unwrap()
     };
-    let targets: Vec<_> = (1..MAX_ALIAS_TARGETS).map(|number| long(number, 20)).collect();
+    let targets: Vec<_> = (1..super::account::MAX_FOLLOWING_TARGETS / MAX_FOLLOWING)
+        .map(|number| long(number, 20))
+        .collect();
     let before = [vec![address()], targets.clone()].concat();
     let after = [vec![parse("new@example.org")], targets].concat();
     let following = |number: usize| parse(&format!("a{number}@example.org"));

@@ -8,17 +8,21 @@ use std::{
 use bytes::Bytes;
 use message::id::{AccountId, MailboxId, TenantId};
 
-use super::{Page, ReadError, blob, record, undamaged};
+use super::{Page, ReadError, blob, people::groups_of, record, undamaged};
 use crate::{
     blob::BlobRef,
     engine::StoreError,
-    key::mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
+    key::{
+        mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
+        people::deleted_account,
+    },
     record::{
         decode_summary,
         mailbox::{
             Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState, MessageSummary, ModSeq, Named,
             Rights, Uid, Vanished,
         },
+        people::{ANYONE, Group, MEMBER_RIGHTS},
         properties::{Acl, Metadata, RecentMark, SharedMailboxes, Subscriptions},
     },
     view::View,
@@ -232,24 +236,45 @@ pub fn subscriptions(
 pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, ReadError> {
     let mut current = Vec::new();
     for (grantee, rights) in record::<Acl>(view, &key.acl())?.unwrap_or_default().0 {
-        if view.has(&keys::account_state(key.tenant, grantee))? {
+        if grantee == ANYONE || view.has(&keys::account_state(key.tenant, grantee))? {
             current.push((grantee, rights));
         }
     }
     Ok(current)
 }
 
-/// The rights of an account to a mailbox: all, without a read, if the key names it as the owner. A damaged ACL
-/// grants nothing.
+/// The rights of an account to a mailbox: all, without a read, if the key names it as the owner. Otherwise those that it, its
+/// groups and anyone have together. A damaged ACL grants nothing.
 pub fn rights(view: &View, key: MailboxKey, account: AccountId) -> Result<Rights, StoreError> {
     if account == key.account {
         return Ok(Rights::ALL);
     }
-    let Acl(acl) = undamaged(view, &key.acl())?.unwrap_or_default();
-    match acl.get(&account) {
-        Some(rights) if view.has(&keys::account_state(key.tenant, account))? => Ok(*rights),
-        _ => Ok(Rights::NONE),
+    if !view.has(&keys::account_state(key.tenant, account))? {
+        return Ok(Rights::NONE);
     }
+    rights_with(view, key, account, &groups_of(view, key.tenant, account)?)
+}
+
+fn rights_with(
+    view: &View,
+    key: MailboxKey,
+    account: AccountId,
+    groups: &BTreeMap<AccountId, Group>,
+) -> Result<Rights, StoreError> {
+    // Nobody reads the mail of a deleted account, although it can come back.
+    if view.has(&deleted_account(key.tenant, key.account))? {
+        return Ok(Rights::NONE);
+    }
+
+    let is_member = groups.get(&key.account).is_some_and(|group| group.has_mailbox);
+    let mut rights = if is_member { MEMBER_RIGHTS } else { Rights::NONE };
+    let Acl(acl) = undamaged(view, &key.acl())?.unwrap_or_default();
+    for (grantee, granted) in acl {
+        if grantee == account || grantee == ANYONE || groups.contains_key(&grantee) {
+            rights = rights.with(granted);
+        }
+    }
+    Ok(rights)
 }
 
 /// The mailboxes of others that an account has rights to, by owner.
@@ -258,11 +283,23 @@ pub fn shared_with(
     tenant: TenantId,
     account: AccountId,
 ) -> Result<Vec<(MailboxEntry, Rights)>, StoreError> {
-    let SharedMailboxes(index) = undamaged(view, &keys::shared(tenant, account))?.unwrap_or_default();
+    let groups = groups_of(view, tenant, account)?;
+    let mut candidates = BTreeSet::new();
+    for grantee in groups.keys().copied().chain([account, ANYONE]) {
+        let SharedMailboxes(index) = undamaged(view, &keys::shared(tenant, grantee))?.unwrap_or_default();
+        candidates.extend(index);
+    }
+    for (&group, _) in groups.iter().filter(|(_, group)| group.has_mailbox) {
+        candidates.extend(names(view, tenant, group)?.into_iter().map(|(_, id)| (group, id)));
+    }
+    if candidates.is_empty() || !view.has(&keys::account_state(tenant, account))? {
+        return Ok(Vec::new());
+    }
+
     let mut shared = Vec::new();
-    for (owner, mailbox) in index {
+    for (owner, mailbox) in candidates.into_iter().filter(|(owner, _)| *owner != account) {
         let key = MailboxKey::new(tenant, owner, mailbox);
-        let rights = rights(view, key, account)?;
+        let rights = rights_with(view, key, account, &groups)?;
         if rights != Rights::NONE {
             shared.extend(entry(view, key)?.map(|entry| (entry, rights)));
         }

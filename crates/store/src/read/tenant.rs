@@ -5,14 +5,16 @@ use message::{id::TenantId, time::Timestamp};
 use super::{ReadError, directory, job::next_reap, mailbox, outbound::saved, record, spool, undamaged};
 use crate::{
     command::{
-        Command, DeleteAccount, DeleteAlias, DeleteDomain, DeleteTenant, Erase, ExpireArchived, MAX_EXPUNGED,
-        MAX_SWEEP, Remove,
+        Command, DeleteAccount, DeleteAlias, DeleteDomain, DeleteTenant, Erase, ExpireArchived,
+        ForgetExpunged, MAX_EXPUNGED, MAX_SWEEP, Remove,
     },
     engine::StoreError,
     key::{
         KeyRange, Keyspace,
         directory::{ADDRESSES, DOMAINS},
+        expunged::EXPUNGED,
         mailbox::tenant_state,
+        people::DELETED_ACCOUNTS,
         retention::ARCHIVED,
         tenant::{DAYS, ONLY, PLANS, day_name},
     },
@@ -80,7 +82,15 @@ const STEP: usize = 32;
 /// The next commands that erase a tenant, in any order; none when no key is left. Records that depend on each other are removed
 /// by the usual commands, so that the store is consistent after each.
 pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
-    for step in [queued_mail, accounts, archive, stored_mail, names, other_keys] {
+    for step in [
+        queued_mail,
+        accounts,
+        archive,
+        stored_mail,
+        deleted_mail,
+        names,
+        other_keys,
+    ] {
         let commands = step(view, tenant)?;
         if !commands.is_empty() {
             return Ok(commands);
@@ -111,7 +121,13 @@ fn queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError>
 
 fn accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
-    for (account, row) in directory::accounts_page(view, tenant, None, STEP)?.rows {
+    let retired = DELETED_ACCOUNTS
+        .page(view, DELETED_ACCOUNTS.of_tenant(tenant), STEP)?
+        .rows;
+    let mut rows = directory::accounts_page(view, tenant, None, STEP)?.rows;
+    rows.extend(retired.into_iter().map(|(id, deleted)| (id, deleted.account)));
+
+    for (account, row) in rows {
         let mailboxes = mailbox::names(view, tenant, account)?;
         let state = directory::account_state(view, tenant, account)?.unwrap_or_default();
         commands.push(Command::DeleteAccount(DeleteAccount {
@@ -136,6 +152,12 @@ fn archive(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
 
 fn stored_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     Ok(Vec::from_iter(next_reap(view, tenant)?.map(Command::Reap)))
+}
+
+fn deleted_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+    let names = EXPUNGED.ids(view, EXPUNGED.of_tenant(tenant), MAX_EXPUNGED)?;
+    let forget = (!names.is_empty()).then_some(ForgetExpunged { tenant, names });
+    Ok(Vec::from_iter(forget.map(Command::ForgetExpunged)))
 }
 
 /// Aliases, then domains, then the tenant.

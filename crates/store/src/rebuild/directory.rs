@@ -16,6 +16,7 @@ use crate::{
         mailbox::{
             self, ACCOUNT_METADATA, ACCOUNT_STATES, MAILBOXES, MailboxKey, SUBSCRIPTIONS, TENANT_STATES,
         },
+        people::{DELETED_ACCOUNTS, PROFILES, deleted_account},
         script::{self, MAIL_RULES, SCRIPT_LISTS, SCRIPTS},
     },
     read::mailbox::acl,
@@ -39,6 +40,13 @@ impl Rebuild<'_> {
                 self.ensure_account(tenant, id, Some(row.address))?;
             }
         }
+        for row in DELETED_ACCOUNTS.all(&view)? {
+            let (tenant, id, _) = row?;
+            // The deletion, or its undoing, is partly lost.
+            if self.has(&directory::account(tenant, id))? {
+                self.delete(deleted_account(tenant, id))?;
+            }
+        }
         for row in MAILBOXES.all(&view)? {
             let (tenant, _, row) = row?;
             self.ensure_account(tenant, row.owner, None)?;
@@ -49,11 +57,16 @@ impl Rebuild<'_> {
         }
         for row in ACCOUNT_STATES.all(&view)? {
             let (tenant, id, _) = row?;
-            if !self.has(&directory::account(tenant, id))? {
+            if !self.has_account(tenant, id)? {
                 self.delete(mailbox::account_state(tenant, id))?;
             }
         }
         Ok(())
+    }
+
+    /// Also true for a deleted account that can come back.
+    fn has_account(&self, tenant: TenantId, id: AccountId) -> Result<bool, StoreError> {
+        Ok(self.has(&directory::account(tenant, id))? || self.has(&deleted_account(tenant, id))?)
     }
 
     fn ensure_account(
@@ -62,7 +75,10 @@ impl Rebuild<'_> {
         id: AccountId,
         address: Option<EmailAddress>,
     ) -> Result<(), StoreError> {
-        if self.has(&directory::account(tenant, id))? {
+        // With the record of its address, it is not deleted.
+        if self.has(&directory::account(tenant, id))?
+            || (address.is_none() && self.has_account(tenant, id)?)
+        {
             return Ok(());
         }
         let address = self.new_account(tenant, id, address)?.address;
@@ -119,6 +135,11 @@ impl Rebuild<'_> {
         for row in ACCOUNTS.all(&view)? {
             let (tenant, id, row) = row?;
             self.account(tenant, id, row)?;
+        }
+        for row in DELETED_ACCOUNTS.all(&view)? {
+            let (tenant, id, row) = row?;
+            self.account_state(tenant, id, &row.account)?;
+            self.count(tenant, |_| {})?;
         }
         for row in ADDRESSES.all(&view)? {
             let (tenant, _, row) = row?;
@@ -207,6 +228,14 @@ impl Rebuild<'_> {
             row.address = address;
             self.put(&directory::account(tenant, id), &row)?;
         }
+        self.account_state(tenant, id, &row)?;
+        self.count(tenant, |state| state.accounts += 1)?;
+        let (address, owner) = (row.address, AddressOwner::Account(id));
+        self.address(tenant, &Address { address, owner })
+    }
+
+    /// Writes the counters of an account, before its mailboxes are counted.
+    fn account_state(&self, tenant: TenantId, id: AccountId, row: &Account) -> Result<(), StoreError> {
         let key = mailbox::account_state(tenant, id);
         let state: Option<AccountState> = self.get(&key)?;
         if state.is_none() {
@@ -221,10 +250,7 @@ impl Rebuild<'_> {
             next_uid_validity: advanced(state.next_uid_validity.max(created)),
             ..state
         };
-        self.put(&key, &state)?;
-        self.count(tenant, |state| state.accounts += 1)?;
-        let (address, owner) = (row.address, AddressOwner::Account(id));
-        self.address(tenant, &Address { address, owner })
+        self.put(&key, &state)
     }
 
     /// The address of an account, for reports.
@@ -237,6 +263,7 @@ impl Rebuild<'_> {
     pub(super) fn properties(&self) -> Result<(), StoreError> {
         self.remove_without(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
         self.remove_without(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
+        self.remove_without(&PROFILES, &ACCOUNT_STATES)?;
         for row in MAILBOXES.all(&self.view())? {
             let (tenant, id, row) = row?;
             for (grantee, _) in

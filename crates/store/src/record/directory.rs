@@ -19,7 +19,7 @@ pub const MAX_DKIM_KEYS: usize = 16;
 /// Octets of a private key: an RSA key of 4096 bits has less than 2400.
 pub const MAX_PRIVATE_KEY_OCTETS: usize = 4096;
 /// How many addresses an alias may point to.
-pub const MAX_ALIAS_TARGETS: usize = 100;
+pub const MAX_ALIAS_TARGETS: usize = 10_000;
 /// How many identities an account may have.
 pub const MAX_IDENTITIES: usize = 100;
 /// How many application passwords an account may have.
@@ -126,7 +126,7 @@ pub struct Address {
 pub enum AddressOwner {
     /// An account, whose login this is.
     Account(AccountId),
-    /// At most [`MAX_ALIAS_TARGETS`] other addresses.
+    /// At most [`MAX_ALIAS_TARGETS`] other addresses. Without any, the mail is discarded.
     Alias(Vec<EmailAddress>),
     /// The members of a mailing list.
     List(Box<MailingList>),

@@ -5,6 +5,7 @@ use crate::{
     key::{
         directory::{self, ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
         mailbox::{self, TENANT_STATES},
+        people::DELETED_ACCOUNTS,
     },
     record::directory::AddressOwner,
 };
@@ -43,6 +44,10 @@ impl StoreCheck<'_> {
             check.add("addresses of accounts", &address, &(id, &row.address), 1);
             check.count("accounts", &mailbox::account_state(tenant, id), 1);
             check.count("numbers of accounts", &mailbox::tenant_state(tenant), 1);
+            Ok(())
+        })?;
+        self.each(&DELETED_ACCOUNTS, |check, _, tenant, id, _| {
+            check.count("accounts", &mailbox::account_state(tenant, id), 1);
             Ok(())
         })?;
         self.each(&ADDRESSES, |check, key, tenant, lookup_key, row| {

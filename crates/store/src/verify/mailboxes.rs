@@ -10,6 +10,7 @@ use crate::{
             self, ACCOUNT_METADATA, ACCOUNT_STATES, ACLS, CHANGED, KEYWORDS, MAILBOX_METADATA, MAILBOXES,
             MailboxKey, NAMES, RECENT_MARKS, SHARED, STATES, SUBSCRIPTIONS, SUMMARIES, TOMBSTONES, VANISHED,
         },
+        people::PROFILES,
         script::{self, MAIL_RULES, SCRIPT_LISTS, SCRIPTS},
     },
     read::undamaged,
@@ -18,6 +19,7 @@ use crate::{
         mailbox::{
             DocumentId, Keywords, MailboxMessage, MailboxState, MailboxTombstone, MessageSummary, ModSeq, Uid,
         },
+        people::ANYONE,
         state::{AccountState, Usage},
     },
 };
@@ -102,6 +104,9 @@ impl StoreCheck<'_> {
         self.each(&SUBSCRIPTIONS, |check, key, _, _, _| {
             check.belongs(key, &ACCOUNT_STATES)
         })?;
+        self.each(&PROFILES, |check, key, _, _, _| {
+            check.belongs(key, &ACCOUNT_STATES)
+        })?;
         self.each(&ACCOUNT_METADATA, |check, key, _, _, _| {
             check.belongs(key, &ACCOUNT_STATES)
         })?;
@@ -112,7 +117,7 @@ impl StoreCheck<'_> {
         // Entries for deleted accounts and mailboxes may be left in both tables.
         self.each(&ACLS, |check, key, tenant, _, row| {
             for grantee in row.0.into_keys() {
-                if check.view.has(&mailbox::account_state(tenant, grantee))? {
+                if grantee == ANYONE || check.view.has(&mailbox::account_state(tenant, grantee))? {
                     check.add("indexes of shared mailboxes", key, &grantee, 1);
                 }
             }
@@ -124,6 +129,9 @@ impl StoreCheck<'_> {
                 if check.view.has(&keys.state())? {
                     check.add("indexes of shared mailboxes", &keys.acl(), &grantee, -1);
                 }
+            }
+            if grantee == ANYONE {
+                return Ok(());
             }
             check.belongs(key, &ACCOUNT_STATES)
         })

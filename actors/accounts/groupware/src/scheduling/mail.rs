@@ -40,6 +40,7 @@ pub(crate) struct MailDraft {
 impl MailDraft {
     pub(super) fn new(
         message: &ItipMessage,
+        name: Option<&str>,
         delegate: Option<&EmailAddress>,
         recipients: Vec<Routed>,
         now: Timestamp,
@@ -50,7 +51,8 @@ impl MailDraft {
             subject = encoded_words(&subject);
         }
         let to: Vec<_> = recipients.iter().map(|(to, ..)| format!("<{to}>")).collect();
-        let mut header = format!("Date: {}\r\nFrom: <{from}>\r\n", now.rfc5322());
+        let name = name.map(message::compose::display_name).unwrap_or_default();
+        let mut header = format!("Date: {}\r\nFrom: {name}<{from}>\r\n", now.rfc5322());
         header.extend(delegate.map(|delegate| format!("Sender: <{delegate}>\r\n")));
         header += &format!("To: {}\r\nSubject: {subject}\r\n", to.join(",\r\n "));
         // Nobody needs an out-of-office reply to an answer. RFC 3834 §5

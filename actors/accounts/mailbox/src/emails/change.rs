@@ -90,12 +90,13 @@ impl Emails {
             given(more).map(FlagChange::Add),
         ];
         commands.extend(changes.into_iter().flatten().map(|change| {
-            Command::ChangeFlags(ChangeFlags {
+            let change = ChangeFlags {
                 mailbox,
                 uids: vec![uid],
                 change,
                 unchanged_since: None,
-            })
+            };
+            change.by(self.mailboxes.own_seen.as_ref().map(|(reader, _)| *reader))
         }));
         Ok(())
     }

@@ -17,7 +17,10 @@ use message::{
 use store::{
     key::mailbox::MailboxKey,
     read::{ReadError, mailbox},
-    record::mailbox::{MailboxMessage, MailboxState},
+    record::{
+        mailbox::{MailboxMessage, MailboxState},
+        seen::OwnSeen,
+    },
     view::View,
 };
 
@@ -69,11 +72,15 @@ struct RowChanges {
     removed: Vec<u32>,
     /// Messages with the same keywords share their list.
     keywords: HashSet<Arc<Vec<u8>>>,
+    own_seen: Option<Arc<OwnSeen>>,
 }
 
 impl RowChanges {
     fn row(&mut self, uid: Uid, message: &MailboxMessage) -> MessageRow {
         let mut row = message_row(uid, message);
+        if let Some(marks) = &self.own_seen {
+            row.flags = marks.flags(message.document, row.flags);
+        }
         if let Some(numbers) = &mut row.keywords {
             match self.keywords.get(numbers) {
                 Some(known) => *numbers = Arc::clone(known),
@@ -110,7 +117,11 @@ impl EmailIndex {
         {
             shared = Arc::default();
         }
-        let (index, mut changes) = (Arc::make_mut(&mut shared), RowChanges::default());
+        let index = Arc::make_mut(&mut shared);
+        let mut changes = RowChanges {
+            own_seen: mailboxes.own_seen.as_ref().map(|(_, marks)| Arc::clone(marks)),
+            ..RowChanges::default()
+        };
         index.trash = trash;
         for mailbox in mailboxes.readable() {
             if !index.read(snapshot, mailbox, &mut changes)? {

@@ -1,6 +1,6 @@
 //! The mailboxes of an account that a user has rights to, and the state of their emails.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use message::{
     AccountId, Id, MailboxId, TenantId,
@@ -9,8 +9,14 @@ use message::{
 use operation_schema::Problem;
 use store::{
     key::mailbox::MailboxKey,
-    read::mailbox::{self, MailboxEntry},
-    record::mailbox::{Mailbox, MailboxState},
+    read::{
+        mailbox::{self, MailboxEntry},
+        people,
+    },
+    record::{
+        mailbox::{Mailbox, MailboxState},
+        seen::OwnSeen,
+    },
     view::View,
 };
 
@@ -51,6 +57,8 @@ pub struct UserMailboxes {
     pub all: Vec<UserMailbox>,
     /// The name of their index in the cache. It has only what its users may read; those with the same mailboxes share one.
     pub index_name: Id,
+    /// The user with their marks, if each reader has their own `\Seen`.
+    pub(super) own_seen: Option<(AccountId, Arc<OwnSeen>)>,
 }
 
 impl UserMailboxes {
@@ -79,12 +87,22 @@ impl UserMailboxes {
             }
         }
         all.sort_unstable_by_key(|it| it.key.mailbox);
-        let readable = all.iter().filter(|it| it.is_readable());
-        let index_name = match user == owner {
-            true => owner.id(),
-            false => digest(readable.map(|it| it.key.mailbox.to_bytes())),
+
+        let own_seen = people::own_seen(snapshot, tenant, owner, user)?.map(|marks| (user, Arc::new(marks)));
+        let readable = all
+            .iter()
+            .filter(|it| it.is_readable())
+            .map(|it| it.key.mailbox.to_bytes());
+        let index_name = if user == owner {
+            owner.id()
+        } else {
+            digest(readable.chain(own_seen.as_ref().map(|_| user.to_bytes())))
         };
-        Ok(Self { all, index_name })
+        Ok(Self {
+            all,
+            index_name,
+            own_seen,
+        })
     }
 
     /// The mailbox with this id.

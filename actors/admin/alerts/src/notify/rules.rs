@@ -75,6 +75,8 @@ rules! {
     Webhook, "webhook", Object, WebhooksRead, "webhook show ID", "A webhook is disabled, or its events are on hold";
     PendingDomain, "pending_domain", Object, DomainsRead, "domain pending", "A domain is not verified yet";
     Notify, "notify", Object, ServerRead, "alert list", "Alerts or the heartbeat cannot be sent";
+    Directory, "directory", Object, ServerRead, "directory status", "An LDAP directory cannot be synchronised, or only in part";
+    Script, "script", Object, ServerRead, "trail MESSAGE", "A Sieve script has failed in the last 24 hours";
 }
 
 impl AlertRule {

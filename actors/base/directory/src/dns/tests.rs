@@ -145,3 +145,35 @@ fn a_reverse_name_must_lead_back() {
         assert!(found.1.unwrap_or_default().starts_with(detail), "{names:?}");
     }
 }
+
+#[test]
+fn what_is_shown_can_be_pasted_without_a_loss() {
+    for (name, published, state, shown) in [
+        (
+            "_dmarc.example.org",
+            "v=DMARC1; p=reject",
+            "published",
+            "v=DMARC1; p=reject",
+        ),
+        (
+            "example.org",
+            "v=spf1 mx include:shop.example -all",
+            "published",
+            "v=spf1 mx include:shop.example -all",
+        ),
+        (
+            "example.org",
+            "v=spf1 include:shop.example ~all",
+            "different",
+            "v=spf1 a:mail.example.org include:shop.example ~all",
+        ),
+    ] {
+        let is_meant = |record: &Record| record.name == name && matches!(record.kind, Kind::Txt(_));
+        let mut record = records(&SETTINGS, &[]).into_iter().find(is_meant).unwrap();
+        let published = [published.to_owned()];
+
+        record.keep_published(&published);
+
+        assert_eq!((record.compare(&published).0, &*record.value), (state, shown));
+    }
+}

@@ -7,14 +7,17 @@ use config::{Config, RouteKind};
 use message::{AccountId, DomainName, EmailAddress, MailboxId, TenantId};
 use store::{
     apply::Change,
+    key::SYSTEM_TENANT,
     read::{
         ReadError,
         directory::{self, DirectoryRecord},
+        people,
         script::has_scripts,
         tenant::plan,
     },
     record::{
         directory::{Account, AddressOwner, Identity},
+        people::Profile,
         state::Limits,
         tenant::{Status, TenantPlan},
     },
@@ -33,6 +36,10 @@ impl DirectorySnapshot {
         let unreadable = directory::everything(view, |record| snapshot.insert(view, record));
         snapshot.unreadable = unreadable;
         snapshot.access = AccessIndex::read(view);
+        if let Err(why) = snapshot.read_policies(view) {
+            tracing::error!(target: "angarium::directory", %why, "cannot read alias domains, sender rules or global scripts");
+            snapshot.unreadable += 1;
+        }
         match directory::decoy_key(view) {
             Ok(key) => snapshot.decoy_key = key,
             Err(why) => {
@@ -40,6 +47,18 @@ impl DirectorySnapshot {
             }
         }
         snapshot
+    }
+
+    fn read_policies(&mut self, view: &View) -> Result<(), ReadError> {
+        let tenants = Arc::clone(&self.tenants);
+        let mut result = Ok(());
+        for tenant in tenants.keys().copied().chain([SYSTEM_TENANT]) {
+            // A damaged record must not hide the others.
+            for key in people::policy_keys(view, tenant)? {
+                result = result.and(self.policy.update(view, &key));
+            }
+        }
+        result
     }
 
     /// Uses new settings.
@@ -51,6 +70,12 @@ impl DirectorySnapshot {
             Some((domain, is_discarded))
         });
         self.routed = Arc::new(routed.collect());
+        let onward = config
+            .routes
+            .iter()
+            .filter(|(_, route)| !matches!(route.kind, RouteKind::Discard | RouteKind::Reject));
+        self.split = Arc::new(onward.filter_map(|(name, _)| name.domain()).collect());
+        self.other_separators = config.smtp.tag_separators.replace('+', "");
         self.hostname = Some(config.server.hostname.clone());
         self.usual_iterations = config.auth.scram_iterations;
     }
@@ -79,6 +104,7 @@ impl DirectorySnapshot {
             }
             Change::Access(key) => {
                 self.access.update(view, key);
+                self.policy.update(view, key)?;
                 None
             }
             Change::Domain(_, name) => {
@@ -92,6 +118,7 @@ impl DirectorySnapshot {
                 let found = directory::find_address(view, address)?;
                 if found.is_none() {
                     self.addresses.remove_mut(&address.lookup_key());
+                    self.index_pattern(address, false);
                 }
                 found.map(|(tenant, address)| DirectoryRecord::Address(tenant, address))
             }
@@ -133,6 +160,7 @@ impl DirectorySnapshot {
                 self.insert_domain(tenant, domain.name, domain.catch_all);
             }
             DirectoryRecord::Address(_, address) => {
+                self.index_pattern(&address.address, matches!(address.owner, AddressOwner::Alias(_)));
                 self.addresses
                     .insert_mut(address.address.lookup_key(), address.owner);
             }
@@ -161,16 +189,24 @@ impl DirectorySnapshot {
         if let Some(verifier) = &account.credentials.scram {
             *self.iterations.entry(verifier.iterations()).or_default() += 1;
         }
+        self.imported_hashes += usize::from(account.has_imported_hash());
+        self.outside_passwords += usize::from(account.has_outside_password());
+        self.index_profile(account.tenant, id, &account.profile);
         self.accounts.insert_mut(id, account);
     }
 
     fn remove_account(&mut self, id: AccountId) {
-        let account = self.accounts.get(&id);
-        if let Some(verifier) = account.and_then(|account| account.credentials.scram.as_ref())
+        let Some(account) = self.accounts.get(&id).cloned() else {
+            return;
+        };
+        if let Some(verifier) = &account.credentials.scram
             && let Some(count) = self.iterations.get_mut(&verifier.iterations())
         {
             *count -= 1;
         }
+        self.imported_hashes -= usize::from(account.has_imported_hash());
+        self.outside_passwords -= usize::from(account.has_outside_password());
+        self.unindex_profile(account.tenant, id, &account.profile);
         self.accounts.remove_mut(&id);
     }
 }
@@ -182,6 +218,20 @@ fn has_quota(limits: Result<Option<Limits>, ReadError>) -> bool {
 }
 
 impl DirectoryAccount {
+    fn has_imported_hash(&self) -> bool {
+        let is_imported = self
+            .credentials
+            .password
+            .as_ref()
+            .is_some_and(PasswordHash::is_imported);
+        is_imported && self.suspended.is_none() && !self.has_outside_password()
+    }
+
+    fn has_outside_password(&self) -> bool {
+        let origin = self.profile.origin.as_ref();
+        self.suspended.is_none() && origin.is_some_and(|origin| origin.distinguished_name.is_some())
+    }
+
     fn read(view: &View, tenant: TenantId, id: AccountId, account: Account) -> Self {
         let inbox = match directory::inbox(view, tenant, id) {
             Ok(Some(inbox)) => Some(inbox),
@@ -196,7 +246,12 @@ impl DirectoryAccount {
         };
         let state = directory::account_state(view, tenant, id);
         let is_limited = has_quota(state.map(|state| state.map(|state| state.limits)));
+        let profile = people::profile(view, tenant, id).unwrap_or_else(|why| {
+            tracing::error!(target: "angarium::directory", account = %id, %why, "cannot read the name and the groups of the account");
+            Profile::default()
+        });
         Self {
+            profile: Arc::new(profile),
             // If they cannot be read, the delivery reports that.
             has_scripts: has_scripts(view, tenant, id).unwrap_or(true),
             ..Self::new(tenant, account, inbox, is_limited)
@@ -213,7 +268,7 @@ impl DirectoryAccount {
             .password
             .map_or((None, None), |password| (Some(password.hash), password.scram));
         let credentials = Credentials {
-            password: password.and_then(|text| PasswordHash::from_phc(&text).ok()),
+            password: password.and_then(|text| PasswordHash::from_stored(&text).ok()),
             scram: scram.and_then(|text| ScramVerifier::from_text(&text).ok()),
             app_passwords: account.app_passwords,
         };
@@ -234,6 +289,7 @@ impl DirectoryAccount {
             suspended: account.suspended,
             has_scripts: false,
             is_limited,
+            profile: Arc::default(),
         }
     }
 }

@@ -124,17 +124,20 @@ impl LocalUsers<'_> {
         };
 
         let is_own = domain == self.domain && address.lookup_key() == *login.name;
-        if is_own || directory.may_send_as(login.account, address) || self.is_of_machine(address) {
+        // An alias from www-data to a person must not let web applications write as that person.
+        let has_account = directory.account(&login.name) == Some(login.account);
+        let is_root = login.name.starts_with("root@");
+        let is_of_account = (has_account || is_root) && directory.may_send_as(login.account, address);
+        if is_own || is_of_account || self.is_of_machine(address) {
             return SenderRight::Granted;
         }
         let Some(hosted) = directory.domains.get(domain) else {
             return SenderRight::Foreign;
         };
 
-        let is_alias = directory.local_user(address) == Some(login.account);
         let is_free = || hosted.tenant == self.tenant(login) && !self.is_taken(address);
         let may_borrow = !self.is_strict || address.lookup_key() == *login.name;
-        if may_borrow && (is_alias || is_free()) {
+        if may_borrow && is_free() {
             SenderRight::Granted
         } else {
             SenderRight::Denied

@@ -1,4 +1,4 @@
-//! Finds where mail for an address goes: through aliases, catch-all addresses and the rule for postmaster.
+//! Finds where mail for an address goes: through aliases, groups, alias domains, catch-all addresses and the rule for postmaster.
 //!
 //! RFC 5321 §4.5.1 demands a postmaster, and administrators forget to create one, as they would forget a setting. The
 //! last resort is the oldest account, because whoever set up the tenant has made that first.
@@ -6,16 +6,19 @@
 use message::{AccountId, Domain, DomainName, EmailAddress, LocalPart, TenantId, list::ListMailKind};
 use store::{
     command::DEFAULT_TENANT,
-    record::{directory::AddressOwner, spool::Route},
+    record::{
+        directory::AddressOwner,
+        spool::{MAX_RECIPIENTS, Route},
+    },
 };
 
-use super::DirectorySnapshot;
+use super::{DirectorySnapshot, parts::Part};
 
 /// The longest chain of aliases.
 const MAX_ALIAS_DEPTH: usize = 8;
 
 /// The number of accounts and other addresses that an alias may lead to.
-pub(super) const MAX_ROUTES_PER_ADDRESS: usize = 1000;
+pub(super) const MAX_ROUTES_PER_ADDRESS: usize = 100_000;
 
 /// The addresses to which an address leads, which is its own unless it is an alias, and the ways there.
 pub type Routes = Vec<(EmailAddress, Route)>;
@@ -27,13 +30,13 @@ pub enum Resolution {
     Local(TenantId, Routes),
     /// It is discarded by a route of the configuration.
     Discard,
-    /// To another server: the configuration lets everybody send to the domain.
+    /// To another server: the configuration lets everybody send to the domain, or the address is known to be there.
     Relay,
     /// The domain is local, but has no such address.
     Unknown,
     /// All accounts are suspended and refuse their mail.
     Refused,
-    /// The domain is not local.
+    /// The domain is not local, or its route leads to another server for the addresses that are not here.
     Foreign,
     /// The aliases form a loop, or lead to too many addresses.
     AliasLoop,
@@ -41,9 +44,58 @@ pub enum Resolution {
     Unreadable,
 }
 
+/// What an address has led to so far.
+#[derive(Default)]
+struct Expansion {
+    accounts: Vec<AccountId>,
+    others: Routes,
+    /// Addresses that are still to be looked up.
+    next: Vec<EmailAddress>,
+}
+
 impl DirectorySnapshot {
-    /// Where mail for an address goes.
+    /// Where mail for an address goes: to no more recipients than a message can have.
     pub fn resolve(&self, address: &EmailAddress) -> Resolution {
+        if let Some((whole, part)) = Part::of(address)
+            && self.has_members(&whole)
+            && let Resolution::Local(tenant, mut routes) = self.resolve_whole(&whole)
+        {
+            part.select(&mut routes);
+            return match routes.len() {
+                0 => Resolution::Discard,
+                1..=MAX_RECIPIENTS => Resolution::Local(tenant, routes),
+                _ => Resolution::AliasLoop,
+            };
+        }
+
+        match self.resolve_whole(address) {
+            Resolution::Local(tenant, routes) if routes.len() > MAX_RECIPIENTS => {
+                let Some(parts) = Part::addresses(address, routes.len()) else {
+                    return Resolution::AliasLoop;
+                };
+                Resolution::Local(
+                    tenant,
+                    parts
+                        .into_iter()
+                        .map(|part| (part, Route::Tenant(tenant)))
+                        .collect(),
+                )
+            }
+            found => found,
+        }
+    }
+
+    /// Whether an address is not that of one account or list, whose tags are its own.
+    fn has_members(&self, address: &EmailAddress) -> bool {
+        match self.find_untagged(address) {
+            Some((_, AddressOwner::Account(account))) => self.group(*account).is_some(),
+            Some((_, AddressOwner::List(_))) => false,
+            Some((_, AddressOwner::Alias(_))) | None => true,
+        }
+    }
+
+    /// Like [`Self::resolve`], with all recipients, however many there are.
+    pub fn resolve_whole(&self, address: &EmailAddress) -> Resolution {
         let Domain::Name(name) = address.domain() else {
             return Resolution::Foreign;
         };
@@ -84,7 +136,9 @@ impl DirectorySnapshot {
             known.sort_unstable();
             let accounts = self.accounts.iter();
             let oldest = accounts
-                .filter(|(id, account)| account.tenant == tenant && !self.refuses_mail(**id))
+                .filter(|(id, account)| {
+                    account.tenant == tenant && account.profile.group.is_none() && !self.refuses_mail(**id)
+                })
                 .min_by_key(|(id, _)| **id);
             known.extend(oldest.map(|(_, account)| account.address.clone()));
             let mut found = known.iter().map(|address| self.expand(tenant, address));
@@ -100,43 +154,89 @@ impl DirectorySnapshot {
         matches!(self.postmaster(DEFAULT_TENANT), Resolution::Local(..))
     }
 
-    /// Follows aliases level by level, so that a loop ends at the depth limit. An address is looked up as it is written, then
-    /// without its `+tag`, then the catch-all of the domain. What is not in a domain of the tenant is somewhere else.
+    /// Follows aliases level by level, so that a loop ends at the depth limit.
     fn expand(&self, tenant: TenantId, address: &EmailAddress) -> Resolution {
-        let (mut accounts, mut others) = (Vec::new(), Vec::new());
+        let mut found = Expansion::default();
         let mut level = vec![address.clone()];
-        for _ in 0..=MAX_ALIAS_DEPTH {
-            let mut next = Vec::new();
+        let is_renamed = self.in_main_domain(address).is_some() && self.find_untagged(address).is_none();
+
+        for depth in 0..=MAX_ALIAS_DEPTH {
             for address in &level {
-                let Some(domain) = self.own_domain(tenant, address) else {
-                    others.extend(self.route(address).map(|route| (address.clone(), route)));
-                    continue;
-                };
-                let exact = self.addresses.get(&address.lookup_key());
-                match exact.or_else(|| self.addresses.get(&address.base().lookup_key())) {
-                    Some(AddressOwner::Account(account)) => accounts.push(*account),
-                    Some(AddressOwner::Alias(targets)) => next.extend(targets.iter().cloned()),
-                    // Without its tag, so that a message for several tags is one post.
-                    Some(AddressOwner::List(_)) if ListMailKind::of(address) == ListMailKind::Post => {
-                        others.push((address.base(), Route::List));
-                    }
-                    Some(AddressOwner::List(_)) => others.push((address.clone(), Route::List)),
-                    None => {
-                        let catch_all = domain.catch_all.iter();
-                        // A catch-all address that was deleted would be replaced by itself again and again.
-                        next.extend(catch_all.filter(|it| self.may_exist(tenant, it)).cloned());
-                    }
+                let elsewhere = self.follow(tenant, address, &mut found);
+                match elsewhere {
+                    Some(resolution) if depth == 0 => return resolution,
+                    // Through an alias domain, strangers would reach addresses that they cannot reach directly.
+                    Some(Resolution::Foreign) if is_renamed && depth == 1 => {}
+                    Some(_) => found.others.extend(
+                        address
+                            .domain()
+                            .name()
+                            .map(|it| (address.clone(), Route::Remote(it.clone()))),
+                    ),
+                    None => {}
+                }
+                if found.accounts.len() + found.others.len() + found.next.len() > MAX_ROUTES_PER_ADDRESS {
+                    return Resolution::AliasLoop;
                 }
             }
-            if accounts.len() + others.len() + next.len() > MAX_ROUTES_PER_ADDRESS {
-                return Resolution::AliasLoop;
+
+            if found.next.is_empty() {
+                return self.resolution(tenant, address, found.accounts, found.others);
             }
-            if next.is_empty() {
-                return self.resolution(tenant, address, accounts, others);
-            }
-            level = next;
+            level = std::mem::take(&mut found.next);
+            level.sort_unstable();
+            level.dedup();
         }
         Resolution::AliasLoop
+    }
+
+    /// Takes one step. An address is looked up as it is written, without its tag, among the patterns, in the domain that its own
+    /// stands for, and then goes to the catch-all. Returns who may send to it, if it is on the other server of a split domain.
+    fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
+        let Some(domain) = self.own_domain(tenant, address) else {
+            found
+                .others
+                .extend(self.route(address).map(|route| (address.clone(), route)));
+            return None;
+        };
+        let name = address.domain().name()?;
+        let is_split = self.split.contains(name);
+
+        match self
+            .find_untagged(address)
+            .or_else(|| self.find_by_pattern(address))
+        {
+            Some((_, AddressOwner::Account(account))) => {
+                self.add_receivers(*account, &mut found.accounts, &mut found.next)
+            }
+            Some((own, AddressOwner::Alias(targets))) => match targets.as_slice() {
+                [] => found.others.push((address.clone(), Route::Discard)),
+                [only] if is_split && only.lookup_key() == own.lookup_key() => {
+                    return Some(Resolution::Relay);
+                }
+                _ => found.next.extend(targets.iter().cloned()),
+            },
+            // Without its tag, so that a message for several tags is one post.
+            Some((own, AddressOwner::List(_))) if ListMailKind::of(address) == ListMailKind::Post => {
+                found.others.push((own, Route::List));
+            }
+            Some((_, AddressOwner::List(_))) => found.others.push((address.clone(), Route::List)),
+            None => {
+                // A catch-all address that was deleted would be replaced by itself again and again.
+                let catch_all = domain.catch_all.as_ref().filter(|it| self.may_exist(tenant, it));
+                if let Some(next) = self.in_main_domain(address).or_else(|| catch_all.cloned()) {
+                    found.next.push(next);
+                } else if is_split && self.unreadable == 0 {
+                    let is_open = self.routed.contains_key(name);
+                    return Some(if is_open {
+                        Resolution::Relay
+                    } else {
+                        Resolution::Foreign
+                    });
+                }
+            }
+        }
+        None
     }
 
     fn resolution(

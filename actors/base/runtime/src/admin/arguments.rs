@@ -135,6 +135,11 @@ impl Word for Network {
     const FORMAT: &'static str = "network";
 
     fn parse(word: &str) -> Result<Self, String> {
+        if word.contains('@') {
+            return Err(format!(
+                "{word:?} is not an IP address or a network; sender deny refuses the mail of an address"
+            ));
+        }
         word.parse().map_err(|why| format!("{word:?}: {why}"))
     }
 }

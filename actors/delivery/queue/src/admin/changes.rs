@@ -7,7 +7,11 @@
 use std::collections::HashSet;
 
 use directory::Directory;
-use message::{DomainName, Timestamp, dsn::EnhancedCode, id::TenantId};
+use message::{
+    DomainName, Timestamp,
+    dsn::EnhancedCode,
+    id::{AccountId, TenantId},
+};
 use operation_schema::{Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
@@ -198,6 +202,28 @@ async fn change(
         change = change.undone_by(undo);
     }
     change.make(context, work.run(reader, messages)).await
+}
+
+/// Holds the mail that an account has submitted, as a part of another change. Returns the number of messages; a dry run only counts.
+///
+/// # Errors
+/// When the store cannot be read or written.
+pub async fn hold_submitted(
+    context: &AdminContext,
+    call: &Call,
+    account: AccountId,
+) -> Result<usize, Problem> {
+    let reader = Selection::of_login(account).reader(context).await?;
+    let (work, mut counting) = (QueueChange::new(context, call, Action::Hold), reader.clone());
+    let mut messages = 0;
+    while let Some(part) = work.part(&mut counting).await? {
+        messages += part.len();
+    }
+
+    if messages > 0 && !call.is_dry_run {
+        work.run(reader, messages).await?;
+    }
+    Ok(messages)
 }
 
 /// Deletes all recipients of a queue, as a part of another change.

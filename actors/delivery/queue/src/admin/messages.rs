@@ -240,13 +240,17 @@ impl QueueRecipient {
 
 async fn pending(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<QueueRecipient>, Problem> {
     let (whys, now) = (explain_all(context, queued).await?, context.clock.timestamp());
+    let snapshot = directory::current_snapshot(context).await?;
     let row = |((number, recipient), why): (&(RecipientNumber, SpoolRecipient), Why)| QueueRecipient {
         message: queued.id.to_string(),
         recipient: number.get(),
         address: recipient.address.shown().to_string(),
         others: 0,
         route: match &recipient.route {
-            Route::Local(account) => format!("account {account}"),
+            Route::Local(account) => match snapshot.address(*account) {
+                Some(address) => format!("account {}", address.shown()),
+                None => format!("account {account}"),
+            },
             Route::Remote(domain) => format!("domain {domain}"),
             Route::Forward { domain, return_path } => format!("domain {domain}, return path {return_path}"),
             Route::Webhook(route) => format!("hook/{}", webhook_of(&route.queue).unwrap_or_default()),

@@ -10,7 +10,7 @@ use std::{
 use directory::tenants::listed;
 use message::{
     address::{DomainName, EmailAddress, ReversePath},
-    id::{MessageId, TenantId},
+    id::{AccountId, MessageId, TenantId},
     time::Timestamp,
 };
 use operation_schema::{Problem, words::quoted};
@@ -66,6 +66,9 @@ pub(crate) struct Filter {
     held: bool,
     #[serde(skip)]
     spares_quarantine: bool,
+    /// The account that has submitted the messages.
+    #[serde(skip)]
+    login: Option<AccountId>,
 }
 
 /// A sender in a filter.
@@ -104,6 +107,7 @@ impl Filter {
             _ => false,
         };
         self.sender.as_ref().is_none_or(is_from)
+            && self.login.is_none_or(|login| message.login == Some(login))
             && self
                 .older_than
                 .as_ref()
@@ -246,6 +250,18 @@ enum Remaining {
 }
 
 impl Selection {
+    /// What an account has submitted, from any sender address.
+    pub(super) fn of_login(account: AccountId) -> Self {
+        let filter = Filter {
+            login: Some(account),
+            ..Filter::default()
+        };
+        Self {
+            message: Vec::new(),
+            filter,
+        }
+    }
+
     /// Leaves out mail in quarantine, unless it is asked for by id or by reason.
     pub(super) const fn spare_quarantine(&mut self) {
         self.filter.spares_quarantine = self.message.is_empty() && self.filter.why.is_none();

@@ -18,6 +18,7 @@ mod recent;
 mod record;
 mod scan;
 mod scripts;
+mod senders;
 
 use std::{sync::Arc, time::Duration};
 
@@ -349,14 +350,17 @@ impl State {
             return Err(self.explain_missing_inbox(account).await.into());
         };
 
-        let findings = self.findings(attempt, account, owner).await;
+        let mut findings = self.findings(attempt, account, owner).await;
+        if directory.has_sender_rules() {
+            Box::pin(self.apply_sender_rules(attempt, &directory, account, &mut findings)).await?;
+        }
         let prefix = [
             findings.private_fields.as_bytes(),
             &attempt.spool.message.screening.fields,
         ]
         .concat();
-        let needs_filter =
-            prefix.len() > MAX_PREFIX_OCTETS || findings.junk.is_some() || directory.has_scripts(account);
+        let has_scripts = directory.has_scripts(account) || directory.runs_global_scripts();
+        let needs_filter = prefix.len() > MAX_PREFIX_OCTETS || findings.junk.is_some() || has_scripts;
         if needs_filter {
             return Box::pin(self.filter(attempt, account, findings)).await;
         }

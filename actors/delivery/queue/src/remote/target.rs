@@ -194,11 +194,7 @@ impl NextHop {
         facts: RouteFacts<'_>,
         is_spent: &dyn Fn(&MailSource) -> bool,
     ) -> Result<Self, Unreachable> {
-        let sender = match facts.sender {
-            ReversePath::Address(address) => address.domain().name(),
-            ReversePath::Null => None,
-        };
-        let route = config.route(facts.domain, sender, facts.tenant);
+        let route = config.route_of_sender(facts.domain, facts.sender, facts.tenant);
         let path = route.and_then(|route| route.path.clone());
         match route.map_or(RouteKind::Mx, |route| route.kind) {
             RouteKind::Mx | RouteKind::SmartHost | RouteKind::Lmtp => {

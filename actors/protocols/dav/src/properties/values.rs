@@ -82,7 +82,10 @@ impl PropertySubject<'_> {
 
     pub(super) fn display_name(&self) -> Result<Option<String>> {
         let collection = match &self.resource.kind {
-            ResourceKind::Principal(account) => return Ok(Some(self.session().address(*account))),
+            ResourceKind::Principal(account) => {
+                let name = self.session().directory.name(*account).map(str::to_owned);
+                return Ok(name.or_else(|| Some(self.session().address(*account))));
+            }
             ResourceKind::Collection(collection) => collection,
             _ => return Ok(self.stored(DISPLAY_NAME).map(String::from)),
         };

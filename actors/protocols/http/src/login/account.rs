@@ -3,14 +3,17 @@
 use std::time::Duration;
 
 use access::{
+    CredentialSecret, invitation,
     sessions::SessionUser,
     totp::{self, CodeResult},
 };
-use auth::{LoginName, Secret};
+use auth::{LoginName, PasswordHash, Secret};
 use directory::{
     accounts,
     authenticator::{LoginAttempt, Msg, PasswordResult},
     commit,
+    new_password::chosen_by_owner,
+    profiles::check_own_password,
 };
 use hyper::StatusCode;
 use message::id::{AccountId, TenantId};
@@ -31,8 +34,6 @@ use crate::{
 };
 
 const MAX_BODY: usize = 8 << 10;
-/// Characters of a password that a user chooses. NIST SP 800-63B
-const MIN_PASSWORD: usize = 8;
 /// The longest time for an answer of the authenticator: its queue and the delay of a refusal.
 const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 /// The white margin of a QR code, in modules.
@@ -59,7 +60,8 @@ impl LoginForm {
     }
 }
 
-pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Response, Problem> {
+/// Reads the form of a client that has not logged in.
+async fn read_first_form(site: &Site, request: &mut Request) -> Result<LoginForm, Problem> {
     // Another site must not log the browser in to an account of its choice. Scripts send neither field.
     if ["origin", "sec-fetch-site"]
         .iter()
@@ -70,17 +72,39 @@ pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Respons
     if !request.is_secure && !is_console(site, request) {
         return Err(Problem::not_allowed("passwords are accepted only over HTTPS"));
     }
-    let form = LoginForm::read(request).await?;
+    LoginForm::read(request).await
+}
+
+/// Sets the first password of an account, and answers with its address.
+pub(super) async fn accept_invitation(site: &Site, request: &mut Request) -> Result<Response, Problem> {
+    let form = read_first_form(site, request).await?;
+    let code = CredentialSecret(form.text("invitation")?.to_owned());
+    match invitation::accept(&site.admin, &code, form.text("password")?).await? {
+        Some(address) => Ok(http::json(&json!({"address": address.shown().to_string()}))),
+        None => Err(refuse(
+            site,
+            request.peer,
+            "invitation",
+            "",
+            "the invitation was used or has expired",
+        )),
+    }
+}
+
+pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Response, Problem> {
+    let form = read_first_form(site, request).await?;
     let name = LoginName::new(form.text("address")?, site.logins.default_domain.as_ref());
-    let before = site.logins.directory.snapshot();
-    let account = check_password(
-        site,
-        request,
-        Protocol::Web,
-        &name,
-        Secret::new(form.text("password")?),
-    )
-    .await?;
+    let password = Secret::new(form.text("password")?);
+    let mut before = site.logins.directory.snapshot();
+    let mut account = check_password(site, request, Protocol::Web, &name, password.clone()).await?;
+
+    // A session is bound to the hash, and an imported one has just been replaced.
+    let credentials = before.login(name.key()).filter(|_| account.is_some());
+    if credentials.is_some_and(|(_, it)| it.password.as_ref().is_some_and(PasswordHash::is_imported)) {
+        before = site.logins.directory.snapshot();
+        account = check_password(site, request, Protocol::Web, &name, password).await?;
+    }
+
     let found =
         account.and_then(|it| Some(((before.tenant(it)?, it), SessionUser::of_account(&before, it)?)));
     let (owner, user) = found.ok_or_else(|| Problem::unauthorized("wrong address or password"))?;
@@ -128,7 +152,9 @@ pub(super) async fn check_password(
                 Ok(None)
             }
             Ok(PasswordResult::Throttled) => Err(Problem::too_many("too many failed log-ins", RETRY)),
-            Ok(PasswordResult::Busy) | Err(_) => Err(Problem::unavailable("too many log-ins at once")),
+            Ok(PasswordResult::Busy) | Err(_) => Err(Problem::unavailable(
+                "the password cannot be checked now; try again later",
+            )),
         }
     });
     checked
@@ -196,15 +222,10 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
     let (OwnRequest { owner, context, call }, form) =
         OwnRequest::confirmed(site, request, "old_password").await?;
     let ((tenant, account), password) = (owner, form.text("password")?);
-    let invalid = |why: String| Problem::usage(why).in_field("password");
-    if password.chars().count() < MIN_PASSWORD {
-        return Err(invalid(format!(
-            "a password needs at least {MIN_PASSWORD} characters"
-        )));
-    }
-    let (password, _) = accounts::hash(&context, Secret::new(password))
-        .await
-        .map_err(|why| invalid(why.message))?;
+    let address = site.logins.directory.snapshot().address(account).cloned();
+    let address = address.ok_or_else(|| Problem::unauthorized("the account is deleted"))?;
+    check_own_password(&context, &accounts::find(&context, &address).await?).await?;
+    let password = chosen_by_owner(&context, account, password).await?;
     // Hashing takes time, in which an administrator may have set another password.
     authenticate(site, request)?;
     let (at, set) = (

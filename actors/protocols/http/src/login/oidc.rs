@@ -1,4 +1,4 @@
-//! The log-in of administrators through an OpenID provider: authorization code with PKCE (RFC 7636).
+//! The login of administrators and users through an OpenID provider: authorization code with PKCE (RFC 7636).
 //!
 //! State, nonce and code verifier are derived from a secret in a cookie. So a log-in can only be finished by the browser that began
 //! it, and the server keeps nothing for clients that have not logged in.
@@ -6,18 +6,20 @@
 use std::sync::{Arc, OnceLock};
 
 use access::{CredentialSecret, sessions::SessionUser};
+use auth::LoginName;
 use aws_lc_rs::digest::{SHA256, digest};
 use connection::sasl::OpenIdProvider;
 use data_encoding::BASE64URL_NOPAD;
 use operation_schema::Problem;
 use runtime::secret::read_secret;
 use serde_json::Value;
+use store::record::directory::Protocol;
 use tokio::sync::Semaphore;
 
 use super::{
     PATH, begin_session,
     browser::{Cookie, origin, redirect},
-    parameter, refuse,
+    is_console, parameter, refuse,
 };
 use crate::{
     Site,
@@ -27,8 +29,19 @@ use crate::{
 /// Requests to the token endpoint at the same time: anybody can cause one.
 const MAX_EXCHANGES: usize = 16;
 
+/// The pages at which users begin a login, and to which they return. The secret begins with the name of the page.
+const ACCOUNT_PAGES: [&str; 2] = ["mail", "account"];
+
 /// Where the browser goes after a failure. The log has the reason.
-const FAILED: &str = "/?login=failed";
+fn failed(page: &str) -> Response {
+    redirect(&format!("/{page}?login=failed"), Response::default())
+}
+
+/// The page of a user that a text begins with; empty for the console.
+fn page_of(text: &str) -> &'static str {
+    let page = ACCOUNT_PAGES.into_iter().find(|page| text.starts_with(page));
+    page.unwrap_or_default()
+}
 
 /// The provider of the section `oidc`, from its first use on.
 #[derive(Clone, Default)]
@@ -70,15 +83,16 @@ fn form(site: &Site, request: &Request, fields: &[(&str, &str)]) -> String {
 }
 
 pub(super) async fn begin(site: &Site, request: &Request) -> Response {
+    let page = page_of(&parameter(request, "page"));
     let endpoint = async { Ok::<_, String>(provider(site)?.0.authorization_endpoint().await?) };
     let endpoint = match endpoint.await {
         Ok(endpoint) => endpoint,
         Err(why) => {
             tracing::warn!(target: "angarium::security", why, "cannot begin a log-in at the OpenID provider");
-            return redirect(FAILED, Response::default());
+            return failed(page);
         }
     };
-    let secret = CredentialSecret::generate("");
+    let secret = CredentialSecret::generate(page);
     let [state, nonce, verifier] = derived(&secret);
     let challenge = BASE64URL_NOPAD.encode(digest(&SHA256, verifier.as_bytes()).as_ref());
     let fields = [
@@ -95,24 +109,32 @@ pub(super) async fn begin(site: &Site, request: &Request) -> Response {
 }
 
 pub(super) async fn finish(site: &Site, request: &Request) -> Response {
-    let secret = Cookie::OIDC.of(request).map(|secret| derived(&secret));
+    let secret = Cookie::OIDC.of(request);
+    let page = secret.as_ref().map_or("", |secret| page_of(&secret.0));
+    let secret = secret.map(|secret| derived(&secret));
     // Not an offence: another site can make a browser ask for this.
     let Some([_, nonce, verifier]) = secret.filter(|[state, ..]| *state == parameter(request, "state"))
     else {
         tracing::info!(target: "angarium::security", peer = %request.peer, "a log-in at the OpenID provider has expired, or began in another browser");
-        return redirect(FAILED, Response::default());
+        return failed(page);
     };
-    let response = match log_in(site, request, &nonce, &verifier).await {
-        Ok(response) => redirect("/", response),
+    let response = match log_in(site, request, page, &nonce, &verifier).await {
+        Ok(response) => redirect(&format!("/{page}"), response),
         Err(why) => {
             refuse(site, request.peer, "oidc", "", &why.message);
-            redirect(FAILED, Response::default())
+            failed(page)
         }
     };
     Cookie::OIDC.set(request, "", response)
 }
 
-async fn log_in(site: &Site, request: &Request, nonce: &str, verifier: &str) -> Result<Response, Problem> {
+async fn log_in(
+    site: &Site,
+    request: &Request,
+    page: &str,
+    nonce: &str,
+    verifier: &str,
+) -> Result<Response, Problem> {
     let oidc = &site.config.oidc;
     let (subject, claims) = exchange(site, request, verifier).await.map_err(Problem::failed)?;
     let text = |name| claims.get(name).and_then(Value::as_str);
@@ -122,6 +144,11 @@ async fn log_in(site: &Site, request: &Request, nonce: &str, verifier: &str) -> 
     {
         return Err(Problem::failed("the ID token is for another log-in"));
     }
+    let is_for_account = !page.is_empty() || !is_console(site, request);
+    if let Some(claim) = oidc.account_claim.as_ref().filter(|_| is_for_account) {
+        return log_in_to_account(site, request, claim, &claims).await;
+    }
+
     let is_member = |group: &str| match claims.get(&oidc.groups_claim) {
         Some(Value::Array(groups)) => groups.iter().any(|name| name == group),
         name => name.is_some_and(|name| name == group),
@@ -130,7 +157,38 @@ async fn log_in(site: &Site, request: &Request, nonce: &str, verifier: &str) -> 
     let name = text("email").or(text("preferred_username")).unwrap_or(&subject);
     let identity = format!("{} {subject}", text("iss").unwrap_or_default());
     let user = SessionUser::of_provider(&site.admin, &identity, name, role).await;
-    let user = user.map_err(|why| Problem::failed(format!("{name:.200}: {why}")))?;
+    match (user, &oidc.account_claim) {
+        (Ok(user), _) => begin_session(site, request, user, "oidc").await,
+        (Err(_), Some(claim)) if role.is_none() => log_in_to_account(site, request, claim, &claims).await,
+        (Err(why), _) => Err(Problem::failed(format!("{name:.200}: {why}"))),
+    }
+}
+
+/// The provider stands in for both the password and the second factor.
+async fn log_in_to_account(
+    site: &Site,
+    request: &Request,
+    claim: &str,
+    claims: &Value,
+) -> Result<Response, Problem> {
+    let address = claims.get(claim).and_then(Value::as_str);
+    let address = address.ok_or_else(|| Problem::failed(format!("the ID token has no claim {claim}")))?;
+    // Entra ID leaves it out, and Cognito sends a string.
+    let verified = claims.get("email_verified").filter(|_| claim == "email");
+    if verified.is_some_and(|it| it != true && it != "true") {
+        return Err(Problem::failed(format!(
+            "the provider has not verified {address:.200}"
+        )));
+    }
+
+    let snapshot = site.logins.directory.snapshot();
+    let found = snapshot.login(LoginName::new(address, site.logins.default_domain.as_ref()).key());
+    let found = found.and_then(|(account, _)| Some((account, SessionUser::of_account(&snapshot, account)?)));
+    let (account, user) =
+        found.ok_or_else(|| Problem::failed(format!("{address:.200} is no active account")))?;
+
+    site.logins
+        .record(account, Protocol::Web, request.peer.ip(), "oidc", None);
     begin_session(site, request, user, "oidc").await
 }
 

@@ -31,8 +31,8 @@ pub(crate) enum DerivedType {
     Notification,
 }
 
-/// The id, the address and the type of each object, by address.
-struct DerivedList(Vec<(String, String, &'static str)>);
+/// The id, the address, the type and the name of each object, by address.
+struct DerivedList(Vec<(String, String, &'static str, String)>);
 
 impl DerivedList {
     async fn read(kind: DerivedType, call: &JmapCall) -> Result<(Self, String)> {
@@ -41,22 +41,28 @@ impl DerivedList {
             rooms.extend(user_of(call)?.groupware.bookables(call.tenant).await?);
         }
         let read = call.read(move |call, store| {
-            let mut all = Vec::new();
+            let (mut all, people) = (Vec::new(), call.directory());
             if kind == DerivedType::Identity {
+                let name = people.name(call.account).unwrap_or_default();
                 // Others act for the owner, but need not know its aliases.
                 let addresses = call.directory().own_addresses(call.account).into_iter();
                 let addresses = addresses
                     .take(if call.is_own() { usize::MAX } else { 1 })
                     .map(|it| it.to_string());
-                all.extend(addresses.map(|it| (format!("I{}", digest(it.as_bytes(), 8)), it, "")));
+                all.extend(
+                    addresses.map(|it| (format!("I{}", digest(it.as_bytes(), 8)), it, "", name.to_owned())),
+                );
             } else if kind == DerivedType::Principal {
                 directory::accounts(&store.snapshot(), call.tenant, |entry| {
                     let kind = match rooms.get(&entry.id) {
+                        None if people.group(entry.id).is_some() => "group",
                         None => "individual",
                         Some(BookableKind::Room) => "location",
                         Some(_) => "resource",
                     };
-                    all.push((account_id(entry.id), entry.account.address.to_string(), kind));
+                    let address = entry.account.address.to_string();
+                    let name = people.name(entry.id).unwrap_or(&address).to_owned();
+                    all.push((account_id(entry.id), address, kind, name));
                 })?;
                 all.sort_unstable_by(|a, b| a.1.cmp(&b.1));
             }
@@ -79,14 +85,16 @@ impl DerivedList {
                 .then_some(condition)
                 .ok_or(JmapError::new("unsupportedFilter"))
         })?;
-        let found = self.0.iter().filter(|(id, address, kind)| {
+        let found = self.0.iter().filter(|(id, address, kind, full_name)| {
+            let has = |known: &str, text: &str| {
+                text.len() <= known.len() && known.to_lowercase().contains(&text.to_lowercase())
+            };
             let passes = |(name, value): (&String, &Value)| match (name.as_str(), value.as_str()) {
                 ("type", wanted) => wanted == Some(kind),
                 ("timeZone", _) => false,
                 ("calendarAddress", Some(uri)) => uri.eq_ignore_ascii_case(&format!("mailto:{address}")),
-                (_, Some(text)) => {
-                    text.len() <= address.len() && address.to_lowercase().contains(&text.to_lowercase())
-                }
+                ("email", Some(text)) => has(address, text),
+                (_, Some(text)) => has(address, text) || has(full_name, text),
                 (_, None) => value.as_array().is_some_and(|ids| ids.iter().any(|it| it == id)),
             };
             filter.matches(&mut |condition| condition.iter().all(passes))
@@ -115,12 +123,12 @@ pub(crate) async fn get(kind: DerivedType, call: JmapCall, mut args: MethodArgum
         let by_id = HashMap::<_, _>::from_iter(all.iter().enumerate().map(|(index, it)| (it.0.as_str(), (index, it))));
         let accounts = call.accounts(store)?;
         get.respond(&state, |id| {
-            let Some((index, (_, address, kind))) = by_id.get(id) else {
+            let Some((index, (_, address, kind, name))) = by_id.get(id) else {
                 return Ok(None);
             };
             let uri = format!("mailto:{address}");
             if kind.is_empty() {
-                return Ok(Some(json!({ "id": id, "name": "", "calendarAddress": uri, "isDefault": *index == 0 })));
+                return Ok(Some(json!({ "id": id, "name": name, "calendarAddress": uri, "isDefault": *index == 0 })));
             }
             let account = accounts.iter().find(|it| account_id(**it) == id);
             let account = account.map(|it| call.with_account(*it).account_object(store)).transpose()?;
@@ -131,7 +139,7 @@ pub(crate) async fn get(kind: DerivedType, call: JmapCall, mut args: MethodArgum
                 "calendarAddress": uri,
             });
             Ok(Some(json!({
-                "id": id, "type": kind, "name": address, "description": null, "email": address, "timeZone": null,
+                "id": id, "type": kind, "name": name, "description": null, "email": address, "timeZone": null,
                 "capabilities": { CALENDARS: calendars }, "accounts": account.map(|it| json!({ id: it })),
             })))
         })

@@ -1,5 +1,7 @@
 //! Identity (RFC 8621 §6). Each address that the account may send as has one, which is stored only once it is changed.
 
+use std::collections::HashSet;
+
 use jmap::{JmapError, JsonObject, MethodArguments, PatchObject, no_other_properties, take_property};
 use jmap_server::{JmapCall, Result, explain};
 use message::{EmailAddress, MessageId};
@@ -38,6 +40,9 @@ pub(crate) static IDENTITY: ListedType = ListedType {
     terms: QueryTerms::NONE,
 };
 
+/// Aliases that are offered as identities. The user can add identities for the others.
+const MAX_ALIASES: usize = 50;
+
 #[derive(Serialize, Deserialize)]
 struct NamedAddress {
     name: Option<String>,
@@ -48,17 +53,38 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
     let Some(account) = account(&store.snapshot(), call.tenant, call.account)? else {
         return Ok(Vec::new());
     };
-    let others = account
+    let directory = call.directory();
+    let identities = account
         .identities
         .into_iter()
         .filter_map(|identity| match identity {
-            Identity::Address(address) => Some((format!("I{}", digest(&address.lookup_key())), address)),
+            Identity::Address(address) => Some(address),
             Identity::Domain(_) => None,
         });
+    let aliases = directory.own_addresses(call.account).into_iter().skip(1);
+    let aliases = aliases
+        .filter(|alias| !alias.local().as_str().contains('*'))
+        .take(MAX_ALIASES);
+
+    // Each with the account whose name it has. A group comes first, in case its address is also an identity.
+    let groups = directory.group_senders(call.account).into_iter();
+    let groups = groups.map(|(group, address)| (group, address.clone()));
+    let others = groups.chain(identities.chain(aliases).map(|address| (call.account, address)));
+    let mut known = HashSet::from([account.address.lookup_key()]);
+    let others = others
+        .filter(|(_, address)| known.insert(address.lookup_key()))
+        .map(|(named, address)| (format!("I{}", digest(&address.lookup_key())), named, address));
+
     let (mut stored, mut all) = (read_stored(call, store)?.1, Vec::new());
-    for (id, address) in [("I0".to_owned(), account.address)].into_iter().chain(others) {
+    for (id, named, address) in [("I0".to_owned(), call.account, account.address)]
+        .into_iter()
+        .chain(others)
+    {
         let changed = stored.extract_if(.., |it| text(it, "id") == id).next();
         let mut identity = changed.map_or_else(|| checked(&id, JsonObject::new()), Ok)?;
+        if text(&identity, "name").is_empty() {
+            put(&mut identity, "name", directory.name(named).unwrap_or_default());
+        }
         put(&mut identity, "email", address.shown().to_string());
         put(&mut identity, "mayDelete", false);
         all.push(identity);

@@ -34,11 +34,7 @@ pub(crate) async fn suggest(call: JmapCall, mut args: MethodArguments) -> Result
     let limit = args.take("limit")?.unwrap_or(10).min(MAX_SUGGESTIONS);
     let read = move |call: &JmapCall, store: &Store| {
         let (mut all, wanted, mut seen) = (history(call, store)?, fold(&typed), HashSet::new());
-        all.extend(
-            colleagues(call, store, &typed.to_lowercase())?
-                .into_iter()
-                .map(|it| (it, None)),
-        );
+        all.extend(colleagues(call, store, &typed.to_lowercase())?);
         all.retain(|(address, name)| {
             let known = format!("{} {}", name.as_deref().unwrap_or_default(), address.shown());
             matches(&fold(&known), &wanted) && seen.insert(address.lookup_key())
@@ -112,8 +108,8 @@ fn history(call: &JmapCall, store: &Store) -> Result<Vec<(EmailAddress, Option<S
         .collect())
 }
 
-/// Accounts of the tenant that may match.
-fn colleagues(call: &JmapCall, store: &Store, typed: &str) -> Result<Vec<EmailAddress>> {
+/// Accounts of the tenant that may match, with their names.
+fn colleagues(call: &JmapCall, store: &Store, typed: &str) -> Result<Vec<(EmailAddress, Option<String>)>> {
     let (view, directory, mut found) = (store.snapshot(), call.directory(), Vec::new());
     let after = |name| saved_after(&view, &ADDRESSES, call.tenant, name);
     for row in after(Some(typed))
@@ -121,8 +117,10 @@ fn colleagues(call: &JmapCall, store: &Store, typed: &str) -> Result<Vec<EmailAd
         .chain(after(None).take(MAX_SCANNED))
     {
         let (_, known) = row?;
-        if matches!(known.owner, AddressOwner::Account(account) if !directory.is_suspended(account)) {
-            found.push(known.address);
+        if let AddressOwner::Account(account) = known.owner
+            && directory.is_in_address_book(account)
+        {
+            found.push((known.address, directory.name(account).map(str::to_owned)));
         }
     }
     Ok(found)

@@ -228,8 +228,9 @@ fn plan(
         let key = MailboxKey::new(tenant, account, id);
         matches!(mailbox::state(view, key), Ok(None)) || matches!(mailbox::message(view, key, uid), Ok(None))
     };
+    // A deleted account that can come back still has its outbox.
     let is_suspended =
-        matches!(directory::account(view, tenant, account), Ok(Some(it)) if it.suspended.is_some());
+        directory::account(view, tenant, account).is_ok_and(|it| it.is_none_or(|it| it.suspended.is_some()));
     for it in &outbox.submissions {
         if it.status == UndoStatus::Pending {
             awaited.ids.insert(account.id());

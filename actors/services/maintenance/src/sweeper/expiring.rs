@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use message::time::Timestamp;
+use message::{AccountId, TenantId, time::Timestamp};
 use store::{
     command::{ChangeUploads, Command, Save},
     engine::StoreError,
@@ -16,6 +16,7 @@ use store::{
         filter::{ModelKey, TRAININGS},
         jmap::{JMAP_SUBSCRIPTIONS, UPLOADED_BLOBS},
         outbound::SUPPRESSIONS,
+        people::OWN_SEEN,
         trail::{TENANT_AUDIT, TRACKED},
     },
     read::{directory, filter::next_forget, outbound::all_saved, spool},
@@ -78,6 +79,11 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
         let is_gone = |id| matches!(spool::message(view, search.tenant, id), Ok(None));
         first(view, search, &HELD_POSTS, |id, _| id.parse().is_ok_and(is_gone))
     },
+    |view, search, _| {
+        first(view, search, &OWN_SEEN, |name, _| {
+            name.split('/').any(|id| is_of_deleted_account(view, search, id))
+        })
+    },
     uploads,
 ];
 
@@ -97,10 +103,16 @@ fn uploads(view: &View, search: &Search, now: Timestamp) -> Result<SweepStep, St
     Ok((account.map(remove).map(Command::ChangeUploads), position))
 }
 
-/// Whether the name of a record begins with the id of an account that does not exist.
+/// Whether an account was deleted for good. One that can come back still has its state.
+pub(super) fn is_gone(view: &View, tenant: TenantId, account: AccountId) -> bool {
+    matches!(directory::account(view, tenant, account), Ok(None))
+        && matches!(directory::account_state(view, tenant, account), Ok(None))
+}
+
+/// Whether the name of a record begins with the id of such an account.
 fn is_of_deleted_account(view: &View, search: &Search, name: &str) -> bool {
     let account = name.split('/').next().and_then(|id| id.parse().ok());
-    account.is_some_and(|id| matches!(directory::account(view, search.tenant, id), Ok(None)))
+    account.is_some_and(|id| is_gone(view, search.tenant, id))
 }
 
 /// Removes the first expired record after the position of a search.
@@ -134,7 +146,7 @@ pub(super) fn training_of_deleted_account(view: &View, search: &Search) -> Resul
             tenant: search.tenant,
             account: name.parse().ok()?,
         };
-        let is_missing = matches!(directory::account(view, model.tenant, model.account), Ok(None));
+        let is_missing = is_gone(view, model.tenant, model.account);
         (is_missing && model != ModelKey::SERVER).then_some(model)
     };
     let step = first(view, search, &TRAININGS, |name, _| deleted(name).is_some())?;
@@ -149,7 +161,7 @@ pub(super) fn training_of_deleted_account(view: &View, search: &Search) -> Resul
 
 /// Whether a credential has expired, or its account or that of its maker was deleted.
 fn has_ended(view: &View, credential: &StoredCredential, now: Timestamp) -> bool {
-    let is_deleted = |tenant, account| matches!(directory::account(view, tenant, account), Ok(None));
+    let is_deleted = |tenant, account| is_gone(view, tenant, account);
     if matches!(credential.grant, Grant::Owner(tenant, account) if is_deleted(tenant, account))
         || matches!(credential.maker, Maker::Account(tenant, account) if is_deleted(tenant, account))
     {

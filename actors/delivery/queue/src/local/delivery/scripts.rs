@@ -28,7 +28,7 @@ use store::{
         script::{read_active_scripts, read_script},
         spool::{self, SpoolView},
     },
-    record::spool::Route,
+    record::{policy::ScriptStage, spool::Route},
     store::Store,
     view::View,
 };
@@ -103,6 +103,7 @@ impl ScriptJob {
             text: store.blob_reader(tenant, &spooled.blob),
             parts: PartReader::default(),
             now,
+            sender: None,
             source_octets: 0,
             failure: None,
         };
@@ -150,6 +151,8 @@ struct StoredAccount<'a> {
     text: BlobReader,
     parts: PartReader,
     now: Timestamp,
+    /// The return path of the message.
+    sender: Option<EmailAddress>,
     source_octets: usize,
     /// A read has failed, so a script got a wrong answer.
     failure: Option<Problem>,
@@ -164,6 +167,13 @@ impl StoredAccount<'_> {
             Some(_) => self.active_scripts(),
             None => Err("the header is too large".to_owned()),
         };
+        // What has made a delivery crash or fail may be a script of the server.
+        let has_global = header.is_some() && self.job.restrictions.no_scripts.is_none();
+        let [before, after] =
+            [ScriptStage::Before, ScriptStage::After].map(|stage| self.global_scripts(stage, has_global));
+        if let ReversePath::Address(sender) = &spooled.message.reverse_path {
+            self.sender = Some(sender.clone());
+        }
         let header = header.unwrap_or_default();
         let delivery = Delivery {
             sender: match &spooled.message.reverse_path {
@@ -179,9 +189,12 @@ impl StoredAccount<'_> {
             is_junk: findings.junk.is_some(),
             is_sender_genuine: screening.is_sender_proven || !screening.is_checked,
         };
-        let mut plan = sieve::run(scripts.as_deref().unwrap_or_default(), &delivery, &mut self);
+        let stages = [&*before, scripts.as_deref().unwrap_or_default(), &*after];
+        let mut plan = sieve::run_stages(&stages, &delivery, &mut self);
         if plan.has_failed || scripts.is_err() {
             QUEUE_SCRIPTS_FAILED.count(1);
+            let failures = &self.job.args.directory.script_failures;
+            failures.note(self.job.account, self.job.recipient.message, self.now);
         }
         let junk = findings.junk.iter().map(|why| format!("junk: {why}"));
         let skipped = scripts
@@ -219,6 +232,42 @@ impl StoredAccount<'_> {
         sources.into_iter().map(compile).collect()
     }
 
+    /// They were checked when they were saved, and do not count for the size of the account's scripts.
+    fn global_scripts(&self, stage: ScriptStage, is_wanted: bool) -> Vec<(String, Arc<Script>)> {
+        let directory = self.job.args.directory.snapshot();
+        let mut scripts = Vec::new();
+        for (name, script) in directory
+            .global_scripts()
+            .filter(|(_, it)| is_wanted && it.stage == stage)
+        {
+            match self.job.args.scripts.get(script.source.clone()) {
+                Ok(script) => scripts.push((format!("{name} (global)"), script)),
+                Err(why) => {
+                    tracing::error!(target: "angarium::queue", name, %why, "a global script is invalid, and is skipped")
+                }
+            }
+        }
+        scripts
+    }
+
+    /// Whether an administrator has allowed this mail of a suspended account.
+    fn is_allowed_in_absence(&self, to: &EmailAddress) -> bool {
+        let directory = self.job.args.directory.snapshot();
+        let Some(absence) = directory
+            .profile(self.job.account)
+            .and_then(|it| it.absence.as_ref())
+        else {
+            return false;
+        };
+        let is_to = |other: &Option<EmailAddress>| {
+            other
+                .as_ref()
+                .is_some_and(|it| it.lookup_key() == to.lookup_key())
+        };
+        directory.status(self.tenant).allows_login()
+            && (is_to(&absence.forwards_to) || (absence.replies && is_to(&self.sender)))
+    }
+
     fn compile(&mut self, source: String) -> Result<Arc<Script>, String> {
         self.source_octets += source.len();
         if self.source_octets > MAX_SOURCE_OCTETS {
@@ -243,6 +292,22 @@ impl sieve::AccountAccess for StoredAccount<'_> {
                 .map_err(|why| why.to_string())
                 .and_then(|source| self.compile(source)),
         )
+    }
+
+    fn global_script(&mut self, name: &str) -> Option<Result<Arc<Script>, String>> {
+        let source = self
+            .job
+            .args
+            .directory
+            .snapshot()
+            .global_script(name)?
+            .source
+            .clone();
+        Some(self.compile(source))
+    }
+
+    fn tag_separators(&self) -> &str {
+        &self.job.config.smtp.tag_separators
     }
 
     fn has_mailbox(&mut self, name: &MailboxName) -> bool {
@@ -321,7 +386,7 @@ impl sieve::AccountAccess for StoredAccount<'_> {
         if let Some(why) = &restrictions.no_sending {
             return Err(why.clone());
         }
-        if args.directory.is_suspended(*account) {
+        if args.directory.is_suspended(*account) && !self.is_allowed_in_absence(to) {
             return Err("the account is suspended".to_owned());
         }
         if self.checked(outgoing::is_suppressed(self.view, args.tenant, to, self.now)) {

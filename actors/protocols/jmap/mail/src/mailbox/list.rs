@@ -5,7 +5,7 @@ use std::{
     sync::OnceLock,
 };
 
-use imap::OTHER_USERS;
+use imap::{OTHER_USERS, PUBLIC_FOLDERS};
 use jmap_server::{JmapCall, Result, account_id};
 use mail_api::{EmailAccount, EmailCounts, EmailState, ObjectId, UserMailbox, UserMailboxes, digest};
 use message::{
@@ -77,7 +77,10 @@ impl MailboxObject {
                 found.rights
             },
             grantees: if found.rights.has(Rights::ADMINISTER) {
-                mailbox::acl(snapshot, found.key)?
+                // JMAP has no principal for anyone, and leaves that entry alone.
+                let mut acl = mailbox::acl(snapshot, found.key)?;
+                acl.retain(|(grantee, _)| *grantee != store::record::people::ANYONE);
+                acl
             } else {
                 Vec::new()
             },
@@ -197,6 +200,9 @@ pub(super) fn role_name(special_use: SpecialUse) -> String {
 pub(super) fn subscribed_name(call: &JmapCall, path: &MailboxName) -> Option<MailboxName> {
     if call.is_own() {
         return Some(path.clone());
+    }
+    if call.directory().public_owner(call.tenant) == Some(call.account) {
+        return MailboxName::new(&format!("{PUBLIC_FOLDERS}/{path}")).ok();
     }
     let owner = call.directory().address(call.account)?.lookup_key();
     MailboxName::new(&format!("{OTHER_USERS}/{owner}/{path}")).ok()

@@ -1,0 +1,334 @@
+//! Restores one account or folder of a backup into a running server. It is an import, so nothing is doubled or overwritten.
+
+mod extract;
+
+use std::sync::Arc;
+
+use calendar_api::{FileToImport, ImportReport, import_file};
+use directory::{
+    accounts::{self, FoundAccount},
+    commit, deleted, profiles,
+};
+use groupware::DISPLAY_NAME;
+use import_files::{Folder, Mail};
+use message::{
+    EmailAddress,
+    mailbox::{MailboxName, SEPARATOR},
+};
+use operation_schema::{Exit, Problem, ProblemKind, Server, Spec, command::FILE};
+use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use store::{
+    command::{
+        AddAppPassword, AddIdentity, Batch, ChangeScripts, Command, ScriptChange, SetMailRules, SetProfile,
+        SuspendAccount,
+    },
+    key::{mailbox::MailboxKey, retention::ACCOUNT_ERASURES},
+    read::{
+        collection,
+        mailbox::{self, ALL_UIDS},
+        people, script,
+    },
+    record::{
+        collection::{CollectionKind, ItemContent, TOP},
+        people::Profile,
+        script::MailRules,
+    },
+};
+use tokio::task::spawn_blocking;
+
+use self::extract::{Extract, Wanted};
+use crate::{
+    exporter::{Unreadable, read_text},
+    import::{self, Importer},
+    report::TransferReport,
+};
+
+/// Add what an account or one of its folders had in a backup and lacks now; an account that is gone is created again
+#[derive(Deserialize, JsonSchema)]
+pub struct AccountRestore {
+    /// Its address, here and in the backup
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// Directory of the backups
+    #[schemars(extend("format" = FILE))]
+    directory: String,
+    /// Name of the backup; the newest unless given
+    name: Option<String>,
+    /// Only this folder and those below it
+    folder: Option<String>,
+}
+
+impl Operation for AccountRestore {
+    const SPEC: Spec = import::spec("account restore").on(Server::Running);
+    type Answer = Changed<TransferReport>;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
+        let lock = context
+            .try_lock("restore")
+            .await?
+            .ok_or_else(|| Problem::failed("another account is being restored"))?;
+        let (address, folder) = (
+            self.address.0,
+            self.folder.as_deref().map(MailboxName::new).transpose()?,
+        );
+        let wanted = Wanted {
+            directory: self.directory.into(),
+            name: self.name,
+            address: address.clone(),
+            folder: folder.clone(),
+        };
+        let (config, output) = (context.config(), call.output.clone());
+        let (extract, old) = spawn_blocking(move || Extract::read(&config, &wanted, &output)).await??;
+        let extract = Arc::new(extract);
+
+        if context
+            .read_saved(ACCOUNT_ERASURES, old.tenant, &old.id.to_string())
+            .await?
+            .is_some()
+        {
+            return Err(Problem::failed(format!("{address} was erased, which is final")));
+        }
+        match accounts::find(context, &address).await {
+            Err(why) if matches!(why.kind, ProblemKind::NotFound) => {
+                let Changed { receipt, .. } = create_again(context, call, &extract, &old).await?;
+                if call.is_dry_run {
+                    return Ok(Changed {
+                        receipt,
+                        answer: None,
+                    });
+                }
+            }
+            found => drop(found?),
+        }
+
+        let source = format!("the backup {}", extract.name);
+        let (at, by) = (context.clone(), call.clone());
+        let work = async move |importer: &mut Importer| {
+            let _lock = lock;
+            importer.is_placed = folder.is_some();
+            add_mail(importer, &extract, &old, folder.as_ref()).await?;
+            if folder.is_none() {
+                add_items(&at, &by, &mut importer.report, &extract, &old).await?;
+            }
+            Ok(())
+        };
+        let Changed { receipt, answer } = import::run_or_plan(context, call, &address, source, work).await?;
+        Ok(Changed {
+            receipt,
+            answer: answer.map(|(report, ())| report),
+        })
+    }
+
+    fn exit(answer: &Self::Answer) -> Exit {
+        TransferReport::exit(answer)
+    }
+}
+
+/// Creates the account with its passwords, name, groups, limits, scripts and rules, in one command.
+async fn create_again(
+    context: &AdminContext,
+    call: &Call,
+    extract: &Arc<Extract>,
+    old: &FoundAccount,
+) -> Result<Changed, Problem> {
+    directory::require_format_level(context).await?;
+    let address = &old.record.address;
+    if deleted::with_address(context, address)
+        .await?
+        .iter()
+        .any(|it| it.id == old.id)
+    {
+        return Err(Problem::failed(format!(
+            "{address} is only deleted; account undelete brings it back whole"
+        )));
+    }
+    let (tenant, _) = directory::find_domain(context, accounts::domain_of_account(address)?).await?;
+    let what = accounts::check_new(context, address, "account").await?;
+
+    let mut create = accounts::new_account(context, tenant, address.clone(), old.record.password.clone());
+    create.limits = old.state.limits;
+    let (account, extract, old) = (create.account, Arc::clone(extract), old.clone());
+    let read = context.read(move |_| {
+        let view = extract.store.snapshot();
+        let mut commands = vec![Command::CreateAccount(create)];
+        let record = old.record;
+        commands.extend(record.app_passwords.into_iter().map(|app_password| {
+            Command::AddAppPassword(AddAppPassword {
+                tenant,
+                account,
+                app_password,
+            })
+        }));
+        commands.extend(record.identities.into_iter().map(|identity| {
+            Command::AddIdentity(AddIdentity {
+                tenant,
+                account,
+                identity,
+            })
+        }));
+
+        let after = Profile {
+            invitation: None,
+            ..people::profile(&view, old.tenant, old.id)?
+        };
+        commands.push(profiles::command(SetProfile {
+            tenant,
+            account,
+            before: Profile::default(),
+            after,
+        }));
+        let new = script::mail_rules(&view, old.tenant, old.id)?;
+        commands.push(Command::SetMailRules(Box::new(SetMailRules {
+            tenant,
+            account,
+            old: MailRules::default(),
+            new,
+        })));
+        let list = script::script_list(&view, old.tenant, old.id)?;
+        for name in list.names {
+            let source = script::read_script(&view, old.tenant, old.id, &name)?.unwrap_or_default();
+            let change = ScriptChange::Put {
+                activate: list.active.as_ref() == Some(&name),
+                name,
+                source,
+            };
+            commands.push(Command::ChangeScripts(ChangeScripts {
+                tenant,
+                account,
+                change,
+            }));
+        }
+
+        let suspend = record.suspended.map(|it| SuspendAccount {
+            tenant,
+            account,
+            refuses_mail: it.refuses_mail,
+        });
+        commands.extend(suspend.map(Command::SuspendAccount));
+        Ok::<_, Problem>(Command::Batch(Batch(commands)))
+    });
+
+    let (command, at) = (read.await?, context.clone());
+    let work = async move {
+        commit(&at, command).await?;
+        Ok(runtime::admin::Notes::default())
+    };
+    call.change(what + " as it is in the backup")
+        .make(context, work)
+        .await
+}
+
+async fn add_mail(
+    importer: &mut Importer,
+    extract: &Extract,
+    old: &FoundAccount,
+    top: Option<&MailboxName>,
+) -> Result<(), Problem> {
+    let view = extract.store.snapshot();
+    for entry in extract.mailboxes(old, top)? {
+        let (key, name) = (
+            MailboxKey::new(old.tenant, old.id, entry.id),
+            entry.mailbox.name.to_string(),
+        );
+        let levels = name.split(SEPARATOR).map(str::to_owned).collect();
+        let folder = Folder {
+            name,
+            levels,
+            special_use: entry.mailbox.special_use,
+            is_subscribed: true,
+        };
+        importer.open(&folder).await?;
+
+        let (keywords, mut messages) = (mailbox::keywords(&view, key)?, Vec::new());
+        mailbox::each_message(&view, key, ALL_UIDS, |uid, message| messages.push((uid, message)))?;
+        for (done, (uid, message)) in (0..).zip(messages) {
+            importer.progress(&folder.name, done, entry.state.usage.messages)?;
+            let place = format!("{}, UID {uid}", folder.name);
+            let text = match read_text(&extract.store, &view, key, uid) {
+                Ok(text) => text,
+                Err(Unreadable::Outage(why)) => return Err(why.into()),
+                Err(Unreadable::Damaged(why)) => {
+                    importer.report.omit(place, why);
+                    continue;
+                }
+            };
+
+            let flags = keywords.flags(&message.flags);
+            let mail = Mail {
+                folders: vec![folder.clone()],
+                place,
+                identity: vec![
+                    b"backup".to_vec(),
+                    entry.id.as_bytes().to_vec(),
+                    uid.get().to_be_bytes().to_vec(),
+                ],
+                flags: flags.system,
+                keywords: flags
+                    .keywords()
+                    .iter()
+                    .map(|keyword| keyword.as_str().to_owned())
+                    .collect(),
+                arrived: Some(message.internal_date),
+                text,
+            };
+            importer.add_mail(mail).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Events, tasks and contacts, each collection as one file.
+async fn add_items(
+    context: &AdminContext,
+    call: &Call,
+    report: &mut TransferReport,
+    extract: &Extract,
+    old: &FoundAccount,
+) -> Result<(), Problem> {
+    let (view, mut items) = (extract.store.snapshot(), ImportReport::default());
+    for id in collection::list(&view, old.tenant, old.id)?.own {
+        let key = MailboxKey::new(old.tenant, old.id, id);
+        let Some((row, state)) = collection::collection(&view, key)?.filter(|(_, state)| state.items > 0)
+        else {
+            continue;
+        };
+        let place = row.properties.get(DISPLAY_NAME).unwrap_or(&row.name).clone();
+        if matches!(row.kind, CollectionKind::Notes | CollectionKind::Files) {
+            report.note(format!(
+                "{place}: {} notes or files come back only with the whole store",
+                state.items
+            ));
+            continue;
+        }
+
+        let mut data = Vec::new();
+        for item in collection::items(&view, key, TOP) {
+            match item?.content {
+                ItemContent::Inline(text) => data.extend_from_slice(&text),
+                ItemContent::Blob(blob) => {
+                    data.extend_from_slice(&extract.store.blob_reader(old.tenant, &blob).whole(blob.octets)?)
+                }
+            }
+            data.extend_from_slice(b"\r\n");
+        }
+        let collection = Some(place.clone()).filter(|_| row.name != row.kind.default_name());
+        let file = FileToImport {
+            place: place.clone(),
+            collection,
+            data: data.into(),
+            dates: None,
+        };
+        import_file(context, call, &old.record.address, file, &mut items).await?;
+        report.note(format!(
+            "{place}: {} items were compared, and the missing ones added",
+            state.items
+        ));
+    }
+
+    if items.has_failures() {
+        report.omit("calendars and contacts", serde_json::to_string(&items)?);
+    }
+    Ok(())
+}

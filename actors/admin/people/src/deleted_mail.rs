@@ -1,0 +1,370 @@
+//! Mail that was deleted within `store.undelete_mail`: listing it, bringing it back, and forgetting it early.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap, HashSet},
+    time::Duration,
+};
+
+use directory::{
+    accounts::{self, FoundAccount},
+    history::record_use,
+};
+use message::{
+    AccountId, EmailAddress, MessageId, Structure, TenantId, Timestamp,
+    mailbox::{MailboxName, Uid},
+};
+use operation_schema::{Octets, Problem, Spec, Time};
+use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
+use schemars::JsonSchema;
+use search::decode::header_value;
+use serde::{Deserialize, Serialize};
+use store::{
+    blob::BlobRef,
+    command::{Command, CreateMailbox, ForgetExpunged, MAX_EXPUNGED, NewMailbox, Unexpunge},
+    key::mailbox::MailboxKey,
+    read::{
+        self, expunged,
+        mailbox::{self, ALL_UIDS},
+        retention::holds,
+    },
+    record::expunged::ExpungedMessage,
+    store::Store,
+    view::View,
+};
+
+use crate::sharing::{FolderName, mailboxes};
+
+/// Messages in a list.
+const MAX_LISTED: usize = 1000;
+/// Messages that one command brings back.
+const PART: usize = 200;
+
+/// Deleted messages of an account.
+#[derive(Deserialize, JsonSchema)]
+struct Selection {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+    /// Only what was deleted within this time, such as 2h
+    within: Option<Arg<Duration>>,
+    /// Only what was deleted from this folder and those below it
+    folder: Option<Arg<FolderName>>,
+}
+
+impl Selection {
+    /// The account, and the messages with their names, the one that was deleted first before the others.
+    async fn read(
+        self,
+        context: &AdminContext,
+    ) -> Result<(FoundAccount, Vec<(String, ExpungedMessage)>), Problem> {
+        let account = accounts::find(context, &self.address).await?;
+        let since = self
+            .within
+            .map_or(Timestamp::EPOCH, |within| context.clock.timestamp() - within.0);
+        let top = self.folder.map(|folder| folder.0.0);
+        let is_wanted = move |it: &ExpungedMessage| {
+            it.at >= since
+                && top
+                    .as_ref()
+                    .is_none_or(|top| it.mailbox == *top || it.mailbox.is_below(top))
+        };
+
+        context
+            .read(move |store| lost(store, &account, is_wanted).map(|found| (account, found)))
+            .await
+    }
+}
+
+/// Many programs move a message by copying and deleting it. So one that the account still has is left out, and one that was
+/// deleted from several folders counts for the first. Blocks.
+fn lost(
+    store: &Store,
+    account: &FoundAccount,
+    is_wanted: impl Fn(&ExpungedMessage) -> bool,
+) -> Result<Vec<(String, ExpungedMessage)>, Problem> {
+    let (view, mut known, mut similar) = (store.snapshot(), HashSet::new(), HashMap::new());
+    for (_, key) in mailboxes(&view, account, None)? {
+        mailbox::each_message(&view, key, ALL_UIDS, |uid, message| {
+            known.insert((message.message, message.blob()));
+            similar.insert((message.internal_date, message.size), (key, uid));
+        })?;
+    }
+
+    let mut found = Vec::new();
+    for row in expunged::of_account(&view, account.tenant, account.id) {
+        let (name, message) = row?;
+        if !is_wanted(&message) || !known.insert((message.message, message.blob)) {
+            continue;
+        }
+        // One that was restored from a backup has another id.
+        match similar.get(&(message.internal_date, message.size)) {
+            Some((key, uid)) if has_same_text(store, &view, *key, *uid, &message)? => {}
+            _ => found.push((name, message)),
+        }
+    }
+    Ok(found)
+}
+
+/// Blocks.
+fn has_same_text(
+    store: &Store,
+    view: &View,
+    key: MailboxKey,
+    uid: Uid,
+    deleted: &ExpungedMessage,
+) -> Result<bool, Problem> {
+    let text = |prefix: &[u8], blob: &BlobRef| {
+        Ok::<_, Problem>([prefix, &store.blob_reader(key.tenant, blob).whole(blob.octets)?].concat())
+    };
+    let Some(present) = mailbox::content(view, key, uid)? else {
+        return Ok(false);
+    };
+    Ok(text(&present.prefix, &present.blob)?
+        == text(&deleted.prefix, &read::blob(view, key.tenant, deleted.blob)?)?)
+}
+
+/// List the last 1,000 deleted messages of an account that can come back
+#[derive(Deserialize, JsonSchema)]
+pub struct MailDeleted {
+    #[serde(flatten)]
+    selection: Selection,
+}
+
+/// A deleted message in a list.
+#[derive(Serialize, JsonSchema)]
+pub struct DeletedMessageRow {
+    id: String,
+    deleted: Time,
+    folder: String,
+    from: Option<String>,
+    subject: Option<String>,
+    size: Octets,
+}
+
+impl Operation for MailDeleted {
+    const SPEC: Spec = Spec::read("mail deleted").administrators();
+    type Answer = Vec<DeletedMessageRow>;
+
+    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
+        let (account, found) = self.selection.read(context).await?;
+        let read = context.read(move |store: &Store| {
+            let (view, mut rows) = (store.snapshot(), Vec::new());
+            for (_, message) in found.into_iter().rev().take(MAX_LISTED) {
+                let blob = read::blob(&view, account.tenant, message.blob)?;
+                let envelope = Structure::of(&store.blob_reader(account.tenant, &blob).chunk(0)?).envelope;
+                rows.push(DeletedMessageRow {
+                    id: message.message.to_string(),
+                    deleted: message.at.into(),
+                    folder: message.mailbox.to_string(),
+                    from: envelope.from.iter().find_map(|from| from.text()),
+                    subject: envelope.subject.map(|subject| header_value(subject.as_bytes())),
+                    size: Octets(message.size),
+                });
+            }
+            Ok::<_, Problem>(rows)
+        });
+        read.await
+    }
+}
+
+/// Bring back the deleted messages of an account to their folders; what it still has is not doubled
+#[derive(Deserialize, JsonSchema)]
+pub struct MailUndelete {
+    #[serde(flatten)]
+    selection: Selection,
+    /// Only these, by their ids in mail deleted
+    #[serde(default)]
+    messages: Vec<Arg<MessageId>>,
+    /// Put them all into this folder
+    into: Option<Arg<FolderName>>,
+}
+
+impl Operation for MailUndelete {
+    const SPEC: Spec =
+        Spec::permanent("mail undelete", "the user must delete the messages again").argument("messages");
+    type Answer = Changed;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        let (account, mut found) = self.selection.read(context).await?;
+        let named = HashSet::<_>::from_iter(self.messages.iter().map(|id| id.0));
+        found.retain(|(_, message)| named.is_empty() || named.contains(&message.message));
+        if found.is_empty() {
+            return Err(Problem::not_found(
+                "there is no such deleted mail; account restore reads older mail from a backup",
+            ));
+        }
+        record_use(context, call, &account, "brought back deleted mail").await?;
+
+        let (count, into) = (found.len(), self.into.map(|into| into.0.0));
+        let mut by_folder = BTreeMap::<MailboxName, Vec<String>>::new();
+        for (name, message) in found {
+            by_folder
+                .entry(into.clone().unwrap_or(message.mailbox))
+                .or_default()
+                .push(name);
+        }
+
+        let change = call.change(format!(
+            "bring back {count} deleted messages of {}",
+            account.record.address
+        ));
+        let at = context.clone();
+        let work = async move {
+            for (folder, names) in by_folder {
+                let to = open(&at, &account, folder).await?;
+                for part in names.chunks(PART) {
+                    at.propose(Command::Unexpunge(Unexpunge {
+                        to,
+                        names: part.to_vec(),
+                    }))
+                    .await?;
+                }
+            }
+            Ok(Notes::default())
+        };
+        change.touching(count).make(context, work).await
+    }
+}
+
+/// The mailbox with a name, which is created if it was deleted, too.
+async fn open(
+    context: &AdminContext,
+    owner: &FoundAccount,
+    name: MailboxName,
+) -> Result<MailboxKey, Problem> {
+    let (tenant, account, wanted) = (owner.tenant, owner.id, name.clone());
+    let existing = context
+        .read(move |store| mailbox::by_name(&store.snapshot(), tenant, account, &wanted))
+        .await?;
+    let id = existing.unwrap_or_else(|| context.ids.id());
+
+    if existing.is_none() {
+        let mailbox = NewMailbox {
+            id,
+            name,
+            special_use: None,
+            subscribed: true,
+        };
+        context
+            .propose(Command::CreateMailbox(CreateMailbox {
+                tenant,
+                account,
+                mailbox,
+                parent: None,
+            }))
+            .await?;
+    }
+    Ok(MailboxKey::new(tenant, account, id))
+}
+
+/// Forget the deleted messages of an account now, so that they cannot come back and their space is free
+#[derive(Deserialize, JsonSchema)]
+pub struct MailPurge {
+    /// Address of the account
+    #[schemars(extend("format" = "account"))]
+    address: Arg<EmailAddress>,
+}
+
+impl Operation for MailPurge {
+    const SPEC: Spec = Spec::permanent("mail purge", "the messages are deleted for good");
+    type Answer = Changed;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        let FoundAccount {
+            tenant, id, record, ..
+        } = accounts::find(context, &self.address).await?;
+        let read = context.read(move |store| {
+            let view = store.snapshot();
+            if holds(&view, tenant)?.on(&[id]).is_some() {
+                return Err(Problem::failed("the account is under a legal hold"));
+            }
+            let rows = expunged::of_account(&view, tenant, id)
+                .map(|row| row.map(|(name, message)| (name, message.size)));
+            Ok(rows.collect::<Result<(Vec<String>, Vec<u64>), _>>()?)
+        });
+        let (names, sizes) = read.await?;
+
+        let size = operation_schema::text::size(sizes.iter().sum());
+        let change = call.change(format!(
+            "forget {} deleted messages of {} with {size}",
+            names.len(),
+            record.address
+        ));
+        let (at, count) = (context.clone(), names.len());
+        let work = async move {
+            for part in names.chunks(MAX_EXPUNGED) {
+                at.propose(Command::ForgetExpunged(ForgetExpunged {
+                    tenant,
+                    names: part.to_vec(),
+                }))
+                .await?;
+            }
+            Ok(Notes::default())
+        };
+        change.touching(count).make(context, work).await
+    }
+}
+
+/// List how much deleted mail each account keeps, and the deleted accounts; the largest first
+#[derive(Deserialize, JsonSchema)]
+pub struct SpaceDeleted {}
+
+/// What is kept so that a deletion can be undone.
+#[derive(Serialize, JsonSchema)]
+pub struct KeptRow {
+    address: String,
+    /// mail, which mail purge forgets, or account, which account purge does.
+    kind: &'static str,
+    messages: u64,
+    /// Before compression. A message that another mailbox has, too, takes no further space.
+    size: Octets,
+}
+
+impl Operation for SpaceDeleted {
+    const SPEC: Spec = Spec::read("space deleted").administrators();
+    type Answer = Vec<KeptRow>;
+
+    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
+        let snapshot = directory::current_snapshot(context).await?;
+        let read = context.read(move |store| {
+            let (view, mut rows) = (store.snapshot(), Vec::new());
+            for found in directory::deleted::all(&view)? {
+                let (messages, octets) = kept(&view, found.tenant, found.id)?;
+                rows.push(KeptRow {
+                    address: found.deleted.account.address.shown().to_string(),
+                    kind: "account",
+                    messages: found.state.usage.messages + messages,
+                    size: Octets(found.state.usage.octets + octets),
+                });
+            }
+
+            for &tenant in snapshot.tenants().keys() {
+                let mut account = None;
+                while let Some(next) = expunged::next_account(&view, tenant, account)? {
+                    account = Some(next);
+                    if let Some(address) = snapshot.address(next) {
+                        let (messages, octets) = kept(&view, tenant, next)?;
+                        rows.push(KeptRow {
+                            address: address.shown().to_string(),
+                            kind: "mail",
+                            messages,
+                            size: Octets(octets),
+                        });
+                    }
+                }
+            }
+            rows.sort_by_key(|row| Reverse(row.size.0));
+            Ok::<_, Problem>(rows)
+        });
+        read.await
+    }
+}
+
+/// The number and the bytes of the deleted messages of an account. Blocks.
+fn kept(view: &View, tenant: TenantId, account: AccountId) -> Result<(u64, u64), Problem> {
+    let mut all = expunged::of_account(view, tenant, account);
+    Ok(all.try_fold((0, 0), |(count, octets), row| {
+        row.map(|(_, message)| (count + 1, octets + message.size))
+    })?)
+}

@@ -1,0 +1,26 @@
+//! The chores of an organisation, as operations: [`groups`], [`public_folders`] and [`sharing`] of mailboxes, rules about
+//! [`senders`], [`deleted_mail`], and what takes several steps: a [`leaver`], a [`rename`] and a [`break_in`].
+//!
+//! There is no actor. The crate `directory` has the accounts themselves.
+
+pub mod break_in;
+pub mod deleted_mail;
+pub mod groups;
+pub mod leaver;
+pub mod public_folders;
+pub mod rename;
+pub mod senders;
+pub mod sharing;
+
+use operation_schema::{Problem, Scope};
+use runtime::admin::Call;
+
+/// For what lets somebody else read the mail of an account. Whoever may set its password could read that anyway.
+fn require_power_over_mail(call: &Call) -> Result<(), Problem> {
+    if !call.caller.scopes.has(Scope::PasswordsWrite) {
+        return Err(Problem::not_allowed(
+            "this gives access to mail, so it needs the scope passwords:write, too",
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! Accounts in CSV files: `account import`, and `account csv`, which writes what that reads.
+
+mod rows;
+
+use std::{collections::HashMap, sync::Arc};
+
+use directory::current_snapshot;
+use message::EmailAddress;
+use operation_schema::{Exit, Problem, Scope, Spec, command::TEXT};
+use runtime::admin::{AdminContext, Call, Changed, Operation};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use store::{
+    read::{directory as read, people},
+    record::directory::AddressOwner,
+};
+
+use crate::{
+    apply::{self, Feed},
+    entry::Source,
+    report::SyncReport,
+};
+
+/// Add and update accounts from a CSV file; a dry run shows the plan, and a repetition changes only what differs
+#[derive(Deserialize, JsonSchema)]
+pub struct AccountImport {
+    /// Columns: address, and any of name, password, hash, quota, aliases and groups
+    #[schemars(extend("format" = TEXT))]
+    file: String,
+}
+
+impl Operation for AccountImport {
+    const SPEC: Spec = Spec::permanent("account import", "account delete removes an account").input("file");
+    type Answer = Changed<SyncReport>;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
+        if !call.caller.scopes.has(Scope::PasswordsWrite) {
+            return Err(Problem::not_allowed(
+                "account import needs the scope passwords:write, too",
+            ));
+        }
+        let (entries, reading) = context.read(move |_| rows::entries(&self.file)).await?;
+        let feed = Arc::new(Feed {
+            source: Source::File,
+            entries,
+        });
+        let plan = apply::plan(context, &feed).await?;
+
+        let preview = plan.preview().after(reading.clone());
+        let change = call.change(format!(
+            "import a file that adds {} accounts and changes {}",
+            preview.added, preview.changed
+        ));
+        let change = change.touching(plan.steps.len());
+        let at = context.clone();
+        let work = async move { Ok(apply::apply(&at, plan).await?.after(reading)) };
+        let Changed { receipt, answer } = change.make(context, work).await?;
+        Ok(Changed {
+            receipt,
+            answer: answer.or(Some(preview)),
+        })
+    }
+
+    fn exit(answer: &Self::Answer) -> Exit {
+        SyncReport::exit(answer)
+    }
+}
+
+/// Print the accounts as CSV, which account import reads
+#[derive(Deserialize, JsonSchema)]
+pub struct AccountCsv {
+    /// With the hashes of their passwords; only on the command line
+    #[serde(default)]
+    hashes: bool,
+}
+
+/// A CSV file.
+#[derive(Serialize, JsonSchema)]
+#[schemars(extend("x-document" = "csv"))]
+pub struct CsvText {
+    csv: String,
+}
+
+impl Operation for AccountCsv {
+    const SPEC: Spec = Spec::read("account csv").administrators();
+    type Answer = CsvText;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<CsvText, Problem> {
+        if self.hashes && call.caller.credential.is_some() {
+            return Err(Problem::not_allowed(
+                "only administrators of this machine can export hashes",
+            ));
+        }
+        let snapshot = current_snapshot(context).await?;
+
+        let read = context.read(move |store| {
+            let (view, mut lines) = (store.snapshot(), Vec::new());
+            for (tenant, _) in read::tenants(&view)? {
+                let (mut aliases, mut accounts) = (HashMap::<String, Vec<EmailAddress>>::new(), Vec::new());
+                read::addresses(&view, tenant, |known| {
+                    if let AddressOwner::Alias(targets) = &known.owner
+                        && let [only] = &targets[..]
+                    {
+                        aliases.entry(only.lookup_key()).or_default().push(known.address);
+                    }
+                })?;
+                read::accounts(&view, tenant, |entry| accounts.push((entry.id, entry.account)))?;
+
+                for (id, account) in accounts {
+                    let profile = people::profile(&view, tenant, id)?;
+                    if profile.group.is_some() {
+                        continue;
+                    }
+                    let quota = read::account_state(&view, tenant, id)?.and_then(|state| state.limits.octets);
+                    lines.push(line([
+                        account.address.shown().to_string(),
+                        profile.name,
+                        account
+                            .password
+                            .filter(|_| self.hashes)
+                            .map(|password| password.hash)
+                            .unwrap_or_default(),
+                        quota
+                            .map(|bytes| config::ByteSize::bytes(bytes).to_string())
+                            .unwrap_or_default(),
+                        joined(aliases.get(&account.address.lookup_key()).into_iter().flatten()),
+                        joined(profile.groups.iter().filter_map(|group| snapshot.address(*group))),
+                    ]));
+                }
+            }
+            lines.sort_unstable();
+            Ok::<_, Problem>(lines)
+        });
+        let csv = format!("address,name,hash,quota,aliases,groups\n{}", read.await?.concat());
+        Ok(CsvText { csv })
+    }
+}
+
+fn joined<'a>(addresses: impl Iterator<Item = &'a EmailAddress>) -> String {
+    let mut texts = Vec::from_iter(addresses.map(|address| address.shown().to_string()));
+    texts.sort_unstable();
+    texts.join(" ")
+}
+
+fn line(cells: [String; 6]) -> String {
+    let cell = |text: String| {
+        // A spreadsheet would run it as a formula.
+        let text = if text.starts_with(['=', '+', '-', '@']) {
+            format!("'{text}")
+        } else {
+            text
+        };
+        if text.contains([',', ';', '"', '\t']) {
+            format!("\"{}\"", text.replace('"', "\"\""))
+        } else {
+            text
+        }
+    };
+    cells.map(cell).join(",") + "\n"
+}

@@ -1,0 +1,120 @@
+//! What a source says about its people and groups.
+
+use std::collections::BTreeSet;
+
+use directory::new_password::GivenPassword;
+use message::{AccountId, DomainName, EmailAddress, LocalPart, TenantId};
+use store::record::people::{GroupMail, MAX_FULL_NAME_BYTES};
+
+/// A person or a group. What is `None` stays as it is.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    /// Identifies it in its source, also after a change of its address.
+    pub(crate) key: String,
+    /// Where it is in the source, for reports.
+    pub(crate) place: String,
+    /// Its account, if the source knows that.
+    pub(crate) account: Option<AccountId>,
+    pub(crate) address: EmailAddress,
+    pub(crate) name: Option<String>,
+    /// Set if its password is checked by a bind.
+    pub(crate) distinguished_name: Option<String>,
+    pub(crate) user_name: Option<String>,
+    pub(crate) aliases: BTreeSet<EmailAddress>,
+    pub(crate) quota: Option<Quota>,
+    pub(crate) is_active: Option<bool>,
+    pub(crate) password: GivenPassword,
+    /// Set for a group: where its mail goes, if it is new.
+    pub(crate) group: Option<GroupMail>,
+    /// The keys of the groups that it is directly in.
+    pub(crate) groups: Option<BTreeSet<String>>,
+}
+
+/// How many bytes an account may store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Quota(pub(crate) Option<u64>);
+
+impl Entry {
+    /// A person of whom only the address is known.
+    pub(crate) fn new(key: String, place: String, address: EmailAddress) -> Self {
+        Self {
+            key,
+            place,
+            account: None,
+            address,
+            name: None,
+            distinguished_name: None,
+            user_name: None,
+            aliases: BTreeSet::new(),
+            quota: None,
+            is_active: None,
+            password: GivenPassword::None,
+            group: None,
+            groups: None,
+        }
+    }
+}
+
+/// Where entries come from.
+#[derive(Clone, Debug)]
+pub(crate) enum Source {
+    /// A file. It owns no account, so it only adds, and sets no password that is set already.
+    File,
+    /// A SCIM client, which sends one change at a time.
+    Scim(TenantId),
+    /// An LDAP directory.
+    Directory {
+        name: String,
+        tenant: TenantId,
+        /// Whether the entries are all that it has.
+        is_complete: bool,
+        /// The keys of entries that it has, but that cannot be used. Their accounts stay as they are.
+        unusable: BTreeSet<String>,
+        max_suspended_percent: u32,
+    },
+}
+
+/// The name of the SCIM client in the origins of accounts.
+pub(crate) const SCIM: &str = "scim";
+
+impl Source {
+    /// Its name in the origins of its accounts, and their tenant.
+    pub(crate) fn owner(&self) -> Option<(&str, TenantId)> {
+        match self {
+            Self::File => None,
+            Self::Scim(tenant) => Some((SCIM, *tenant)),
+            Self::Directory { name, tenant, .. } => Some((name, *tenant)),
+        }
+    }
+}
+
+/// A name on one line, shortened to what a profile takes.
+pub(crate) fn fitting_name(text: &str) -> String {
+    let words = text
+        .split(|it: char| it.is_whitespace() || it.is_control())
+        .filter(|word| !word.is_empty());
+    let mut name = Vec::from_iter(words).join(" ");
+    name.truncate(name.floor_char_boundary(MAX_FULL_NAME_BYTES));
+    name.trim_end().to_owned()
+}
+
+/// An address by which ACLs name a group that has none in its source. The key keeps groups with similar names apart.
+pub(crate) fn address_of_group(name: &str, key: Option<&str>, domain: &DomainName) -> Option<EmailAddress> {
+    let lower = name.to_ascii_lowercase();
+    let words = lower
+        .split(|it: char| !it.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty());
+    let mut local = Vec::from_iter(["group"].into_iter().chain(words)).join("-");
+    local.truncate(40);
+
+    if let Some(key) = key {
+        let end: String = key
+            .chars()
+            .rev()
+            .filter(char::is_ascii_alphanumeric)
+            .take(6)
+            .collect();
+        local = format!("{}-{end}", local.trim_end_matches('-'));
+    }
+    EmailAddress::new(LocalPart::from_content(&local).ok()?, domain.clone().into()).ok()
+}

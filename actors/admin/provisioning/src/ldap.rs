@@ -1,0 +1,223 @@
+//! Reads the people and groups of an LDAP directory.
+
+mod attributes;
+mod search;
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use config::DirectoryConfig;
+use directory::ldap::LdapConnection;
+use store::record::people::GroupMail;
+
+use self::{
+    attributes::{LdapObject, Schema, comparable_name},
+    search::search,
+};
+use crate::{
+    entry::{Entry, address_of_group},
+    quota,
+    report::SyncReport,
+};
+
+/// What a directory has answered.
+#[derive(Default)]
+pub(crate) struct Reading {
+    pub(crate) entries: Vec<Entry>,
+    /// The keys of the entries that cannot be used.
+    pub(crate) unusable: BTreeSet<String>,
+    /// Why the answer is not all that the directory has, if it is not.
+    pub(crate) partial: Option<String>,
+    pub(crate) report: SyncReport,
+}
+
+/// The objects of a directory, before they are understood.
+pub(crate) struct Objects {
+    people: Vec<LdapObject>,
+    /// Also those that are not synchronised, because they may be in one that is.
+    groups: Vec<LdapObject>,
+    /// The names of the groups that `group_filter` finds, if it is set.
+    chosen_groups: Option<HashSet<String>>,
+    partial: Option<String>,
+}
+
+/// Asks for all people and groups.
+pub(crate) async fn fetch(config: &DirectoryConfig) -> Result<Objects, String> {
+    let (schema, mut connection) = (Schema(config), LdapConnection::for_reading(config).await?);
+    let mut partial = None;
+    let mut ask = async |filter: &str, attributes: &[&str]| {
+        let (objects, limit) = search(&mut connection.ldap, config, filter, attributes).await?;
+        partial = partial.take().or(limit);
+        Ok::<_, String>(objects)
+    };
+
+    let people = ask(&schema.people_filter(), &schema.attributes()).await?;
+    let groups = ask(
+        schema.group_filter(),
+        &[&schema.attributes()[..], &attributes::OF_MEMBERS].concat(),
+    )
+    .await?;
+    let chosen_groups = match &config.group_filter {
+        Some(filter) => {
+            let chosen = ask(&attributes::enclosed(filter), &["1.1"]).await?;
+            Some(chosen.iter().map(|group| comparable_name(&group.name)).collect())
+        }
+        None => None,
+    };
+    Ok(Objects {
+        people,
+        groups,
+        chosen_groups,
+        partial,
+    })
+}
+
+/// Asks for the people with this address or user name.
+pub(crate) async fn fetch_person(config: &DirectoryConfig, user: &str) -> Result<Objects, String> {
+    let (schema, mut connection) = (Schema(config), LdapConnection::for_reading(config).await?);
+    let (people, partial) = search(
+        &mut connection.ldap,
+        config,
+        &schema.person_filter(user),
+        &schema.attributes(),
+    )
+    .await?;
+    Ok(Objects {
+        people,
+        groups: Vec::new(),
+        chosen_groups: None,
+        partial,
+    })
+}
+
+impl Objects {
+    /// Blocks.
+    pub(crate) fn understand(mut self, config: &DirectoryConfig) -> Reading {
+        let mut reading = Reading {
+            partial: self.partial.take(),
+            ..Reading::default()
+        };
+        let schema = Schema(config);
+
+        // The position of each entry, by the name of its object.
+        let mut positions = HashMap::new();
+        let people = self
+            .people
+            .iter()
+            .map(|object| (object, person(schema, object, &mut reading.report)));
+        let groups = self
+            .groups
+            .iter()
+            .map(|object| (object, self.group(schema, object)));
+        for (object, entry) in Vec::from_iter(people.chain(groups)) {
+            match entry {
+                Ok(Some(entry)) => {
+                    positions.insert(comparable_name(&object.name), reading.entries.len());
+                    reading.entries.push(entry);
+                }
+                Ok(None) => {}
+                Err(why) => {
+                    reading.report.fail(&object.name, &why);
+                    match schema.key(object) {
+                        Ok(key) => reading.unusable.extend([key]),
+                        // Any account may be its own.
+                        Err(why) => reading.partial = Some(why),
+                    }
+                }
+            }
+        }
+
+        self.add_memberships(&positions, &mut reading.entries);
+        reading
+    }
+
+    fn group(&self, schema: Schema<'_>, object: &LdapObject) -> Result<Option<Entry>, String> {
+        let is_chosen = self
+            .chosen_groups
+            .as_ref()
+            .map(|chosen| chosen.contains(&comparable_name(&object.name)));
+        if is_chosen == Some(false) {
+            return Ok(None);
+        }
+
+        let mut entry = match (schema.entry(object)?, schema.0.domains.first()) {
+            (Some(entry), _) => Entry {
+                group: Some(GroupMail::Members),
+                ..entry
+            },
+            (None, Some(domain)) if is_chosen == Some(true) => {
+                let (key, name) = (schema.key(object)?, Schema::name(object));
+                let address = address_of_group(&name, Some(&key), domain)
+                    .ok_or("no address can be made of its name")?;
+                Entry {
+                    name: Some(name),
+                    group: Some(GroupMail::Refused),
+                    ..Entry::new(key, object.name.clone(), address)
+                }
+            }
+            (None, _) => return Ok(None),
+        };
+        entry.is_active = Some(true);
+        entry.groups = Some(BTreeSet::new());
+        Ok(Some(entry))
+    }
+
+    /// The members of a group that is not synchronised count for the groups that it is in.
+    fn add_memberships(&self, positions: &HashMap<String, usize>, entries: &mut [Entry]) {
+        let groups = HashMap::<_, _>::from_iter(
+            self.groups
+                .iter()
+                .map(|group| (comparable_name(&group.name), group)),
+        );
+        let with_uid = self
+            .people
+            .iter()
+            .filter_map(|person| Some((person.first("uid")?, comparable_name(&person.name))));
+        let by_uid = HashMap::<_, _>::from_iter(with_uid);
+
+        for (name, &group) in &groups {
+            let Some(key) = positions
+                .get(name)
+                .and_then(|at| entries.get(*at))
+                .map(|entry| entry.key.clone())
+            else {
+                continue;
+            };
+            let (mut waiting, mut visited) = (vec![group], HashSet::from([name.clone()]));
+            while let Some(group) = waiting.pop() {
+                let named = group
+                    .all("member")
+                    .chain(group.all("uniquemember"))
+                    .map(comparable_name);
+                for member in named.chain(group.all("memberuid").filter_map(|uid| by_uid.get(uid).cloned())) {
+                    match positions.get(&member).and_then(|at| entries.get_mut(*at)) {
+                        Some(entry) => entry.groups.get_or_insert_default().extend([key.clone()]),
+                        None => {
+                            waiting.extend(groups.get(&member).filter(|_| visited.insert(member.clone())))
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// `None` if the person has no address in the domains of the directory.
+fn person(schema: Schema<'_>, object: &LdapObject, report: &mut SyncReport) -> Result<Option<Entry>, String> {
+    let Some(mut entry) = schema.entry(object)? else {
+        return Ok(None);
+    };
+    entry.distinguished_name = Some(object.name.clone());
+    entry.is_active = Some(!Schema::is_disabled(object));
+    entry.groups = Some(BTreeSet::new());
+
+    if let Some(attribute) = &schema.0.quota_attribute {
+        match quota::parse(object.first(&attribute.to_ascii_lowercase()).unwrap_or("none")) {
+            Ok(quota) => entry.quota = Some(quota),
+            Err(why) => report.fail(&object.name, &why),
+        }
+    }
+    Ok(Some(entry))
+}
+
+#[cfg(test)]
+mod tests;

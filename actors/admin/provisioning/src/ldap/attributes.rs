@@ -1,0 +1,243 @@
+//! What the attributes of OpenLDAP and Active Directory mean.
+
+use std::collections::HashMap;
+
+use config::{DirectoryConfig, DirectoryPreset};
+use ldap3::{SearchEntry, ldap_escape};
+use message::EmailAddress;
+
+use crate::entry::{Entry, fitting_name};
+
+/// The attributes that name the members of a group.
+pub(super) const OF_MEMBERS: [&str; 3] = ["member", "uniqueMember", "memberUid"];
+
+/// ACCOUNTDISABLE in `userAccountControl`.
+const DISABLED: u32 = 2;
+
+/// An entry of the directory.
+#[derive(Debug, Default)]
+pub(super) struct LdapObject {
+    /// Its distinguished name.
+    pub(super) name: String,
+    /// By the name of the attribute in lower case.
+    pub(super) values: HashMap<String, Vec<String>>,
+}
+
+impl LdapObject {
+    pub(super) fn of(entry: SearchEntry) -> Self {
+        let mut values = HashMap::from_iter(
+            entry
+                .attrs
+                .into_iter()
+                .map(|(name, values)| (name.to_ascii_lowercase(), values)),
+        );
+
+        // A GUID is binary, but one in thousands happens to be UTF-8.
+        let binary = entry
+            .bin_attrs
+            .into_iter()
+            .find(|(name, _)| name.eq_ignore_ascii_case("objectGUID"));
+        let as_text: Option<Vec<String>> = values.remove("objectguid");
+        let guid = binary
+            .and_then(|(_, mut all)| all.pop())
+            .or_else(|| Some(as_text?.pop()?.into_bytes()));
+        if let Some(guid) = guid {
+            let digits = Vec::from_iter(guid.iter().map(|byte| format!("{byte:02x}")));
+            values.insert("objectguid".to_owned(), vec![digits.concat()]);
+        }
+        Self {
+            name: entry.dn,
+            values,
+        }
+    }
+
+    pub(super) fn all(&self, attribute: &str) -> impl Iterator<Item = &str> + use<'_> {
+        self.values
+            .get(attribute)
+            .into_iter()
+            .flatten()
+            .map(String::as_str)
+    }
+
+    pub(super) fn first(&self, attribute: &str) -> Option<&str> {
+        self.all(attribute).next()
+    }
+
+    /// Adds a range of members to the others, and returns where the next range begins if there is one.
+    pub(super) fn join_range(&mut self) -> Option<usize> {
+        let name = self
+            .values
+            .keys()
+            .find(|name| name.starts_with("member;range="))?
+            .clone();
+        let members = self.values.remove(&name)?;
+        self.values
+            .entry("member".to_owned())
+            .or_default()
+            .extend(members);
+        name.rsplit('-').next()?.parse::<usize>().ok()?.checked_add(1)
+    }
+}
+
+/// A distinguished name without what does not tell names apart: case, spaces around its parts, and the UID of `uniqueMember`.
+pub(super) fn comparable_name(name: &str) -> String {
+    let name = name
+        .rsplit_once("#'")
+        .filter(|(_, uid)| uid.ends_with("'B"))
+        .map_or(name, |(name, _)| name);
+    let name = name.to_lowercase().replace("\\,", "\\2c");
+    let part = |part: &str| Vec::from_iter(part.split('=').map(str::trim)).join("=");
+    Vec::from_iter(name.split(',').map(part)).join(",")
+}
+
+/// A filter with its outer parentheses, which `ldapsearch` lets one leave out.
+pub(super) fn enclosed(filter: &str) -> String {
+    let filter = filter.trim();
+    if filter.starts_with('(') {
+        filter.to_owned()
+    } else {
+        format!("({filter})")
+    }
+}
+
+/// Reads objects according to the settings of a directory.
+#[derive(Clone, Copy)]
+pub(super) struct Schema<'a>(pub(super) &'a DirectoryConfig);
+
+impl<'a> Schema<'a> {
+    const fn is_active_directory(self) -> bool {
+        matches!(self.0.preset, DirectoryPreset::ActiveDirectory)
+    }
+
+    pub(super) fn people_filter(self) -> String {
+        match &self.0.filter {
+            Some(filter) => enclosed(filter),
+            None if self.is_active_directory() => {
+                "(&(objectCategory=person)(objectClass=user)(|(mail=*)(proxyAddresses=*)))".to_owned()
+            }
+            None => "(&(objectClass=person)(mail=*))".to_owned(),
+        }
+    }
+
+    pub(super) fn person_filter(self, user: &str) -> String {
+        let (people, user) = (self.people_filter(), ldap_escape(user));
+        let login = if self.is_active_directory() {
+            "sAMAccountName"
+        } else {
+            "uid"
+        };
+        format!("(&{people}(|(mail={user})({login}={user})))")
+    }
+
+    pub(super) const fn group_filter(self) -> &'static str {
+        if self.is_active_directory() {
+            "(objectClass=group)"
+        } else {
+            "(|(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)(objectClass=posixGroup))"
+        }
+    }
+
+    fn alias_attributes(self) -> Vec<&'a str> {
+        match &self.0.alias_attribute {
+            Some(attribute) => vec![attribute],
+            None if self.is_active_directory() => vec!["proxyAddresses"],
+            None => vec!["mail", "mailLocalAddress", "mailAlternateAddress", "mailAlias"],
+        }
+    }
+
+    /// Those to ask for. Operational ones, such as `entryUUID`, are sent only if they are named.
+    pub(super) fn attributes(self) -> Vec<&'a str> {
+        let mut names = vec!["mail", "displayName", "cn"];
+        if self.is_active_directory() {
+            names.extend(["objectGUID", "userAccountControl"]);
+        } else {
+            names.extend(["entryUUID", "uid", "pwdAccountLockedTime", "nsAccountLock"]);
+        }
+        names.extend(self.alias_attributes().into_iter().filter(|name| *name != "mail"));
+        names.extend(self.0.quota_attribute.as_deref());
+        names
+    }
+
+    pub(super) fn key(self, object: &LdapObject) -> Result<String, String> {
+        let attribute = if self.is_active_directory() {
+            "objectGUID"
+        } else {
+            "entryUUID"
+        };
+        let key = object.first(&attribute.to_ascii_lowercase()).map(str::to_owned);
+        key.ok_or_else(|| format!("an entry has no {attribute}; check preset, and what bind_dn may read"))
+    }
+
+    pub(super) fn name(object: &LdapObject) -> String {
+        fitting_name(
+            object
+                .first("displayname")
+                .or(object.first("cn"))
+                .unwrap_or_default(),
+        )
+    }
+
+    /// A lockout after wrong passwords does not count: anybody can cause one.
+    pub(super) fn is_disabled(object: &LdapObject) -> bool {
+        let flags = object
+            .first("useraccountcontrol")
+            .and_then(|flags| flags.parse::<u32>().ok());
+        flags.is_some_and(|flags| flags & DISABLED != 0)
+            || object.first("pwdaccountlockedtime") == Some("000001010000Z")
+            || object
+                .first("nsaccountlock")
+                .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Key, name and addresses; `None` if it has no address in the domains of the directory.
+    pub(super) fn entry(self, object: &LdapObject) -> Result<Option<Entry>, String> {
+        let attributes = self.alias_attributes().into_iter().map(str::to_ascii_lowercase);
+        let further = Vec::from_iter(attributes.flat_map(|attribute| object.all(&attribute)));
+        let primary = further.iter().filter_map(|value| value.strip_prefix("SMTP:"));
+        let texts = primary
+            .chain(object.first("mail"))
+            .chain(further.iter().filter_map(|value| smtp_address(value)));
+
+        let (mut addresses, mut wrong) = (Vec::new(), None);
+        for text in texts {
+            match EmailAddress::parse_utf8(text.trim()) {
+                Ok(address)
+                    if address
+                        .domain()
+                        .name()
+                        .is_some_and(|it| self.0.domains.contains(it)) =>
+                {
+                    addresses.push(address)
+                }
+                Ok(_) => {}
+                Err(_) => wrong = wrong.or(Some(text).filter(|_| addresses.is_empty())),
+            }
+        }
+        // A typing error in the main address must not rename the account to one of its aliases.
+        if let Some(text) = wrong {
+            return Err(format!("{text:.100?} is not an address"));
+        }
+
+        let Some((address, aliases)) = addresses.split_first() else {
+            return Ok(None);
+        };
+        let aliases =
+            HashMap::<_, _>::from_iter(aliases.iter().map(|alias| (alias.lookup_key(), alias.clone())));
+        Ok(Some(Entry {
+            name: Some(Self::name(object)),
+            aliases: aliases
+                .into_values()
+                .filter(|alias| alias.lookup_key() != address.lookup_key())
+                .collect(),
+            ..Entry::new(self.key(object)?, object.name.clone(), address.clone())
+        }))
+    }
+}
+
+/// The address in a value such as `smtp:alice@example.org`. Those of SIP and X.500 are none.
+fn smtp_address(value: &str) -> Option<&str> {
+    match value.split_once(':') {
+        Some((kind, address)) => kind.eq_ignore_ascii_case("smtp").then_some(address),
+        None => Some(value),
+    }
+}

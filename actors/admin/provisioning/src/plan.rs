@@ -1,0 +1,228 @@
+//! Compares entries with the store, and says which commands would make them agree. It writes nothing. Blocks.
+
+mod matching;
+mod step;
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use directory::{DirectorySnapshot, profiles};
+use message::{AccountId, TenantId};
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use store::{
+    command::{Command, SetProfile, SuspendAccount},
+    read::{directory as read, people},
+    view::View,
+};
+
+use self::matching::Match;
+pub(crate) use self::step::Step;
+use crate::{
+    entry::{Entry, Source},
+    report::{Effect, SyncReport},
+};
+
+/// The steps in the order in which they are to be taken, and what needs none or can have none.
+pub(crate) struct Plan {
+    pub(crate) steps: Vec<Step>,
+    pub(crate) report: SyncReport,
+}
+
+impl Plan {
+    /// The report as if all steps had been taken.
+    pub(crate) fn preview(&self) -> SyncReport {
+        let mut report = self.report.clone();
+        for step in &self.steps {
+            report.count(step.effect, &step.what);
+        }
+        report
+    }
+}
+
+struct Planner<'a> {
+    context: &'a AdminContext,
+    view: &'a View,
+    snapshot: &'a DirectorySnapshot,
+    source: &'a Source,
+    /// The accounts that the source owns, by their key there.
+    owned: HashMap<&'a str, AccountId>,
+    /// The groups among the entries, by their key.
+    groups: HashMap<&'a str, (TenantId, AccountId)>,
+    /// The lookup keys of the addresses that entries have taken so far.
+    claimed: HashSet<String>,
+    /// Whether people may be suspended, and taken out of groups.
+    may_remove: bool,
+    report: SyncReport,
+}
+
+pub(crate) fn plan(
+    context: &AdminContext,
+    snapshot: &DirectorySnapshot,
+    source: &Source,
+    entries: &[Entry],
+) -> Result<Plan, Problem> {
+    let view = context.store.snapshot();
+    let mut planner = Planner {
+        context,
+        view: &view,
+        snapshot,
+        source,
+        owned: owned(snapshot, source),
+        groups: HashMap::new(),
+        claimed: HashSet::new(),
+        may_remove: matches!(
+            source,
+            Source::Scim(_)
+                | Source::Directory {
+                    is_complete: true,
+                    ..
+                }
+        ),
+        report: SyncReport::default(),
+    };
+
+    // Those with an account come first, so that a newcomer with the same address does not displace them.
+    let mut ordered = Vec::from_iter(entries);
+    ordered.sort_by_key(|entry| !planner.owned.contains_key(entry.key.as_str()));
+    let mut matches = Vec::new();
+    for entry in ordered {
+        match planner.find(entry) {
+            Ok(found) => matches.push(found),
+            Err(why) => planner.report.fail(&entry.place, &why.message),
+        }
+    }
+
+    let missing = planner.missing(entries);
+    planner.limit_suspensions(&matches, &missing);
+    matches.sort_by_key(|found| found.entry.group.is_none());
+    let groups = matches.iter().filter(|found| found.entry.group.is_some());
+    planner.groups = groups
+        .map(|found| (found.entry.key.as_str(), (found.tenant, found.id)))
+        .collect();
+
+    let mut steps = Vec::new();
+    for found in &matches {
+        match planner.step(found)? {
+            Some(step) => steps.push(step),
+            None => planner.report.unchanged += 1,
+        }
+    }
+    for account in missing.into_iter().filter(|_| planner.may_remove) {
+        steps.extend(planner.step_for_missing(account)?);
+    }
+    Ok(Plan {
+        steps,
+        report: planner.report,
+    })
+}
+
+fn owned<'a>(snapshot: &'a DirectorySnapshot, source: &Source) -> HashMap<&'a str, AccountId> {
+    let Source::Directory { name, tenant, .. } = source else {
+        return HashMap::new();
+    };
+    let with_key = |account| {
+        let origin = snapshot.profile(account)?.origin.as_ref()?;
+        (origin.source == *name).then_some((origin.key.as_str(), account))
+    };
+    snapshot.accounts_of(*tenant).filter_map(with_key).collect()
+}
+
+impl Planner<'_> {
+    /// The accounts of a directory that it has not named.
+    fn missing(&self, entries: &[Entry]) -> BTreeSet<AccountId> {
+        let Source::Directory { unusable, .. } = self.source else {
+            return BTreeSet::new();
+        };
+        let named = HashSet::<&str>::from_iter(
+            entries
+                .iter()
+                .map(|entry| &entry.key)
+                .chain(unusable)
+                .map(String::as_str),
+        );
+        self.owned
+            .iter()
+            .filter(|(key, _)| !named.contains(**key))
+            .map(|(_, account)| *account)
+            .collect()
+    }
+
+    /// A wrong filter or a lost permission looks like many people leaving at once.
+    fn limit_suspensions(&mut self, matches: &[Match<'_>], missing: &BTreeSet<AccountId>) {
+        let Source::Directory {
+            name,
+            max_suspended_percent,
+            is_complete: true,
+            ..
+        } = self.source
+        else {
+            return;
+        };
+        let is_active = |account: &&AccountId| !self.snapshot.is_suspended(**account);
+        let disabled = matches
+            .iter()
+            .filter(|found| found.existing.is_some() && found.entry.is_active == Some(false));
+        let leaving = disabled
+            .map(|found| &found.id)
+            .chain(missing)
+            .filter(is_active)
+            .count();
+        let active = self.owned.values().filter(is_active).count();
+
+        if leaving > 1 && leaving as u64 * 100 > active as u64 * u64::from(*max_suspended_percent) {
+            self.may_remove = false;
+            let why = format!(
+                "{leaving} of {active} accounts would be suspended, so none is; if that is right: directory sync {name} --force"
+            );
+            self.report.fail(name, &why);
+        }
+    }
+
+    /// Whether the source decides who is in a group. It also clears away groups that were deleted for good.
+    fn manages(&self, tenant: TenantId, group: AccountId) -> Result<bool, Problem> {
+        let Some(profile) = self.snapshot.profile(group) else {
+            return Ok(read::account_state(self.view, tenant, group)?.is_none());
+        };
+        let source = profile.origin.as_ref().map(|origin| origin.source.as_str());
+        Ok(source.is_some() && source == self.source.owner().map(|(name, _)| name))
+    }
+
+    /// Suspends an account that has left its directory, and takes it out of the groups of that.
+    fn step_for_missing(&self, account: AccountId) -> Result<Option<Step>, Problem> {
+        let Some((tenant, address)) = self.snapshot.tenant(account).zip(self.snapshot.address(account))
+        else {
+            return Ok(None);
+        };
+        let before = people::profile(self.view, tenant, account)?;
+        let mut after = before.clone();
+        for group in &before.groups {
+            if self.manages(tenant, *group)? {
+                after.groups.remove(group);
+            }
+        }
+
+        let mut step = Step::new(tenant, account, address, Effect::Changed);
+        step.what = format!("take {address} out of its groups: it has left the directory");
+        if read::account(self.view, tenant, account)?.is_some_and(|it| it.suspended.is_none())
+            && let Some(origin) = &mut after.origin
+        {
+            origin.has_suspended = true;
+            step.effect = Effect::Suspended;
+            step.what = format!("suspend {address}: it has left the directory");
+            step.commands.push(Command::SuspendAccount(SuspendAccount {
+                tenant,
+                account,
+                refuses_mail: false,
+            }));
+        }
+        if after != before {
+            step.commands.push(profiles::command(SetProfile {
+                tenant,
+                account,
+                before,
+                after,
+            }));
+        }
+        Ok(Some(step).filter(|step| !step.commands.is_empty()))
+    }
+}

@@ -1,0 +1,427 @@
+//! The changes of one account.
+
+use std::collections::BTreeSet;
+
+use directory::{accounts::new_account, new_password::GivenPassword, profiles, rename::MAX_FORMER_LOGINS};
+use message::{AccountId, EmailAddress, TenantId};
+use operation_schema::{Problem, text::size};
+use store::{
+    command::{Command, CreateAlias, DeleteAlias, LimitAccount, ResumeAccount, SetProfile, SuspendAccount},
+    read::directory as read,
+    record::{
+        directory::AddressOwner,
+        people::{Group, GroupMail, Profile},
+        state::Limits,
+    },
+};
+
+use super::{Planner, matching::Match};
+use crate::{
+    entry::{Quota, Source},
+    report::Effect,
+};
+
+/// Aliases of one entry: its changes must fit into a batch.
+const MAX_ALIASES: usize = 400;
+
+/// Changes of one account that are made together.
+pub(crate) struct Step {
+    pub(crate) tenant: TenantId,
+    pub(crate) account: AccountId,
+    /// Its address after the step.
+    pub(crate) address: EmailAddress,
+    pub(crate) effect: Effect,
+    pub(crate) what: String,
+    /// Its present address if it is renamed, and whether that stays as an alias. This comes before the commands.
+    pub(crate) renamed_from: Option<(EmailAddress, bool)>,
+    pub(crate) commands: Vec<Command>,
+    /// This comes after the commands.
+    pub(crate) password: GivenPassword,
+}
+
+impl Step {
+    pub(super) fn new(tenant: TenantId, account: AccountId, address: &EmailAddress, effect: Effect) -> Self {
+        Self {
+            tenant,
+            account,
+            address: address.clone(),
+            effect,
+            what: String::new(),
+            renamed_from: None,
+            commands: Vec::new(),
+            password: GivenPassword::None,
+        }
+    }
+}
+
+/// A step while it is planned.
+struct Draft<'a> {
+    found: &'a Match<'a>,
+    step: Step,
+    profile: Profile,
+    /// What changes, in words.
+    parts: Vec<String>,
+}
+
+impl Planner<'_> {
+    /// `None` if the account agrees with its entry.
+    pub(super) fn step(&mut self, found: &Match<'_>) -> Result<Option<Step>, Problem> {
+        let &Match {
+            entry,
+            tenant,
+            id: account,
+            ..
+        } = found;
+        let mut before = found
+            .existing
+            .as_ref()
+            .map(|(_, profile)| profile.clone())
+            .unwrap_or_default();
+        let mut draft = Draft {
+            found,
+            step: Step::new(tenant, account, &entry.address, Effect::Changed),
+            profile: before.clone(),
+            parts: Vec::new(),
+        };
+
+        self.plan_address(&mut draft);
+        self.plan_origin(&mut draft);
+        self.plan_aliases(&mut draft)?;
+        self.plan_groups(&mut draft)?;
+        self.plan_quota(&mut draft)?;
+        self.plan_password(&mut draft);
+        self.plan_state(&mut draft);
+
+        let Draft {
+            mut step,
+            mut profile,
+            parts,
+            ..
+        } = draft;
+        let has_password = !matches!(step.password, GivenPassword::None);
+        if profile == before && step.commands.is_empty() && step.renamed_from.is_none() && !has_password {
+            return Ok(None);
+        }
+        // ResumeAccount, which comes first, clears these.
+        if step
+            .commands
+            .iter()
+            .any(|command| matches!(command, Command::ResumeAccount(_)))
+        {
+            for profile in [&mut before, &mut profile] {
+                profile.absence = None;
+                profile
+                    .origin
+                    .iter_mut()
+                    .for_each(|origin| origin.has_suspended = false);
+            }
+        }
+        if profile != before {
+            step.commands.push(profiles::command(SetProfile {
+                tenant,
+                account,
+                before,
+                after: profile,
+            }));
+        }
+
+        let verb = if step.effect == Effect::Added {
+            "add"
+        } else {
+            "change"
+        };
+        let kind = if entry.group.is_some() { "the group " } else { "" };
+        let separator = if parts.is_empty() { "" } else { ": " };
+        step.what = format!(
+            "{verb} {kind}{}{separator}{}",
+            entry.address.shown(),
+            parts.join(", ")
+        );
+        Ok(Some(step))
+    }
+
+    fn plan_address(
+        &self,
+        Draft {
+            found,
+            step,
+            profile,
+            parts,
+        }: &mut Draft<'_>,
+    ) {
+        let entry = found.entry;
+        match &found.existing {
+            None => {
+                let mut create = new_account(self.context, found.tenant, entry.address.clone(), None);
+                create.account = found.id;
+                step.effect = Effect::Added;
+                step.commands.push(Command::CreateAccount(create));
+                profile.group = entry.group.map(|mail| Group {
+                    mail,
+                    ..Group::default()
+                });
+            }
+            Some((account, _)) if account.address.lookup_key() != entry.address.lookup_key() => {
+                let old = &account.address;
+                let is_kept = entry
+                    .aliases
+                    .iter()
+                    .any(|alias| alias.lookup_key() == old.lookup_key());
+                if is_kept {
+                    profile.former_logins.insert(0, old.clone());
+                    profile.former_logins.truncate(MAX_FORMER_LOGINS);
+                }
+                step.renamed_from = Some((old.clone(), is_kept));
+                parts.push(format!("renamed from {}", old.shown()));
+
+                // A group that gets its first real address begins to take mail.
+                if let Some(group) = profile
+                    .group
+                    .as_mut()
+                    .filter(|group| group.mail == GroupMail::Refused)
+                {
+                    group.mail = entry.group.unwrap_or(group.mail);
+                }
+            }
+            Some(_) => {}
+        }
+
+        if let Some(name) = entry.name.as_ref().filter(|name| **name != profile.name) {
+            profile.name.clone_from(name);
+            parts.push(format!("name {name:?}"));
+        }
+    }
+
+    fn plan_origin(
+        &self,
+        Draft {
+            found,
+            profile,
+            parts,
+            ..
+        }: &mut Draft<'_>,
+    ) {
+        let Some((source, _)) = self.source.owner() else {
+            return;
+        };
+        if found.existing.is_some() && profile.origin.is_none() {
+            parts.push(format!("from now on kept by {source}"));
+        }
+
+        let origin = profile.origin.get_or_insert_default();
+        source.clone_into(&mut origin.source);
+        origin.key.clone_from(&found.entry.key);
+        origin
+            .distinguished_name
+            .clone_from(&found.entry.distinguished_name);
+        origin.user_name.clone_from(&found.entry.user_name);
+    }
+
+    fn plan_aliases(
+        &mut self,
+        Draft {
+            found,
+            step,
+            profile,
+            parts,
+        }: &mut Draft<'_>,
+    ) -> Result<(), Problem> {
+        let (entry, tenant) = (found.entry, found.tenant);
+        if entry.aliases.len() > MAX_ALIASES {
+            self.report.fail(
+                &entry.place,
+                &format!("it has more than {MAX_ALIASES} aliases; they stay as they are"),
+            );
+            return Ok(());
+        }
+        let view = self.view;
+        let holder = |alias: &EmailAddress| {
+            read::address(view, tenant, &alias.lookup_key()).map(|it| it.map(|it| it.owner))
+        };
+        let is_main = |alias: &EmailAddress| alias.lookup_key() == entry.address.lookup_key();
+
+        let mut kept = BTreeSet::new();
+        for alias in entry.aliases.iter().filter(|alias| !is_main(alias)) {
+            if self.tenant_of(alias).ok() != Some(tenant) {
+                self.report.fail(
+                    &entry.place,
+                    &format!("the alias {alias} has a +tag, or is in no domain of the tenant"),
+                );
+                continue;
+            }
+            match holder(alias)? {
+                Some(AddressOwner::Alias(targets)) if self.leads_only_to(&targets, found.id) => {}
+                // The rename makes it an alias.
+                Some(AddressOwner::Account(id)) if id == found.id => {}
+                None if self.claimed.insert(alias.lookup_key()) => {
+                    let targets = vec![entry.address.clone()];
+                    step.commands.push(Command::CreateAlias(CreateAlias {
+                        tenant,
+                        address: alias.clone(),
+                        targets,
+                    }));
+                    parts.push(format!("alias {}", alias.shown()));
+                }
+                _ => {
+                    self.report
+                        .fail(&entry.place, &format!("the alias {alias} is taken"));
+                    continue;
+                }
+            }
+            kept.insert(alias.clone());
+        }
+
+        let Some(origin) = profile.origin.as_mut().filter(|_| self.source.owner().is_some()) else {
+            return Ok(());
+        };
+        let is_kept = |alias: &EmailAddress| {
+            is_main(alias) || kept.iter().any(|it| it.lookup_key() == alias.lookup_key())
+        };
+        for alias in origin.aliases.iter().filter(|alias| !is_kept(alias)) {
+            // An administrator may have given it another use.
+            if matches!(holder(alias)?, Some(AddressOwner::Alias(targets)) if self.leads_only_to(&targets, found.id))
+            {
+                step.commands.push(Command::DeleteAlias(DeleteAlias {
+                    tenant,
+                    address: alias.clone(),
+                }));
+                parts.push(format!("without the alias {}", alias.shown()));
+            }
+        }
+        origin.aliases = kept;
+        Ok(())
+    }
+
+    fn plan_groups(
+        &mut self,
+        Draft {
+            found,
+            profile,
+            parts,
+            ..
+        }: &mut Draft<'_>,
+    ) -> Result<(), Problem> {
+        let Some(keys) = &found.entry.groups else {
+            return Ok(());
+        };
+        let mut wanted = BTreeSet::new();
+        for key in keys {
+            match self.groups.get(key.as_str()) {
+                Some((tenant, group)) if *tenant == found.tenant => wanted.extend([*group]),
+                Some(_) => self.report.fail(
+                    &found.entry.place,
+                    &format!("the group {key} belongs to another tenant"),
+                ),
+                // Its entry has a problem, which is reported.
+                None => wanted.extend(self.owned.get(key.as_str())),
+            }
+        }
+
+        let before = profile.groups.clone();
+        for group in before.difference(&wanted).filter(|_| self.may_remove) {
+            if self.manages(found.tenant, *group)? {
+                profile.groups.remove(group);
+            }
+        }
+        profile.groups.extend(wanted);
+
+        let (joined, left) = (
+            profile.groups.difference(&before).count(),
+            before.difference(&profile.groups).count(),
+        );
+        let groups = |count| {
+            if count == 1 {
+                "1 group".to_owned()
+            } else {
+                format!("{count} groups")
+            }
+        };
+        parts.extend((joined > 0).then(|| format!("joins {}", groups(joined))));
+        parts.extend((left > 0).then(|| format!("leaves {}", groups(left))));
+        Ok(())
+    }
+
+    fn plan_quota(
+        &self,
+        Draft {
+            found, step, parts, ..
+        }: &mut Draft<'_>,
+    ) -> Result<(), Problem> {
+        let Some(Quota(octets)) = found.entry.quota else {
+            return Ok(());
+        };
+        let (tenant, account) = (found.tenant, found.id);
+        let before = read::account_state(self.view, tenant, account)?
+            .unwrap_or_default()
+            .limits;
+        if before.octets != octets {
+            let limits = Limits { octets, ..before };
+            step.commands.push(Command::LimitAccount(LimitAccount {
+                tenant,
+                account,
+                limits,
+            }));
+            parts.push(format!(
+                "quota {}",
+                octets.map_or_else(|| "none".to_owned(), size)
+            ));
+        }
+        Ok(())
+    }
+
+    /// A file that is imported again must not undo a password that the owner has chosen since.
+    fn plan_password(
+        &self,
+        Draft {
+            found, step, parts, ..
+        }: &mut Draft<'_>,
+    ) {
+        let is_protected = found.existing.as_ref().is_some_and(|(account, profile)| {
+            let has_role = self.snapshot.access.roles.contains_key(&found.id);
+            account.password.is_some() || profile.origin.is_some() || profile.invitation.is_some() || has_role
+        });
+        if matches!(found.entry.password, GivenPassword::None)
+            || (is_protected && matches!(self.source, Source::File))
+        {
+            return;
+        }
+        step.password = found.entry.password.clone();
+        parts.push("password".to_owned());
+    }
+
+    fn plan_state(
+        &self,
+        Draft {
+            found,
+            step,
+            profile,
+            parts,
+        }: &mut Draft<'_>,
+    ) {
+        let (tenant, account, is_new) = (found.tenant, found.id, found.existing.is_none());
+        let is_suspended = found
+            .existing
+            .as_ref()
+            .is_some_and(|(it, _)| it.suspended.is_some());
+        let (Some(is_active), Some(origin)) = (found.entry.is_active, &mut profile.origin) else {
+            return;
+        };
+
+        if is_active && is_suspended && origin.has_suspended {
+            step.commands
+                .push(Command::ResumeAccount(ResumeAccount { tenant, account }));
+            parts.push("resumed".to_owned());
+        } else if !is_active && !is_suspended && (self.may_remove || is_new) {
+            origin.has_suspended = true;
+            step.commands.push(Command::SuspendAccount(SuspendAccount {
+                tenant,
+                account,
+                refuses_mail: false,
+            }));
+            parts.push("suspended".to_owned());
+            if !is_new {
+                step.effect = Effect::Suspended;
+            }
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Connections to an LDAP directory, and the check of a password there.
+
+use std::sync::Arc;
+
+use config::DirectoryConfig;
+use ldap3::{Ldap, LdapConnAsync, LdapConnSettings};
+use runtime::secret::read_secret;
+use rustls::ClientConfig;
+use tokio::task::JoinSet;
+
+/// invalidCredentials. Active Directory also sends it for an account that is disabled, locked or expired. RFC 4511 §A.2
+const INVALID_CREDENTIALS: u32 = 49;
+
+/// A connection, which is closed when it is dropped.
+pub struct LdapConnection {
+    /// For requests.
+    pub ldap: Ldap,
+    _driver: JoinSet<()>,
+}
+
+impl LdapConnection {
+    /// Connects, with TLS unless the server is on loopback.
+    async fn open(config: &DirectoryConfig) -> Result<Self, String> {
+        let url = config.url.as_ref().ok_or("the directory has no url")?;
+        let roots = match config.ca_file.clone() {
+            Some(path) => tokio::task::spawn_blocking(move || net::file_roots("ca_file", &path))
+                .await
+                .map_err(|why| why.to_string())??,
+            None => net::public_roots(),
+        };
+        let tls =
+            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+                .with_safe_default_protocol_versions()
+                .map_err(|why| why.to_string())?
+                .with_root_certificates(roots)
+                .with_no_client_auth();
+
+        let settings = LdapConnSettings::new()
+            .set_conn_timeout(config.timeout)
+            .set_starttls(url.needs_starttls())
+            .set_config(Arc::new(tls));
+        let connected = LdapConnAsync::with_settings(settings, &url.to_string()).await;
+        let (connection, ldap) = connected.map_err(|why| format!("cannot connect to {url}: {why}"))?;
+
+        let mut driver = JoinSet::new();
+        // The request that waits gets the error.
+        driver.spawn(async move { drop(connection.drive().await) });
+        Ok(Self {
+            ldap,
+            _driver: driver,
+        })
+    }
+
+    /// Connects as the user that reads the directory.
+    ///
+    /// # Errors
+    /// Why that has failed.
+    pub async fn for_reading(config: &DirectoryConfig) -> Result<Self, String> {
+        let mut connection = Self::open(config).await?;
+        if let (Some(name), Some(password)) = (&config.bind_dn, &config.password) {
+            let password =
+                read_secret(password).map_err(|why| format!("cannot read the password of bind_dn: {why}"))?;
+            if !connection.bind(config, name, &password).await? {
+                return Err(format!("the directory refuses the password of {name}"));
+            }
+        }
+        Ok(connection)
+    }
+
+    async fn bind(&mut self, config: &DirectoryConfig, name: &str, password: &str) -> Result<bool, String> {
+        // Without a password, a bind is anonymous, and may succeed. RFC 4513 §5.1.2
+        if name.is_empty() || password.is_empty() || password.contains('\0') {
+            return Ok(false);
+        }
+
+        let result = self
+            .ldap
+            .with_timeout(config.timeout)
+            .simple_bind(name, password)
+            .await;
+        let result = result.map_err(|why| format!("the bind has no answer: {why}"))?;
+        match result.rc {
+            0 => Ok(true),
+            INVALID_CREDENTIALS => Ok(false),
+            _ => Err(format!("the bind has failed: {result}")),
+        }
+    }
+}
+
+/// Whether a password is that of an entry.
+///
+/// # Errors
+/// When the directory cannot tell.
+pub async fn check_password(config: &DirectoryConfig, name: &str, password: &[u8]) -> Result<bool, String> {
+    let Ok(password) = str::from_utf8(password) else {
+        return Ok(false);
+    };
+    LdapConnection::open(config)
+        .await?
+        .bind(config, name, password)
+        .await
+}

@@ -1,0 +1,106 @@
+//! Finds the account, alias or list that an address of a local domain stands for.
+
+use message::{DomainName, EmailAddress, LocalPart};
+use store::record::directory::AddressOwner;
+
+use super::DirectorySnapshot;
+
+/// Tags at which an address is cut, before it counts as unknown.
+const MAX_SEPARATORS: usize = 8;
+
+impl DirectorySnapshot {
+    /// The address as it is written, or else without its tag, with its owner.
+    pub(super) fn find_untagged(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
+        let find = |address: EmailAddress| {
+            let owner = self.addresses.get(&address.lookup_key())?;
+            Some((address, owner))
+        };
+        if let Some(found) = find(address.clone()) {
+            return Some(found);
+        }
+
+        let base = address.base();
+        let local = base.local().as_str();
+        // The longest first: mary-jane-shop is of mary-jane, not of mary.
+        let ends = local.rmatch_indices(|c| self.other_separators.contains(c));
+        let shorter = ends.take(MAX_SEPARATORS).filter_map(|(end, _)| {
+            let local = LocalPart::from_content(local.get(..end)?).ok()?;
+            EmailAddress::new(local, address.domain().clone()).ok()
+        });
+        [base.clone()].into_iter().chain(shorter).find_map(find)
+    }
+
+    /// The alias whose pattern matches an address.
+    pub(super) fn find_by_pattern(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
+        let domain = address.domain().name()?;
+        let local = address.local().folded();
+        let pattern = self
+            .patterns
+            .get(domain)?
+            .iter()
+            .find(|pattern| matches(pattern, &local))?;
+        Some((
+            address.clone(),
+            self.addresses.get(&format!("{pattern}@{domain}"))?,
+        ))
+    }
+
+    /// The address that one in an alias domain stands for.
+    pub(super) fn in_main_domain(&self, address: &EmailAddress) -> Option<EmailAddress> {
+        let main = self.main_domain(address.domain().name()?)?;
+        EmailAddress::new(address.local().clone(), main.clone().into()).ok()
+    }
+
+    /// The domain that an alias domain stands for. That must be of the same tenant, and no alias domain itself.
+    pub fn main_domain(&self, domain: &DomainName) -> Option<&DomainName> {
+        let main = self.policy.alias_domains.get(domain)?;
+        let is_same_tenant = self.tenant_of_domain(main)? == self.tenant_of_domain(domain)?;
+        (is_same_tenant && !self.policy.alias_domains.contains_key(main)).then_some(main)
+    }
+
+    /// Notes whether an address is an alias, in case it is a pattern.
+    pub(super) fn index_pattern(&mut self, address: &EmailAddress, is_alias: bool) {
+        let local = address.local().folded();
+        let Some(domain) = address.domain().name().filter(|_| local.contains('*')) else {
+            return;
+        };
+
+        let mut patterns = self.patterns.get(domain).cloned().unwrap_or_default();
+        patterns.retain(|pattern| *pattern != local);
+        patterns.extend(is_alias.then_some(local));
+        patterns.sort_by(|one, other| other.len().cmp(&one.len()).then(one.cmp(other)));
+        self.patterns.insert_mut(domain.clone(), patterns);
+    }
+}
+
+/// Each `*` stands for any text. This takes linear time for each piece between them.
+fn matches(pattern: &str, text: &str) -> bool {
+    let mut pieces = pattern.split('*');
+    let first = pieces.next().unwrap_or_default();
+    let last = pieces.next_back().unwrap_or_default();
+
+    let middle = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    middle
+        .and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)))
+        .is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::matches;
+
+    #[test]
+    fn a_star_stands_for_any_text() {
+        for (pattern, text, is_match) in [
+            ("invoice-*", "invoice-7", true),
+            ("invoice-*", "invoice-", true),
+            ("invoice-*", "invoices", false),
+            ("*-request", "team-request", true),
+            ("a*b*c", "a-c-b-c", true),
+            ("a*b*c", "a-c", false),
+            ("ab*ba", "aba", false),
+        ] {
+            assert_eq!(matches(pattern, text), is_match, "{pattern} {text}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Alias domains, allowed and denied senders, and the Sieve scripts of the server.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use message::{AccountId, DomainName, EmailAddress, TenantId};
+use rpds::HashTrieMapSync;
+use store::{
+    key::{
+        Key, SYSTEM_TENANT,
+        people::{ALIAS_DOMAINS, GLOBAL_SCRIPTS, SENDER_RULES},
+        tenant::ONLY,
+    },
+    read::{self, ReadError},
+    record::policy::{AliasDomain, GlobalScript, ScriptStage, SenderRules, SenderVerdict},
+    view::View,
+};
+
+use super::DirectorySnapshot;
+
+/// Whose mail a rule about senders is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SenderScope {
+    /// Everybody's.
+    Server,
+    /// That of a tenant.
+    Tenant(TenantId),
+    /// That of an account.
+    Account(TenantId, AccountId),
+}
+
+impl SenderScope {
+    /// The tenant and the name of its record.
+    #[must_use]
+    pub fn record(self) -> (TenantId, String) {
+        match self {
+            Self::Server => (SYSTEM_TENANT, ONLY.to_owned()),
+            Self::Tenant(tenant) => (tenant, ONLY.to_owned()),
+            Self::Account(tenant, account) => (tenant, account.to_string()),
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct PolicyIndex {
+    /// The domain that each stands for.
+    pub(super) alias_domains: HashTrieMapSync<DomainName, DomainName>,
+    senders: HashTrieMapSync<(TenantId, String), SenderRules>,
+    scripts: Arc<BTreeMap<String, Arc<GlobalScript>>>,
+}
+
+impl PolicyIndex {
+    /// Reads a record again, if it is one of these. Blocks.
+    pub(super) fn update(&mut self, view: &View, key: &Key) -> Result<(), ReadError> {
+        if let Some((_, name)) = ALIAS_DOMAINS.parse(&key.bytes) {
+            let found: Option<AliasDomain> = read::record(view, key)?;
+            match (DomainName::parse(name.as_bytes()), found) {
+                (Ok(name), Some(alias)) => self.alias_domains.insert_mut(name, alias.of),
+                (Ok(name), None) => drop(self.alias_domains.remove_mut(&name)),
+                (Err(_), _) => {}
+            }
+        } else if let Some(scope) = SENDER_RULES.parse(&key.bytes) {
+            match read::record(view, key)? {
+                Some(rules) => self.senders.insert_mut(scope, rules),
+                None => drop(self.senders.remove_mut(&scope)),
+            }
+        } else if let Some((_, name)) = GLOBAL_SCRIPTS.parse(&key.bytes) {
+            let found = read::record(view, key)?;
+            let scripts = Arc::make_mut(&mut self.scripts);
+            scripts.remove(&name);
+            scripts.extend(found.map(|script| (name, Arc::new(script))));
+        }
+        Ok(())
+    }
+}
+
+/// What a rule may name to be about a sender, the most specific first.
+pub fn sender_patterns(sender: &EmailAddress) -> Vec<String> {
+    let mut patterns = vec![sender.lookup_key(), sender.base().lookup_key()];
+    let mut domain = sender.domain().name().map(DomainName::as_str);
+    while let Some(name) = domain {
+        patterns.push(name.to_owned());
+        domain = name.split_once('.').map(|(_, parent)| parent);
+    }
+    patterns
+}
+
+impl DirectorySnapshot {
+    /// Whether anybody has rules about senders.
+    pub fn has_sender_rules(&self) -> bool {
+        !self.policy.senders.is_empty()
+    }
+
+    /// What the most specific rule of one scope says about a sender.
+    pub fn sender_rule(&self, scope: SenderScope, sender: &EmailAddress) -> Option<SenderVerdict> {
+        if !self.has_sender_rules() {
+            return None;
+        }
+        let SenderRules(rules) = self.policy.senders.get(&scope.record())?;
+        sender_patterns(sender)
+            .iter()
+            .find_map(|pattern| rules.get(pattern).copied())
+    }
+
+    /// What the server, a tenant and one of its accounts say together. Nobody can allow what another of them denies.
+    pub fn sender_verdict(
+        &self,
+        tenant: TenantId,
+        account: Option<AccountId>,
+        sender: &EmailAddress,
+    ) -> Option<SenderVerdict> {
+        let own = account.map(|account| SenderScope::Account(tenant, account));
+        let scopes = [SenderScope::Server, SenderScope::Tenant(tenant)]
+            .into_iter()
+            .chain(own);
+        let verdicts = scopes.filter_map(|scope| self.sender_rule(scope, sender));
+        verdicts.max_by_key(|verdict| *verdict == SenderVerdict::Deny)
+    }
+
+    /// A script of the server.
+    pub fn global_script(&self, name: &str) -> Option<&GlobalScript> {
+        self.policy.scripts.get(name).map(|script| &**script)
+    }
+
+    /// The scripts of the server, by name.
+    pub fn global_scripts(&self) -> impl Iterator<Item = (&str, &GlobalScript)> {
+        self.policy
+            .scripts
+            .iter()
+            .map(|(name, script)| (name.as_str(), &**script))
+    }
+
+    /// Whether scripts of the server run for all mail.
+    pub fn runs_global_scripts(&self) -> bool {
+        self.global_scripts()
+            .any(|(_, script)| script.stage != ScriptStage::Included)
+    }
+}

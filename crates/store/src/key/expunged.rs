@@ -1,0 +1,35 @@
+//! Keys of deleted messages that can come back.
+
+use message::time::Timestamp;
+
+use super::{Key, SYSTEM_TENANT, Table, mailbox::MailboxKey, tables, tenant::ONLY};
+use crate::record::{
+    expunged::{ExpungedMessage, KeepsExpunged, KeptMailbox},
+    mailbox::Uid,
+};
+
+tables! {
+    /// Deleted messages, by [`name`].
+    EXPUNGED: Table<String, ExpungedMessage> = (Summary, b'X');
+    /// Deleted mailboxes whose messages are to be kept, by their id.
+    KEPT_MAILBOXES: Table<String, KeptMailbox> = (Summary, b'Y');
+    /// The mark of the server.
+    KEEPS_EXPUNGED: Table<String, KeepsExpunged> = (Directory, b'u');
+}
+
+/// The name of a deleted message. Those of an account are together, and the one that was deleted first is first.
+#[must_use]
+pub fn name(mailbox: &MailboxKey, uid: Uid, at: Timestamp) -> String {
+    let MailboxKey { account, mailbox, .. } = mailbox;
+    format!("{account}/{:012x}-{mailbox}-{:08x}", at.as_millis(), uid.get())
+}
+
+pub(crate) fn kept_mailbox(mailbox: &MailboxKey) -> Key {
+    KEPT_MAILBOXES.named(mailbox.tenant, &mailbox.mailbox.to_string())
+}
+
+/// The mark that deleted messages are kept.
+#[must_use]
+pub fn keeps_expunged() -> Key {
+    KEEPS_EXPUNGED.named(SYSTEM_TENANT, ONLY)
+}

@@ -1,0 +1,92 @@
+//! Reads of profiles, groups and deleted accounts.
+
+use std::collections::BTreeMap;
+
+use message::id::{AccountId, TenantId};
+
+use super::{ReadError, record, undamaged};
+use crate::{
+    engine::StoreError,
+    key::{
+        Key, KeyRange, directory,
+        people::{self as keys, ALIAS_DOMAINS, DELETED_ACCOUNTS, GLOBAL_SCRIPTS, SENDER_RULES},
+    },
+    record::{
+        people::{DeletedAccount, Group, Profile},
+        seen::OwnSeen,
+    },
+    view::View,
+};
+
+/// The profile of an account. A damaged one grants nothing.
+pub fn profile(view: &View, tenant: TenantId, account: AccountId) -> Result<Profile, StoreError> {
+    Ok(undamaged(view, &keys::profile(tenant, account))?.unwrap_or_default())
+}
+
+/// The groups that an account is in, also through other groups.
+pub fn groups_of(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<BTreeMap<AccountId, Group>, StoreError> {
+    let mut found = BTreeMap::new();
+    let mut waiting = Vec::from_iter(profile(view, tenant, account)?.groups);
+
+    while let Some(id) = waiting.pop() {
+        // A deleted group keeps its profile for as long as it can come back.
+        if found.contains_key(&id) || !view.has(&directory::account(tenant, id))? {
+            continue;
+        }
+        let Profile { group, groups, .. } = profile(view, tenant, id)?;
+        if let Some(group) = group {
+            found.insert(id, group);
+            waiting.extend(groups);
+        }
+    }
+    Ok(found)
+}
+
+/// The `\Seen` of a reader in the mailboxes of another account, if each reader has their own there.
+pub fn own_seen(
+    view: &View,
+    tenant: TenantId,
+    owner: AccountId,
+    reader: AccountId,
+) -> Result<Option<OwnSeen>, StoreError> {
+    if owner == reader
+        || !profile(view, tenant, owner)?
+            .group
+            .is_some_and(|group| group.has_own_seen)
+    {
+        return Ok(None);
+    }
+    Ok(Some(
+        undamaged(view, &keys::own_seen(tenant, owner, reader))?.unwrap_or_default(),
+    ))
+}
+
+/// An account that can be undeleted.
+pub fn deleted_account(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Option<DeletedAccount>, ReadError> {
+    record(view, &keys::deleted_account(tenant, account))
+}
+
+/// The accounts of a tenant that can be undeleted.
+pub fn deleted_accounts(
+    view: &View,
+    tenant: TenantId,
+) -> Result<Vec<(AccountId, DeletedAccount)>, StoreError> {
+    DELETED_ACCOUNTS
+        .records(view, DELETED_ACCOUNTS.of_tenant(tenant))
+        .collect()
+}
+
+/// The keys of a tenant's alias domains and sender rules, or of the server's sender rules and scripts.
+pub fn policy_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
+    let ranges: [KeyRange; 3] =
+        [*ALIAS_DOMAINS, *SENDER_RULES, *GLOBAL_SCRIPTS].map(|table| table.of_tenant(tenant));
+    ranges.into_iter().flat_map(|range| view.keys(range)).collect()
+}
