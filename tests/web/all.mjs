@@ -2,6 +2,7 @@
 import './stories/view.mjs';
 import './stories/login.mjs';
 import './stories/directory.mjs';
+import './stories/people.mjs';
 import './stories/mail.mjs';
 import './stories/rules.mjs';
 import './stories/account.mjs';

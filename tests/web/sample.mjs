@@ -16,7 +16,8 @@ const MAIL = [
 
 /** Each page with the text of a row to open. */
 export const TOUR = {
-  Today: null, Messages: 'Stair treads', Refusals: 'No such mailbox', Queue: 'Held', Accounts: at('nora'), Aliases: at('sales'), Lists: at('team'), Domains: DOMAIN, Tenants: 'default',
+  Today: null, Messages: 'Stair treads', Refusals: 'No such mailbox', Queue: 'Held', Accounts: at('nora'), Groups: at('desk'), Aliases: at('sales'),
+  Lists: at('team'), Domains: DOMAIN, Organisation: null, Tenants: 'default',
   Alerts: null, Supervision: 'sweeper', Store: null, Certificates: 'Valid', Secrets: null, Webhooks: '/mail', Audit: 'Suspend', 'Personal data': null, Security: null, Tokens: 'provisioning',
   Calendar: null, Contacts: null, Tasks: null, 'Mail rules': null, Devices: null,
 };
@@ -33,6 +34,7 @@ export async function fill(server) {
   await server.api('PATCH', `/accounts/${at('nora')}`, { size: '10GiB' });
   await server.post(`/accounts/${at('nora')}/app-passwords`, { name: 'phone' });
   await server.post('/aliases', { address: at('sales'), targets: [at('nora'), OPERATOR] });
+  await server.post('/groups', { address: at('desk'), name: 'Front desk', members: [at('nora')], mailbox: true });
   await server.post('/lists', { address: at('team'), name: 'Workshop', moderators: [at('nora')] });
   await server.post(`/lists/${at('team')}/members`, { members: [at('nora'), OPERATOR, 'jonas@post.example'] });
   await server.api('PUT', '/retention/folders/Trash', { keep: '30d' });

@@ -9,9 +9,11 @@ import { Brand, brandName, readBranding } from '../ui/brand.js';
 import { ask, Dialog } from '../ui/form.js';
 import { capital, day, shortTime, size } from '../ui/format.js';
 import { useData, useList } from '../ui/live.js';
-import { ENDED, Login } from '../ui/login.js';
+import { ENDED, Login, SingleSignOn } from '../ui/login.js';
 import { Failure, Item, items, loaded, Section, showError, toast, Toast } from '../ui/parts.js';
 import { html, render, useEffect } from '../ui/view.js';
+import { Invitation, invitationCode } from './invitation.js';
+import { DeletedMail, Senders } from './mail.js';
 
 const PROTOCOLS = {
   imap: 'Mail program (IMAP)', pop3: 'Mail program (POP3)', smtp: 'Mail program (SMTP)', jmap: 'Mail program (JMAP)', web: 'Browser',
@@ -50,6 +52,7 @@ function Account({ address }) {
       <${Sessions} isOwn=${true} />
       <${Section} title="Phones"><${DeviceList} address=${address} none="None. To add one, choose the account type Exchange on it and enter your address." /><//>
       <${Section} title="Forwarding"><${Forwarding} at="${at}/forwarding" /><//>
+      <${Senders} at="${at}/senders" /><${DeletedMail} at=${at} />
       <${Section} title="Export">
         <ul class="items">
           <${Item} title="All your mail${used ? `, ${size(used)}` : ''}" detail="A ZIP file with an mbox file for each folder, which most mail programs can import.">
@@ -68,8 +71,8 @@ function Account({ address }) {
     </main>`;
 }
 
-const Root = () => html`
-  ${!user ? html`<${Login} notice=${hasEnded && ENDED} onLogIn=${setUser} />` : html`
+const Root = () => invitationCode() ? html`<${Invitation} />` : html`
+  ${!user ? html`<${Login} notice=${hasEnded && ENDED} onLogIn=${setUser}><${SingleSignOn} page="account" /><//>` : html`
     <header class="account-bar"><${Brand} /><a class="button" href="/mail">Back to mail</a><${Action} label="Log out" run=${logOut} /></header>
     ${user.address ? html`<${Account} address=${user.address} />` : html`
       <main class="account"><h1>Your account</h1><p>This session came from a link or an identity provider, so it has no account.</p></main>`}

@@ -5,6 +5,7 @@ import { useData, useList } from '../ui/live.js';
 import { badge, Choice, Empty, facts, Item, items, loaded, meter, Notice, Search, Section } from '../ui/parts.js';
 import { parameter, select } from '../ui/route.js';
 import { html } from '../ui/view.js';
+import { Chores, ExportAccounts, ImportAccounts, invite, Shares } from './chores.js';
 import { AppPasswords, MailAccess, NEW_PASSWORD } from './credentials.js';
 import { DeviceList } from './devices.js';
 import { amount, ListPage, Panel, tenantColumn } from './list.js';
@@ -17,11 +18,23 @@ const LIMITS = [
   { name: 'messages', label: 'Messages', isOptional: true, hint: 'A number, or “none” for no limit.' },
 ];
 
-const Add = ({ kind }) => html`
-  <${Action} scope="accounts:write" kind=${kind} label="Add account" title="Add an account" fields=${[ADDRESS, { ...NEW_PASSWORD, label: 'Password' }]}
-    run=${(values) => change('POST', '/accounts', values).then(() => select(values.address))} />`;
+const NAME = { name: 'name', label: 'Full name', isOptional: true };
+const NEW_ACCOUNT = [
+  ADDRESS,
+  { ...NEW_PASSWORD, label: 'Password', when: (values) => !values.is_invited },
+  NAME,
+  { name: 'is_invited', label: 'Let them choose the password, with a link', type: 'checkbox' },
+];
 
-function Actions({ address, suspended, messages }) {
+async function add({ is_invited: isInvited, ...values }) {
+  await change('POST', '/accounts', { ...values, no_password: Boolean(isInvited) });
+  if (isInvited) await invite(values.address);
+  select(values.address);
+}
+
+const Add = ({ kind }) => html`<${Action} scope="accounts:write" kind=${kind} label="Add account" title="Add an account" fields=${NEW_ACCOUNT} run=${add} />`;
+
+function Actions({ address, name, suspended, messages }) {
   const at = path`/accounts/${address}`;
   const rename = [{ ...ADDRESS, name: 'new_address', label: 'New address' }, { name: 'keep_alias', label: 'Keep the old address as an alias', type: 'checkbox', value: true }];
   return html`
@@ -30,13 +43,14 @@ function Actions({ address, suspended, messages }) {
         text="Its web sessions end, and its mail programs need the new password." run=${(values) => change('PUT', `${at}/password`, values)} />
       <${Action} scope="accounts:write" label="Set limits" title="Limits of ${address}" text="Empty fields stay as they are." fields=${LIMITS}
         run=${(values) => change('PATCH', at, values)} />
+      <${Action} scope="accounts:write" label="Set name" title="Full name of ${address}" fields=${[{ ...NAME, value: name }]} run=${(values) => change('PUT', `${at}/name`, values)} />
       <${Action} scope="accounts:write" label="Rename" title="Rename ${address}" text="It keeps its mail, and logs in with the new address." fields=${rename}
         run=${(values) => change('POST', `${at}/rename`, values).then(() => select(values.new_address))} />
       ${suspended ? html`<${Action} scope="passwords:write" label="Resume" run=${() => change('POST', `${at}/resume`)} />` : html`
         <${Action} scope="passwords:write" label="Suspend" title="Suspend ${address}?" text="Nobody can log in to it until it is resumed. Its mail is kept."
           fields=${[{ name: 'refuse_mail', label: 'Also refuse new mail', type: 'checkbox' }, REASON]} run=${(values) => change('POST', `${at}/suspend`, values)} />`}
       <${Action} scope="accounts:write" kind="danger" label="Delete" title="Delete ${address}?"
-        text="The account and all its messages (${count(messages)}) are deleted. This cannot be undone."
+        text="The account and all its messages (${count(messages)}) are deleted. Its address is free at once. Usually it can be brought back for 30 days."
         run=${(values) => change('DELETE', at, values).then(() => select(null))} />
     </div>`;
 }
@@ -94,6 +108,9 @@ const Details = ({ id }) => html`
   <${Panel} title=${id}>${loaded(useData(path`/accounts/${id}`, { on: ['mailbox', 'message.delivered'] }), (it) => html`
     ${it.suspended && html`<${Notice} level="warning">Suspended since ${dateTime(it.suspended)}. New mail is ${it.incoming_mail}.<//>`}
     ${facts({
+      Name: it.name,
+      Groups: it.groups.join(', '),
+      'Kept by': it.directory,
       Storage: meter(it.size, it.limit_size, size),
       Messages: meter(it.messages, it.limit_messages),
       Tenant: it.tenant,
@@ -101,12 +118,39 @@ const Details = ({ id }) => html`
       Mail: can('trails:read') && html`<a href=${withQuery('/messages', { q: it.address })}>Recent deliveries</a>`,
     })}
     <${Actions} ...${it} />
-    ${can('passwords:write') && html`<${Role} address=${it.address} />`}
+    ${can('passwords:write') && html`<${Role} address=${it.address} /><${Chores} address=${it.address} /><${Shares} address=${it.address} />`}
     <${AppPasswords} address=${it.address} scope="accounts:write" /><${Identities} address=${it.address} /><${MailAccess} address=${it.address} />
     <${Section} title="Devices"><${DeviceList} address=${it.address} /><//><${Booking} address=${it.address} />`)}
   <//>`;
 
+const Deleted = ({ row }) => row && html`
+  <${Panel} title=${row.address}>
+    ${facts({ Deleted: dateTime(row.deleted), 'Kept until': day(row.until), Messages: count(row.messages), Storage: size(row.size) })}
+    <div class="buttons">
+      <${Action} scope="accounts:write" label="Bring back" title="Bring back ${row.address}?" fields=${[{ ...ADDRESS, name: 'new_address', label: 'Under another address', isOptional: true }]}
+        run=${(values) => change('POST', path`/deleted-accounts/${row.address}/undelete`, { ...values, id: row.id }).then(() => select(null))} />
+      <${Action} scope="accounts:write" kind="danger" label="Delete for good" title="Delete ${row.address} for good?" text="This cannot be undone."
+        run=${(values) => change('DELETE', path`/deleted-accounts/${row.address}`, { ...values, id: row.id }).then(() => select(null))} />
+    </div>
+  <//>`;
+
+const DELETED_COLUMNS = [
+  { name: 'Address', cell: (row) => row.address },
+  { name: 'Kept until', width: 160, cell: (row) => day(row.until) },
+  { name: 'Messages', width: 110, isNumber: true, cell: (row) => count(row.messages) },
+];
+const VIEWS = { '': 'All', roles: 'Administrators', deleted: 'Deleted' };
+
+function DeletedAccounts() {
+  const list = useList('/deleted-accounts');
+  const empty = html`<${Empty} title="No deleted accounts"><p>A deleted account waits here before it is deleted for good.</p><//>`;
+  return html`
+    <${ListPage} title="Accounts" summary=${list.data && `${amount(list, 'deleted account')}.`} tools=${html`<${Choice} options=${VIEWS} />`}
+      line="account deleted" list=${list} columns=${DELETED_COLUMNS} idOf=${(row) => row.id} details=${Deleted} empty=${empty} />`;
+}
+
 const ACCOUNT_COLUMNS = [
+  { name: 'Name', cell: (row) => row.name },
   { name: 'State', width: 116, isEssential: true, cell: (row) => (row.suspended ? badge('Suspended', 'warning') : 'Active') },
   { name: 'Storage', width: 240, isNumber: true, cell: (row) => meter(row.size, row.limit_size, size) },
   { name: 'Messages', width: 110, isNumber: true, cell: (row) => count(row.messages) },
@@ -117,13 +161,13 @@ const ROLE_COLUMNS = [
   { name: 'Domains', cell: (row) => row.domains.join(', ') || 'All' },
 ];
 
-export default function Accounts() {
+function LiveAccounts() {
   const [search, id, isRoles] = [parameter('q'), parameter('id'), parameter('show') === 'roles'];
   const list = useList(isRoles ? '/roles' : withQuery('/accounts', { search }), { on: ['message.delivered'] });
   const columns = [{ name: 'Address', cell: (row) => row.address }, ...(isRoles ? ROLE_COLUMNS : ACCOUNT_COLUMNS), tenantColumn(list)];
   const tools = html`
     ${!isRoles && html`<${Search} label="Find an account" />`}
-    <${Choice} options=${{ '': 'All', roles: 'Administrators' }} /><${Add} kind="primary" />`;
+    <${Choice} options=${VIEWS} /><${ImportAccounts} /><${ExportAccounts} /><${Add} kind="primary" />`;
   const empty = isRoles
     ? html`<${Empty} title="No administrators yet"><p>Open an account and change its role. It can then log in here with its password.</p><//>`
     : html`<${Empty} title="No accounts yet"><p>An account has an address, a password and mailboxes.</p><${Add} /><//>`;
@@ -131,4 +175,8 @@ export default function Accounts() {
     <${ListPage} title="Accounts" summary=${list.data && `${amount(list, isRoles ? 'administrator' : 'account')}${search && !isRoles ? ' found' : ''}.`}
       tools=${tools} line=${id ? `account show ${quoted(id)}` : isRoles ? 'role list' : 'account list'}
       list=${list} columns=${columns} idOf=${(row) => row.address} details=${Details} empty=${empty} />`;
+}
+
+export default function Accounts() {
+  return html`<${parameter('show') === 'deleted' ? DeletedAccounts : LiveAccounts} />`;
 }

@@ -22,6 +22,8 @@ const Details = ({ id }) => html`
   <${Panel} title=${id}>${loaded(useData(path`/aliases/${id}`), ({ mail, targets, receivers }) => html`
     ${facts({ Mail: capital(mail), 'Goes to': lines(targets), 'Arrives at': receivers.length ? lines(receivers) : 'Nobody' })}
     <div class="buttons">
+      <${Action} scope="accounts:write" label="Change" action="Save" title="Change ${id}" fields=${[{ ...FIELDS[1], value: targets.join(', ') }]}
+        run=${(values) => change('PUT', path`/aliases/${id}`, values)} />
       <${Action} scope="accounts:write" kind="danger" label="Delete" title="Delete ${id}?" text="Its mail no longer goes to these addresses."
         run=${(values) => change('DELETE', path`/aliases/${id}`, values).then(() => select(null))} />
     </div>`)}

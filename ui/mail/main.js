@@ -23,6 +23,7 @@ import { store, stored, wipe } from './storage.js';
 import { Composer, Settings, write } from './write.js';
 
 const Login = lazy(() => import('../ui/login.js').then(({ Login }) => ({ default: Login })));
+const SingleSignOn = lazy(() => import('../ui/login.js').then(({ SingleSignOn }) => ({ default: SingleSignOn })));
 
 const FRESH_MS = 1000;
 
@@ -88,7 +89,7 @@ function Mail() {
 function Locked() {
   useEffect(() => stored('session').then((kept) => kept && store('session', { username: kept.username })), []);
   const notice = isStarted ? 'Your session has ended. Log in to continue.' : failure?.status === 403 && sentence(failure.message);
-  return html`<${Login} notice=${notice} onLogIn=${() => (isStarted ? readSession() : start())} />`;
+  return html`<${Login} notice=${notice} onLogIn=${() => (isStarted ? readSession() : start())}><${SingleSignOn} page="mail" /><//>`;
 }
 
 /** When the session ends the page is only hidden, so that nothing typed is lost. */

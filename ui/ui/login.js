@@ -1,7 +1,8 @@
 // Log-in with a password and perhaps a second factor.
-import { request } from './api.js';
+import { API, request } from './api.js';
 import { Brand, brandName } from './brand.js';
 import { Form } from './form.js';
+import { useData } from './live.js';
 import { Notice } from './parts.js';
 import { html, useEffect, useState } from './view.js';
 
@@ -39,4 +40,12 @@ export function Login({ notice, footer, onLogIn, children }) {
       </div>
       ${footer && html`<p class="secondary">${footer}</p>`}
     </main>`;
+}
+
+/** The way in through the identity provider, if users have it. @param {{ page: 'mail' | 'account' }} props */
+export function SingleSignOn({ page }) {
+  const hasFailed = new URLSearchParams(location.search).get('login') === 'failed';
+  return useData('/session/methods').data?.oidc_for_accounts && html`
+    ${hasFailed && html`<${Notice} level="warning">The login through your identity provider failed, or you have no account here.<//>`}
+    <a class="button" href="${API}/session/oidc?page=${page}">Log in with single sign-on</a>`;
 }

@@ -65,9 +65,10 @@ story('single sign-on is offered, and its failure is explained', async (tab) => 
 }, { settings: ['oidc.issuer=https://127.0.0.1:1/', 'oidc.client_id=mail', 'oidc.roles=["admins=operator"]'] });
 
 const PAGES = {
-  'tenant-admin': ['Today', 'Messages', 'Refusals', 'Queue', 'Accounts', 'Aliases', 'Lists', 'Domains', 'Tenants', 'Webhooks', 'Audit', 'Personal data', 'Security', 'Tokens'],
-  'domain-admin': ['Messages', 'Refusals', 'Accounts', 'Aliases', 'Lists', 'Domains', 'Security', 'Tokens'],
-  'help-desk': ['Today', 'Messages', 'Refusals', 'Accounts', 'Aliases', 'Lists', 'Domains', 'Security', 'Tokens'],
+  'tenant-admin': ['Today', 'Messages', 'Refusals', 'Queue', 'Accounts', 'Groups', 'Aliases', 'Lists', 'Domains', 'Organisation', 'Tenants',
+    'Webhooks', 'Audit', 'Personal data', 'Security', 'Tokens'],
+  'domain-admin': ['Messages', 'Refusals', 'Accounts', 'Groups', 'Aliases', 'Lists', 'Domains', 'Security', 'Tokens'],
+  'help-desk': ['Today', 'Messages', 'Refusals', 'Accounts', 'Groups', 'Aliases', 'Lists', 'Domains', 'Security', 'Tokens'],
   auditor: ['Audit', 'Personal data', 'Security', 'Tokens'],
   owner: ['Security', 'Tokens'],
 };
