@@ -40,6 +40,10 @@ PEERS=(sieve-connect:sieve-connect msmtp:msmtp mpop:mpop fetchmail:fetchmail get
     libnet-ssleay-perl libfaketime libmail-dmarc-perl dovecot-imapd dovecot-pop3d dovecot-sieve git-email libsasl2-modules
     dbconfig-no-thanks roundcube-core roundcube-sqlite3 evolution-data-server gir1.2-edataserver-1.2 python3-gi graphite-web)
 
+# shellcheck disable=SC2034 # steps.sh reads it
+DIRECTORIES=(slapd:slapd ldap-utils:ldapmodify samba:samba samba-ad-dc samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind
+    fail2ban:fail2ban-regex)
+
 missing_debian_packages() {
     local entry
     for entry in "$@"; do

@@ -23,6 +23,7 @@ jmap           run      main     JMAP clients, and the export of all mail
 attacks        run      main     hostile clients beside honest ones
 bucket         run      main     object storage in SeaweedFS
 operations     run      main     restarts, mailing lists, forwarding, personal data and encryption
+people         run      main     the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
 console        run      main     the types of the scripts of console and webmail, and both in Chromium
 format         run      idle     cargo fmt
 ruff           run      idle     lints Python files that are not exempt
@@ -99,6 +100,8 @@ step_downloads() {
     fetch_python python groupware jmap lint
     need_npm npm
     need_npm console
+    need_npm oidc
+    need_debian "${DIRECTORIES[@]}"
     need_pyspf
     need_exim
     need_corpus
@@ -213,6 +216,14 @@ step_bucket() {
 step_operations() {
     need_clients
     interop interop/{restart.py,lists.py,forwarding.py,personal_data.py,encryption.py}
+}
+
+step_people() {
+    need_debian "${DIRECTORIES[@]}"
+    need_tools
+    need_npm oidc
+    need_programs
+    interop interop/{chores.py,scim.py,directories.py,single_sign_on.py}
 }
 
 step_console() {

@@ -1,0 +1,174 @@
+#!/usr/bin/env python3
+"""Synchronisation with OpenLDAP and with a Samba domain controller: tests/interop/directories.py PROGRAM"""
+
+import imaplib
+import os
+import pathlib
+import sys
+import tempfile
+
+import ldap_servers
+from ldap_servers import BASE, SECRET, OpenLdap, Samba, person
+from organisation import Organisation, at
+from server import run_checks, until
+
+# More than one page, and more than slapd sends by default.
+CROWD = 600
+
+ENTRIES = (
+    person("alice", "displayName: Alice Miller", f"mail: {at('alice')}", f"mail: {at('a.m')}", "description: 2G", "userPassword: apples")
+    + person("bob", f"mail: {at('bob')}", "userPassword: bananas")
+    + "".join(person(f"p{number}", f"mail: {at(f'p{number}')}") for number in range(CROWD))
+    + f"dn: cn=sales,{BASE}\nobjectClass: groupOfNames\nobjectClass: extensibleObject\ncn: sales\nmail: {at('sales')}\n"
+    + f"member: UID=Alice, {BASE}\nmember: cn=interns,{BASE}\n\n"
+    + f"dn: cn=interns,{BASE}\nobjectClass: posixGroup\ncn: interns\ngidNumber: 7\nmemberUid: bob\n\n"
+)
+
+
+def suspended(site):
+    return [row["address"] for row in site.run("account list") if row["suspended"]]
+
+
+def delete(*uids):
+    return "".join(f"dn: uid={uid},{BASE}\nchangetype: delete\n\n" for uid in uids)
+
+
+def people_and_groups_arrive_by_themselves(site):
+    until("the first synchronisation", lambda: any(row["name"] == "staff" and row["result"] for row in site.run("directory status")))
+    shown = site.run(f"account show {at('alice')}")
+    assert (shown["name"], shown["limit_size"], shown["directory"]) == ("Alice Miller", 2 << 30, "staff"), shown
+    assert site.run(f"group show {at('sales')}")["members"] == [at("alice"), at("bob")]
+    site.deliver("a.m", "By the alias")
+    site.gets("alice", "By the alias")
+
+
+def an_unchanged_directory_changes_nothing(site):
+    report = site.run("directory sync staff")
+    assert (report["changes"], report["unchanged"]) == ([], CROWD + 3), report
+
+
+def passwords_are_checked_in_the_directory(site):
+    assert site.logs_in("alice", "apples") and not site.logs_in("alice", "bananas")
+    assert not site.logs_in("alice", ""), "slapd takes an empty password as an anonymous bind"
+    assert "in the directory staff" in site.fails(f"account password {at('alice')}")
+    assert site.logs_in("admin")
+
+
+def text_stays_text_in_a_filter(site):
+    assert site.run("directory test alice --name staff")["synchronised"]
+    for user in ["*", "a*", "x)(uid=alice"]:
+        assert "has no" in site.fails(f"directory test '{user}' --name staff")
+
+
+def a_new_address_is_a_rename(site):
+    site.openldap.change(f"dn: uid=alice,{BASE}\nchangetype: modify\nreplace: mail\nmail: {at('a.m')}\nmail: {at('alice')}\n")
+    assert len(site.run("directory sync staff --dry-run")["changes"]) == 1
+    assert site.run(f"account show {at('alice')}")["address"] == at("alice")
+
+    site.run("directory sync staff")
+    assert site.subjects("a.m") == ["By the alias"] and site.logs_in("alice", "apples")
+    assert site.run("directory sync staff")["changes"] == []
+
+
+def a_partial_answer_suspends_nobody(site):
+    site.openldap.change(delete("p0"))
+    site.openldap.start(limit=500)
+    assert "partial" in site.fails("directory sync staff --force")
+    assert suspended(site) == [] and "not fully synchronised" in str(site.run("today"))
+
+    site.openldap.start()
+    site.run("directory sync staff")
+    assert suspended(site) == [at("p0")]
+
+
+def a_newcomer_does_not_get_the_mail_of_a_leaver(site):
+    site.openldap.change(person("newcomer", f"mail: {at('p0')}", "userPassword: new"))
+    assert "directory release" in site.fails("directory sync staff") and not site.logs_in("p0", "new")
+
+    site.run(f"directory release {at('p0')}")
+    site.run(f"account resume {at('p0')}")
+    site.run("directory sync staff")
+    assert site.logs_in("p0", "new")
+
+
+def many_leavers_at_once_need_force(site):
+    site.openldap.change(delete(*(f"p{number}" for number in range(1, 101))))
+    assert "100 of" in site.fails("directory sync staff") and suspended(site) == []
+    assert site.run("directory sync staff --force")["suspended"] == 100
+
+
+def mail_flows_while_the_directory_is_down(site):
+    site.openldap.stop()
+    site.deliver("sales", "Meanwhile")
+    site.gets("bob", "Meanwhile")
+    assert "cannot connect" in site.fails("directory sync staff")
+    try:
+        site.imap("bob", "bananas")
+        raise AssertionError("a password was accepted without the directory")
+    except imaplib.IMAP4.error as why:
+        assert "UNAVAILABLE" in str(why), why
+
+    site.openldap.start()
+    assert site.logs_in("bob", "bananas")
+
+
+def active_directory_has_proxies_nested_groups_and_disabled_users(site):
+    samba, carol = site.samba, "carol@corp.example"
+    samba.tool("user", "add", "carol", SECRET, "--given-name=Carol", "--surname=Núñez", "--mail-address=old@corp.example")
+    samba.tool("group", "add", "inner")
+    samba.tool("group", "add", "outer", "--mail-address=outer@corp.example")
+    samba.tool("group", "addmembers", "inner", "carol")
+    samba.tool("group", "addmembers", "outer", "inner")
+    proxies = "".join(f"proxyAddresses: {it}\n" for it in ["smtp:c.n@corp.example", f"SMTP:{carol}", "X500:/o=Corp"])
+    samba.change(f"dn: CN=Carol Núñez,CN=Users,{samba.BASE}\nchangetype: modify\nadd: proxyAddresses\n{proxies}")
+
+    site.run("domain add corp.example")
+    site.run("directory sync corp")
+    shown = site.run(f"account show {carol}")
+    assert (shown["name"], shown["groups"]) == ("Carol Núñez", ["outer@corp.example"]), shown
+    assert site.refusal("c.n@corp.example") == 250
+    assert site.logs_in(carol, SECRET) and not site.logs_in(carol, "wrong")
+
+    for verb, works in [("disable", False), ("enable", True)]:
+        samba.tool("user", verb, "carol")
+        site.run("directory sync corp")
+        assert site.logs_in(carol, SECRET) == works
+    assert site.run("directory sync corp")["changes"] == []
+
+
+def the_store_is_whole(site):
+    site.run("check store")
+
+
+CHECKS = [
+    people_and_groups_arrive_by_themselves,
+    an_unchanged_directory_changes_nothing,
+    passwords_are_checked_in_the_directory,
+    text_stays_text_in_a_filter,
+    a_new_address_is_a_rename,
+    a_partial_answer_suspends_nobody,
+    a_newcomer_does_not_get_the_mail_of_a_leaver,
+    many_leavers_at_once_need_force,
+    mail_flows_while_the_directory_is_down,
+    the_store_is_whole,
+]
+
+if __name__ == "__main__":
+    is_root = os.environ.setdefault("ANGARIUM_TEST_UID", str(os.getuid())) == "0"
+    ldap_servers.enter_namespace()
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name)
+        ldap_servers.make_certificates(directory)
+        openldap, samba = OpenLdap(directory, ENTRIES), Samba(directory) if is_root else None
+        openldap.start()
+        if samba:
+            CHECKS.insert(-1, active_directory_has_proxies_nested_groups_and_disabled_users)
+        else:
+            print("SKIPPED: Samba, which needs root")
+
+        organisation = Organisation(sys.argv[1], directory, *openldap.settings(), *(samba.settings() if samba else []))
+        organisation.openldap, organisation.samba = openldap, samba
+        try:
+            sys.exit(run_checks(CHECKS, organisation))
+        finally:
+            organisation.end()
