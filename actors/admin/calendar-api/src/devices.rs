@@ -189,6 +189,7 @@ impl Operation for DeviceWipe {
         let known = record.await?.map(|it| it.app_passwords).unwrap_or_default();
         let app_password = app_password.filter(|name| known.iter().any(|it| it.name == *name));
         let change = call.change(format!("wipe the data of {} from the device {id}", *self.address));
+        let at = context.clone();
         let wipe = async move {
             let can_wipe = version == CAN_WIPE;
             let set = |it: &mut Device| {
@@ -212,11 +213,7 @@ impl Operation for DeviceWipe {
                         account: account.id,
                         name,
                     };
-                    user.groupware
-                        .node
-                        .propose(Command::RemoveAppPassword(remove))
-                        .await?;
-                    user.groupware.directory.catch_up().await?;
+                    directory::commit(&at, Command::RemoveAppPassword(remove)).await?;
                 }
                 None => notes.push("change the password that it has".to_owned()),
             }
