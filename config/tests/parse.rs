@@ -52,6 +52,8 @@ fn the_sample_has_the_defaults() {
     // A receiver of alerts has either a URL or an address.
     let lines = SAMPLE.lines().filter(|line| !line.starts_with("#to = "));
     let all: String = lines.map(uncommented).collect();
+    // A directory needs a domain.
+    let all = all.replace("\ndomains = []\n", "\ndomains = [\"example.org\"]\n");
     // Some settings of a route exclude each other.
     let (others, _) = all.split_once("[routes.example]").unwrap();
     for error in errors(&[file(&all)], Profile::Production) {
@@ -76,6 +78,8 @@ fn the_sample_has_the_defaults() {
     (bucket.url, bucket.access_key, bucket.secret_key, bucket.ca_file) = (None, None, None, None);
     let oidc = &mut config.oidc;
     (oidc.issuer, oidc.client_id, oidc.client_secret, oidc.ca_file) = (None, None, None, None);
+    oidc.account_claim = None;
+    config.directory.clear();
     (config.web.url, config.web.assets) = (None, None);
     let acme = &mut config.acme;
     (acme.ca, acme.contact, acme.dns_command, acme.dns_url) = (None, None, None, None);

@@ -1,5 +1,7 @@
 //! How long deletions can be undone. `tests/interop/chores.py` undoes them.
 
+use std::time::Duration;
+
 use anyhow::Result;
 use serde_json::json;
 use testkit::{Node, eventually};
@@ -20,18 +22,21 @@ async fn becomes_empty(node: &Node, line: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_deleted_account_is_purged_after_its_time() -> Result<()> {
-    let node = Node::new(&[]).await?;
-    delete_a_message(&node, "alice").await?;
+async fn accounts_and_mail_are_deleted_for_good_after_their_time() -> Result<()> {
+    let node = Node::new(&["store.undelete_accounts=1d", "store.undelete_mail=1d"]).await?;
+    // With the trail of a message from the day before, the server trusts its clock.
+    node.smtp().await?.deliver("bob@example.org", TEXT).await?;
+    node.has("bob", 1).await?;
+    delete_a_message(&node, "bob").await?;
     node.run("account delete alice@example.org").await?;
-    assert_eq!(
-        node.run("account deleted").await?[0]["address"],
-        "alice@example.org"
-    );
+    assert_eq!(node.run("space deleted").await?.as_array().unwrap().len(), 2);
 
-    node.reload(&["store.undelete_accounts=0s"]).await?;
+    node.advance_clock(Duration::from_hours(36));
+    for actor in ["/tenancy", "/store/sweeper"] {
+        node.kill(actor).await?;
+    }
 
-    becomes_empty(&node, "account deleted").await?;
+    becomes_empty(&node, "space deleted").await?;
     node.run("check store").await?;
     node.stop().await
 }
