@@ -70,6 +70,14 @@ def a_new_address_is_a_rename(site):
     assert site.run("directory sync staff")["changes"] == []
 
 
+def a_group_with_a_mistyped_address_keeps_its_members(site):
+    change = f"dn: cn=sales,{BASE}\nchangetype: modify\nreplace: mail\nmail: "
+    site.openldap.change(change + "sales example.org\n")
+    assert "is not an address" in site.fails("directory sync staff")
+    assert site.run(f"group show {at('sales')}")["size"] == 2 and suspended(site) == []
+    site.openldap.change(change + at("sales") + "\n")
+
+
 def a_partial_answer_suspends_nobody(site):
     site.openldap.change(delete("p0"))
     site.openldap.start(limit=500)
@@ -146,6 +154,7 @@ CHECKS = [
     passwords_are_checked_in_the_directory,
     text_stays_text_in_a_filter,
     a_new_address_is_a_rename,
+    a_group_with_a_mistyped_address_keeps_its_members,
     a_partial_answer_suspends_nobody,
     a_newcomer_does_not_get_the_mail_of_a_leaver,
     many_leavers_at_once_need_force,

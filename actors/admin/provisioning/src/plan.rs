@@ -183,8 +183,11 @@ impl Planner<'_> {
         let Some(profile) = self.snapshot.profile(group) else {
             return Ok(read::account_state(self.view, tenant, group)?.is_none());
         };
-        let source = profile.origin.as_ref().map(|origin| origin.source.as_str());
-        Ok(source.is_some() && source == self.source.owner().map(|(name, _)| name))
+        let Source::Directory { name, unusable, .. } = self.source else {
+            return Ok(false);
+        };
+        let origin = profile.origin.as_ref();
+        Ok(origin.is_some_and(|origin| origin.source == *name && !unusable.contains(&origin.key)))
     }
 
     /// Suspends an account that has left its directory, and takes it out of the groups of that.
