@@ -92,6 +92,7 @@ class Site:
         client = self.imap()
         client.store("1:*", "+FLAGS.SILENT", "\\Deleted")
         client.expunge()
+        self.server.shell("mail", "purge", ALICE)
         Dav(self.server, ALICE)("DELETE", FILE_PATH, status=204)
         until("the objects are deleted", lambda: (status := self.status())["objects"] == status["unused"] == 0)
 

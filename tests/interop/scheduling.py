@@ -198,19 +198,20 @@ def a_delegate_acts_for_the_owner(server):
     assert "answer was entered" in server.receive(EVE, ANN, event("four", ANN, (EVE, "ACCEPTED"), method="REPLY"))
 
 
-def an_alias_without_identity_is_not_in_from(server):
+def an_organizer_invites_from_its_own_alias(server):
     alias, other = "ceo@example.org", "ceo@example.net"
     server.shell("domain", "add", "example.net")
     for it in alias, other:
         server.shell("alias", "add", it, BOB)
-    server.create(BOB, event("elsewhere", other, FAY), status=[403])
+    server.create(BOB, event("elsewhere", other, FAY))
+    assert server.sent()[0]["From"] == other
     path = server.create(BOB, event("alias", alias, ANN, FAY))
     mail, text = server.sent()
-    assert mail["From"] == BOB and f'SENT-BY="mailto:{BOB}":mailto:{alias}' in text, (mail, text)
+    assert mail["From"] == alias and "SENT-BY" not in text, (mail, text)
     server.answer(ANN, "alias", "ACCEPTED")
     server.sees(BOB, "alias", "ACCEPTED")
     server.dav(BOB, "DELETE", path)
-    assert server.sent()[0]["From"] == BOB
+    assert server.sent()[0]["From"] == alias
     server.sees(ANN, "alias", "STATUS:CANCELLED")
 
     # A reply may come from it. Its recipient does not become a known sender.
@@ -239,7 +240,7 @@ def main():
                 costly_rules_do_not_block_a_room,
                 many_answers_at_once_are_all_entered,
                 a_delegate_acts_for_the_owner,
-                an_alias_without_identity_is_not_in_from,
+                an_organizer_invites_from_its_own_alias,
             ]
             return run_checks(checks, server)
         finally:
