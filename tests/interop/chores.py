@@ -367,7 +367,7 @@ CHECKS = [
 
 SETTINGS = [
     "smtp.tag_separators=+_",
-    'routes."split.example".kind=discard',
+    'routes."split.example".host=localhost',
     'routes."split.example".relay=true',
     'routes."backup.example".host=localhost',
 ]

@@ -19,8 +19,8 @@ for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
       if (!options.isMobile) await server.shell(...(await tab.page.locator('.shell code').textContent()).split(' ').slice(1));
     }
     await tab.page.goto('/api/v1/docs?q=post+/aliases');
-    await tab.page.locator('summary').first().click();
-    await tab.see(`--json '{"address":"ADDRESS","targets":["TARGETS"]}'`);
+    await tab.page.locator('summary', { hasText: 'add-members' }).first().click();
+    await tab.see(`--json '{"targets":["TARGETS"]}'`);
     await tab.check();
   }, options);
 }
