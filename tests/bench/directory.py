@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""How long the people of a real OpenLDAP take to synchronise, and what a run without changes writes.
+"""How long the people of a real OpenLDAP take to synchronise, at first and when nothing has changed.
 
     tests/bench/directory.py PROGRAM [PEOPLE]
 
-The target is 50,000 people within a minute, and no write.
+The target is 50,000 people within a minute.
 """
 
 import pathlib
