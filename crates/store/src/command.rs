@@ -18,6 +18,7 @@ pub mod items;
 pub mod list;
 pub mod mailbox;
 pub mod messages;
+pub mod mirror;
 pub mod offload;
 pub mod operator;
 pub mod outbox;
@@ -70,6 +71,7 @@ pub use messages::{
     Append, ChangeFlags, ChangeOwnFlags, Expunge, FlagChange, LAST_UID, MAX_EXPUNGED, MAX_FLAGGED,
     RequireMessage,
 };
+pub use mirror::{AlignMailbox, PlaceMessages};
 pub use offload::Offload;
 pub use operator::{Ban, BanDuration, SetMaintenanceJob, Unban, WriteAuditEntry};
 pub use outbox::{ChangeOutbox, EmailMove, OutboxChange};
@@ -228,6 +230,8 @@ commands! {
     ExpungeForGood(ExpungeForGood),
     Unexpunge(Unexpunge),
     ForgetExpunged(ForgetExpunged),
+    AlignMailbox(AlignMailbox),
+    PlaceMessages(PlaceMessages),
 }
 
 /// How many commands a [`Batch`] may have.
@@ -318,6 +322,7 @@ impl Command {
             }
             Self::Deliver(deliver) => deliver.octets(),
             Self::ImportMessages(import) => import.octets(),
+            Self::PlaceMessages(place) => place.octets(),
             Self::CopyMessages(copy) => copy.uids.len() * import::USUAL_COPY_OCTETS,
             Self::Train(Train {
                 change: TrainingChange::Learn(messages),

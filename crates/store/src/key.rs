@@ -22,6 +22,7 @@ pub mod filter;
 pub mod inbound;
 pub mod jmap;
 pub mod mailbox;
+pub mod mirror;
 pub mod once;
 pub mod outbound;
 pub mod outbox;
@@ -77,6 +78,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         inbound::TABLES,
         jmap::TABLES,
         mailbox::TABLES,
+        mirror::TABLES,
         once::TABLES,
         outbound::TABLES,
         outbox::TABLES,

@@ -13,6 +13,7 @@ pub mod expunged;
 pub mod filter;
 pub mod job;
 pub mod mailbox;
+pub mod mirror;
 pub mod outbound;
 pub mod outbox;
 pub mod people;

@@ -24,6 +24,7 @@ pub mod jmap;
 pub mod list;
 pub mod mailbox;
 pub mod maintenance;
+pub mod mirror;
 pub mod outbound;
 pub mod outbox;
 pub mod outcome;

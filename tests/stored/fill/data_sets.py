@@ -1,8 +1,11 @@
 """The data sets of a format, each a story of one server."""
 
+import json
 import pathlib
 import secrets
 import signal
+import socket
+import subprocess
 import time
 from collections.abc import Callable
 
@@ -11,7 +14,7 @@ import basics
 import neighbours
 import traffic
 import users
-from server import until
+from server import PASSWORD, until
 from writer import ALICE, BOB, Writer, letter
 
 # The counts for TLS and DMARC reports are saved five minutes after a start, and no command shows them.
@@ -37,7 +40,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         writer.pack(target)
         has_features = writer.format() > 3
 
-    write(program, target, [cluster, encrypted, interrupted, people, plain, sealed] if has_features else [plain])
+    write(program, target, [adopted, cluster, encrypted, interrupted, people, plain, sealed] if has_features else [plain])
 
 
 def write(program: str, target: pathlib.Path, stories: list[Callable[[Writer], None]]) -> None:
@@ -246,4 +249,37 @@ def people(writer: Writer) -> None:
     client.logout()
     writer.back_up()
     writer.run(f"actor resume {basics.SWEEPER}")
+    writer.stop()
+
+
+def adopted(writer: Writer) -> None:
+    """Alice's account is the copy of one on another server, whose UIDs have a gap."""
+    basics.accounts(writer)
+    writer.start(*NETWORK)
+    key = subprocess.run(["openssl", "genrsa", "1024"], capture_output=True, text=True, check=True).stdout
+    writer.run("domain key import example.org short", key)
+
+    with Writer(writer.program, "source") as source:
+        source.run(f"account add {ALICE}")
+        source.start(*NETWORK, "server.profile=testing")
+        client = source.imap(ALICE)
+        for subject in ("Stays", "Goes", "Stays, too"):
+            client.append("INBOX", "", "", letter(subject).encode())
+        client.select()
+        client.store("2", "+FLAGS", r"(\Deleted)")
+        client.close()
+        writer.facts["status"] = client.status("INBOX", "(MESSAGES UIDNEXT UIDVALIDITY)")[1][0].decode()
+
+        # No command gives UIDLs: adopt asks Dovecot for them, and sends them like this.
+        fields = {"address": ALICE, "source": "old.example.org", "host": "127.0.0.1", "port": source.ports["imap"], "tls": "none"}
+        facts = {"password": PASSWORD, "unique_ids": {1: "old-1", 3: "old-3"}}
+        lines = [{"version": 2, "operation": "mirror copy", "request": fields}, facts]
+        with socket.socket(socket.AF_UNIX) as shell:
+            shell.connect(str(writer.data / "shell.sock"))
+            shell.sendall("".join(json.dumps(line) + "\n" for line in lines).encode())
+            end = next(frame["end"] for frame in map(json.loads, shell.makefile()) if "end" in frame)
+            assert not end.get("error"), end
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
     writer.stop()

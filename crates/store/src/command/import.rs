@@ -71,6 +71,16 @@ impl NewMessage {
     }
 
     fn import(&self, key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        self.import_as(key, None, tx)
+    }
+
+    /// Without a UID, it gets the next one.
+    pub(super) fn import_as(
+        &self,
+        key: &MailboxKey,
+        uid: Option<Uid>,
+        tx: &mut Transaction<'_>,
+    ) -> Result<Outcome, Rejected> {
         add_blob(
             key.tenant,
             &self.blob.sealed.blob,
@@ -93,7 +103,7 @@ impl NewMessage {
                 summary: self.summary.clone(),
             },
         };
-        added.add(key, tx).map(Outcome::Appended)
+        added.add_as(key, uid, tx).map(Outcome::Appended)
     }
 }
 

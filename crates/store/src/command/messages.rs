@@ -146,6 +146,16 @@ pub(super) struct AddedMessage {
 impl AddedMessage {
     /// Stores it with the next UID and MODSEQ. Quotas and the reference to its blob are left to the caller.
     pub(super) fn add(self, key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<Appended, Rejected> {
+        self.add_as(key, None, tx)
+    }
+
+    /// The same with a UID that the caller has found unused.
+    pub(super) fn add_as(
+        self,
+        key: &MailboxKey,
+        uid: Option<Uid>,
+        tx: &mut Transaction<'_>,
+    ) -> Result<Appended, Rejected> {
         let summary = self.summary.summary.as_ref().map_or(0, Bytes::len);
         bounded(
             "added header fields",
@@ -162,11 +172,17 @@ impl AddedMessage {
         for usage in [&mut tenant.usage, &mut account.usage, &mut mailbox.usage] {
             *usage = usage.plus(Usage::of_message(self.size));
         }
-        let (uid, modseq) = (mailbox.uid_next, next_modseq(&account)?);
+        let uid = uid.unwrap_or(mailbox.uid_next);
+        let modseq = next_modseq(&account)?;
         account.modseq = modseq;
         mailbox.highest_modseq = modseq;
-        let uid_next = uid.next();
-        mailbox.uid_next = uid_next.ok_or(Rejected::NotPermitted("no UID is left in the mailbox"))?;
+        if uid < mailbox.uid_next {
+            // Readers look for new messages only above the UIDs that they know.
+            mailbox.vanished_floor = modseq;
+        } else {
+            let uid_next = uid.next();
+            mailbox.uid_next = uid_next.ok_or(Rejected::NotPermitted("no UID is left in the mailbox"))?;
+        }
         count_flags(&mut mailbox, None, Some(self.flags.system));
         let document = self.document.unwrap_or(account.next_document);
         if self.document.is_none() {

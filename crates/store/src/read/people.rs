@@ -46,23 +46,25 @@ pub fn groups_of(
     Ok(found)
 }
 
-/// The `\Seen` of a reader in the mailboxes of another account, if each reader has their own there.
+/// The `\Seen` of a reader in the mailboxes of another account, if each reader has their own there, or this one has brought their own
+/// from another server.
 pub fn own_seen(
     view: &View,
     tenant: TenantId,
     owner: AccountId,
     reader: AccountId,
 ) -> Result<Option<OwnSeen>, StoreError> {
-    if owner == reader
-        || !profile(view, tenant, owner)?
-            .group
-            .is_some_and(|group| group.has_own_seen)
-    {
+    if owner == reader {
         return Ok(None);
     }
-    Ok(Some(
-        undamaged(view, &keys::own_seen(tenant, owner, reader))?.unwrap_or_default(),
-    ))
+    if let Some(marks) = undamaged(view, &keys::own_seen(tenant, owner, reader))? {
+        return Ok(Some(marks));
+    }
+
+    let group = profile(view, tenant, owner)?.group;
+    Ok(group
+        .is_some_and(|group| group.has_own_seen)
+        .then(OwnSeen::default))
 }
 
 /// An account that can be undeleted.

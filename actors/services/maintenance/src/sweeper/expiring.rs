@@ -15,6 +15,7 @@ use store::{
         dmarc::DMARC_REPORTS,
         filter::{ModelKey, TRAININGS},
         jmap::{JMAP_SUBSCRIPTIONS, UPLOADED_BLOBS},
+        mirror::{MIRRORS, UNIQUE_IDS},
         outbound::SUPPRESSIONS,
         people::OWN_SEEN,
         trail::{TENANT_AUDIT, TRACKED},
@@ -82,6 +83,16 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     |view, search, _| {
         first(view, search, &OWN_SEEN, |name, _| {
             name.split('/').any(|id| is_of_deleted_account(view, search, id))
+        })
+    },
+    |view, search, _| {
+        first(view, search, &MIRRORS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &UNIQUE_IDS, |name, _| {
+            is_of_deleted_account(view, search, name)
         })
     },
     uploads,

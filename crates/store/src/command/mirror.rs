@@ -1,0 +1,109 @@
+//! Commands that give a mailbox and its messages the numbers that they have on another server.
+//!
+//! Readers follow a mailbox by asking for the UIDs above those that they know. Where these commands break that order, they raise the
+//! [floor](MailboxState::vanished_floor), so that every reader starts again.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    import::{MAX_IMPORTED, MAX_IMPORTED_OCTETS, NewMessage},
+    mailbox::next_modseq,
+    mailbox_state,
+    messages::check_tenant_quota,
+};
+use crate::{
+    apply::{
+        Change, Outcome, Rejected, Transaction, bounded,
+        change::{MailboxChange, MailboxEvent},
+    },
+    key::mailbox::{MailboxKey, account_state},
+    record::{
+        mailbox::{MailboxState, ModSeq, Uid, UidValidity},
+        state::AccountState,
+    },
+};
+
+/// Raises the counters of a mailbox to those of its original. Clients that know a lower MODSEQ are told that all missing
+/// messages have vanished: expunges on the other server have left no records here.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AlignMailbox {
+    /// The mailbox.
+    pub mailbox: MailboxKey,
+    /// Another UIDVALIDITY. With it, the UIDs of an empty mailbox begin again.
+    pub uid_validity: Option<UidValidity>,
+    /// The lowest UID for the next message.
+    pub uid_next: Uid,
+    /// All later changes get a MODSEQ above this one.
+    pub modseq: ModSeq,
+}
+
+impl AlignMailbox {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        let key = &self.mailbox;
+        let account_key = account_state(key.tenant, key.account);
+        let mut account: AccountState = tx.get(&account_key, Rejected::NoSuchAccount)?;
+        let mut state: MailboxState = mailbox_state(key, tx)?;
+
+        if let Some(uid_validity) = self.uid_validity {
+            let next = uid_validity
+                .next()
+                .ok_or(Rejected::NotPermitted("no UIDVALIDITY is left"))?;
+            account.next_uid_validity = account.next_uid_validity.max(next);
+            state.uid_validity = uid_validity;
+            if state.usage.messages == 0 {
+                state.uid_next = Uid::new(1);
+                tx.delete(key.recent());
+            }
+        }
+        state.uid_next = state.uid_next.max(self.uid_next);
+
+        account.modseq = account.modseq.max(self.modseq);
+        account.modseq = next_modseq(&account)?;
+        state.highest_modseq = account.modseq;
+        state.vanished_floor = account.modseq;
+
+        tx.put(account_key, &account)?;
+        tx.put(key.state(), &state)?;
+        tx.notify(Change::Mailbox(MailboxChange {
+            tenant: key.tenant,
+            mailbox: key.mailbox,
+            state,
+            what: MailboxEvent::FlagsChanged(Vec::new()),
+        }));
+        Ok(Outcome::Done)
+    }
+}
+
+/// Adds messages under given UIDs, all or none; [`Rejected::Stale`] if one of these is in use. The quota of the account is not
+/// checked: its owner has this mail already.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PlaceMessages {
+    /// The mailbox.
+    pub mailbox: MailboxKey,
+    /// At most [`MAX_IMPORTED`] messages.
+    pub messages: Vec<(Uid, NewMessage)>,
+}
+
+impl PlaceMessages {
+    pub(super) fn octets(&self) -> usize {
+        self.messages.iter().map(|(_, message)| message.octets()).sum()
+    }
+
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+        bounded("messages", self.messages.len(), MAX_IMPORTED)?;
+        bounded("octets of messages", self.octets(), MAX_IMPORTED_OCTETS)?;
+
+        for (uid, message) in &self.messages {
+            if uid.get() == 0 {
+                return Err(Rejected::NotPermitted("no message has the UID 0"));
+            }
+            if tx.exists(&self.mailbox.message(*uid))? {
+                return Err(Rejected::Stale("another message has this UID"));
+            }
+            message.import_as(&self.mailbox, Some(*uid), tx)?;
+        }
+
+        check_tenant_quota(self.mailbox.tenant, tx)?;
+        Ok(Outcome::Done)
+    }
+}
