@@ -2,6 +2,7 @@
 
 mod alerts;
 mod directories;
+mod naming;
 mod relays;
 mod routes;
 
@@ -53,6 +54,7 @@ pub(crate) fn check(draft: &mut Draft) {
     checks.relays();
     checks.directories();
     checks.tag_separators();
+    checks.naming();
     checks.limits();
     checks.bucket();
     checks.receivers();

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use message::mailbox::{Naming, OTHER_USERS, PUBLIC_FOLDERS};
+
 use crate::{
     section::section,
     setting::choices,
@@ -71,6 +73,10 @@ section! {
         /// The characters that begin the tag of an address, such as "+-". Mail for alice+shop reaches alice, unless that address
         /// exists itself.
         tag_separators: String = "+".to_owned();
+
+        /// Whether users may send only from their own addresses and identities. With false, any address that is not another
+        /// tenant's is accepted and logged, as by a Postfix without reject_sender_login_mismatch.
+        check_senders: bool = true;
 
         /// How long clients of "smtp" listeners wait for the greeting. Spammers often do not wait; see early_talkers.
         greeting_delay: Duration = Duration::ZERO, Duration::ZERO..=MINUTE;
@@ -152,6 +158,43 @@ section! {
 
         /// Whether users get a message when they have used 80 and 95 % of their quota.
         quota_warnings: bool = true;
+
+        /// What stands between the levels of a folder's name in IMAP and Sieve: "/" or ".". Mail clients have names stored, so
+        /// change this and the next five settings only to match a server that this one replaces. "angarium adopt" does that.
+        separator: String = "/".to_owned();
+
+        /// What precedes the names of a user's own folders, such as "INBOX.".
+        personal_prefix: String = String::new();
+
+        /// What precedes the owners of shared folders.
+        shared_prefix: String = OTHER_USERS.to_owned();
+
+        /// Whether an owner in the user's own domain is named without that domain.
+        short_owners: bool = false;
+
+        /// Whether a shared INBOX is named OWNER/INBOX. With false it has the name of its owner alone, as in Dovecot.
+        shared_inbox_level: bool = true;
+
+        /// What precedes the names of public folders. It may be empty if personal_prefix is not.
+        public_prefix: String = PUBLIC_FOLDERS.to_owned();
+    }
+}
+
+impl ImapConfig {
+    /// How clients write the names of mailboxes.
+    pub fn naming(&self) -> Naming {
+        let plain = Naming {
+            separator: self.separator.chars().next().unwrap_or('/'),
+            has_short_owners: self.short_owners,
+            has_inbox_level: self.shared_inbox_level,
+            ..Naming::default()
+        };
+        Naming {
+            personal: plain.prefix(&self.personal_prefix),
+            shared: plain.prefix(&self.shared_prefix),
+            public: plain.prefix(&self.public_prefix),
+            ..plain
+        }
     }
 }
 

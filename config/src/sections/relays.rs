@@ -16,6 +16,9 @@ section! {
 
         /// The address of the account. Required.
         account: Option<EmailAddress> = None;
+
+        /// Whether that account may send from any address that is not another tenant's, as mynetworks of Postfix may.
+        any_sender: bool = false;
     }
 }
 

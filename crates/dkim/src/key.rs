@@ -9,6 +9,11 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _, RSA_PKCS1_SHA256, RsaKe
 use base64ct::{Base64, Encoding as _};
 use thiserror::Error;
 
+mod imported;
+
+pub use self::imported::KeyFileError;
+use self::imported::ShortKey;
+
 /// How a message is signed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Algorithm {
@@ -30,7 +35,7 @@ impl fmt::Display for Algorithm {
 
 /// A key cannot be made, read or used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("not a private key of RSA (2048 to 8192 bits) or Ed25519 in PKCS #8")]
+#[error("not a private key of RSA (1024 to 8192 bits) or Ed25519 in PKCS #8")]
 pub struct KeyError;
 
 /// A private key.
@@ -44,6 +49,7 @@ enum KeyPair {
         /// SubjectPublicKeyInfo, as the DNS record has it. RFC 5280 §4.1
         public_key_info: Vec<u8>,
     },
+    ShortRsa(Box<ShortKey>),
     Ed25519(Box<Ed25519KeyPair>),
 }
 
@@ -69,7 +75,9 @@ impl SigningKey {
             return Ok(Self(KeyPair::Ed25519(Box::new(pair))));
         }
 
-        let pair = RsaKeyPair::from_pkcs8(stored).map_err(|_| KeyError)?;
+        let Ok(pair) = RsaKeyPair::from_pkcs8(stored) else {
+            return Ok(Self(KeyPair::ShortRsa(Box::new(ShortKey::parse(stored)?))));
+        };
         let public_key_info = pair.public_key().as_der().map_err(|_| KeyError)?;
         Ok(Self(KeyPair::Rsa {
             public_key_info: public_key_info.as_ref().to_vec(),
@@ -80,8 +88,16 @@ impl SigningKey {
     /// How it signs.
     pub const fn algorithm(&self) -> Algorithm {
         match self.0 {
-            KeyPair::Rsa { .. } => Algorithm::Rsa,
+            KeyPair::Rsa { .. } | KeyPair::ShortRsa(_) => Algorithm::Rsa,
             KeyPair::Ed25519(_) => Algorithm::Ed25519,
+        }
+    }
+
+    /// Its bits, if it is an RSA key with less than the 2048 that RFC 8301 recommends.
+    pub fn short_bits(&self) -> Option<u32> {
+        match &self.0 {
+            KeyPair::ShortRsa(key) => Some(key.bits),
+            KeyPair::Rsa { .. } | KeyPair::Ed25519(_) => None,
         }
     }
 
@@ -90,6 +106,7 @@ impl SigningKey {
     pub fn record(&self) -> String {
         let (kind, key) = match &self.0 {
             KeyPair::Rsa { public_key_info, .. } => ("rsa", public_key_info.as_slice()),
+            KeyPair::ShortRsa(key) => ("rsa", key.public_key_info.as_slice()),
             KeyPair::Ed25519(pair) => ("ed25519", pair.public_key().as_ref()),
         };
         format!("v=DKIM1; k={kind}; p={}", Base64::encode_string(key))
@@ -104,6 +121,7 @@ impl SigningKey {
                     .map_err(|_| KeyError)?;
                 Ok(signature)
             }
+            KeyPair::ShortRsa(key) => key.sign(data),
             KeyPair::Ed25519(pair) => {
                 let hash = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, data);
                 Ok(pair.sign(hash.as_ref()).as_ref().to_vec())

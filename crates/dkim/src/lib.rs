@@ -17,7 +17,7 @@ mod signature;
 mod signer;
 mod verifier;
 
-pub use key::{Algorithm, KeyError, SigningKey};
+pub use key::{Algorithm, KeyError, KeyFileError, SigningKey};
 pub use signature::{Signature, SignatureFault};
 pub use signer::{MessageSigner, SignatureIdentity, signing_domain, with_one_signature};
 pub use verifier::{MessageVerifier, ReceivedMessage, SignedHeader};

@@ -6,7 +6,7 @@ use auth::{LoginRequest, LoginStep};
 use bytes::Bytes;
 use message::{
     AccountId, Id, MailboxId, MessageId, ThreadId, Timestamp,
-    mailbox::{FlagChange, Flags, MailboxName, Rights, SpecialUse},
+    mailbox::{FlagChange, Flags, MailboxName, Naming, Rights, SpecialUse},
 };
 use search::{BlockMatches, TextKey};
 
@@ -59,6 +59,10 @@ pub trait Backend: MessageSource + Send + Sync {
     /// The identifier of a grantee.
     fn identifier(&self, grantee: AccountId) -> Option<String> {
         self.address(grantee)
+    }
+    /// How clients write the names of mailboxes.
+    fn naming(&self) -> Arc<Naming> {
+        Arc::default()
     }
     /// The account whose mailboxes are the public folders, if there are any.
     fn public_owner(&self) -> Option<AccountId> {

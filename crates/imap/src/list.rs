@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use message::mailbox::{MailboxName, Rights};
+use message::mailbox::Rights;
 
 use crate::{
     failure::{Result, bad, no},
@@ -62,16 +62,15 @@ pub(crate) struct ListReplies {
     pub(crate) entries: Vec<ListEntry>,
 }
 
-/// The mailboxes, the subscriptions and their parents by name, but INBOX first.
+/// The mailboxes, the subscriptions and their parents by name, but INBOX first. Names are in the shown form.
 fn hierarchy(
-    mailboxes: Vec<VisibleMailbox>,
-    subscriptions: &[MailboxName],
+    mailboxes: &[(String, Arc<VisibleMailbox>)],
+    subscriptions: &[String],
     is_listed: impl Fn(&str) -> bool,
 ) -> Vec<ListEntry> {
-    let mailboxes: Vec<_> = mailboxes.into_iter().map(Arc::new).collect();
     let existing = mailboxes
         .iter()
-        .map(|mailbox| (mailbox.name.as_str(), Some(mailbox)));
+        .map(|(name, mailbox)| (name.as_str(), Some(mailbox)));
     let subscribed = subscriptions.iter().map(|name| (name.as_str(), None));
     let mut entries = BTreeMap::new();
     for (whole, mailbox) in existing.chain(subscribed) {
@@ -110,7 +109,13 @@ impl ListReplies {
                 && request.is_recursive
                 && patterns.iter().any(|pattern| pattern.matches(name))
         };
-        let mut entries = hierarchy(namespace.list()?, &namespace.backend.subscriptions()?, is_listed);
+
+        let with_name = |mailbox: VisibleMailbox| (namespace.shown(&mailbox.name), Arc::new(mailbox));
+        let mailboxes = Vec::from_iter(namespace.list()?.into_iter().map(with_name));
+        let subscriptions = namespace.backend.subscriptions()?;
+        let subscriptions = Vec::from_iter(subscriptions.iter().map(|name| namespace.shown(name.as_str())));
+
+        let mut entries = hierarchy(&mailboxes, &subscriptions, is_listed);
         entries.retain(|entry| request.selects(entry));
         Ok(Self {
             request,
@@ -248,13 +253,17 @@ impl ListRequest {
             .into_iter()
             .flatten()
             .collect();
-        let name = namespace.encode(name);
+        let name = namespace.encode_shown(name);
         let more = match self.is_extended && self.is_recursive && entry.has_subscribed_children {
             true => r#" ("CHILDINFO" ("SUBSCRIBED"))"#,
             false => "",
         };
         let attributes = attributes.join(" ");
-        let line = format!(r#"{} ({attributes}) "/" {name}{more}"#, self.name());
+        let line = format!(
+            "{} ({attributes}) {} {name}{more}",
+            self.name(),
+            namespace.separator()
+        );
         let with_status = readable.filter(|_| !self.status.is_empty() && !is_only_parent);
         (line, with_status.map(Arc::as_ref))
     }

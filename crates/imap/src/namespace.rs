@@ -1,6 +1,9 @@
 //! Mailboxes as one user sees them: their own without a prefix, shared ones under `Other Users/<address>/`, and public ones
-//! under `Public Folders/`. RFC 2342
+//! under `Public Folders/`. These are the stored forms of names; [`Naming`] says how clients write them. RFC 2342
 
+#[cfg(doc)]
+use message::mailbox::Naming;
+pub use message::mailbox::{OTHER_USERS, PUBLIC_FOLDERS};
 use message::{
     AccountId,
     mailbox::{MailboxName, Rights, SpecialUse},
@@ -12,12 +15,6 @@ use crate::{
     string::astring,
     utf7,
 };
-
-/// The first level of the names of shared mailboxes.
-pub const OTHER_USERS: &str = "Other Users";
-
-/// The first level of the names of public folders.
-pub const PUBLIC_FOLDERS: &str = "Public Folders";
 
 pub(crate) fn parse_special_use(attribute: &str) -> Result<SpecialUse> {
     SpecialUse::parse(attribute).ok_or(no("[USEATTR] this special use is not supported"))
@@ -57,8 +54,9 @@ pub(crate) struct VisibleMailbox {
 }
 
 impl Namespace<'_> {
-    /// A name or pattern from the client, in UTF-8.
+    /// A name or pattern from the client, in UTF-8 and in the shown form.
     pub(crate) fn decode(self, given: &str) -> Result<String> {
+        let given = &*self.backend.naming().swapped(given);
         match self.is_utf8 {
             true => Ok(given.to_owned()),
             false => {
@@ -67,8 +65,32 @@ impl Namespace<'_> {
         }
     }
 
-    /// A name for a reply.
+    /// The separator of levels, for a reply.
+    pub(crate) fn separator(self) -> String {
+        format!("\"{}\"", self.backend.naming().separator)
+    }
+
+    /// The domain of the user, if names depend on it.
+    fn domain(self) -> String {
+        if !self.backend.naming().has_short_owners {
+            return String::new();
+        }
+        let address = self.backend.address(self.user).unwrap_or_default();
+        address.rsplit('@').next().unwrap_or_default().to_owned()
+    }
+
+    /// The shown form of a stored name.
+    pub(crate) fn shown(self, name: &str) -> String {
+        self.backend.naming().shown(name, &self.domain())
+    }
+
+    /// A stored name for a reply.
     pub(crate) fn encode(self, name: &str) -> String {
+        self.encode_shown(&self.shown(name))
+    }
+
+    pub(crate) fn encode_shown(self, name: &str) -> String {
+        let name = &*self.backend.naming().swapped(name);
         match self.is_utf8 {
             true if name.is_ascii() => astring(name),
             true => format!("\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\"")),
@@ -76,10 +98,12 @@ impl Namespace<'_> {
         }
     }
 
-    /// Checks a name from the client.
+    /// Checks a name from the client, and returns its stored form.
     pub(crate) fn name(self, given: &str) -> Result<MailboxName> {
-        let name = self.decode(given.strip_suffix('/').unwrap_or(given))?;
-        MailboxName::new(&name).map_err(|why| no(format!("[CANNOT] {why}")))
+        let checked = |name: &str| MailboxName::new(name).map_err(|why| no(format!("[CANNOT] {why}")));
+        let decoded = self.decode(given)?;
+        let shown = checked(decoded.strip_suffix('/').unwrap_or(&decoded))?;
+        checked(&self.backend.naming().stored(shown.as_str(), &self.domain()))
     }
 
     /// The account to which a name from the client belongs, and the name there.

@@ -102,7 +102,12 @@ impl Notifications {
             } else {
                 ""
             };
-            untagged!(out, r#"LIST ({attribute}) "/" {}"#, namespace.encode(name));
+            untagged!(
+                out,
+                "LIST ({attribute}) {} {}",
+                namespace.separator(),
+                namespace.encode(name)
+            );
         }
         self.compare_names(namespace, &new, &mut out);
         for (id, name) in new
@@ -173,13 +178,24 @@ impl Notifications {
         let wants = |name: &String| self.wants(name, |wanted| wanted.names);
         for (id, name) in &self.reported.names {
             if !new.names.contains_key(id) && wants(name) {
-                untagged!(*out, r#"LIST (\NonExistent) "/" {}"#, namespace.encode(name));
+                untagged!(
+                    *out,
+                    r"LIST (\NonExistent) {} {}",
+                    namespace.separator(),
+                    namespace.encode(name)
+                );
             }
         }
         for (id, name) in &new.names {
             let old = self.reported.names.get(id);
             if old != Some(name) && (wants(name) || old.is_some_and(wants)) {
-                put!(*out, "* LIST () \"/\" ", namespace.encode(name));
+                put!(
+                    *out,
+                    "* LIST () ",
+                    namespace.separator(),
+                    " ",
+                    namespace.encode(name)
+                );
                 if let Some(old) = old {
                     put!(*out, " (\"OLDNAME\" (", namespace.encode(old), "))");
                 }

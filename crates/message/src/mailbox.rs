@@ -2,6 +2,7 @@
 
 mod flags;
 mod name;
+mod naming;
 mod rights;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,7 @@ pub use flags::{
     MAX_MAILBOX_KEYWORDS, StoredFlags, SystemFlags,
 };
 pub use name::{MAX_MAILBOX_DEPTH, MAX_MAILBOX_NAME_OCTETS, MailboxName, NameError, SEPARATOR};
+pub use naming::{Naming, OTHER_USERS, PUBLIC_FOLDERS};
 pub use rights::Rights;
 
 numbers! {

@@ -1,6 +1,6 @@
 //! The messages of a mailbox during a session.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The messages of a mailbox when a session opened it. They are numbered from 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,12 +25,18 @@ pub struct ListedMessage {
 pub(crate) struct OpenMaildrop {
     maildrop: Arc<Maildrop>,
     is_deleted: Arc<Vec<bool>>,
+    /// The unique-ids that messages had on another server, by UID.
+    pub(crate) kept_ids: Arc<BTreeMap<u32, String>>,
 }
 
 impl OpenMaildrop {
     pub(crate) fn new(maildrop: Arc<Maildrop>) -> Self {
         let is_deleted = Arc::new(vec![false; maildrop.messages.len()]);
-        Self { maildrop, is_deleted }
+        Self {
+            maildrop,
+            is_deleted,
+            kept_ids: Arc::default(),
+        }
     }
 
     /// The messages after this number that are not deleted, with their numbers.
@@ -56,7 +62,10 @@ impl OpenMaildrop {
     }
 
     pub(crate) fn unique_id(&self, message: ListedMessage) -> String {
-        format!("{}.{}", self.maildrop.uid_validity, message.uid)
+        match self.kept_ids.get(&message.uid) {
+            Some(kept) => kept.clone(),
+            None => format!("{}.{}", self.maildrop.uid_validity, message.uid),
+        }
     }
 
     /// Returns whether there is such a message.
@@ -67,7 +76,7 @@ impl OpenMaildrop {
     }
 
     pub(crate) fn undelete_all(&mut self) {
-        *self = Self::new(Arc::clone(&self.maildrop));
+        self.is_deleted = Arc::new(vec![false; self.maildrop.messages.len()]);
     }
 
     /// The UIDs of the deleted messages.

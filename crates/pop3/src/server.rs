@@ -310,6 +310,14 @@ impl Pop3Server {
         self.counters
     }
 
+    /// Gives messages of the open mailbox the unique-ids that clients know from another server, by UID. They must be printable
+    /// ASCII without spaces.
+    pub fn keep_unique_ids(&mut self, ids: std::collections::BTreeMap<u32, String>) {
+        if let Some(maildrop) = &mut self.maildrop {
+            maildrop.kept_ids = Arc::new(ids);
+        }
+    }
+
     /// Answers [`Pop3Event::Login`].
     pub fn answer_login(&mut self, answer: Pop3Login) {
         match answer {

@@ -1,13 +1,13 @@
 //! DKIM keys of domains: how they sign, and operations on them.
 //!
-//! The oldest key of each algorithm signs. A new one waits until the older is retired, so that its public part can be published
+//! The first key of each algorithm signs: an imported one, or else the oldest. A new one waits until the older is retired, so that its public part can be published
 //! in DNS before.
 
 use std::{sync::Arc, time::Duration};
 
 use dkim::{Algorithm, KeyError, MessageSigner, SignatureIdentity, SigningKey};
 use message::{address::DomainName, id::TenantId, time::Timestamp};
-use operation_schema::{Problem, Spec, Time};
+use operation_schema::{Problem, Spec, Time, command::TEXT};
 use runtime::{
     admin::{AdminContext, Arg, Call, Changed, Notes, Operation},
     node::Node,
@@ -15,13 +15,13 @@ use runtime::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
-    command::{AddDkimKey, Command, RetireDkimKey},
+    command::{AddDkimKey, Batch, Command, RetireDkimKey},
     read::directory,
     record::directory::DkimKey,
 };
 use tokio::sync::OnceCell;
 
-use super::{Directory, commit, find_domain};
+use super::{Directory, commit, find_domain, require_adoption_level};
 
 /// Mail is signed with both: some verifiers do not know Ed25519.
 const ALGORITHMS: [Algorithm; 2] = [Algorithm::Rsa, Algorithm::Ed25519];
@@ -201,6 +201,82 @@ impl Operation for DomainKeyAdd {
             Ok(vec![note].into())
         };
         change.make(context, work).await
+    }
+}
+
+/// Add a DKIM key that is in DNS already; it signs from now on, in place of another key of its algorithm
+#[derive(Deserialize, JsonSchema)]
+pub struct DomainKeyImport {
+    /// Name of the domain
+    domain: Arg<DomainName>,
+    /// Its selector, which precedes ._domainkey in DNS
+    #[schemars(extend("format" = "name"))]
+    selector: Arg<DomainName>,
+    /// The private key in PEM, of RSA or Ed25519
+    #[schemars(extend("format" = TEXT))]
+    key: String,
+}
+
+impl Operation for DomainKeyImport {
+    const SPEC: Spec = Spec::change("domain key import", "domain key retire").input("key");
+    type Answer = Changed;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        require_adoption_level(context).await?;
+        let name = self.domain.0;
+        let selector = self.selector.0;
+        let (tenant, domain) = find_domain(context, &name).await?;
+        let stored =
+            SigningKey::import(&self.key).map_err(|why| Problem::usage(why.to_string()).in_field("key"))?;
+        let key = SigningKey::parse(&stored)?;
+
+        if let Some(known) = domain.dkim_keys.iter().find(|known| known.selector == selector) {
+            if SigningKey::parse(&known.private_key).is_ok_and(|known| known.record() == key.record()) {
+                return Ok(Changed {
+                    receipt: None,
+                    answer: Some(Notes::default()),
+                });
+            }
+            return Err(Problem::failed(format!(
+                "{name} has another key with the selector {selector}; retire that first"
+            )));
+        }
+
+        // The first key of each algorithm signs, so the others are added again after it.
+        let retire = |key: &DkimKey| {
+            Command::RetireDkimKey(RetireDkimKey {
+                tenant,
+                name: name.clone(),
+                selector: key.selector.clone(),
+            })
+        };
+        let add = |key| {
+            Command::AddDkimKey(AddDkimKey {
+                tenant,
+                name: name.clone(),
+                key,
+            })
+        };
+        let mut commands = Vec::from_iter(domain.dkim_keys.iter().map(retire));
+        commands.push(add(DkimKey {
+            selector: selector.clone(),
+            private_key: stored.into(),
+            created: context.clock.timestamp(),
+        }));
+        commands.extend(domain.dkim_keys.into_iter().map(add));
+
+        let note = key
+            .short_bits()
+            .map(|bits| format!("the key has only {bits} bits; domain key add makes a stronger one"));
+        let at = context.clone();
+        let work = async move {
+            commit(&at, Command::Batch(Batch(commands))).await?;
+            Ok(Notes::from(Vec::from_iter(note)))
+        };
+        call.change(format!("sign the mail of {name} with the key {selector}"))
+            .undone_by(format!("domain key retire {name} {selector}"))
+            .make(context, work)
+            .await
     }
 }
 

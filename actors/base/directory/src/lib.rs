@@ -190,12 +190,30 @@ pub async fn has_format_level(context: &AdminContext) -> Result<bool, Problem> {
 /// When there is such a node.
 pub async fn require_format_level(context: &AdminContext) -> Result<(), Problem> {
     if !has_format_level(context).await? {
-        return Err(Problem::failed(
-            "this works when all nodes of the cluster are upgraded",
-        ));
+        return Err(Problem::failed(NOT_UPGRADED));
     }
     Ok(())
 }
+
+/// The [format level](Node::has_format_level) of mirrors and of imported DKIM keys.
+pub const ADOPTION_FORMAT_LEVEL: u32 = 6;
+
+/// Like [`require_format_level`], for [`ADOPTION_FORMAT_LEVEL`].
+///
+/// # Errors
+/// When a node of the cluster is older.
+pub async fn require_adoption_level(context: &AdminContext) -> Result<(), Problem> {
+    let node = context.of_tenant(None).node;
+    if !context
+        .read(move |_| node.has_format_level(ADOPTION_FORMAT_LEVEL))
+        .await?
+    {
+        return Err(Problem::failed(NOT_UPGRADED));
+    }
+    Ok(())
+}
+
+const NOT_UPGRADED: &str = "this works when all nodes of the cluster are upgraded";
 
 /// A local domain and its tenant.
 pub async fn find_domain(

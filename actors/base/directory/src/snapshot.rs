@@ -16,6 +16,7 @@ use std::{
 
 use auth::{Decoys, PasswordHash, ScramVerifier};
 use config::Feature;
+use message::mailbox::Naming;
 use message::{AccountId, Domain, DomainName, EmailAddress, MailboxId, TenantId, list::ListSigner};
 use operation_schema::Problem;
 use parking_lot::Mutex;
@@ -62,6 +63,11 @@ pub struct DirectorySnapshot {
     split: Arc<HashSet<DomainName>>,
     /// `smtp.tag_separators` without `+`.
     other_separators: String,
+    naming: Arc<Naming>,
+    /// `smtp.check_senders` is off.
+    allows_any_sender: bool,
+    /// The lookup keys of the accounts of relays with `any_sender`.
+    unchecked_senders: Arc<[String]>,
     /// The name of this server, which has a postmaster, too.
     hostname: Option<DomainName>,
     /// Results of [`postmaster`](Self::postmaster), which looks at all domains and accounts. Every change starts a new cache.
@@ -359,6 +365,27 @@ impl DirectorySnapshot {
                 .in_main_domain(address)
                 .is_some_and(|address| self.may_send_as(id, &address)),
         }
+    }
+
+    /// Whether the configuration lets an account send from an address that is not [its own](Self::may_send_as). That of another
+    /// tenant would get that tenant's signature.
+    pub fn tolerates_sender(&self, id: AccountId, address: &EmailAddress) -> bool {
+        let Some(account) = self.accounts.get(&id) else {
+            return false;
+        };
+        let owner = address
+            .domain()
+            .name()
+            .and_then(|name| self.tenant_of_domain(name));
+        let is_unchecked =
+            self.allows_any_sender || self.unchecked_senders.contains(&account.address.lookup_key());
+
+        is_unchecked && self.unreadable == 0 && owner.is_none_or(|owner| owner == account.tenant)
+    }
+
+    /// How IMAP clients and Sieve scripts write the names of mailboxes.
+    pub fn naming(&self) -> Arc<Naming> {
+        Arc::clone(&self.naming)
     }
 
     /// Whether a quota applies to an account, its own or that of the tenant.

@@ -37,7 +37,7 @@ use store::{
         directory::account_state,
         mailbox::{self, MailboxEntry},
     },
-    record::mailbox::{FlagChange, Flags, MailboxName, ModSeq, Rights, Uid},
+    record::mailbox::{FlagChange, Flags, MailboxName, ModSeq, Naming, Rights, Uid},
     record::people::ANYONE,
     view::View,
 };
@@ -78,9 +78,18 @@ pub(crate) struct StoreBackend {
 impl StoreBackend {
     /// The user, if each reader has their own `\Seen` in this mailbox.
     fn own_seen_reader(&self, mailbox: MailboxRef) -> Option<AccountId> {
-        let (_, user) = self.user.filter(|(_, user)| *user != mailbox.owner)?;
+        let (tenant, user) = self.user.filter(|(_, user)| *user != mailbox.owner)?;
         let directory = self.parts.logins.directory.snapshot();
-        directory.group(mailbox.owner)?.has_own_seen.then_some(user)
+        if directory
+            .group(mailbox.owner)
+            .is_some_and(|group| group.has_own_seen)
+        {
+            return Some(user);
+        }
+
+        // If the store cannot be read, so fails what the caller does next.
+        let marks = store::key::people::own_seen(tenant, mailbox.owner, user);
+        self.snapshot().has(&marks).ok()?.then_some(user)
     }
 
     pub(crate) fn set_user(&mut self, account: AccountId) {
@@ -334,6 +343,10 @@ impl Backend for StoreBackend {
             return Some("anyone".to_owned());
         }
         self.address(grantee)
+    }
+
+    fn naming(&self) -> Arc<Naming> {
+        self.parts.logins.directory.snapshot().naming()
     }
 
     fn public_owner(&self) -> Option<AccountId> {

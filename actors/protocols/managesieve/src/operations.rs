@@ -322,9 +322,11 @@ fn missing(
 
     let needed = sieve::Script::compile(source)?.references();
     let existing = mailbox::names(view, account.tenant, account.id)?;
-    let exists = |name: &str| {
+    let naming = snapshot.naming();
+    let is_stored = |name: &str| {
         MailboxName::new(name).is_ok_and(|name| existing.iter().any(|(known, _)| *known == name))
     };
+    let exists = |name: &str| is_stored(name) || is_stored(&naming.stored(&naming.swapped(name), ""));
     let lacks = |name: &&String| !exists(name) && !imap::utf7::decode(name).is_some_and(|name| exists(&name));
 
     let mailboxes = needed

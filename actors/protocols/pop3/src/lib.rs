@@ -7,7 +7,7 @@
 mod maildrop;
 mod retrieve;
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use auth::LoginStep;
 use config::{Config, Listener};
@@ -231,7 +231,12 @@ impl Pop3Session {
                     LoginStep::Denied(denial) => Pop3Login::Denied(denial),
                     LoginStep::Accepted(login) => self.open(login.account).await,
                 };
+                let kept_ids = match answer {
+                    Pop3Login::Opened(_) => self.kept_unique_ids().await?,
+                    _ => BTreeMap::new(),
+                };
                 self.state.server.answer_login(answer);
+                self.state.server.keep_unique_ids(kept_ids);
             }
             Pop3Event::Retrieve { uid, part } => {
                 let part = self.retrieve(uid, part).await?;

@@ -1,6 +1,6 @@
 //! Locks the INBOX at the log-in, and removes the deleted messages at QUIT. RFC 1939 §4, §6
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use auth::LoginDenial;
 use connection::ConnectionState;
@@ -12,6 +12,7 @@ use store::{
     command::{Command, Expunge, Proposal},
     key::mailbox::MailboxKey,
     propose::ProposeError,
+    read::mirror,
     record::mailbox::Uid,
 };
 use supervision::ActorError;
@@ -60,6 +61,19 @@ impl Pop3Session {
             }
             Err(NotOpened::Unavailable) => Pop3Login::Denied(LoginDenial::Temporary),
         }
+    }
+
+    /// The unique-ids that messages of the open mailbox have brought from another server. Without them a client would download
+    /// all mail again, so a failed read must fail the login.
+    pub(super) async fn kept_unique_ids(&self) -> Result<BTreeMap<u32, String>, ActorError> {
+        let Some(MailboxKey { tenant, account, .. }) = self.state.opened else {
+            return Ok(BTreeMap::new());
+        };
+        let read = self.parts.node.read_for(account, move |store| {
+            mirror::unique_ids(&store.snapshot(), tenant, account)
+        });
+        let records = read.await?.map_err(ActorError::because)?;
+        Ok(records.into_iter().flat_map(|(_, ids)| ids.0).collect())
     }
 
     async fn lock_on_all_nodes(&mut self, mailbox: MailboxKey) -> Result<Arc<Maildrop>, NotOpened> {

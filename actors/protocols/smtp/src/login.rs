@@ -81,7 +81,17 @@ impl SmtpSession {
             ReversePath::Address(address) if is_local_user => {
                 self.parts.local_users(&directory).sender_right(login, address) == SenderRight::Granted
             }
-            ReversePath::Address(address) => directory.may_send_as(login.account, address),
+            ReversePath::Address(address) if directory.may_send_as(login.account, address) => true,
+            ReversePath::Address(address) => {
+                let is_tolerated = directory.tolerates_sender(login.account, address);
+                if is_tolerated {
+                    tracing::info!(
+                        target: "angarium::smtp",
+                        account = %login.name, sender = %address, "the sender is not an identity of the account; accepting it"
+                    );
+                }
+                is_tolerated
+            }
             ReversePath::Null => is_local_user || directory.inbox(login.account).is_some(),
         }
     }

@@ -101,14 +101,24 @@ impl Applicant {
 
 /// Makes a domain local, with DKIM keys.
 async fn create(context: AdminContext, tenant: TenantId, name: DomainName) -> Result<Notes, Problem> {
+    create_without_keys(&context, tenant, &name).await?;
+    dkim_keys::add(&context, tenant, &name, context.clock.timestamp()).await?;
+    Ok(Notes::default())
+}
+
+async fn create_without_keys(
+    context: &AdminContext,
+    tenant: TenantId,
+    name: &DomainName,
+) -> Result<(), Problem> {
     // The store of a server that never ran has no tenant yet.
-    prepare(&context).await?;
+    prepare(context).await?;
     let create = CreateDomain {
         tenant,
         name: name.clone(),
         catch_all: None,
     };
-    commit(&context, Command::CreateDomain(create))
+    commit(context, Command::CreateDomain(create))
         .await
         .map_err(|why| match why {
             ProposeError::Rejected(Rejected::Exists(_)) => Problem::failed(format!(
@@ -116,8 +126,7 @@ async fn create(context: AdminContext, tenant: TenantId, name: DomainName) -> Re
             )),
             why => why.into(),
         })?;
-    dkim_keys::add(&context, tenant, &name, context.clock.timestamp()).await?;
-    Ok(Notes::default())
+    Ok(())
 }
 
 /// Accept mail for a domain; administrators of a tenant must prove it first
@@ -129,6 +138,9 @@ pub struct DomainAdd {
     /// The tenant that it belongs to (default: the tenant named default)
     #[schemars(extend("format" = "tenant"))]
     tenant: Option<String>,
+    /// Make no DKIM keys, because domain key import follows
+    #[serde(default)]
+    no_keys: bool,
 }
 
 /// What is left to do for a new domain.
@@ -155,8 +167,21 @@ impl Operation for DomainAdd {
             let change = call
                 .change(format!("accept mail for {name}"))
                 .undone_by(format!("domain delete {name}"));
-            let work = async move { create(at, tenant.id, name).await.map(|_| DomainAdded::default()) };
+            let work = async move {
+                if self.no_keys {
+                    create_without_keys(&at, tenant.id, &name).await?;
+                } else {
+                    create(at, tenant.id, name).await?;
+                }
+                Ok(DomainAdded::default())
+            };
             return change.make(context, work).await;
+        }
+        if self.no_keys {
+            return Err(
+                Problem::usage("a domain that must be proven gets keys; retire them afterwards")
+                    .in_field("no_keys"),
+            );
         }
         if let Ok(pending) = tenant.pending(&name) {
             return Err(Problem::failed(format!(

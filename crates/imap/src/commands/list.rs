@@ -7,7 +7,6 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, Result},
     list::{ListCommand, ListReplies, ListRequest},
-    namespace::{OTHER_USERS, PUBLIC_FOLDERS},
     parser::Parser,
     session::QueuedReply,
     string::untagged,
@@ -20,7 +19,8 @@ pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: 
     let namespace = cx.namespace()?;
     let mut request = ListRequest::parse(args, command)?;
     if request.patterns.is_empty() && !request.is_extended && command != ListCommand::Lsub {
-        untagged!(cx.out, r#"{} (\Noselect) "/" """#, request.name());
+        let separator = namespace.separator();
+        untagged!(cx.out, r#"{} (\Noselect) {separator} """#, request.name());
         return COMPLETED;
     }
     request.is_extended |= cx.session.enabled.rev2 && command == ListCommand::List;
@@ -51,15 +51,31 @@ pub(crate) fn write(cx: &mut CommandContext<'_>, replies: &ListReplies, done: &m
 }
 
 pub(super) fn namespace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
-    cx.session.authenticated()?;
+    let namespace = cx.namespace()?;
     args.end()?;
+
+    let naming = cx.backend.naming();
+    let entry = |prefix: &str| {
+        let prefix = if prefix.is_empty() {
+            String::new()
+        } else {
+            format!("{prefix}/")
+        };
+        // NAMESPACE has strings, not atoms.
+        let encoded = namespace.encode_shown(&prefix);
+        let quote = if encoded.starts_with(['"', '{']) { "" } else { "\"" };
+        format!("(({quote}{encoded}{quote} {}))", namespace.separator())
+    };
     let public = match cx.backend.public_owner() {
-        Some(_) => format!(r#"(("{PUBLIC_FOLDERS}/" "/"))"#),
+        Some(_) => entry(&naming.public),
         None => "NIL".to_owned(),
     };
-    untagged!(
-        cx.out,
-        r#"NAMESPACE (("" "/")) (("{OTHER_USERS}/" "/")) {public}"#
+
+    let line = format!(
+        "NAMESPACE {} {} {public}",
+        entry(&naming.personal),
+        entry(&naming.shared)
     );
+    untagged!(cx.out, "{line}");
     COMPLETED
 }

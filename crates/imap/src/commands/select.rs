@@ -100,9 +100,10 @@ fn open(cx: &mut CommandContext<'_>, name: &str, is_examine: bool, qresync: Opti
 
     if cx.session.enabled.rev2 {
         let name = cx.namespace()?.encode(&found.name);
+        let separator = cx.namespace()?.separator();
         untagged!(
             cx.out,
-            r#"LIST ({}) "/" {name}"#,
+            "LIST ({}) {separator} {name}",
             found.special_use.unwrap_or_default()
         );
     } else if counters.unseen > 0

@@ -76,6 +76,12 @@ impl DirectorySnapshot {
             .filter(|(_, route)| !matches!(route.kind, RouteKind::Discard | RouteKind::Reject));
         self.split = Arc::new(onward.filter_map(|(name, _)| name.domain()).collect());
         self.other_separators = config.smtp.tag_separators.replace('+', "");
+        self.naming = Arc::new(config.imap.naming());
+        self.allows_any_sender = !config.smtp.check_senders;
+        let unchecked = config.relays.values().filter(|relay| relay.any_sender);
+        self.unchecked_senders = unchecked
+            .filter_map(|relay| Some(relay.account.as_ref()?.lookup_key()))
+            .collect();
         self.hostname = Some(config.server.hostname.clone());
         self.usual_iterations = config.auth.scram_iterations;
     }

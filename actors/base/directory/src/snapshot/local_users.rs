@@ -79,10 +79,17 @@ impl LocalUsers<'_> {
         known.or_else(|| at(name, self.host))
     }
 
-    /// The address to which mail for a name is written.
+    /// The address to which mail for a name is written: in the default domain, unless only the host has it.
     #[must_use]
     pub fn recipient(&self, name: &LocalPart) -> Option<EmailAddress> {
-        at(name, self.domain)
+        let exists = |address: &EmailAddress| {
+            self.directory
+                .addresses
+                .contains_key(&address.base().lookup_key())
+        };
+        let usual = at(name, self.domain)?;
+        let at_host = at(name, self.host).filter(|address| exists(address) && !exists(&usual));
+        at_host.or(Some(usual))
     }
 
     /// Where the mail of a user for an address goes. If root or the user itself has no mailbox, the postmaster gets it: nobody
@@ -135,7 +142,13 @@ impl LocalUsers<'_> {
             return SenderRight::Foreign;
         };
 
-        let is_free = || hosted.tenant == self.tenant(login) && !self.is_taken(address);
+        // An alias such as www-data at the host says where that user's mail goes. It does not take the address from the user.
+        let is_own_alias = || {
+            domain == self.host
+                && address.lookup_key() == *login.name
+                && directory.account(&login.name).is_none()
+        };
+        let is_free = || hosted.tenant == self.tenant(login) && (!self.is_taken(address) || is_own_alias());
         let may_borrow = !self.is_strict || address.lookup_key() == *login.name;
         if may_borrow && is_free() {
             SenderRight::Granted

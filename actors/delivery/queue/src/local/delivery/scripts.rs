@@ -1,6 +1,7 @@
 //! Runs the Sieve scripts of an account on the thread pool, and answers their questions from one snapshot of the store.
 
 mod arrival;
+mod forwarding;
 mod text;
 
 use std::{collections::HashMap, mem, ops::Range, sync::Arc};
@@ -12,7 +13,7 @@ use message::{
     EmailAddress, ReversePath, Timestamp,
     field::append_header,
     id::{AccountId, MailboxId, TenantId},
-    mailbox::{MailboxName, SpecialUse},
+    mailbox::{MailboxName, PUBLIC_FOLDERS, SEPARATOR, SpecialUse},
     structure::MimePart,
 };
 use operation_schema::Problem;
@@ -108,6 +109,7 @@ impl ScriptJob {
             failure: None,
         };
         let (mut plan, header_octets) = account.run(&spooled, &owner)?;
+        self.drop_second_copy(&view, &mut plan)?;
 
         let (mut copies, mut new_mailboxes) = (Vec::new(), Vec::new());
         for copy in mem::take(&mut plan.stored) {
@@ -342,13 +344,37 @@ impl sieve::AccountAccess for StoredAccount<'_> {
         message
     }
 
-    /// Roundcube writes names as IMAP does, in modified UTF-7, unless it is configured otherwise.
+    /// Scripts have names as IMAP writes them, those of Roundcube even in modified UTF-7. Rules have the stored names.
     fn resolve_mailbox(&mut self, written: MailboxName) -> MailboxName {
-        let decoded = imap::utf7::decode(written.as_str()).and_then(|name| MailboxName::new(&name).ok());
-        match decoded {
-            Some(decoded) if decoded != written && !self.has_mailbox(&written) => decoded,
-            _ => written,
+        let naming = self.job.config.imap.naming();
+        let stored = |text: &str| {
+            let name = naming.stored(&naming.swapped(text), "");
+            MailboxName::new(&name)
+                .ok()
+                .filter(|name| !name.as_str().starts_with(PUBLIC_FOLDERS))
+        };
+        let decoded = imap::utf7::decode(written.as_str());
+        let is_stored_form = naming.separator != SEPARATOR && written.as_str().contains(SEPARATOR);
+
+        let mut readings = Vec::from_iter(stored(written.as_str()));
+        readings.push(written.clone());
+        readings.extend(decoded.as_deref().and_then(stored));
+        readings.dedup();
+        if let [only] = readings.as_slice() {
+            return only.clone();
         }
+        if let Some(existing) = readings.into_iter().find(|name| self.has_mailbox(name)) {
+            return existing;
+        }
+
+        // A mailbox that is to be created.
+        let text = decoded.as_deref().unwrap_or(written.as_str());
+        let new = if is_stored_form {
+            MailboxName::new(text).ok()
+        } else {
+            stored(text)
+        };
+        new.unwrap_or(written)
     }
 
     fn parts(&mut self) -> Vec<MimePart> {

@@ -1,0 +1,67 @@
+//! Forwarding to a colleague who gets the same message anyway, as through an alias for everybody.
+
+use message::{AccountId, EmailAddress};
+use operation_schema::Problem;
+use sieve::{OutgoingContent, Plan};
+use store::{
+    read::{script::mail_rules, spool, trail},
+    record::{script::RuleAction, spool::Route, trail::TrailEvent},
+    view::View,
+};
+
+use super::ScriptJob;
+
+impl ScriptJob {
+    /// Removes the account's forwarding from a plan, if its target is a recipient of the message. Redirects of scripts stay.
+    pub(super) fn drop_second_copy(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
+        if plan.sent.is_empty() {
+            return Ok(());
+        }
+        let Some(to) = self.forwarding_of(view, self.account)? else {
+            return Ok(());
+        };
+        let Some(target) = self.args.directory.snapshot().account(&to.lookup_key()) else {
+            return Ok(());
+        };
+        // Two accounts that forward to each other must not both rely on the other's copy.
+        if plan.stored.is_empty() && self.forwarding_of(view, target)?.is_some() {
+            return Ok(());
+        }
+
+        let is_forwarding = |mail: &sieve::Outgoing| {
+            mail.to == to && matches!(mail.content, OutgoingContent::Redirect { is_edited: false, .. })
+        };
+        if plan.sent.iter().any(is_forwarding) && self.is_recipient(view, target)? {
+            plan.sent.retain(|mail| !is_forwarding(mail));
+            plan.notes
+                .retain(|note| *note != format!("redirect to <{to}> sent"));
+            plan.notes
+                .push(format!("not forwarded to <{to}>, who is a recipient"));
+        }
+        Ok(())
+    }
+
+    fn forwarding_of(&self, view: &View, account: AccountId) -> Result<Option<EmailAddress>, Problem> {
+        let rules = mail_rules(view, self.args.tenant, account)?.rules;
+        Ok(rules.iter().find_map(|rule| match &rule.action {
+            RuleAction::Forward { to, .. } => EmailAddress::parse_utf8(to).ok(),
+            _ => None,
+        }))
+    }
+
+    /// Whether an account waits for this message, or has it.
+    fn is_recipient(&self, view: &View, account: AccountId) -> Result<bool, Problem> {
+        let waiting = spool::recipients(view, self.args.tenant, self.recipient.message)?;
+        if waiting
+            .iter()
+            .any(|(_, recipient)| recipient.route == Route::Local(account))
+        {
+            return Ok(true);
+        }
+
+        let steps = trail::of_message(view, self.args.tenant, self.recipient.message)?;
+        Ok(steps.iter().any(
+            |(_, step)| matches!(step.event, TrailEvent::Appended { account: other, .. } if other == account),
+        ))
+    }
+}
