@@ -1,10 +1,10 @@
 //! The command line. A few commands, such as `serve`, are defined here and have a module each. All others are operations
 //! from [`::shell::table`]: `arguments` parses them, `commands` runs them, and `printer` prints their answers.
 
+mod adopt;
 mod arguments;
 mod bench;
 mod check;
-mod client;
 mod cluster;
 mod commands;
 mod completion;
@@ -27,6 +27,7 @@ mod shell;
 
 use std::{ffi::OsString, io, path::Path, process::ExitCode};
 
+use ::shell::client;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use self::commands::{Installation, perform, watch};
@@ -50,6 +51,8 @@ struct Arguments {
 enum Command {
     /// Set up a new server: write the configuration, start it, add the first account and print the DNS records
     Setup(setup::FirstSetup),
+    /// Take the place of Postfix and Dovecot, or of any IMAP server, with all passwords, mail and client caches
+    Adopt(Box<adopt::Adopt>),
     /// Run the server until SIGTERM or SIGINT
     Serve(serve::Serve),
     /// Check the configuration or the store
@@ -182,6 +185,7 @@ impl Arguments {
         let leading = &self.overrides;
         match &mut self.command {
             Command::Serve(serve) => serve.sources.overrides.inherit(leading),
+            Command::Adopt(adopt) => adopt.overrides.inherit(leading),
             Command::Check(check) => check.sources().overrides.inherit(leading),
             Command::Shell(shell) => shell.overrides.inherit(leading),
             // Ignoring the options would make these act on another server than the one that was named.
@@ -198,6 +202,7 @@ impl Arguments {
 
         let text = match self.command {
             Command::Setup(setup) => return setup.run(),
+            Command::Adopt(adopt) => return adopt.run(),
             Command::Serve(serve) => return serve.run(),
             Command::Check(check) => return check.run(),
             Command::Cluster(cluster::ClusterCommand::Try(trial)) => return trial.run(),

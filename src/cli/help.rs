@@ -26,7 +26,7 @@ pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
 const TASKS: [(&str, &str); 11] = [
     (
         "Run a server",
-        "setup serve status today check reload web certificate",
+        "setup adopt serve status today check reload web certificate",
     ),
     (
         "Accounts and addresses",
@@ -38,7 +38,7 @@ const TASKS: [(&str, &str); 11] = [
     ),
     (
         "Mailboxes, rules and spam",
-        "import mailbox public-folder mail rule sieve forwarding vacation sender filter",
+        "import mirror mailbox public-folder mail rule sieve forwarding vacation sender filter",
     ),
     (
         "Calendars, contacts and phones",
@@ -131,6 +131,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "account totp" => "Manage the second factor of an account",
         "alert" => "List, silence and test alerts",
         "alias" => "Manage addresses that forward mail",
+        "mirror" => "Show the accounts that adopt has copied",
         "alias member" => "Add targets to an alias, and remove them",
         "archive" => "Keep, copy, search and export all mail of a tenant",
         "audit" => "Show the changes that administrators have made",

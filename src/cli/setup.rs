@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// The user in the packaged service.
-const SERVICE_USER: &str = "angarium";
+pub(super) const SERVICE_USER: &str = "angarium";
 
 const TEMPLATE: &str = include_str!("../../config/production.toml");
 const UNIT: &str = "angarium.service";
@@ -260,7 +260,7 @@ fn create_parent(file: &Path) -> io::Result<()> {
 }
 
 /// Enables the service and waits until it is ready.
-fn start_service() -> anyhow::Result<()> {
+pub(super) fn start_service() -> anyhow::Result<()> {
     ensure!(
         Path::new("/run/systemd/system").exists(),
         "systemd is not running: add --no-start, and start the server yourself"

@@ -11,6 +11,7 @@
 
 mod access;
 mod accounts;
+mod adoption;
 mod api;
 mod api_isolation;
 mod basic_login;

@@ -2,6 +2,7 @@
 //! `tests/stored/README.md` describes the data.
 
 mod administration;
+mod adopted;
 mod encryption;
 mod keys;
 mod mail;

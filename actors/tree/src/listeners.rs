@@ -204,12 +204,19 @@ pub(super) fn groupware(parts: &ServerParts, shared: &SessionServices) -> groupw
     groupware::Groupware::new(node, shared.directory.clone(), shared.limits.clone())
 }
 
-/// For decisions about mail that is not sent.
+/// For decisions about mail that is not sent. A protocol without a listener gets the usual settings.
 pub(super) fn listener_parts(parts: &ServerParts, shared: &SessionServices) -> ListenerParts {
     let factory = ListenerFactory::new(parts, shared);
     ListenerParts(Arc::new(move |config, protocol| {
         let mut listeners = config.listeners.iter();
-        let (name, listener) = listeners.find(|(_, listener)| listener.protocol == protocol)?;
+        let Some((name, listener)) = listeners.find(|(_, listener)| listener.protocol == protocol) else {
+            let usual = Listener {
+                protocol,
+                tls: config::TlsMode::None,
+                ..Listener::default()
+            };
+            return Some(factory.smtp(config, &usual, &Security::Plain));
+        };
         let open = factory.parts.ports.open(name)?;
         Some(factory.smtp(config, listener, &open.security))
     }))

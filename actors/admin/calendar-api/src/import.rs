@@ -2,6 +2,7 @@
 
 mod importer;
 mod known;
+mod mirror;
 mod reading;
 mod report;
 

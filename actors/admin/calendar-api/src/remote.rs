@@ -81,6 +81,9 @@ pub struct ImportDav {
     /// Allow http and private addresses; only for operators
     #[serde(default)]
     private: bool,
+    /// Also change and delete here what an earlier run with this option has copied, as it was changed and deleted there
+    #[serde(default)]
+    mirror: bool,
 }
 
 impl Operation for ImportDav {
@@ -105,6 +108,7 @@ impl Operation for ImportDav {
             web: WebClient::new(&DnsSettings::of(&config)).map_err(|why| Problem::failed(why.to_string()))?,
             authorization: format!("Basic {}", Base64::encode_string(&login)),
             is_private: self.private,
+            is_mirror: self.mirror,
             node: context.node.clone(),
             account: account.user.account,
             config,
@@ -135,6 +139,7 @@ struct DavClient {
     config: Arc<Config>,
     authorization: String,
     is_private: bool,
+    is_mirror: bool,
     node: Node,
     account: AccountId,
 }
@@ -227,10 +232,9 @@ impl DavClient {
                 .refuse(name, "the other server does not list its items");
             return Ok(());
         };
-        if members
-            .iter()
-            .any(|it| it.status.as_ref().is_some_and(|status| status.contains(" 507")))
-        {
+        let is_cut = |it: &RemoteResource| it.status.as_ref().is_some_and(|status| status.contains(" 507"));
+        let is_partial = members.iter().any(is_cut);
+        if is_partial {
             importer
                 .report
                 .refuse(&name, "the other server lists only a part of its items");
@@ -251,6 +255,10 @@ impl DavClient {
                 added
             }
         };
+        if self.is_mirror && !is_partial {
+            let listed = members.iter().map(|it| it.href.as_str());
+            importer.remove_unlisted(&target, &source.href, listed).await?;
+        }
         let mut pages = Vec::from_iter(members.chunks(PAGE).rev());
         while let Some(page) = pages.pop() {
             let files = match self.multiget(source, service, page).await {
@@ -267,7 +275,11 @@ impl DavClient {
                     .report
                     .refuse(&missing.href, "the other server does not send it");
             }
-            importer.add(Destination::Collection(&target), files).await?;
+            if self.is_mirror {
+                importer.mirror(&target, &source.href, files).await?;
+            } else {
+                importer.add(Destination::Collection(&target), files).await?;
+            }
         }
         Ok(())
     }

@@ -5,7 +5,7 @@
 //! `files` and `remote` (IMAP) add messages through `import`. `maildir` and `mbox` write one format each, and read the messages through
 //! `exporter`.
 //! `archive` is the export that users download, with the `items` of their collections. `audit` reads the archive of a tenant.
-//! `restore` imports one account from a backup.
+//! `restore` imports one account from a backup. [`mirror`] keeps an account as it is on another server, with its UIDs.
 
 mod archive;
 mod audit;
@@ -18,6 +18,7 @@ mod inspect;
 mod items;
 mod maildir;
 mod mbox;
+pub mod mirror;
 mod progress;
 mod remote;
 mod report;
@@ -31,6 +32,7 @@ pub use self::{
     export::MailboxExport,
     files::{Import, ImportMaildir, ImportMbox, InputWriter, send_files},
     inspect::{MailboxCheck, MailboxList},
+    mirror::{MirrorCopy, MirrorFinish, MirrorList},
     remote::ImportImap,
     restore::AccountRestore,
 };

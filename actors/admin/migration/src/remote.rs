@@ -1,14 +1,14 @@
 //! `mailbox import imap`: copies an account from another server, where nothing is changed. Messages stream into the store.
 
-mod backoff;
-mod client;
-mod folders;
-mod response;
+pub(crate) mod backoff;
+pub(crate) mod client;
+pub(crate) mod folders;
+pub(crate) mod response;
+pub(crate) mod session;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
     hash::BuildHasher as _,
-    time::Duration,
 };
 
 use auth::Secret;
@@ -22,13 +22,13 @@ use operation_schema::{Exit, Problem, Spec, command::FILE};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use tokio::time::sleep;
 
 use self::{
     backoff::with_backoff,
-    client::{ImapClient, Received, RemoteError, Result, fatal, quoted},
+    client::{ImapClient, Received, RemoteError, Result, fatal},
     folders::RemoteFolder,
     response::ResponseItem,
+    session::{ImportTls, RemoteSession, Source, together_or_alone},
 };
 use crate::{
     import::{self, Digester, Fingerprint, Importer, MAX_MESSAGES, Target, too_many},
@@ -39,12 +39,6 @@ use crate::{
 const PAGE: usize = 200;
 /// Octets of the messages that are fetched in one command, unless one is larger.
 const FETCH_OCTETS: u64 = 16 << 20;
-/// Connections that may fail in a row.
-const MAX_LOSSES: u32 = 20;
-/// The pause before another connection grows by this: in all it is three minutes.
-const PAUSE_STEP: Duration = Duration::from_secs(1);
-/// How often a command is sent, if the connection is lost each time.
-const ATTEMPTS: u32 = 2;
 
 /// Import an account of another IMAP server; a repetition adds what is missing
 #[derive(Deserialize, JsonSchema)]
@@ -75,15 +69,6 @@ pub struct ImportImap {
     exclude: Vec<String>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-enum ImportTls {
-    #[default]
-    Implicit,
-    Starttls,
-    None,
-}
-
 impl Operation for ImportImap {
     const SPEC: Spec = import::spec("mailbox import imap");
     type Answer = Changed<TransferReport>;
@@ -109,7 +94,18 @@ impl ImportImap {
     }
 
     async fn import(&self, importer: &mut Importer) -> Result<()> {
-        let mut client = with_backoff(async || ImapClient::connect(self).await).await?;
+        let source = Source {
+            host: self.host.clone(),
+            port: self.port,
+            tls: self.tls,
+            certificate: self.certificate.clone(),
+            user: self.user(),
+            master: None,
+            password: self.password.as_deref().cloned(),
+            password_from: self.password_from.as_deref().cloned(),
+            is_token: self.token,
+        };
+        let mut client = with_backoff(async || ImapClient::connect(&source).await).await?;
         let mut folders =
             with_backoff(async || folders::list(&mut client, &mut importer.report).await).await?;
         for name in &self.exclude {
@@ -122,14 +118,10 @@ impl ImportImap {
             true => " ENVELOPE",
             false => "",
         };
-        let mut session = RemoteSession {
-            source: self,
-            client: Some(client),
-            selected: None,
-            losses: 0,
-        };
+        let mut session = RemoteSession::new(client, Some(source));
         let mut copier = FolderCopier {
             importer,
+            user: self.user().to_lowercase(),
             identity,
             seen: HashSet::new(),
         };
@@ -141,82 +133,9 @@ impl ImportImap {
                 copied => copied?,
             }
         }
-        if let Some(client) = &mut session.client {
-            // Nothing depends on it.
-            drop(client.run(b"LOGOUT", |_| Ok(())).await);
-        }
+        session.log_out().await;
         Ok(())
     }
-}
-
-/// A session that continues on another connection when one is lost.
-struct RemoteSession<'s> {
-    source: &'s ImportImap,
-    client: Option<ImapClient>,
-    /// The folder and its UIDVALIDITY.
-    selected: Option<(&'s [u8], u32)>,
-    /// Connections that have failed since the last command that has succeeded.
-    losses: u32,
-}
-
-impl RemoteSession<'_> {
-    /// Runs a command that can be repeated.
-    async fn run<T>(&mut self, mut command: impl AsyncFnMut(&mut ImapClient) -> Result<T>) -> Result<T> {
-        let mut attempts = 0;
-        loop {
-            let result = match &mut self.client {
-                Some(client) => {
-                    attempts += 1;
-                    with_backoff(async || command(client).await).await
-                }
-                None => match with_backoff(async || self.reconnect().await).await {
-                    Ok(()) => continue,
-                    Err(RemoteError::Refused(why)) => Err(RemoteError::Lost(why)),
-                    Err(why) => Err(why),
-                },
-            };
-            let Err(RemoteError::Lost(why)) = &result else {
-                self.losses = 0;
-                return result;
-            };
-            tracing::info!(target: "angarium::admin", host = self.source.host, why, "an import has lost its connection");
-            (self.client, self.losses) = (None, self.losses + 1);
-            if self.losses >= MAX_LOSSES {
-                return Err(fatal(why));
-            }
-            if attempts >= ATTEMPTS {
-                return result;
-            }
-        }
-    }
-
-    async fn reconnect(&mut self) -> Result<()> {
-        sleep(PAUSE_STEP * self.losses).await;
-        let mut client = ImapClient::connect(self.source).await?;
-        if let Some((folder, validity)) = self.selected
-            && examine(&mut client, folder).await?.0 != validity
-        {
-            return Err(fatal("the server has given new UIDs to the messages of a folder"));
-        }
-        self.client = Some(client);
-        Ok(())
-    }
-}
-
-/// Opens a folder for reading. Returns its UIDVALIDITY and the number of its messages.
-async fn examine(client: &mut ImapClient, folder: &[u8]) -> Result<(u32, u32)> {
-    let (mut validity, mut messages) = (None, None);
-    client.send(&[b"EXAMINE ", &quoted(folder)?[..]].concat()).await?;
-    while let Some(response) = client.response().await? {
-        if response.at(2).is("[UIDVALIDITY") {
-            validity = response.at(3).number();
-        } else if response.at(2).is("EXISTS") {
-            messages = response.at(1).number();
-        }
-    }
-    validity
-        .zip(messages)
-        .ok_or_else(|| RemoteError::Refused("the server sends no UIDVALIDITY or EXISTS".to_owned()))
 }
 
 async fn uids(client: &mut ImapClient) -> Result<Vec<u32>> {
@@ -246,6 +165,7 @@ type RemoteMessages = BTreeMap<u32, RemoteMessage>;
 /// Copies the folders of an account.
 struct FolderCopier<'i> {
     importer: &'i mut Importer,
+    user: String,
     /// Items by which a message is recognised in a virtual folder, if there are such folders.
     identity: &'static str,
     /// Hashes of these, of all messages so far.
@@ -253,13 +173,10 @@ struct FolderCopier<'i> {
 }
 
 impl FolderCopier<'_> {
-    async fn copy<'s>(&mut self, session: &mut RemoteSession<'s>, remote: &'s RemoteFolder) -> Result<()> {
+    async fn copy(&mut self, session: &mut RemoteSession, remote: &RemoteFolder) -> Result<()> {
         let name = &remote.folder.name;
-        session.selected = None;
-        let (validity, count) = session
-            .run(async |client| examine(client, &remote.encoded).await)
-            .await?;
-        session.selected = Some((&remote.encoded, validity));
+        let examined = session.examine(&remote.encoded).await?;
+        let count = examined.messages;
         let Some(target) = self.importer.open(&remote.folder).await?.filter(|_| count > 0) else {
             return Ok(());
         };
@@ -271,7 +188,7 @@ impl FolderCopier<'_> {
             );
         }
         // Not the host: the old server often gets another name during a move.
-        let origin = format!("{} {validity} {name}", session.source.user().to_lowercase());
+        let origin = format!("{} {} {name}", self.user, examined.uid_validity);
         let mut done = 0;
         for page in uids.chunks(PAGE) {
             done += page.len();
@@ -436,33 +353,6 @@ impl FolderCopier<'_> {
     }
 }
 
-/// Runs a command for some messages, and then for each that it has left: one message that the server cannot read must not keep the
-/// others out. Returns why some are left even then.
-async fn together_or_alone(
-    session: &mut RemoteSession<'_>,
-    uids: BTreeSet<u32>,
-    mut command: impl AsyncFnMut(&mut ImapClient, &mut BTreeSet<u32>) -> Result<()>,
-) -> Result<Vec<(u32, String)>> {
-    let (mut parts, mut failures) = (vec![uids], Vec::new());
-    while let Some(mut uids) = parts.pop() {
-        let is_alone = uids.len() == 1;
-        let rest = async |client: &mut ImapClient| match uids.is_empty() {
-            true => Ok(()),
-            false => command(client, &mut uids).await,
-        };
-        let why = match session.run(rest).await {
-            Ok(()) => "the server does not send it; it may have been deleted".to_owned(),
-            Err(RemoteError::Refused(why) | RemoteError::Lost(why)) => why,
-            Err(why) => return Err(why),
-        };
-        match is_alone {
-            true => failures.extend(uids.first().map(|uid| (*uid, why))),
-            false => parts.extend(uids.into_iter().rev().map(|uid| BTreeSet::from([uid]))),
-        }
-    }
-    Ok(failures)
-}
-
 /// Removes the messages for one command.
 fn next_part(wanted: &mut RemoteMessages) -> Option<RemoteMessages> {
     let (mut part, mut octets) = (RemoteMessages::new(), 0);
@@ -475,7 +365,7 @@ fn next_part(wanted: &mut RemoteMessages) -> Option<RemoteMessages> {
     (!part.is_empty()).then_some(part)
 }
 
-fn fetch_command(uids: &BTreeSet<u32>, items: &str) -> Vec<u8> {
+pub(crate) fn fetch_command(uids: &BTreeSet<u32>, items: &str) -> Vec<u8> {
     let uids: Vec<_> = uids.iter().map(u32::to_string).collect();
     format!("UID FETCH {} (UID {items})", uids.join(",")).into_bytes()
 }

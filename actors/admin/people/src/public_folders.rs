@@ -78,6 +78,19 @@ fn new_owner(
     ))
 }
 
+/// The account that has the public folders of a tenant. It is created if there is none.
+///
+/// # Errors
+/// When the tenant has no domain, or the store cannot be written.
+pub async fn ensure_owner(context: &AdminContext, tenant: TenantId) -> Result<AccountId, Problem> {
+    if let Some(owner) = owner(context, tenant).await? {
+        return Ok(owner.id);
+    }
+    let (account, commands) = new_owner(context, &*current_snapshot(context).await?, tenant)?;
+    directory::commit(context, Command::Batch(Batch(commands))).await?;
+    Ok(account)
+}
+
 /// Add a folder that all accounts of a tenant see, each with their own read marks
 #[derive(Deserialize, JsonSchema)]
 pub struct PublicFolderAdd {

@@ -3,6 +3,7 @@
 //! Start with [`table`]. The actor in [`server`] reads requests from the [`socket`], and [`role`] decides what a local user
 //! may do. Operations are defined in the crate of their area; those that span areas are here: `export`, `tree` and `whatif`.
 
+pub mod client;
 mod export;
 pub mod role;
 pub mod server;

@@ -37,6 +37,9 @@ pub(crate) struct WhatIf {
     /// File with the message, if its content matters
     #[schemars(extend("format" = operation_schema::command::FILE))]
     file: Option<PathBuf>,
+    /// Do not look up the servers to which it would be sent
+    #[serde(default)]
+    no_servers: bool,
 }
 
 /// The decisions about a message.
@@ -82,7 +85,7 @@ impl Operation for WhatIf {
         let peer = self.client.map(|client| client.0);
         let login = login(&snapshot, &from).filter(|_| peer.is_none());
         let relay = peer.and_then(|peer| RelayConfig::find(&config.relays, peer));
-        let (protocols, client): (&[Protocol], _) = match (&login, relay) {
+        let (protocols, mut client): (&[Protocol], _) = match (&login, relay) {
             (Some(login), _) => (&[Protocol::Submission], format!("{}, logged in", login.name)),
             (None, Some((name, account))) => (
                 &[Protocol::Smtp, Protocol::Submission],
@@ -90,10 +93,18 @@ impl Operation for WhatIf {
             ),
             (None, None) => (&[Protocol::Smtp], "another server".to_owned()),
         };
+
+        // During an adoption, the old server still has the ports.
+        let has_listener =
+            |protocol: &&Protocol| config.listeners.values().any(|it| it.protocol == **protocol);
+        let open = protocols.iter().find(has_listener);
+        if open.is_none() {
+            client += ", if a listener took its mail";
+        }
         let listeners = context.service::<ListenerParts>()?;
-        let parts = protocols
-            .iter()
-            .find_map(|protocol| (listeners.0)(&config, *protocol));
+        let parts = open
+            .or(protocols.first())
+            .and_then(|protocol| (listeners.0)(&config, *protocol));
         let parts = parts.ok_or_else(|| Problem::failed(format!("no listener takes mail from {client}")))?;
         let text = match self.file {
             Some(path) => read(context, path, config.smtp.max_message_size.as_bytes()).await?,
@@ -123,7 +134,7 @@ impl Operation for WhatIf {
             Ok(spooled) => {
                 decisions.signed_by = keys(&spooled.signatures);
                 for addressee in &spooled.recipients {
-                    let planned = plan(context, &snapshot, &spooled, addressee).await?;
+                    let planned = plan(context, &snapshot, &spooled, addressee, !self.no_servers).await?;
                     decisions.recipients.push(planned);
                 }
             }
@@ -189,6 +200,7 @@ async fn plan(
     directory: &DirectorySnapshot,
     spooled: &Spooled,
     addressee: &Addressee,
+    finds_servers: bool,
 ) -> Result<PlannedRecipient, Problem> {
     let mut planned = PlannedRecipient {
         recipient: addressee.address.to_string(),
@@ -247,9 +259,11 @@ async fn plan(
         message: spooled.message,
         signatures: &spooled.signatures,
     };
-    match pool.plan(&config, facts).await {
-        Ok(servers) => planned.servers = servers,
-        Err(why) => planned.problem = Some(why.text),
+    if finds_servers {
+        match pool.plan(&config, facts).await {
+            Ok(servers) => planned.servers = servers,
+            Err(why) => planned.problem = Some(why.text),
+        }
     }
     if let Some(pause) = pause.filter(|pause| pause.holds(context.clock.timestamp())) {
         planned.problem = Some(format!(

@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub mod domains;
+pub mod import;
 pub mod messages;
 mod queue_state;
 mod selection;

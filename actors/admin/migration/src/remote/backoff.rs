@@ -13,7 +13,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
 
 /// Runs a command, and again after each pause that the server asks for. If those do not end, the import does: it would leave out
 /// one message after the other.
-pub(super) async fn with_backoff<T>(mut command: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+pub(crate) async fn with_backoff<T>(mut command: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let mut pauses = 0;
     loop {
         let result = command().await;

@@ -14,7 +14,10 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use super::{ImportImap, ImportTls, response::ResponseItem};
+use super::{
+    response::ResponseItem,
+    session::{ImportTls, Source},
+};
 use crate::{import::too_many, report::shortened};
 
 /// Octets of a response, without a message in it.
@@ -29,7 +32,7 @@ const IDLE_TIME: Duration = Duration::from_secs(5 * 60);
 const COMMAND_TIME: Duration = Duration::from_secs(60 * 60);
 
 /// Why a command has failed.
-pub(super) enum RemoteError {
+pub(crate) enum RemoteError {
     /// NO or BAD.
     Refused(String),
     /// Another connection may help.
@@ -53,14 +56,14 @@ impl From<RemoteError> for Problem {
     }
 }
 
-pub(super) fn fatal(why: impl ToString) -> RemoteError {
+pub(crate) fn fatal(why: impl ToString) -> RemoteError {
     Problem::failed(why.to_string()).into()
 }
 
-pub(super) type Result<T> = std::result::Result<T, RemoteError>;
+pub(crate) type Result<T> = std::result::Result<T, RemoteError>;
 
 /// What a server has sent.
-pub(super) enum Received {
+pub(crate) enum Received {
     /// An untagged response, or the request for more of a command.
     Response(ResponseItem),
     /// The beginning of a response in which so many octets of a message follow.
@@ -70,9 +73,9 @@ pub(super) enum Received {
 }
 
 /// A connection with one command at a time.
-pub(super) struct ImapClient {
+pub(crate) struct ImapClient {
     stream: BufReader<Socket>,
-    pub(super) capabilities: ResponseItem,
+    pub(crate) capabilities: ResponseItem,
     /// The response that is being read.
     line: Vec<u8>,
     /// What is left for the current command.
@@ -84,7 +87,7 @@ pub(super) struct ImapClient {
 
 impl ImapClient {
     /// Connects and logs in.
-    pub(super) async fn connect(source: &ImportImap) -> Result<Self> {
+    pub(crate) async fn connect(source: &Source) -> Result<Self> {
         let mut socket = open(source).await?;
         if source.tls == ImportTls::Implicit {
             socket = secure(socket, source).await?;
@@ -112,6 +115,23 @@ impl ImapClient {
         Ok(client)
     }
 
+    /// Begins with a server that greets its client as logged in.
+    pub(crate) async fn logged_in(socket: Socket) -> Result<Self> {
+        let mut client = Self::over(socket);
+        match client.receive().await? {
+            Received::Response(greeting) if greeting.at(1).is("PREAUTH") => {}
+            _ => return Err(fatal("the server does not greet as an IMAP server with a user")),
+        }
+        client.ask_capabilities().await?;
+        Ok(client)
+    }
+
+    /// Lets the current command have the time and the bytes of a new one. For each message that was asked for, once.
+    pub(crate) fn renew_limits(&mut self) {
+        self.octets = MAX_RESPONSES;
+        self.deadline = Instant::now() + COMMAND_TIME;
+    }
+
     fn over(socket: Socket) -> Self {
         Self {
             stream: BufReader::with_capacity(BUFFER, socket),
@@ -133,17 +153,21 @@ impl ImapClient {
         Ok(())
     }
 
-    async fn log_in(&mut self, source: &ImportImap) -> Result<()> {
+    async fn log_in(&mut self, source: &Source) -> Result<()> {
         // A file is read each time, so that a token can be renewed.
         let secret = match (&source.password_from, &source.password) {
             (Some(place), _) => {
-                read_secret(place).map_err(|why| fatal(format!("cannot read {}: {why}", **place)))?
+                read_secret(place).map_err(|why| fatal(format!("cannot read {}: {why}", place)))?
             }
             (None, Some(password)) => String::from_utf8_lossy(password.expose()).into_owned(),
             (None, None) => return Err(fatal("no password was given")),
         };
-        let user = source.user();
-        let (command, answer) = match source.token {
+        let user = &source.user;
+        let (command, answer) = match source.is_token {
+            _ if let Some(master) = &source.master => (
+                b"AUTHENTICATE PLAIN".to_vec(),
+                format!("{user}\0{master}\0{secret}"),
+            ),
             true => (
                 b"AUTHENTICATE XOAUTH2".to_vec(),
                 format!("user={user}\x01auth=Bearer {secret}\x01\x01"),
@@ -174,7 +198,7 @@ impl ImapClient {
     }
 
     /// Runs a command that fetches no message.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &mut self,
         command: &[u8],
         mut each: impl FnMut(ResponseItem) -> Result<()>,
@@ -186,8 +210,8 @@ impl ImapClient {
         Ok(())
     }
 
-    pub(super) async fn send(&mut self, command: &[u8]) -> Result<()> {
-        (self.octets, self.deadline) = (MAX_RESPONSES, Instant::now() + COMMAND_TIME);
+    pub(crate) async fn send(&mut self, command: &[u8]) -> Result<()> {
+        self.renew_limits();
         self.write(&[b"a ", command].concat()).await
     }
 
@@ -197,7 +221,7 @@ impl ImapClient {
     }
 
     /// The next response, or the whole of the one whose message was read; `None` when the command is done.
-    pub(super) async fn response(&mut self) -> Result<Option<ResponseItem>> {
+    pub(crate) async fn response(&mut self) -> Result<Option<ResponseItem>> {
         match self.receive().await? {
             Received::Response(response) => Ok(Some(response)),
             Received::Body(..) => Err(fatal("the server sends a message that was not requested")),
@@ -205,7 +229,7 @@ impl ImapClient {
         }
     }
 
-    pub(super) async fn receive(&mut self) -> Result<Received> {
+    pub(crate) async fn receive(&mut self) -> Result<Received> {
         while let Some((start, mut size)) = self.read_line().await? {
             let name = self.line.get(start.saturating_sub(b"BODY[] ".len())..start);
             if name.is_some_and(|name| name.eq_ignore_ascii_case(b"BODY[] ")) {
@@ -254,7 +278,7 @@ impl ImapClient {
     }
 
     /// Reads a part of a literal of which so much is left.
-    pub(super) async fn read_part(&mut self, left: &mut usize) -> Result<Vec<u8>> {
+    pub(crate) async fn read_part(&mut self, left: &mut usize) -> Result<Vec<u8>> {
         let buffered = timed(self.deadline, self.stream.fill_buf()).await?;
         let part = buffered.get(..*left).unwrap_or(buffered).to_vec();
         self.stream.consume(part.len());
@@ -300,7 +324,7 @@ fn refusal_of(what: &str, why: RemoteError) -> RemoteError {
     }
 }
 
-async fn open(source: &ImportImap) -> Result<Socket> {
+async fn open(source: &Source) -> Result<Socket> {
     let (host, is_implicit) = (source.host.as_str(), source.tls == ImportTls::Implicit);
     let port = source.port.unwrap_or(if is_implicit { 993 } else { 143 });
     let unreachable = |why| RemoteError::Lost(format!("cannot connect to port {port} of {host}: {why}"));
@@ -319,7 +343,7 @@ async fn open(source: &ImportImap) -> Result<Socket> {
     Err(unreachable(last))
 }
 
-async fn secure(socket: Socket, source: &ImportImap) -> Result<Socket> {
+async fn secure(socket: Socket, source: &Source) -> Result<Socket> {
     let name = ServerName::try_from(source.host.clone()).map_err(fatal)?;
     let pinned = source
         .certificate
@@ -341,7 +365,7 @@ async fn secure(socket: Socket, source: &ImportImap) -> Result<Socket> {
     }
 }
 
-pub(super) fn quoted(text: &[u8]) -> Result<Vec<u8>> {
+pub(crate) fn quoted(text: &[u8]) -> Result<Vec<u8>> {
     let mut quoted = vec![b'"'];
     for octet in text {
         match octet {

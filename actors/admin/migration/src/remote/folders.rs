@@ -19,7 +19,7 @@ use crate::{
 const MAX_NAME: usize = 2048;
 
 /// The uses that a server can declare. RFC 6154
-const SPECIAL_USES: [SpecialUse; 5] = [
+pub(crate) const SPECIAL_USES: [SpecialUse; 5] = [
     SpecialUse::Archive,
     SpecialUse::Drafts,
     SpecialUse::Junk,
@@ -121,7 +121,7 @@ pub(super) async fn list(client: &mut ImapClient, report: &mut TransferReport) -
 }
 
 /// Decodes a name of modified UTF-7. Some programs use UTF-8 instead.
-fn decode_name(name: &[u8]) -> String {
+pub(crate) fn decode_name(name: &[u8]) -> String {
     let name = String::from_utf8_lossy(name);
     imap::utf7::decode(&name).unwrap_or_else(|| name.into_owned())
 }

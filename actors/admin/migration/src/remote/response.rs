@@ -9,7 +9,7 @@ const MAX_DEPTH: usize = 16;
 
 /// A response, or a part of it.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(super) enum ResponseItem {
+pub(crate) enum ResponseItem {
     /// An atom or a string.
     Text(Vec<u8>),
     List(Vec<Self>),
@@ -19,7 +19,7 @@ static MISSING: ResponseItem = ResponseItem::List(Vec::new());
 
 impl ResponseItem {
     /// Parses a response that contains its literals, as far as that is possible.
-    pub(super) fn parse(mut line: &[u8]) -> Self {
+    pub(crate) fn parse(mut line: &[u8]) -> Self {
         Self::list(&mut line, 0)
     }
 
@@ -48,7 +48,7 @@ impl ResponseItem {
         Self::List(items)
     }
 
-    pub(super) fn items(&self) -> &[Self] {
+    pub(crate) fn items(&self) -> &[Self] {
         match self {
             Self::Text(_) => &[],
             Self::List(items) => items,
@@ -56,38 +56,43 @@ impl ResponseItem {
     }
 
     /// An item of a list; an empty list if it is missing.
-    pub(super) fn at(&self, place: usize) -> &Self {
+    pub(crate) fn at(&self, place: usize) -> &Self {
         self.items().get(place).unwrap_or(&MISSING)
     }
 
     /// The value of an item of `* 1 FETCH (…)`; an empty list if it is missing.
-    pub(super) fn fetched(&self, name: &str) -> &Self {
+    pub(crate) fn fetched(&self, name: &str) -> &Self {
         let mut pairs = self.at(3).items().as_chunks().0.iter();
         let found = pairs.find(|[key, _]| key.is(name) && self.at(2).is("FETCH"));
         found.map_or(&MISSING, |[_, value]| value)
     }
 
-    pub(super) fn octets(&self) -> &[u8] {
+    pub(crate) fn octets(&self) -> &[u8] {
         match self {
             Self::Text(text) => text,
             Self::List(_) => &[],
         }
     }
 
-    pub(super) fn text(&self) -> Cow<'_, str> {
+    pub(crate) fn text(&self) -> Cow<'_, str> {
         String::from_utf8_lossy(self.octets())
     }
 
     /// A number, also at the end of a response code.
-    pub(super) fn number(&self) -> Option<u32> {
+    pub(crate) fn number(&self) -> Option<u32> {
         self.text().trim_end_matches(']').parse().ok()
     }
 
-    pub(super) fn is(&self, word: &str) -> bool {
+    /// The same for a MODSEQ.
+    pub(crate) fn large_number(&self) -> Option<u64> {
+        self.text().trim_end_matches(']').parse().ok()
+    }
+
+    pub(crate) fn is(&self, word: &str) -> bool {
         self.octets().eq_ignore_ascii_case(word.as_bytes())
     }
 
-    pub(super) fn has(&self, word: &str) -> bool {
+    pub(crate) fn has(&self, word: &str) -> bool {
         self.items().iter().any(|item| item.is(word))
     }
 }

@@ -13,20 +13,25 @@ use operation_schema::{
     Problem, ProblemKind,
     protocol::{End, Frame, Request, to_line},
 };
-use shell::socket;
+
+use crate::socket;
 
 /// A connection to a running server.
-pub(super) struct Client(BufReader<UnixStream>);
+pub struct Client(BufReader<UnixStream>);
 
 /// Why there is no connection.
-pub(super) enum Unreachable {
+pub enum Unreachable {
+    /// No server uses the data directory.
     NotRunning,
+    /// This user may not open the socket.
     NotAllowed,
+    /// Anything else.
     Failed(io::Error),
 }
 
 impl Unreachable {
-    pub(super) fn problem(&self, data: &Path) -> Problem {
+    /// The error for the user.
+    pub fn problem(&self, data: &Path) -> Problem {
         let data = data.display();
         match self {
             Self::NotRunning => no_server(format!("no server is running on {data}")),
@@ -44,7 +49,7 @@ fn no_server(message: String) -> Problem {
 
 impl Client {
     /// Connects to the server that uses a data directory.
-    pub(super) fn connect(data: &Path) -> Result<Self, Unreachable> {
+    pub fn connect(data: &Path) -> Result<Self, Unreachable> {
         let stream = socket::connect(data).map_err(|why| match why.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => Unreachable::NotRunning,
             io::ErrorKind::PermissionDenied => Unreachable::NotAllowed,
@@ -54,7 +59,7 @@ impl Client {
     }
 
     /// Limits the time that it waits for an answer.
-    pub(super) fn limit(&self, time: Duration) {
+    pub fn limit(&self, time: Duration) {
         drop(self.0.get_ref().set_read_timeout(Some(time)));
     }
 
@@ -62,7 +67,7 @@ impl Client {
     ///
     /// # Errors
     /// When `show` fails.
-    pub(super) fn ask(
+    pub fn ask(
         &mut self,
         request: &Request,
         show: &mut dyn FnMut(Frame) -> io::Result<()>,
@@ -75,7 +80,7 @@ impl Client {
     ///
     /// # Errors
     /// When `start` or `show` fails.
-    pub(super) fn ask_with_input(
+    pub fn ask_with_input(
         mut self,
         request: &Request,
         start: impl FnOnce(UnixStream) -> io::Result<()>,

@@ -1,0 +1,158 @@
+//! Dovecot 2.3, through `doveconf` and `doveadm`. A plan opens no mailbox, so it makes Dovecot write nothing.
+//!
+//! `users`, `scripts` and `settings` add to the plan; `sessions` reads the mail, and `control` closes the ports.
+
+mod control;
+mod scripts;
+mod sessions;
+mod settings;
+mod users;
+
+use std::{
+    collections::BTreeMap,
+    io::Write as _,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::Context as _;
+
+pub(crate) use self::{
+    scripts::OwnScript,
+    sessions::{Sessions, Statuses, count_messages, differences},
+    settings::{addresses, plan_certificate},
+    users::User,
+};
+use crate::program::{self, complaint};
+
+/// A row that `doveadm` prints.
+type Row = BTreeMap<String, String>;
+
+pub(crate) struct Dovecot {
+    pub(crate) file: PathBuf,
+    /// All settings, by paths such as `plugin/quota_rule`.
+    values: BTreeMap<String, String>,
+}
+
+/// A namespace of IMAP.
+struct Namespace<'d> {
+    name: &'d str,
+    kind: &'d str,
+    prefix: &'d str,
+    location: &'d str,
+    has_inbox: bool,
+}
+
+impl Dovecot {
+    pub(crate) fn read(file: &Path) -> anyhow::Result<Self> {
+        let mut dovecot = Self {
+            file: std::path::absolute(file)?,
+            values: BTreeMap::new(),
+        };
+        let text = program::text(dovecot.command("doveconf", &["-a", "-S", "-P"]))?;
+        let values = text.lines().filter_map(|line| line.split_once('='));
+        dovecot.values = values
+            .map(|(path, value)| (path.to_owned(), value.to_owned()))
+            .collect();
+        Ok(dovecot)
+    }
+
+    /// What its mirrors call it.
+    pub(crate) fn source(&self) -> String {
+        format!("Dovecot ({})", self.file.display())
+    }
+
+    fn command(&self, program: &str, arguments: &[&str]) -> Command {
+        let mut command = program::command(program, [Path::new("-c"), &self.file]);
+        command.args(arguments);
+        command
+    }
+
+    /// A setting; empty if there is none.
+    fn get(&self, path: &str) -> &str {
+        self.values.get(path).map_or("", String::as_str)
+    }
+
+    /// The names of the sections of a kind.
+    fn sections(&self, path: &str) -> impl Iterator<Item = &str> {
+        self.get(path).split_whitespace()
+    }
+
+    fn has_protocol(&self, protocol: &str) -> bool {
+        self.sections("protocols").any(|known| known == protocol)
+    }
+
+    /// The domain of logins that have none.
+    pub(crate) fn realm(&self) -> Option<String> {
+        Some(self.get("auth_default_realm").to_lowercase()).filter(|realm| !realm.is_empty())
+    }
+
+    fn namespaces(&self) -> Vec<Namespace<'_>> {
+        let namespace = |name| {
+            let get = |key| self.get(&format!("namespace/{name}/{key}"));
+            let namespace = Namespace {
+                name,
+                kind: get("type"),
+                prefix: get("prefix"),
+                location: get("location"),
+                has_inbox: get("inbox") == "yes",
+            };
+            (get("disabled") != "yes").then_some(namespace)
+        };
+        self.sections("namespace").filter_map(namespace).collect()
+    }
+
+    /// The rows of a command of `doveadm`, which must succeed.
+    fn rows(&self, arguments: &[&str]) -> anyhow::Result<Vec<Row>> {
+        let output = program::bytes(
+            self.command("doveadm", &[&["-f", "json"], arguments].concat()),
+            b"",
+        )?;
+        parse_rows(&output).context("doveadm has printed no JSON")
+    }
+
+    /// The rows of a command for many users, in one process, and what it has said about those for which it has failed.
+    fn rows_of_users(
+        &self,
+        command: &[&str],
+        logins: &[&str],
+        arguments: &[&str],
+    ) -> anyhow::Result<(Vec<Row>, String)> {
+        if logins.is_empty() {
+            return Ok(Default::default());
+        }
+        let mut list = tempfile::NamedTempFile::new()?;
+        writeln!(list, "{}", logins.join("\n"))?;
+        let path = list.path().to_string_lossy();
+
+        let output = program::attempt(
+            self.command(
+                "doveadm",
+                &[&["-f", "json"], command, &["-F", &path], arguments].concat(),
+            ),
+            b"",
+        )?;
+        let rows = parse_rows(&output.stdout).filter(|_| output.status.code().is_some());
+        let rows = rows.with_context(|| format!("doveadm has failed: {}", complaint(&output.stderr)))?;
+        Ok((rows, String::from_utf8_lossy(&output.stderr).into_owned()))
+    }
+}
+
+/// Scripts and names need not be UTF-8.
+fn parse_rows(output: &[u8]) -> Option<Vec<Row>> {
+    serde_json::from_str(&String::from_utf8_lossy(output)).ok()
+}
+
+fn field<'r>(row: &'r Row, name: &str) -> &'r str {
+    row.get(name).map_or("", String::as_str)
+}
+
+/// The error that `doveadm` has reported for a user.
+fn error_of<'e>(errors: &'e str, login: &str) -> Option<&'e str> {
+    let start = format!("doveadm({login})");
+    errors
+        .lines()
+        .filter(|line| line.starts_with(&start))
+        .find_map(|line| line.split_once("Error: "))
+        .map(|(_, why)| why)
+}

@@ -1,0 +1,357 @@
+//! Reads the mail. Dovecot's `imap` and `pop3` speak their protocols on a pipe, as any user and without a password, so every format
+//! that Dovecot knows can be read, also that of a locked account.
+
+use std::{collections::BTreeMap, path::Path, process::Command};
+
+use anyhow::Context as _;
+use migration::mirror::{MirrorReport, SourceFacts};
+use serde_json::json;
+
+use super::{Dovecot, User, field};
+use crate::{
+    mail::{Job, MailCopy, PUBLIC},
+    program::{self, in_parallel},
+    server::request,
+};
+
+/// The words of `doveadm acl get`, and their letters.
+const RIGHTS: [(&str, char); 11] = [
+    ("lookup", 'l'),
+    ("read", 'r'),
+    ("write", 'w'),
+    ("write-seen", 's'),
+    ("write-deleted", 't'),
+    ("insert", 'i'),
+    ("post", 'p'),
+    ("expunge", 'e'),
+    ("create", 'k'),
+    ("delete", 'x'),
+    ("admin", 'a'),
+];
+
+/// The numbers of a folder. Each change of a message changes one of them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FolderStatus {
+    uid_validity: u64,
+    uid_next: u64,
+    messages: u64,
+    modseq: u64,
+}
+
+/// By the address of the user and the name of the folder.
+pub(crate) type Statuses = BTreeMap<String, BTreeMap<String, FolderStatus>>;
+
+/// The sessions of the users of a site.
+pub(crate) struct Sessions<'d> {
+    dovecot: &'d Dovecot,
+    /// By address.
+    users: BTreeMap<&'d str, &'d User>,
+    /// The members of each group of ACLs.
+    groups: BTreeMap<String, Vec<String>>,
+}
+
+impl<'d> Sessions<'d> {
+    pub(crate) fn new(dovecot: &'d Dovecot, users: &'d [User]) -> Self {
+        let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for user in users {
+            for group in user
+                .fields
+                .get("acl_groups")
+                .into_iter()
+                .flat_map(|names| names.split(','))
+            {
+                groups
+                    .entry(group.trim().to_owned())
+                    .or_default()
+                    .push(user.address.clone());
+            }
+        }
+        Self {
+            dovecot,
+            users: users.iter().map(|user| (user.address.as_str(), user)).collect(),
+            groups,
+        }
+    }
+
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.users.keys().map(|&address| address.to_owned()).collect()
+    }
+
+    /// The own folders of all users. A user whose mail cannot be read has none.
+    pub(crate) fn statuses(&self, threads: usize) -> anyhow::Result<Statuses> {
+        let users = Vec::from_iter(self.users.values().copied());
+        let parts = Vec::from_iter(users.chunks(users.len().div_ceil(threads).max(1)));
+        let results = in_parallel(&parts, threads, |users| {
+            let logins = Vec::from_iter(users.iter().map(|user| user.login.as_str()));
+            self.dovecot.rows_of_users(
+                &["mailbox", "status"],
+                &logins,
+                &["uidvalidity uidnext messages highestmodseq", "*"],
+            )
+        });
+
+        let addresses = BTreeMap::from_iter(
+            users
+                .iter()
+                .map(|user| (user.login.to_lowercase(), &user.address)),
+        );
+        let foreign = self.prefixes(|kind, location| kind != "private" || location.starts_with("virtual:"));
+        let mut statuses = Statuses::new();
+        for result in results {
+            for row in result?.0 {
+                let number = |name| field(&row, name).parse().unwrap_or(0);
+                let folder = field(&row, "mailbox");
+                let Some(&address) = addresses.get(&field(&row, "username").to_lowercase()) else {
+                    continue;
+                };
+                if !foreign.iter().any(|prefix| folder.starts_with(prefix)) {
+                    let status = FolderStatus {
+                        uid_validity: number("uidvalidity"),
+                        uid_next: number("uidnext"),
+                        messages: number("messages"),
+                        modseq: number("highestmodseq"),
+                    };
+                    statuses
+                        .entry(address.clone())
+                        .or_default()
+                        .insert(folder.to_owned(), status);
+                }
+            }
+        }
+        Ok(statuses)
+    }
+
+    /// The fixed beginnings of the names in some namespaces, by their type and location.
+    fn prefixes(&self, is_meant: impl Fn(&str, &str) -> bool) -> Vec<String> {
+        let namespaces = self
+            .dovecot
+            .namespaces()
+            .into_iter()
+            .filter(|it| is_meant(it.kind, it.location));
+        namespaces
+            .filter_map(|it| it.prefix.split('%').next())
+            .filter(|prefix| !prefix.is_empty())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// Copies the public folders and these accounts.
+    pub(crate) fn copy(&self, copy: &mut MailCopy<'_>, accounts: &[String]) -> anyhow::Result<()> {
+        self.copy_public(copy)?;
+        copy.run(accounts, |address| {
+            let mut job = self.job(address, &[])?;
+            job.facts.unique_ids = self.unique_ids(address)?;
+            Ok(job)
+        })?;
+
+        // Read marks need the messages of the owner, who may have come later.
+        let sees_others = |address: &&String| {
+            copy.reports
+                .get(*address)
+                .is_some_and(|report| report.shared_folders > 0)
+                && !copy.failures.contains_key(*address)
+        };
+        let readers = Vec::from_iter(
+            accounts
+                .iter()
+                .filter(sees_others)
+                .filter(|_| self.has_own_seen())
+                .cloned(),
+        );
+        copy.run(&readers, |address| self.job(address, &[]))
+    }
+
+    /// After the finish: adds any mail that is missing, and what these accounts have read in the folders of others at the last moment.
+    pub(crate) fn copy_late(&self, copy: &mut MailCopy<'_>, accounts: &[String]) -> anyhow::Result<()> {
+        copy.run(accounts, |address| {
+            let mut job = self.job(address, &[])?;
+            job.facts.wants_last_marks = true;
+            Ok(job)
+        })
+    }
+
+    /// Without the plugin for ACLs, any user sees all of them.
+    fn copy_public(&self, copy: &mut MailCopy<'_>) -> anyhow::Result<()> {
+        let prefixes = self.prefixes(|kind, _| kind == "public");
+        let Some(user) = self.users.values().next().filter(|_| !prefixes.is_empty()) else {
+            return Ok(());
+        };
+        let plugins = Vec::from_iter(
+            self.dovecot
+                .sections("mail_plugins")
+                .filter(|plugin| !plugin.contains("acl")),
+        );
+        let has_acl = self
+            .dovecot
+            .sections("mail_plugins")
+            .any(|plugin| plugin == "acl");
+        let without_acl = format!("mail_plugins={}", plugins.join(" "));
+
+        copy.run(&[PUBLIC.to_owned()], |_| {
+            let mut job = self.job(&user.address, &["-o", &without_acl])?;
+            job.request.request.insert("public".to_owned(), true.into());
+            if has_acl {
+                let mut rights = BTreeMap::new();
+                for row in self
+                    .dovecot
+                    .rows(&["-o", &without_acl, "mailbox", "list", "-u", &user.login])?
+                {
+                    let folder = field(&row, "mailbox");
+                    if prefixes.iter().any(|prefix| folder.starts_with(prefix)) {
+                        // A level that only has children has no ACL. Neither has the copy of a folder whose ACL cannot be read.
+                        rights.insert(folder.to_owned(), self.rights(user, folder).unwrap_or_default());
+                    }
+                }
+                job.facts.rights = Some(rights);
+            }
+            Ok(job)
+        })
+    }
+
+    /// The ACL of a folder, as GETACL would have it. That command needs a right which no user may have.
+    fn rights(&self, user: &User, folder: &str) -> anyhow::Result<Vec<(String, String)>> {
+        let rows = self
+            .dovecot
+            .rows(&["acl", "get", "-u", &user.login, "--", folder])?;
+        let entry = |row| {
+            let id = field(row, "id")
+                .replacen("user=", "", 1)
+                .replacen("group-override=", "$", 1)
+                .replacen("group=", "$", 1);
+            let global = if field(row, "global").is_empty() { "" } else { "#" };
+            let words = Vec::from_iter(field(row, "rights").split(' '));
+            (
+                format!("{global}{id}"),
+                RIGHTS
+                    .iter()
+                    .filter(|(word, _)| words.contains(word))
+                    .map(|(_, letter)| letter)
+                    .collect(),
+            )
+        };
+        Ok(rows.iter().map(entry).collect())
+    }
+
+    fn has_own_seen(&self) -> bool {
+        self.dovecot
+            .namespaces()
+            .iter()
+            .any(|it| it.kind == "shared" && it.location.contains("INDEXPVT="))
+    }
+
+    fn user(&self, address: &str) -> anyhow::Result<&User> {
+        self.users
+            .get(address)
+            .copied()
+            .context("Dovecot has no such user")
+    }
+
+    fn session(&self, protocol: &str, user: &User, options: &[&str]) -> Command {
+        let mut command = Command::new(Path::new(self.dovecot.get("libexec_dir")).join(protocol));
+        command
+            .arg("-c")
+            .arg(&self.dovecot.file)
+            .args(options)
+            .args(["-u", &user.login]);
+        // The program takes these for those of a client.
+        command.env_remove("USER").env_remove("HOME");
+        command
+    }
+
+    fn job(&self, address: &str, options: &[&str]) -> anyhow::Result<Job> {
+        // By default, one message that cannot be read ends the session.
+        let options = [&["-o", "imap_fetch_failure=no-after"], options].concat();
+        Ok(Job {
+            request: request(
+                "mirror copy",
+                json!({"address": address, "source": self.dovecot.source()}),
+            ),
+            facts: SourceFacts {
+                groups: self.groups.clone(),
+                virtual_prefixes: self.prefixes(|_, location| location.starts_with("virtual:")),
+                has_own_seen: self.has_own_seen(),
+                ..SourceFacts::default()
+            },
+            session: Some(self.session("imap", self.user(address)?, &options)),
+        })
+    }
+
+    /// The UIDL of each message in the INBOX. `None` if there is no POP3, or if the INBOX has changed between the two lists: the
+    /// switch copies such an account again when nothing can change.
+    fn unique_ids(&self, address: &str) -> anyhow::Result<Option<BTreeMap<u32, String>>> {
+        if !self.dovecot.has_protocol("pop3") {
+            return Ok(None);
+        }
+        let user = self.user(address)?;
+        let hidden = self.dovecot.get("pop3_deleted_flag");
+        let mut query = vec!["fetch", "-u", &user.login, "uid pop3.order", "mailbox", "INBOX"];
+        if !hidden.is_empty() {
+            query.extend(["not", "keyword", hidden]);
+        }
+        let mut order = Vec::new();
+        for row in self.dovecot.rows(&query)? {
+            // Messages that have come from another POP3 server keep their places, before the others.
+            order.push((
+                field(&row, "pop3.order").parse().unwrap_or(u32::MAX),
+                field(&row, "uid").parse::<u32>()?,
+            ));
+        }
+        order.sort_unstable();
+
+        // Otherwise the session would move files from new to cur, or wait for a lock.
+        let options = [
+            "-o",
+            "pop3_no_flag_updates=yes",
+            "-o",
+            "pop3_lock_session=no",
+            "-o",
+            "pop3_save_uidl=no",
+        ];
+        let output = program::bytes(self.session("pop3", user, &options), b"UIDL\r\nQUIT\r\n")?;
+        let text = String::from_utf8_lossy(&output);
+        let lines = text
+            .lines()
+            .skip_while(|line| line.starts_with("+OK"))
+            .take_while(|line| *line != ".");
+        let ids = Vec::from_iter(
+            lines
+                .filter_map(|line| line.split_once(' '))
+                .map(|(_, id)| id.to_owned()),
+        );
+
+        Ok((ids.len() == order.len()).then(|| order.into_iter().map(|(_, uid)| uid).zip(ids).collect()))
+    }
+}
+
+/// How many messages the users have.
+pub(crate) fn count_messages(statuses: &Statuses) -> u64 {
+    statuses
+        .values()
+        .flat_map(BTreeMap::values)
+        .map(|status| status.messages)
+        .sum()
+}
+
+/// The folders whose copies do not have the numbers that `doveadm` has counted. That is not the way by which they were copied.
+pub(crate) fn differences(statuses: &Statuses, reports: &BTreeMap<String, MirrorReport>) -> Vec<String> {
+    let mut found = Vec::new();
+    for (address, report) in reports.iter().filter(|(address, _)| *address != PUBLIC) {
+        let Some(folders) = statuses.get(address) else {
+            found.push(format!("{address}: doveadm lists no folders"));
+            continue;
+        };
+        for (name, status) in folders
+            .iter()
+            .filter(|(name, _)| report.left_out.iter().all(|left| left.what != **name))
+        {
+            let copy = report.folders.iter().find(|folder| folder.folder == *name);
+            let numbers = copy
+                .map(|copy| [copy.uid_validity, copy.uid_next, copy.messages + copy.missing].map(u64::from));
+            let expected = [status.uid_validity, status.uid_next, status.messages];
+            if numbers != Some(expected) {
+                found.push(format!("{address}, {name}: UIDVALIDITY, UIDNEXT and messages are {expected:?} there, and {:?} here", numbers.unwrap_or_default()));
+            }
+        }
+    }
+    found
+}

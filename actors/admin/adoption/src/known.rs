@@ -1,0 +1,28 @@
+//! Tables of the settings of the old programs that need nothing done, or for which nothing can be done.
+
+use crate::plan::{Plan, Verdict};
+
+/// Names with spaces between them, what becomes of them, and why. A `*` at either end of a name stands for any text.
+pub(crate) type Known = (&'static str, Verdict, &'static str);
+
+/// Adds the item of a setting, with the first row that names it. One that nobody has thought of must not pass unnoticed.
+pub(crate) fn plan_known(plan: &mut Plan, item: String, name: &str, table: &[Known]) {
+    match find(name, table) {
+        Some((_, verdict, detail)) => plan.add(item, *verdict, *detail),
+        None => plan.impossible(
+            item,
+            "there is no counterpart; look for one with check config --explain, or waive it",
+        ),
+    };
+}
+
+pub(crate) fn find<'t>(name: &str, table: &'t [Known]) -> Option<&'t Known> {
+    let is_meant = |pattern: &str| match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
+        (Some(end), _) => name.ends_with(end),
+        (_, Some(start)) => name.starts_with(start),
+        _ => name == pattern,
+    };
+    table
+        .iter()
+        .find(|(names, ..)| names.split_whitespace().any(is_meant))
+}

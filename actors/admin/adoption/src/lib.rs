@@ -1,0 +1,133 @@
+//! The client side of `angarium adopt`. It runs as root on the old machine, asks the old programs what they have, and tells the
+//! server over its socket. Nothing here runs in the server, and all of it blocks.
+//!
+//! 1. `postfix`, `dovecot` and `opendkim`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
+//!    `step`s and `settings` that bring it about.
+//! 2. The same steps are made on a throw-away server for a plan, and on the real one for a copy. So the plan has the real refusals,
+//!    and `routing` compares the real decisions.
+//! 3. `mail` has the server mirror the accounts, and `switch` moves the ports.
+//!
+//! Nothing of the old site is changed before the switch, and that changes no file but the queue of Postfix. Every part can be
+//! repeated after a kill: the server knows which mirrors are finished, and the `journal` which steps were made.
+
+mod dovecot;
+mod journal;
+mod known;
+mod logins;
+mod mail;
+mod opendkim;
+mod plan;
+mod postfix;
+mod processes;
+mod program;
+mod remote;
+mod routing;
+mod server;
+mod settings;
+mod site;
+mod step;
+mod switch;
+mod system;
+mod target;
+
+use std::{any::Any, path::Path, path::PathBuf};
+
+use config::Config;
+
+pub use self::{
+    plan::{Item, Plan, Verdict},
+    remote::RemoteServer,
+};
+
+const USUAL_POSTFIX: &str = "/etc/postfix";
+const USUAL_DOVECOT: &str = "/etc/dovecot/dovecot.conf";
+const USUAL_OPENDKIM: [&str; 2] = ["/etc/opendkim.conf", "/etc/opendkim/opendkim.conf"];
+
+/// How far a run goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// Only say what would happen.
+    Plan,
+    /// Make this server a copy of the old one, which keeps running.
+    Copy,
+    /// Copy, and take the old one's place.
+    Switch,
+}
+
+/// What is to be adopted, and by which server.
+pub struct Adoption {
+    /// How far this run goes.
+    pub stage: Stage,
+    /// The data directory of the server.
+    pub data: PathBuf,
+    /// Its configuration file, which need not exist yet. `None` if it runs without one.
+    pub config: Option<PathBuf>,
+    /// The directory with `main.cf`, if not the usual one.
+    pub postfix: Option<PathBuf>,
+    /// `dovecot.conf`, if not the usual one.
+    pub dovecot: Option<PathBuf>,
+    /// `opendkim.conf`, if not the usual one.
+    pub opendkim: Option<PathBuf>,
+    /// Maps of Postfix, each with the one that is read in its place.
+    pub maps: Vec<(String, String)>,
+    /// A CSV file of users.
+    pub logins: Option<PathBuf>,
+    /// Any IMAP server, in place of Postfix and Dovecot.
+    pub remote: Option<RemoteServer>,
+    /// The names of the items that may be impossible.
+    pub waived: Vec<String>,
+    /// How many accounts are copied at the same time.
+    pub parallel: usize,
+}
+
+/// A server that runs for as long as this exists.
+pub type Rehearsal = Box<dyn Any>;
+
+/// What the program provides.
+pub trait Machine: Sync {
+    /// The text of a new configuration file.
+    fn first_configuration(&self) -> String;
+    /// Whether the user of the server may read a file.
+    fn can_server_read(&self, file: &Path) -> bool;
+    /// The ids of that user and of its group, if they are not those of this process.
+    fn server_user(&self) -> Option<(u32, u32)>;
+    /// Starts the server, and returns when it is ready.
+    ///
+    /// # Errors
+    /// When the administrator must start it.
+    fn start_server(&self) -> anyhow::Result<()>;
+    /// Starts a throw-away server.
+    ///
+    /// # Errors
+    /// When it does not start.
+    fn rehearse(&self, config: Config) -> anyhow::Result<Rehearsal>;
+    /// Tells the administrator what is being done.
+    fn say(&self, text: &str);
+    /// Shows how many messages were copied, and of how many.
+    fn progress(&self, done: u64, total: Option<u64>);
+}
+
+/// The result of a run.
+pub struct Outcome {
+    /// With what the copy has found, if there was one.
+    pub plan: Plan,
+    /// Whether the stage was reached. A switch is refused while something is not possible.
+    pub is_done: bool,
+    /// What was done, a line for each thing.
+    pub summary: Vec<String>,
+}
+
+impl Adoption {
+    /// Runs it.
+    ///
+    /// # Errors
+    /// When the old site cannot be read, or the server cannot be reached. The same call continues.
+    pub fn run(&self, machine: &dyn Machine) -> anyhow::Result<Outcome> {
+        let mut outcome = match &self.remote {
+            Some(remote) => remote.adopt(self, machine)?,
+            None => site::adopt(self, machine)?,
+        };
+        outcome.plan.waive(&self.waived);
+        Ok(outcome)
+    }
+}

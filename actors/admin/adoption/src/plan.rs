@@ -1,0 +1,262 @@
+//! The plan: what becomes of each user, map line and setting of the old site, and the steps and settings that bring it about.
+
+use std::{fmt::Write as _, path::PathBuf};
+
+use serde::Serialize;
+
+use crate::{
+    mail::FAILED,
+    settings::{Listener, Setting, SettingValue},
+    step::Step,
+};
+
+/// What becomes of something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Verdict {
+    /// It works as before.
+    Kept,
+    /// It works in another way, or is not needed.
+    Changed,
+    /// It is not possible, and the administrator has accepted that.
+    Waived,
+    /// It stops the switch.
+    NotPossible,
+}
+
+impl Verdict {
+    const fn words(self) -> &'static str {
+        match self {
+            Self::Kept => "kept",
+            Self::Changed => "changed",
+            Self::Waived => "waived",
+            Self::NotPossible => "not possible",
+        }
+    }
+}
+
+/// A line of the plan.
+#[derive(Clone, Debug, Serialize)]
+pub struct Item {
+    /// Its kind, a colon, and its name on the old site. `--waive` takes this.
+    pub name: String,
+    /// What becomes of it.
+    pub verdict: Verdict,
+    /// What it becomes, or the cause and the remedy.
+    pub detail: String,
+}
+
+/// The place of an item in its plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ItemId(usize);
+
+/// All items.
+#[derive(Default)]
+pub struct Plan {
+    /// In the order in which they were found.
+    pub items: Vec<Item>,
+    pub(crate) steps: Vec<(ItemId, Step)>,
+    pub(crate) settings: Vec<(ItemId, Setting)>,
+    pub(crate) listeners: Vec<(ItemId, Listener)>,
+}
+
+impl Plan {
+    pub(crate) fn add(
+        &mut self,
+        name: impl Into<String>,
+        verdict: Verdict,
+        detail: impl Into<String>,
+    ) -> ItemId {
+        self.items.push(Item {
+            name: name.into(),
+            verdict,
+            detail: detail.into(),
+        });
+        ItemId(self.items.len() - 1)
+    }
+
+    pub(crate) fn kept(&mut self, name: impl Into<String>, detail: impl Into<String>) -> ItemId {
+        self.add(name, Verdict::Kept, detail)
+    }
+
+    pub(crate) fn changed(&mut self, name: impl Into<String>, detail: impl Into<String>) -> ItemId {
+        self.add(name, Verdict::Changed, detail)
+    }
+
+    pub(crate) fn impossible(&mut self, name: impl Into<String>, detail: impl Into<String>) -> ItemId {
+        self.add(name, Verdict::NotPossible, detail)
+    }
+
+    /// Adds something that was found out later. The worse verdict stays.
+    pub(crate) fn amend(&mut self, id: ItemId, verdict: Verdict, detail: &str) {
+        let Some(item) = self
+            .items
+            .get_mut(id.0)
+            .filter(|item| !item.detail.contains(detail))
+        else {
+            return;
+        };
+        if verdict == Verdict::NotPossible && item.verdict != verdict {
+            item.detail = detail.to_owned();
+        } else {
+            item.detail = format!("{}; {detail}", item.detail);
+        }
+        item.verdict = item.verdict.max(verdict);
+    }
+
+    pub(crate) fn step(&mut self, item: ItemId, step: Step) {
+        self.steps.push((item, step));
+    }
+
+    pub(crate) fn set(&mut self, item: ItemId, path: &[&str], value: impl Into<SettingValue>) {
+        let path = path.iter().map(|&part| part.to_owned()).collect();
+        self.settings.push((
+            item,
+            Setting {
+                path,
+                value: value.into(),
+            },
+        ));
+    }
+
+    /// Takes over what is not possible in a later plan of the same site.
+    pub(crate) fn add_obstacles_of(&mut self, later: Self) {
+        let is_known = |items: &[Item], name: &str| {
+            items
+                .iter()
+                .any(|item| item.name == name && item.verdict >= Verdict::Waived)
+        };
+        for item in later
+            .items
+            .into_iter()
+            .filter(|item| item.verdict == Verdict::NotPossible)
+        {
+            if !is_known(&self.items, &item.name) {
+                self.items.push(item);
+            }
+        }
+    }
+
+    /// The file that a setting is to name.
+    pub(crate) fn file_of(&self, path: &[&str]) -> Option<PathBuf> {
+        self.settings
+            .iter()
+            .find_map(|(_, setting)| match &setting.value {
+                SettingValue::File(file) if setting.path == path => Some(file.clone()),
+                _ => None,
+            })
+    }
+
+    /// Accepts what is not possible and has one of these names. A name that ends with `*` stands for all that begin like it.
+    pub(crate) fn waive(&mut self, names: &[String]) {
+        let is_named = |item: &Item| {
+            let is_meant = |name: &String| {
+                name.strip_suffix('*').map_or(*name == item.name, |start| {
+                    item.name.starts_with(start) && !item.name.starts_with(FAILED)
+                })
+            };
+            names.iter().any(is_meant)
+        };
+        for item in &mut self.items {
+            if item.verdict == Verdict::NotPossible && is_named(item) {
+                item.verdict = Verdict::Waived;
+            }
+        }
+    }
+
+    /// How many items have a verdict.
+    #[must_use]
+    pub fn count(&self, verdict: Verdict) -> usize {
+        self.items.iter().filter(|item| item.verdict == verdict).count()
+    }
+
+    /// One line for each item from this verdict on, the worst last, and the sum.
+    #[must_use]
+    pub fn text(&self, least: Verdict) -> String {
+        let mut items = Vec::from_iter(self.items.iter().filter(|item| item.verdict >= least));
+        items.sort_by_key(|item| item.verdict);
+
+        let mut text = String::new();
+        for item in items {
+            // Names of folders and the like come from users, and must not control the terminal.
+            let line = format!("{:<12}  {:<44}  {}", item.verdict.words(), item.name, item.detail);
+            let _ = writeln!(text, "{}", line.replace(char::is_control, " "));
+        }
+
+        let all = [
+            Verdict::Kept,
+            Verdict::Changed,
+            Verdict::Waived,
+            Verdict::NotPossible,
+        ];
+        let sums = all
+            .into_iter()
+            .filter(|verdict| *verdict != Verdict::Waived || self.count(*verdict) > 0);
+        let sums = Vec::from_iter(sums.map(|verdict| format!("{} {}", self.count(verdict), verdict.words())));
+        let _ = writeln!(text, "\n{}", sums.join(", "));
+        text
+    }
+
+    /// The options that would waive what is not possible.
+    #[must_use]
+    pub fn waivers(&self) -> String {
+        let impossible = self
+            .items
+            .iter()
+            .filter(|item| item.verdict == Verdict::NotPossible);
+        let mut options =
+            Vec::from_iter(impossible.map(|item| format!("--waive {}", shell_word(&item.name))));
+        options.dedup();
+        options.join(" ")
+    }
+}
+
+fn shell_word(text: &str) -> String {
+    let text = text.replace(char::is_control, " ");
+    if text
+        .chars()
+        .all(|it| it.is_ascii_alphanumeric() || "@:._-/+=".contains(it))
+    {
+        return text;
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_is_named_is_waived() {
+        let mut plan = Plan::default();
+        plan.kept("user:a", "");
+        for name in [
+            "aliases:tickets",
+            "aliases:tickets2",
+            "mail:a/It's $HOME",
+            "routing:x",
+            "routing:y",
+        ] {
+            plan.impossible(name, "");
+        }
+
+        plan.waive(&["aliases:tickets".into(), "routing:*".into(), "user:a".into()]);
+
+        assert_eq!(plan.count(Verdict::Kept), 1);
+        assert_eq!(
+            plan.waivers(),
+            r"--waive aliases:tickets2 --waive 'mail:a/It'\''s $HOME'"
+        );
+    }
+
+    #[test]
+    fn a_later_finding_never_improves_a_verdict() {
+        let mut plan = Plan::default();
+        let item = plan.kept("user:a", "an account");
+        plan.amend(item, Verdict::NotPossible, "unknown hash");
+        plan.amend(item, Verdict::Changed, "no quota");
+
+        assert_eq!(plan.items[0].verdict, Verdict::NotPossible);
+        assert_eq!(plan.items[0].detail, "unknown hash; no quota");
+    }
+}

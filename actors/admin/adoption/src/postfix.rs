@@ -1,0 +1,200 @@
+//! Postfix, through `postconf`, `postmap` and `postqueue`.
+//!
+//! `addresses`, `senders`, `routes`, `listeners` and `settings` add to the plan. `routing` works out where Postfix sends the mail
+//! for an address, and `queue` stops Postfix and takes over what waits there.
+
+mod addresses;
+mod listeners;
+mod maps;
+mod pattern;
+mod queue;
+mod routes;
+mod routing;
+mod senders;
+mod settings;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::ensure;
+
+use self::maps::words;
+use crate::{dovecot::User, opendkim::OpenDkim, plan::Plan, program};
+
+/// The addresses of a site, as far as its maps show them.
+pub(crate) type KnownAddresses = BTreeSet<String>;
+
+pub(crate) struct Postfix {
+    directory: PathBuf,
+    /// All parameters, with variables replaced.
+    values: BTreeMap<String, String>,
+    /// Maps that are read in place of others, such as an export of an SQL table.
+    replacements: BTreeMap<String, String>,
+    /// The domain of logins that have none.
+    pub(crate) default_domain: String,
+    /// Those of `mydestination`.
+    local_domains: Vec<String>,
+    /// The domain that has the aliases and users of the machine. The other local domains stand for it.
+    home: String,
+}
+
+/// What the parts of the plan need to know of the site.
+struct Site<'s> {
+    accounts: BTreeSet<String>,
+    /// The addresses by their logins.
+    logins: BTreeMap<String, &'s str>,
+    /// Those that become local domains.
+    domains: BTreeSet<String>,
+    known: KnownAddresses,
+}
+
+impl Postfix {
+    /// `realm` is the domain that Dovecot adds to logins.
+    pub(crate) fn read(
+        directory: &Path,
+        replacements: &[(String, String)],
+        realm: Option<String>,
+    ) -> anyhow::Result<Self> {
+        ensure!(
+            directory.join("main.cf").exists(),
+            "{} has no main.cf",
+            directory.display()
+        );
+        let mut postfix = Self {
+            directory: std::path::absolute(directory)?,
+            values: BTreeMap::new(),
+            replacements: replacements.iter().cloned().collect(),
+            default_domain: String::new(),
+            local_domains: Vec::new(),
+            home: String::new(),
+        };
+        postfix.values = postfix.parameters(&["-x"])?.into_iter().collect();
+
+        postfix.local_domains = postfix.list("mydestination").unwrap_or_default();
+        let public = Vec::from_iter(
+            postfix
+                .local_domains
+                .iter()
+                .filter(|domain| !is_localhost(domain))
+                .cloned(),
+        );
+        let hostname = postfix.get("myhostname").to_lowercase();
+        let usual = [postfix.origin(), postfix.get("mydomain").to_lowercase()];
+        let of_users = usual
+            .iter()
+            .find(|domain| public.contains(domain) && **domain != hostname)
+            .or(public.iter().find(|domain| usual.contains(domain)));
+
+        postfix.default_domain = realm
+            .or(of_users.cloned())
+            .unwrap_or_else(|| postfix.get("mydomain").to_lowercase());
+        postfix.home = if public.contains(&postfix.default_domain) {
+            postfix.default_domain.clone()
+        } else {
+            public.first().cloned().unwrap_or(hostname)
+        };
+        Ok(postfix)
+    }
+
+    fn command(&self, program: &str, arguments: &[&str]) -> Command {
+        let mut command = program::command(program, [Path::new("-c"), &self.directory]);
+        // Postfix's scripts call postconf without -c.
+        command.args(arguments).env("MAIL_CONFIG", &self.directory);
+        command
+    }
+
+    /// The names and values that `postconf` prints.
+    fn parameters(&self, options: &[&str]) -> anyhow::Result<Vec<(String, String)>> {
+        let text = program::text(self.command("postconf", options))?;
+        let lines = text.lines().filter_map(|line| line.split_once(" ="));
+        Ok(lines
+            .map(|(name, value)| (name.to_owned(), value.trim().to_owned()))
+            .collect())
+    }
+
+    /// A parameter; empty if there is none.
+    fn get(&self, name: &str) -> &str {
+        self.values.get(name).map_or("", String::as_str)
+    }
+
+    /// The domain of addresses that have none. Debian names a file that has it.
+    fn origin(&self) -> String {
+        let origin = self.get("myorigin");
+        let of_file = origin
+            .starts_with('/')
+            .then(|| std::fs::read_to_string(origin).ok())
+            .flatten();
+        of_file.as_deref().unwrap_or(origin).trim().to_lowercase()
+    }
+
+    /// An address of a map as it is written here: with a domain, and with that of the machine in place of its other names.
+    fn address(&self, written: &str) -> String {
+        let written = written.trim_matches(['<', '>']).to_lowercase();
+        let (local, domain) = written.rsplit_once('@').map_or_else(
+            || (written.as_str(), self.origin()),
+            |(local, domain)| (local, domain.to_owned()),
+        );
+        let domain = if self.local_domains.contains(&domain) {
+            &self.home
+        } else {
+            &domain
+        };
+        format!("{local}@{domain}")
+    }
+
+    /// The addresses in the value of a map, each once.
+    fn targets(&self, value: &str) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        words(value)
+            .iter()
+            .map(|word| self.address(word))
+            .filter(|address| seen.insert(address.clone()))
+            .collect()
+    }
+
+    /// Adds everything to a plan. Returns the addresses whose routing is to be compared, and the domains.
+    pub(crate) fn plan(
+        &self,
+        plan: &mut Plan,
+        users: &[User],
+        dkim: Option<&OpenDkim>,
+    ) -> anyhow::Result<(KnownAddresses, Vec<String>)> {
+        let accounts = BTreeSet::from_iter(users.iter().map(|user| user.address.clone()));
+        let mut site = Site {
+            logins: users
+                .iter()
+                .map(|user| (user.login.to_lowercase(), user.address.as_str()))
+                .collect(),
+            domains: accounts
+                .iter()
+                .map(|address| domain_of(address).to_owned())
+                .collect(),
+            known: accounts.clone(),
+            accounts,
+        };
+
+        self.plan_addresses(plan, &mut site);
+        self.plan_routes(plan, &mut site);
+        let services = self.services()?;
+        self.plan_senders(plan, &site, &services);
+        self.plan_listeners(plan, &services, dkim);
+        self.plan_settings(plan)?;
+        self.plan_queue(plan);
+        Ok((site.known, site.domains.into_iter().collect()))
+    }
+}
+
+fn is_localhost(domain: &str) -> bool {
+    domain == "localhost" || domain.starts_with("localhost.")
+}
+
+fn domain_of(address: &str) -> &str {
+    address.rsplit('@').next().unwrap_or_default()
+}
+
+fn local_of(address: &str) -> &str {
+    address.rsplit_once('@').map_or(address, |(local, _)| local)
+}

@@ -1,0 +1,371 @@
+//! Domains, virtual aliases, catch-alls, `/etc/aliases` and copies by `recipient_bcc_maps`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    Postfix, Site, domain_of, is_localhost, local_of,
+    maps::{MapEntry, logical_lines, read_text, words},
+    pattern::pattern,
+};
+use crate::{
+    plan::{ItemId, Plan, Verdict},
+    step::Step,
+};
+
+/// Files that one alias may include in each other.
+const MAX_INCLUDES: usize = 10;
+
+/// Where the mail of each address goes, with the item of the line that says so. The first line for an address decides.
+type Aliases = BTreeMap<String, (ItemId, Vec<String>)>;
+
+/// What a value of `/etc/aliases` names.
+#[derive(Default)]
+pub(super) struct LocalTargets {
+    pub(super) addresses: Vec<String>,
+    /// Commands and files.
+    pub(super) others: Vec<String>,
+    pub(super) has_discard: bool,
+    has_include: bool,
+}
+
+impl Postfix {
+    pub(super) fn plan_addresses(&self, plan: &mut Plan, site: &mut Site<'_>) {
+        self.plan_domains(plan, site);
+
+        let mut aliases = Aliases::new();
+        let mut catch_alls = Aliases::new();
+        for entry in self.entries(plan, "virtual_alias_maps") {
+            self.plan_virtual(plan, site, &entry, &mut aliases, &mut catch_alls);
+        }
+        // Postfix looks for a catch-all before it looks for a mailbox.
+        for account in &site.accounts {
+            if let Some(found) = catch_alls.get(domain_of(account)) {
+                aliases.entry(account.clone()).or_insert_with(|| found.clone());
+            }
+        }
+        for entry in self.entries(plan, "alias_maps") {
+            self.plan_local(plan, site, &entry, &mut aliases);
+        }
+        self.plan_copies(plan, site, &mut aliases);
+        self.plan_mailboxes(plan, site);
+
+        site.known
+            .extend(aliases.keys().filter(|address| !address.contains('*')).cloned());
+        for (address, (item, targets)) in aliases {
+            plan_alias(plan, site, item, address, targets);
+        }
+        for (domain, (item, targets)) in catch_alls {
+            let address = one_target(plan, item, format!("catch-all@{domain}"), targets);
+            plan.step(item, Step::CatchAll { domain, address });
+        }
+
+        // An unknown address in each domain, and a tagged one.
+        site.known.extend(
+            site.domains
+                .iter()
+                .map(|domain| format!("no-such-address@{domain}")),
+        );
+        if let (Some(first), Some(separator)) = (
+            site.accounts.first(),
+            self.get("recipient_delimiter").chars().next(),
+        ) {
+            site.known
+                .insert(format!("{}{separator}tag@{}", local_of(first), domain_of(first)));
+        }
+    }
+
+    fn plan_domains(&self, plan: &mut Plan, site: &mut Site<'_>) {
+        for parameter in [
+            "virtual_mailbox_domains",
+            "virtual_alias_domains",
+            "mydestination",
+        ] {
+            let domains = match self.list(parameter) {
+                Ok(domains) => domains,
+                Err(why) => {
+                    plan.impossible(format!("domains:{parameter}"), why);
+                    continue;
+                }
+            };
+            // A name without a dot in the map of aliases is a user.
+            for domain in domains
+                .into_iter()
+                .filter(|domain| domain.contains('.') && !is_localhost(domain))
+            {
+                let item = plan.kept(
+                    format!("domain:{domain}"),
+                    format!("a local domain, from {parameter}"),
+                );
+                plan.step(
+                    item,
+                    Step::Domain {
+                        domain: domain.clone(),
+                    },
+                );
+                if parameter == "mydestination" && domain != self.home {
+                    plan.step(
+                        item,
+                        Step::AliasDomain {
+                            domain: domain.clone(),
+                            of: self.home.clone(),
+                        },
+                    );
+                }
+                site.domains.insert(domain);
+            }
+        }
+    }
+
+    fn plan_virtual(
+        &self,
+        plan: &mut Plan,
+        site: &mut Site<'_>,
+        entry: &MapEntry,
+        aliases: &mut Aliases,
+        catch_alls: &mut Aliases,
+    ) {
+        let name = format!("virtual:{}", entry.key);
+        let targets = self.targets(&entry.value);
+        let detail = format!("goes to {}", targets.join(", "));
+
+        if entry.is_pattern {
+            let Some(found) = pattern(&entry.key).filter(|_| !entry.value.contains('$')) else {
+                plan.impossible(
+                    name,
+                    "an alias has only * for any text, in one domain; add such aliases with alias add",
+                );
+                return;
+            };
+            let item = plan.kept(name, format!("{} {detail}", found.alias));
+            if !found.is_exact {
+                plan.amend(
+                    item,
+                    Verdict::Changed,
+                    "* stands for any text, so it matches more addresses",
+                );
+            }
+            site.known.insert(found.example);
+            aliases.entry(found.alias).or_insert((item, targets));
+        } else if let Some(domain) = entry.key.strip_prefix('@') {
+            if let Some(of) = entry.value.strip_prefix('@').map(str::to_lowercase) {
+                let item = plan.kept(
+                    name,
+                    format!("an alias domain of {of}; unknown addresses are refused at once"),
+                );
+                let theirs = site.accounts.iter().filter(|account| domain_of(account) == of);
+                site.known.extend(Vec::from_iter(
+                    theirs.map(|account| format!("{}@{domain}", local_of(account))),
+                ));
+                return plan.step(
+                    item,
+                    Step::AliasDomain {
+                        domain: domain.to_owned(),
+                        of,
+                    },
+                );
+            }
+            let item = plan.kept(name, format!("the catch-all {detail}"));
+            catch_alls.entry(domain.to_owned()).or_insert((item, targets));
+        } else if entry.key.contains('@') || !site.domains.contains(&entry.key) {
+            // A key without a domain is a user of the machine.
+            let address = if entry.key.contains('@') {
+                self.address(&entry.key)
+            } else {
+                format!("{}@{}", entry.key, self.home)
+            };
+            let item = plan.kept(name, detail);
+            self.add_home(plan, site, item, &address);
+            aliases.entry(address).or_insert((item, targets));
+        }
+    }
+
+    /// The machine's own name is a domain even if only `localhost` is in `mydestination`.
+    fn add_home(&self, plan: &mut Plan, site: &mut Site<'_>, item: ItemId, address: &str) {
+        if domain_of(address) == self.home && site.domains.insert(self.home.clone()) {
+            plan.step(
+                item,
+                Step::Domain {
+                    domain: self.home.clone(),
+                },
+            );
+        }
+    }
+
+    fn plan_local(&self, plan: &mut Plan, site: &mut Site<'_>, entry: &MapEntry, aliases: &mut Aliases) {
+        let name = format!("aliases:{}", entry.key);
+        if self.local_domains.is_empty() {
+            plan.changed(name, "not needed: without mydestination, Postfix did not use it");
+            return;
+        }
+        let address = format!("{}@{}", entry.key, self.home);
+        let found = match self.local_targets(&entry.value) {
+            Ok(found) if !entry.is_pattern => found,
+            Ok(_) => {
+                plan.impossible(name, "add it as an alias with *, with alias add");
+                return;
+            }
+            Err(why) => {
+                plan.impossible(name, why);
+                return;
+            }
+        };
+
+        site.known.insert(address.clone());
+        let item = match found.addresses.as_slice() {
+            [] => plan.kept(name, format!("{address} discards its mail")),
+            targets => plan.kept(name, format!("{address} goes to {}", targets.join(", "))),
+        };
+        if found.has_include {
+            plan.amend(
+                item,
+                Verdict::Changed,
+                "its file is no longer read; use alias member add",
+            );
+        }
+        if let Some(other) = found.others.first() {
+            let remedy = format!(
+                "mail is not given to {other}; use a webhook, or a route of the kind lmtp or maildir"
+            );
+            plan.amend(item, Verdict::NotPossible, &remedy);
+        }
+        // Mail for a command must be refused, not discarded.
+        if !found.addresses.is_empty() || found.others.is_empty() {
+            self.add_home(plan, site, item, &address);
+            match aliases.get_mut(&address) {
+                // A virtual alias that names itself has gone on to this one.
+                Some((_, targets)) if targets.contains(&address) => {
+                    targets.retain(|target| *target != address);
+                    targets.extend(found.addresses);
+                }
+                Some(_) => {}
+                None => drop(aliases.insert(address, (item, found.addresses))),
+            }
+        }
+    }
+
+    pub(super) fn local_targets(&self, value: &str) -> Result<LocalTargets, String> {
+        let mut found = LocalTargets::default();
+        let mut waiting = Vec::from_iter(words(value).into_iter().rev().map(|word| (word, 0)));
+        while let Some((word, depth)) = waiting.pop() {
+            let word = word.trim_matches('"');
+            if let Some(file) = word.strip_prefix(":include:") {
+                if depth == MAX_INCLUDES {
+                    return Err(format!("{file} includes itself"));
+                }
+                found.has_include = true;
+                let listed = logical_lines(&read_text(file)?).join(",");
+                waiting.extend(words(&listed).into_iter().rev().map(|word| (word, depth + 1)));
+            } else if word == "/dev/null" {
+                found.has_discard = true;
+            } else if word.starts_with(['|', '/']) {
+                found.others.push(word.to_owned());
+            } else {
+                // A backslash means the mailbox, whatever aliases there are.
+                let address = self.address(word.trim_start_matches('\\'));
+                found
+                    .addresses
+                    .extend(Some(address).filter(|address| !found.addresses.contains(address)));
+            }
+        }
+        Ok(found)
+    }
+
+    fn plan_copies(&self, plan: &mut Plan, site: &Site<'_>, aliases: &mut Aliases) {
+        for entry in self.entries(plan, "recipient_bcc_maps") {
+            let name = format!("recipient_bcc:{}", entry.key);
+            let address = self.address(&entry.key);
+            if entry.is_pattern || !site.accounts.contains(&address) && !aliases.contains_key(&address) {
+                plan.impossible(
+                    name,
+                    "only an account or an alias can have a copy; archive copy sends one of all mail",
+                );
+                continue;
+            }
+
+            let item = plan.changed(
+                name,
+                format!("{} is a further target of the address", entry.value),
+            );
+            let (_, targets) = aliases
+                .entry(address.clone())
+                .or_insert_with(|| (item, vec![address]));
+            targets.push(self.address(&entry.value));
+        }
+    }
+
+    /// Mail for a mailbox that Dovecot does not know has bounced.
+    fn plan_mailboxes(&self, plan: &mut Plan, site: &mut Site<'_>) {
+        for entry in self
+            .entries(plan, "virtual_mailbox_maps")
+            .into_iter()
+            .filter(|entry| entry.key.contains('@'))
+        {
+            let name = format!("mailbox:{}", entry.key);
+            if site.accounts.contains(&entry.key) {
+                plan.kept(name, "an account");
+            } else if entry.is_pattern || entry.key.starts_with('@') {
+                plan.changed(name, "only the addresses of accounts and aliases are accepted");
+            } else {
+                plan.impossible(
+                    name,
+                    "Dovecot has no such user; name it in --logins FILE if it has mail",
+                );
+                site.known.insert(entry.key);
+            }
+        }
+    }
+}
+
+/// An alias with the address of an account becomes the forwarding of that account.
+fn plan_alias(plan: &mut Plan, site: &Site<'_>, item: ItemId, address: String, mut targets: Vec<String>) {
+    let names_itself = targets.contains(&address);
+    let mut seen = BTreeSet::from([address.clone()]);
+    targets.retain(|target| seen.insert(target.clone()));
+
+    match (site.accounts.contains(&address), targets.is_empty()) {
+        (_, true) if names_itself => {}
+        (true, true) => plan.amend(
+            item,
+            Verdict::NotPossible,
+            "an account cannot discard its mail; give it a Sieve script with discard",
+        ),
+        (true, false) => {
+            let to = one_target(
+                plan,
+                item,
+                format!("{}-forwarding@{}", local_of(&address), domain_of(&address)),
+                targets,
+            );
+            plan.amend(item, Verdict::Changed, &format!("it is the forwarding of the account {address}, which leaves out junk, and which its user can change"));
+            plan.step(
+                item,
+                Step::Forwarding {
+                    address,
+                    to,
+                    keeps_copy: names_itself,
+                },
+            );
+        }
+        (false, _) => plan.step(item, Step::Alias { address, targets }),
+    }
+}
+
+/// A forwarding and a catch-all have one target. Several get an alias with this address.
+fn one_target(plan: &mut Plan, item: ItemId, address: String, targets: Vec<String>) -> String {
+    if let [only] = targets.as_slice() {
+        return only.clone();
+    }
+    plan.amend(
+        item,
+        Verdict::Changed,
+        &format!("the new alias {address} has its targets"),
+    );
+    plan.step(
+        item,
+        Step::Alias {
+            address: address.clone(),
+            targets,
+        },
+    );
+    address
+}

@@ -1,0 +1,258 @@
+//! The ports of `master.cf`, and the milters that check their mail.
+
+use std::collections::BTreeMap;
+
+use super::{Postfix, maps::words};
+use crate::{
+    dovecot::{addresses, plan_certificate},
+    known::{Known, find},
+    opendkim::OpenDkim,
+    plan::{Plan, Verdict::*},
+    program,
+    settings::Listener,
+};
+
+/// What a service may set for itself, besides restrictions.
+const OVERRIDES: &[Known] = &[(
+    "*_restrictions smtpd_tls_* smtpd_sasl_* syslog_name smtpd_reject_unlisted_recipient milter_macro_daemon_name smtpd_milters \
+     smtpd_sender_login_maps tls_* smtpd_client_* smtpd_helo_required smtpd_discard_ehlo_keywords smtpd_delay_reject",
+    Kept,
+    "",
+)];
+
+/// A line of `master.cf` that takes SMTP on a port.
+pub(super) struct Service {
+    /// Such as `submission` or `127.0.0.1:25`.
+    name: String,
+    /// Its options `-o`.
+    overrides: BTreeMap<String, String>,
+}
+
+impl Service {
+    pub(super) fn get<'s>(&'s self, postfix: &'s Postfix, parameter: &str) -> &'s str {
+        self.overrides
+            .get(parameter)
+            .map_or(postfix.get(parameter), String::as_str)
+    }
+
+    /// The words of all its lists of restrictions.
+    pub(super) fn restrictions(&self, postfix: &Postfix) -> Vec<Vec<String>> {
+        let stages = [
+            "client",
+            "helo",
+            "sender",
+            "relay",
+            "recipient",
+            "data",
+            "end_of_data",
+        ];
+        stages
+            .map(|stage| words(self.get(postfix, &format!("smtpd_{stage}_restrictions"))))
+            .into()
+    }
+
+    pub(super) fn has_logins(&self, postfix: &Postfix) -> bool {
+        self.get(postfix, "smtpd_sasl_auth_enable") == "yes"
+    }
+
+    fn host_and_port(&self) -> (Option<&str>, Option<u16>) {
+        let (host, port) = self
+            .name
+            .rsplit_once(':')
+            .map_or((None, self.name.as_str()), |(host, port)| (Some(host), port));
+        let port = match port {
+            "smtp" => Some(25),
+            "submission" => Some(587),
+            "smtps" | "submissions" | "ssmtp" => Some(465),
+            number => number.parse().ok(),
+        };
+        (host, port)
+    }
+}
+
+impl Postfix {
+    pub(super) fn services(&self) -> anyhow::Result<Vec<Service>> {
+        let overrides = self.parameters(&["-P", "-x"])?;
+        let mut services = Vec::new();
+        for line in program::text(self.command("postconf", &["-M"]))?.lines() {
+            let [name, "inet", _, _, _, _, _, "smtpd" | "postscreen", ..] =
+                Vec::from_iter(line.split_whitespace())[..]
+            else {
+                continue;
+            };
+            let start = format!("{name}/inet/");
+            let own = overrides
+                .iter()
+                .filter_map(|(path, value)| Some((path.strip_prefix(&start)?.to_owned(), value.clone())));
+            services.push(Service {
+                name: name.to_owned(),
+                overrides: own.collect(),
+            });
+        }
+        Ok(services)
+    }
+
+    pub(super) fn plan_listeners(&self, plan: &mut Plan, services: &[Service], dkim: Option<&OpenDkim>) {
+        let mut milters = BTreeMap::new();
+        for service in services {
+            let (host, port) = service.host_and_port();
+            let Some(port) = port else {
+                plan.impossible(
+                    format!("port:{}", service.name),
+                    "its number is not known; add its listener by hand",
+                );
+                continue;
+            };
+
+            let level = service.get(self, "smtpd_tls_security_level");
+            let has_tls = matches!(level, "may" | "encrypt")
+                || level.is_empty() && service.get(self, "smtpd_use_tls") == "yes";
+            let tls = match service.get(self, "smtpd_tls_wrappermode") {
+                "yes" => "implicit",
+                _ if has_tls => "starttls",
+                _ => "none",
+            };
+            let is_open = service.has_logins(self)
+                && level != "encrypt"
+                && service.get(self, "smtpd_tls_auth_only") != "yes";
+            // Only those who log in get past a list that ends so.
+            let needs_login = service.has_logins(self)
+                && service
+                    .restrictions(self)
+                    .iter()
+                    .any(|list| list.last().is_some_and(|last| last == "reject"));
+
+            let of_service = words(service.get(self, "smtpd_milters")).into_iter();
+            let scanners = of_service
+                .filter_map(|milter| {
+                    milters
+                        .entry(milter.clone())
+                        .or_insert_with(|| self.plan_milter(plan, &milter, dkim))
+                        .clone()
+                })
+                .collect();
+            let listener = Listener {
+                protocol: if needs_login { "submission" } else { "smtp" },
+                addresses: addresses(&host.map_or_else(|| self.interfaces(), str::to_owned), port)
+                    .into_iter()
+                    .filter(|it| self.has_family(it.is_ipv4()))
+                    .collect(),
+                tls,
+                plaintext_auth: if is_open { "always" } else { "never" },
+                scanners,
+            };
+            listener.plan(plan, format!("port:{}", service.name));
+
+            for name in service
+                .overrides
+                .keys()
+                .filter(|name| find(name, OVERRIDES).is_none())
+            {
+                if name == "cleanup_service_name"
+                    || service.get(self, name).is_empty()
+                    || name == "receive_override_options"
+                {
+                    plan.changed(
+                        format!("port:{}/{name}", service.name),
+                        "all listeners treat a message alike",
+                    );
+                } else {
+                    plan.impossible(
+                        format!("port:{}/{name}", service.name),
+                        "a listener has no such setting",
+                    );
+                }
+            }
+        }
+        self.plan_certificates(plan);
+    }
+
+    fn interfaces(&self) -> String {
+        match self.get("inet_interfaces") {
+            "all" => "*, ::".to_owned(),
+            "loopback-only" => "127.0.0.1, ::1".to_owned(),
+            hosts => hosts.to_owned(),
+        }
+    }
+
+    fn has_family(&self, is_ipv4: bool) -> bool {
+        let protocols = self.get("inet_protocols");
+        protocols.contains("all") || protocols.contains(if is_ipv4 { "ipv4" } else { "ipv6" })
+    }
+
+    /// Returns the name of its scanner, if it becomes one.
+    fn plan_milter(&self, plan: &mut Plan, milter: &str, dkim: Option<&OpenDkim>) -> Option<String> {
+        let name = format!("milter:{milter}");
+        if dkim.is_some_and(|dkim| dkim.listens_on(milter)) {
+            plan.kept(name, "OpenDKIM: mail is signed and verified without it");
+            return None;
+        }
+        if milter.contains("opendmarc") {
+            plan.changed(name, "DMARC is checked without it; see the section inbound");
+            return None;
+        }
+        if milter.contains("opendkim") {
+            plan.impossible(name, "its keys were not found; give --opendkim FILE");
+            return None;
+        }
+
+        let address = match milter.split_once(':') {
+            Some(("inet", address)) => address.to_owned(),
+            Some(("unix" | "local", path))
+                if std::path::Path::new(path).is_absolute() && std::path::Path::new(path).exists() =>
+            {
+                path.to_owned()
+            }
+            // The services of Postfix often see its queue as their root.
+            Some(("unix" | "local", path)) => {
+                format!("{}/{}", self.get("queue_directory"), path.trim_start_matches('/'))
+            }
+            _ => {
+                plan.impossible(name, "add it as [scanners.NAME] with protocol = \"milter\"");
+                return None;
+            }
+        };
+        let scanner = format!("milter-{:.8}", blake3::hash(milter.as_bytes()).to_hex().as_str());
+        let item = plan.kept(
+            name,
+            format!("the scanner {scanner}; the user of the server must be able to reach it"),
+        );
+        plan.set(item, &["scanners", &scanner, "protocol"], "milter");
+        plan.set(item, &["scanners", &scanner, "address"], address);
+        plan.set(
+            item,
+            &["scanners", &scanner, "on_failure"],
+            if self.get("milter_default_action") == "accept" {
+                "accept"
+            } else {
+                "defer"
+            },
+        );
+        Some(scanner)
+    }
+
+    /// Dovecot's certificate is in the plan already, and is the one for clients that name no host: users see its errors.
+    fn plan_certificates(&self, plan: &mut Plan) {
+        let chain = words(self.get("smtpd_tls_chain_files"));
+        let (certificate, key) = match chain.as_slice() {
+            [key, certificate, ..] => (certificate.as_str(), key.as_str()),
+            [both] => (both.as_str(), both.as_str()),
+            [] => (self.get("smtpd_tls_cert_file"), self.get("smtpd_tls_key_file")),
+        };
+        if certificate.is_empty() {
+            return;
+        }
+
+        let name = "certificate:postfix".to_owned();
+        match plan.file_of(&["tls", "certificate"]) {
+            None => plan_certificate(plan, name, &["tls"], certificate, key),
+            Some(other) if std::fs::read(&other).ok() == std::fs::read(certificate).ok() => {
+                plan.kept(name, "the same as Dovecot's");
+            }
+            Some(_) => {
+                plan_certificate(plan, name.clone(), &["certificates", "postfix"], certificate, key);
+                plan.changed(name, "it is used for clients that ask for one of its names, on all ports; others get Dovecot's");
+            }
+        }
+    }
+}

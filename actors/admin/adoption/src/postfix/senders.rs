@@ -1,0 +1,362 @@
+//! Who may send: the addresses of each login, the networks that need none, and the restrictions on other servers.
+
+use std::collections::BTreeSet;
+
+use toml_edit::Value;
+
+use super::{
+    Postfix, Site,
+    listeners::Service,
+    maps::{MapEntry, words},
+};
+use crate::{
+    known::{Known, plan_known},
+    plan::{Plan, Verdict::*},
+    step::Step,
+};
+
+/// The local part of the account as which the trusted networks send.
+const RELAY_ACCOUNT: &str = "trusted-networks";
+
+const RESTRICTIONS: &[Known] = &[
+    (
+        "permit reject permit_mynetworks permit_sasl_authenticated reject_unauth_destination defer_unauth_destination permit_auth_destination \
+         reject_unlisted_recipient reject_unauth_pipelining reject_non_fqdn_recipient reject_unknown_recipient_domain",
+        Kept,
+        "only users and trusted networks send to other servers, and unknown recipients are refused",
+    ),
+    (
+        "*_sender_login_mismatch reject_unlisted_sender",
+        Kept,
+        "users send only from their own addresses and identities",
+    ),
+    (
+        "reject_unknown_client_hostname reject_unknown_reverse_client_hostname reject_unknown_client",
+        Changed,
+        "not checked; set inbound.reverse_name",
+    ),
+    (
+        "*_helo_hostname reject_invalid_hostname reject_non_fqdn_hostname reject_unknown_hostname",
+        Changed,
+        "not checked; set inbound.helo",
+    ),
+    (
+        "reject_non_fqdn_sender reject_unknown_sender_domain",
+        Changed,
+        "SPF and DMARC are checked instead; see the section inbound",
+    ),
+    (
+        "reject_multi_recipient_bounce reject_unverified_recipient",
+        Changed,
+        "not checked",
+    ),
+    (
+        "check_policy_service",
+        NotPossible,
+        "no policy service is asked; quotas, SPF and greylisting are built in (inbound.greylisting)",
+    ),
+    (
+        "check_client_access",
+        NotPossible,
+        "use ban add to refuse a network, and inbound.trusted to spare one the checks",
+    ),
+    (
+        "check_recipient_access",
+        NotPossible,
+        "use account suspend --refuse-mail, or a route of the kind reject",
+    ),
+];
+
+impl Postfix {
+    pub(super) fn plan_senders(&self, plan: &mut Plan, site: &Site<'_>, services: &[Service]) {
+        let mut restrictions = BTreeSet::new();
+        for list in services.iter().flat_map(|service| service.restrictions(self)) {
+            restrictions.extend(with_arguments(&list));
+        }
+        let of_postscreen = words(self.get("postscreen_dnsbl_sites"));
+        let is_enforced = matches!(self.get("postscreen_dnsbl_action"), "enforce" | "drop");
+
+        for (name, argument) in &restrictions {
+            match name.as_str() {
+                "check_sender_access" => self.plan_access(plan, argument),
+                "reject_rbl_client" if of_postscreen.is_empty() => plan_dns_list(plan, argument),
+                "reject_rbl_client" => plan_dns_list(
+                    plan,
+                    &format!("{argument}*{}", self.get("postscreen_dnsbl_threshold")),
+                ),
+                _ => plan_known(plan, format!("restriction:{name}"), name, RESTRICTIONS),
+            }
+        }
+        if is_enforced && !of_postscreen.is_empty() {
+            of_postscreen.iter().for_each(|list| plan_dns_list(plan, list));
+            let item = plan.kept("dnsbl:threshold", "inbound.block_threshold");
+            plan.set(
+                item,
+                &["inbound", "block_threshold"],
+                self.get("postscreen_dnsbl_threshold").parse().unwrap_or(1_i64),
+            );
+        }
+
+        self.plan_identities(plan, site, services);
+        self.plan_networks(plan);
+    }
+
+    fn plan_access(&self, plan: &mut Plan, map: &str) {
+        for MapEntry {
+            key,
+            value,
+            is_pattern,
+        } in self.entries_of(plan, &self.readable(map), false)
+        {
+            let name = format!("sender_access:{key}");
+            let action = value.split_whitespace().next().unwrap_or_default().to_uppercase();
+            let sender = key.trim_start_matches('.').to_owned();
+            if is_pattern || key.ends_with('@') || !key.contains('.') {
+                plan.impossible(
+                    name,
+                    "sender deny takes an address or a domain; a global Sieve script can test more",
+                );
+            } else if action == "REJECT" || action.starts_with('5') {
+                let item = plan.kept(name, "its mail is refused");
+                if value.contains(' ') {
+                    plan.amend(item, Changed, "with the usual text");
+                }
+                plan.step(item, Step::DeniedSender { sender });
+            } else if action == "DISCARD" {
+                let item = plan.changed(name, "its mail is refused instead of discarded");
+                plan.step(item, Step::DeniedSender { sender });
+            } else if matches!(action.as_str(), "OK" | "PERMIT") {
+                let item = plan.changed(
+                    name,
+                    "its mail is not junk if its address is proven; DMARC still applies",
+                );
+                plan.step(item, Step::AllowedSender { sender });
+            } else if action != "DUNNO" {
+                plan.impossible(
+                    name,
+                    format!("{action} has no counterpart; a sender can be allowed or denied"),
+                );
+            }
+        }
+    }
+
+    fn plan_identities(&self, plan: &mut Plan, site: &Site<'_>, services: &[Service]) {
+        let checks = |service: &Service| {
+            service
+                .restrictions(self)
+                .concat()
+                .iter()
+                .any(|name| name.ends_with("sender_login_mismatch"))
+        };
+        if !services
+            .iter()
+            .filter(|service| service.has_logins(self))
+            .all(checks)
+        {
+            let detail = "as before, users may send from any address; those that are not their own are logged, until smtp.check_senders is true";
+            let item = plan.kept("sender_login:check", detail);
+            plan.set(item, &["smtp", "check_senders"], false);
+        }
+
+        let mut maps = Vec::from_iter(
+            services
+                .iter()
+                .flat_map(|service| words(service.get(self, "smtpd_sender_login_maps"))),
+        );
+        maps.sort();
+        maps.dedup();
+        for map in maps {
+            for entry in self.entries_of(plan, &self.readable(&map), false) {
+                self.plan_identity(plan, site, &entry);
+            }
+        }
+    }
+
+    fn plan_identity(&self, plan: &mut Plan, site: &Site<'_>, entry: &MapEntry) {
+        let name = format!("sender_login:{}", entry.key);
+        if entry.is_pattern {
+            // The usual line that gives each login its own address.
+            if matches!(entry.value.as_str(), "$1" | "${1}") {
+                plan.kept(name, "each user sends from their own address");
+                return;
+            }
+            plan.impossible(
+                name,
+                "an identity is an address or a domain; use account identity add",
+            );
+            return;
+        }
+
+        let identity = if entry.key.starts_with('@') {
+            entry.key.clone()
+        } else {
+            self.address(&entry.key)
+        };
+        let item = plan.kept(name, format!("{} may send from it", entry.value));
+        for login in words(&entry.value.to_lowercase()) {
+            let known = site
+                .logins
+                .get(&login)
+                .or_else(|| site.logins.get(&format!("{login}@{}", self.default_domain)));
+            match known {
+                Some(&address) if address == identity => {}
+                Some(&address) => plan.step(
+                    item,
+                    Step::Identity {
+                        address: address.to_owned(),
+                        identity: identity.clone(),
+                    },
+                ),
+                None => plan.amend(item, Changed, &format!("{login} is no user, and is left out")),
+            }
+        }
+        if identity.starts_with('@') {
+            plan.amend(
+                item,
+                Changed,
+                "that includes the addresses of the domain that have a line of their own",
+            );
+        }
+    }
+
+    fn plan_networks(&self, plan: &mut Plan) {
+        let networks = match self.list("mynetworks") {
+            Ok(networks) if networks.iter().any(|network| network.starts_with('!')) => {
+                Err("a relay has no exceptions; list its networks in [relays.NAME]".to_owned())
+            }
+            listed => listed,
+        };
+        let networks = match networks {
+            Ok(networks) if networks.is_empty() => return,
+            Ok(networks) => Vec::from_iter(networks.iter().map(|network| network.replace(['[', ']'], ""))),
+            Err(why) => {
+                plan.impossible("postfix:mynetworks", why);
+                return;
+            }
+        };
+
+        let address = format!("{RELAY_ACCOUNT}@{}", self.default_domain);
+        let detail = format!(
+            "{} send without a login, from any address, with the limits of the new account {address}",
+            networks.join(", ")
+        );
+        let item = plan.kept("postfix:mynetworks", detail);
+        plan.step(
+            item,
+            Step::Domain {
+                domain: self.default_domain.clone(),
+            },
+        );
+        plan.step(
+            item,
+            Step::Account {
+                address: address.clone(),
+                name: Some("Trusted networks".to_owned()),
+            },
+        );
+        plan.set(
+            item,
+            &["relays", "mynetworks", "networks"],
+            Value::from_iter(networks),
+        );
+        plan.set(item, &["relays", "mynetworks", "account"], address);
+        plan.set(item, &["relays", "mynetworks", "any_sender"], true);
+    }
+}
+
+/// The restrictions of a list, each with its map or zone. Those after `warn_if_reject` refuse nothing.
+fn with_arguments(list: &[String]) -> Vec<(String, String)> {
+    let mut found = Vec::new();
+    let mut words = list.iter();
+    while let Some(first) = words.next() {
+        let is_warning = first == "warn_if_reject";
+        let Some(name) = (if is_warning { words.next() } else { Some(first) }) else {
+            break;
+        };
+        let has_argument = name.starts_with("check_")
+            || name.contains("_rbl_")
+            || name.contains("_rhs")
+            || name.contains("_dnswl_")
+            || name == "sleep";
+        let argument = has_argument
+            .then(|| words.next())
+            .flatten()
+            .cloned()
+            .unwrap_or_default();
+        found.extend((!is_warning).then(|| (name.clone(), argument)));
+    }
+    found
+}
+
+/// `zone=filter*weight`, where filter and weight are optional.
+fn plan_dns_list(plan: &mut Plan, list: &str) {
+    let (rest, weight) = list.split_once('*').unwrap_or((list, "1"));
+    let (zone, filter) = rest.split_once('=').unwrap_or((rest, ""));
+    // The first label of a zone may be the key of an account.
+    let shown = zone
+        .split_once('.')
+        .filter(|(first, _)| first.len() > 20)
+        .map_or(zone, |(_, rest)| rest);
+    let name = format!("{:.32}", shown.replace('.', "-"));
+
+    let item = plan.kept(format!("dnsbl:{shown}"), format!("[dns_lists.{name}]"));
+    plan.set(item, &["dns_lists", &name, "zone"], zone);
+    plan.set(
+        item,
+        &["dns_lists", &name, "weight"],
+        weight.parse().unwrap_or(1_i64),
+    );
+    match codes(filter) {
+        Some(codes) => plan.set(item, &["dns_lists", &name, "codes"], Value::from_iter(codes)),
+        None if filter.is_empty() => {}
+        None => plan.amend(
+            item,
+            Changed,
+            &format!("all its answers count, not only {filter}"),
+        ),
+    }
+}
+
+/// The answers of a filter such as `127.0.0.[2..4;9]`.
+fn codes(filter: &str) -> Option<Vec<String>> {
+    let (start, last) = filter
+        .strip_suffix(']')
+        .and_then(|rest| rest.split_once('['))
+        .or_else(|| filter.rfind('.').map(|dot| filter.split_at(dot + 1)))?;
+    let mut codes = Vec::new();
+    for range in last.split(';') {
+        let (first, last) = range.split_once("..").unwrap_or((range, range));
+        codes.extend(
+            (first.parse::<u8>().ok()?..=last.parse().ok()?).map(|number| format!("{start}{number}")),
+        );
+    }
+    (!start.contains('[')).then_some(codes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restrictions_keep_their_arguments() {
+        let list = words(
+            "permit_mynetworks, warn_if_reject reject_rbl_client a.example check_sender_access hash:/x reject",
+        );
+        let found = with_arguments(&list);
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|(name, it)| format!("{name} {it}"))),
+            ["permit_mynetworks ", "check_sender_access hash:/x", "reject "]
+        );
+    }
+
+    #[test]
+    fn filters_of_dns_lists_become_codes() {
+        assert_eq!(
+            codes("127.0.0.[2..3;9]").unwrap(),
+            ["127.0.0.2", "127.0.0.3", "127.0.0.9"]
+        );
+        assert_eq!(codes("127.0.0.2").unwrap(), ["127.0.0.2"]);
+        assert_eq!(codes("127.0.[0..255].[1..3]"), None);
+        assert_eq!(codes(""), None);
+    }
+}

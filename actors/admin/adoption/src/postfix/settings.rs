@@ -1,0 +1,211 @@
+//! The parameters of `main.cf` that differ from their defaults.
+
+use super::Postfix;
+use crate::{
+    known::{Known, plan_known},
+    plan::{Plan, Verdict::*},
+    step::Step,
+};
+
+/// The largest message if Postfix has no limit, and the least that IMAP clients may store.
+const UNLIMITED_BYTES: u64 = 1 << 30;
+const USUAL_IMAP_BYTES: u64 = 64 << 20;
+
+/// Parameters that have items of their own in other modules.
+const ELSEWHERE: [&str; 2] = ["mynetworks", "relayhost"];
+
+const PARAMETERS: &[Known] = &[
+    ("myhostname", Kept, "server.hostname"),
+    ("mydomain myorigin", Kept, "auth.default_domain"),
+    (
+        "mydestination virtual_mailbox_domains virtual_alias_domains relay_domains",
+        Kept,
+        "see the domains",
+    ),
+    (
+        "virtual_alias_maps virtual_mailbox_maps alias_maps alias_database recipient_bcc_maps local_recipient_maps",
+        Kept,
+        "see the lines of the map",
+    ),
+    (
+        "transport_maps sender_dependent_relayhost_maps relay_recipient_maps smtpd_sender_login_maps",
+        Kept,
+        "see the lines of the map",
+    ),
+    (
+        "smtp_sasl_* smtp_sender_dependent_authentication smtp_tls_wrappermode",
+        Kept,
+        "see the routes",
+    ),
+    (
+        "inet_interfaces inet_protocols smtpd_tls_security_level smtpd_use_tls smtpd_tls_auth_only mynetworks_style",
+        Kept,
+        "see the ports",
+    ),
+    (
+        "smtpd_tls_cert_file smtpd_tls_key_file smtpd_tls_chain_files",
+        Kept,
+        "see the certificates",
+    ),
+    ("*_restrictions postscreen_dnsbl_*", Kept, "see the restrictions"),
+    (
+        "smtpd_milters non_smtpd_milters milter_*",
+        Kept,
+        "see the milters",
+    ),
+    (
+        "smtpd_sasl_* broken_sasl_auth_clients",
+        Kept,
+        "users log in with the password of their account",
+    ),
+    (
+        "smtp_tls_security_level smtp_use_tls smtp_dns_support_level",
+        Kept,
+        "TLS is used where it is offered, and required by DANE and MTA-STS",
+    ),
+    (
+        "virtual_transport mailbox_transport local_transport home_mailbox virtual_mailbox_base virtual_uid_maps virtual_gid_maps virtual_minimum_uid *_destination_recipient_limit lmtp_*",
+        Changed,
+        "not needed: one server receives and delivers",
+    ),
+    (
+        "mailbox_size_limit virtual_mailbox_limit",
+        Changed,
+        "accounts have the quotas of Dovecot",
+    ),
+    (
+        "smtpd_tls_* smtp_tls_* tls_*",
+        Changed,
+        "TLS is 1.2 or 1.3, with fixed ciphers; see tls.min_version and outbound.tls",
+    ),
+    (
+        "maximal_queue_lifetime bounce_queue_lifetime delay_warning_time *_backoff_time queue_run_delay",
+        Changed,
+        "see outbound.expire, outbound.warn_after and queue.retry",
+    ),
+    (
+        "smtpd_client_* *_error_limit smtpd_error_sleep_time anvil_* smtpd_recipient_limit *_timeout *_concurrency_limit *_rate_delay default_process_limit",
+        Changed,
+        "see the sections limits, smtp and outbound",
+    ),
+    (
+        "postscreen_*",
+        Changed,
+        "see smtp.greeting_delay and the section inbound",
+    ),
+    (
+        "smtp_bind_address smtp_bind_address6 smtp_helo_name",
+        NotPossible,
+        "set outbound.sources, so that mail leaves from the same address, and waive this",
+    ),
+    (
+        "smtpd_banner mail_name biff append_dot_mydomain disable_vrfy_command smtpd_helo_required strict_rfc821_envelopes smtpd_delay_reject smtputf8_enable \
+         smtpd_peername_lookup smtpd_forbid_* *_reject_code smtpd_reject_unlisted_* smtpd_discard_ehlo_keywords enable_long_queue_ids notify_classes \
+         always_add_missing_headers show_user_unknown_table_name smtp_address_preference local_header_rewrite_clients parent_domain_matches_subdomains",
+        Changed,
+        "the server behaves in its own way here",
+    ),
+    (
+        "compatibility_level *_directory *_path maillog_* syslog_* mail_owner setgid_group debug* proxy_*_maps default_database_type",
+        Changed,
+        "not needed: it is about Postfix's own processes and files",
+    ),
+    (
+        "content_filter smtpd_proxy_filter",
+        NotPossible,
+        "add the filter as [scanners.NAME]: rspamd, SpamAssassin, ClamAV or a milter",
+    ),
+    (
+        "*header_checks body_checks",
+        NotPossible,
+        "a global Sieve script can refuse, discard and edit incoming mail",
+    ),
+    (
+        "smtp_generic_maps *canonical_maps masquerade_*",
+        NotPossible,
+        "addresses are not rewritten; let the program send from the address that it is to have",
+    ),
+    (
+        "sender_bcc_maps",
+        NotPossible,
+        "archive copy sends a copy of all mail",
+    ),
+    (
+        "sender_dependent_default_transport_maps",
+        NotPossible,
+        "add [routes.\"from:ADDRESS\"] for each sender",
+    ),
+];
+
+impl Postfix {
+    pub(super) fn plan_settings(&self, plan: &mut Plan) -> anyhow::Result<()> {
+        let item = plan.kept(
+            "setting:names",
+            format!(
+                "the host is {}; logins without a domain are in {}",
+                self.get("myhostname"),
+                self.default_domain
+            ),
+        );
+        plan.set(item, &["server", "hostname"], self.get("myhostname"));
+        plan.set(item, &["auth", "default_domain"], self.default_domain.as_str());
+
+        let bytes = self
+            .get("message_size_limit")
+            .parse()
+            .ok()
+            .filter(|bytes| *bytes > 0)
+            .unwrap_or(UNLIMITED_BYTES)
+            .min(UNLIMITED_BYTES);
+        let item = plan.kept("postfix:message_size_limit", format!("{bytes} bytes"));
+        plan.set(item, &["smtp", "max_message_size"], format!("{bytes}B"));
+        plan.set(
+            item,
+            &["imap", "max_message_size"],
+            format!("{}B", (bytes + (1 << 20)).max(USUAL_IMAP_BYTES)),
+        );
+
+        let separators = self.get("recipient_delimiter");
+        let item = plan.kept("postfix:recipient_delimiter", "smtp.tag_separators");
+        plan.set(
+            item,
+            &["smtp", "tag_separators"],
+            format!("+{}", separators.replace('+', "")),
+        );
+        if !separators.contains('+') {
+            plan.amend(item, Changed, "+ begins a tag, too");
+        }
+
+        // An empty value mostly turns off a default that this server does not have.
+        for (name, value) in self
+            .parameters(&["-n", "-x"])?
+            .into_iter()
+            .filter(|(_, value)| !value.is_empty())
+        {
+            let item = format!("postfix:{name}");
+            match name.as_str() {
+                "message_size_limit" | "recipient_delimiter" | "config_directory" => {}
+                name if ELSEWHERE.contains(&name) => {}
+                "mailbox_command" if value.contains("dovecot") => {
+                    plan.changed(item, "not needed: one server receives and delivers");
+                }
+                "always_bcc" => {
+                    let item = plan.changed(
+                        item,
+                        format!(
+                            "archive copy sends {value} each message as an attachment, with its envelope"
+                        ),
+                    );
+                    plan.step(
+                        item,
+                        Step::ArchiveCopy {
+                            address: self.address(&value),
+                        },
+                    );
+                }
+                _ => plan_known(plan, item, &name, PARAMETERS),
+            }
+        }
+        Ok(())
+    }
+}

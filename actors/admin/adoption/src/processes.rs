@@ -1,0 +1,111 @@
+//! Processes of the old site, as `/proc` shows them.
+
+use std::{
+    fs,
+    path::Path,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+use anyhow::ensure;
+use rustix::process::{Pid, Signal, kill_process};
+
+/// The pause between two looks.
+const POLL: Duration = Duration::from_millis(20);
+
+#[derive(Clone, Copy)]
+pub(crate) struct Process(Pid);
+
+/// From `/proc/PID/stat`.
+struct Stat {
+    name: String,
+    is_dead: bool,
+    parent: i32,
+}
+
+impl Process {
+    pub(crate) fn new(pid: i32) -> Option<Self> {
+        Pid::from_raw(pid).filter(|_| pid > 1).map(Self)
+    }
+
+    /// After a restart of the machine, another program may have the number in the file.
+    pub(crate) fn of_pid_file(file: &Path, name: &str) -> Option<Self> {
+        let process = Self::new(fs::read_to_string(file).ok()?.trim().parse().ok()?)?;
+        process
+            .stat()
+            .filter(|stat| stat.name == name && !stat.is_dead)
+            .map(|_| process)
+    }
+
+    fn stat(self) -> Option<Stat> {
+        let text = fs::read_to_string(format!("/proc/{}/stat", self.0.as_raw_nonzero())).ok()?;
+        let (start, rest) = text.rsplit_once(") ")?;
+        let mut fields = rest.split(' ');
+        Some(Stat {
+            name: start.split_once('(')?.1.to_owned(),
+            is_dead: matches!(fields.next()?, "Z" | "X"),
+            parent: fields.next()?.parse().ok()?,
+        })
+    }
+
+    fn is_alive(self) -> bool {
+        self.stat().is_some_and(|stat| !stat.is_dead)
+    }
+
+    /// Its children with their names.
+    pub(crate) fn children(self) -> Vec<(Self, String)> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let all = entries.filter_map(|entry| Self::new(entry.file_name().to_str()?.parse().ok()?));
+        all.filter_map(|process| {
+            process
+                .stat()
+                .filter(|stat| stat.parent == self.0.as_raw_nonzero().get())
+                .map(|stat| (process, stat.name))
+        })
+        .collect()
+    }
+
+    pub(crate) fn has_file_in(self, directory: &Path) -> bool {
+        let descriptors = fs::read_dir(format!("/proc/{}/fd", self.0.as_raw_nonzero()))
+            .into_iter()
+            .flatten()
+            .flatten();
+        descriptors
+            .filter_map(|entry| fs::read_link(entry.path()).ok())
+            .any(|file| file.starts_with(directory))
+    }
+
+    /// A process that has ended meanwhile needs no signal.
+    pub(crate) fn signal(self, signal: Signal) {
+        let _ = kill_process(self.0, signal);
+    }
+}
+
+/// Whether something has become true within a time.
+pub(crate) fn wait_until(limit: Duration, mut is_true: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + limit;
+    while !is_true() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        sleep(POLL);
+    }
+    true
+}
+
+/// Asks processes to end, and kills those that have not after a time.
+pub(crate) fn end_all(processes: &[Process], grace: Duration) -> anyhow::Result<()> {
+    let have_ended = || processes.iter().all(|process| !process.is_alive());
+    processes.iter().for_each(|process| process.signal(Signal::TERM));
+    if !wait_until(grace, have_ended) {
+        processes
+            .iter()
+            .filter(|process| process.is_alive())
+            .for_each(|process| process.signal(Signal::KILL));
+    }
+    ensure!(
+        wait_until(Duration::from_secs(10), have_ended),
+        "a process of the old site does not end"
+    );
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! Runs the programs of the old site. They know how to read their own files.
+
+use std::{
+    env,
+    ffi::OsStr,
+    io::Write as _,
+    path::PathBuf,
+    process::{Command, Output, Stdio},
+    thread,
+};
+
+use anyhow::{Context as _, ensure};
+
+/// Where the programs of administrators are, which the PATH of cron or sudo may lack.
+const SYSTEM_DIRECTORIES: [&str; 3] = ["/usr/sbin", "/usr/local/sbin", "/sbin"];
+
+/// The path of a program, if it is installed.
+pub(crate) fn find(name: &str) -> Option<PathBuf> {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let directories = env::split_paths(&path).chain(SYSTEM_DIRECTORIES.map(PathBuf::from));
+    directories
+        .map(|directory| directory.join(name))
+        .find(|file| file.is_file())
+}
+
+/// A call of a program, which gets no input unless it is given some.
+pub(crate) fn command<A: AsRef<OsStr>>(name: &str, arguments: impl IntoIterator<Item = A>) -> Command {
+    let mut command = Command::new(find(name).unwrap_or_else(|| name.into()));
+    command.args(arguments).env("LC_ALL", "C").stdin(Stdio::null());
+    command
+}
+
+/// What a program prints for some input, whatever its exit code is.
+pub(crate) fn attempt(mut command: Command, input: &[u8]) -> anyhow::Result<Output> {
+    let name = command.get_program().display().to_string();
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .with_context(|| format!("cannot run {name}"))?;
+    let mut stdin = child.stdin.take().context("no pipe")?;
+
+    thread::scope(|scope| {
+        // If the program does not read it all, its output tells why.
+        scope.spawn(move || drop(stdin.write_all(input)));
+        child
+            .wait_with_output()
+            .with_context(|| format!("cannot run {name}"))
+    })
+}
+
+/// What a program prints, which must succeed.
+pub(crate) fn bytes(command: Command, input: &[u8]) -> anyhow::Result<Vec<u8>> {
+    let name = PathBuf::from(command.get_program());
+    let output = attempt(command, input)?;
+    ensure!(
+        output.status.success(),
+        "{} has failed: {}",
+        name.file_name().unwrap_or_default().display(),
+        complaint(&output.stderr)
+    );
+    Ok(output.stdout)
+}
+
+/// The same as text, without input.
+pub(crate) fn text(command: Command) -> anyhow::Result<String> {
+    Ok(String::from_utf8_lossy(&bytes(command, b"")?).into_owned())
+}
+
+/// Runs a program that leaves a daemon behind, which would keep a pipe open.
+pub(crate) fn start_daemon(mut command: Command) -> anyhow::Result<()> {
+    let name = command.get_program().display().to_string();
+    let status = command
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status()
+        .with_context(|| format!("cannot run {name}"))?;
+    ensure!(status.success(), "{name} has failed; its log says why");
+    Ok(())
+}
+
+/// The line of a program's messages that says what is wrong.
+pub(crate) fn complaint(stderr: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stderr);
+    let is_error = |line: &&str| {
+        ["Error", "Fatal", "fatal", "error"]
+            .iter()
+            .any(|word| line.contains(word))
+    };
+    let line = text.lines().find(is_error).or(text.lines().last());
+    format!("{:.400}", line.unwrap_or("it gave no reason"))
+}
+
+/// Runs a function for each thing, in so many threads. The results are in the order of the things.
+pub(crate) fn in_parallel<T: Sync, R: Send>(
+    things: &[T],
+    threads: usize,
+    each: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
+    let waiting = parking_lot::Mutex::new(things.iter().enumerate());
+    let results = parking_lot::Mutex::new(Vec::with_capacity(things.len()));
+    let next = || waiting.lock().next();
+
+    thread::scope(|scope| {
+        for _ in 0..threads.min(things.len()) {
+            scope.spawn(|| {
+                while let Some((index, thing)) = next() {
+                    let result = each(thing);
+                    results.lock().push((index, result));
+                }
+            });
+        }
+    });
+
+    let mut results = results.into_inner();
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
+}

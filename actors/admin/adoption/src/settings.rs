@@ -1,0 +1,536 @@
+//! Writes the settings of a plan into the configuration file, which keeps its comments and everything else that it has.
+
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, ensure};
+use config::{Config, ConfigError, Profile, Source};
+use serde_json::json;
+use toml_edit::{DocumentMut, Item, Table, TableLike, Value};
+
+use crate::{
+    Machine,
+    journal::{Journal, replace_file},
+    plan::{ItemId, Plan, Verdict},
+    server::{Server, strings},
+};
+
+/// The listener on loopback that a server has until the switch, if it has no other.
+const PREVIEW: &str = "preview";
+
+/// The sections that matter for where mail goes, and for the names of folders.
+const REHEARSED: [&str; 5] = ["server", "auth", "smtp", "imap", "routes"];
+
+#[derive(Clone)]
+pub(crate) struct Setting {
+    pub(crate) path: Vec<String>,
+    pub(crate) value: SettingValue,
+}
+
+#[derive(Clone)]
+pub(crate) enum SettingValue {
+    Plain(Value),
+    /// A file that the server must read. It gets a copy if it may not.
+    File(PathBuf),
+    /// It gets a file of its own.
+    Secret(String),
+}
+
+impl<V: Into<Value>> From<V> for SettingValue {
+    fn from(value: V) -> Self {
+        Self::Plain(value.into())
+    }
+}
+
+/// A port of the old site.
+#[derive(Clone)]
+pub(crate) struct Listener {
+    pub(crate) protocol: &'static str,
+    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) tls: &'static str,
+    pub(crate) plaintext_auth: &'static str,
+    pub(crate) scanners: Vec<String>,
+}
+
+impl Listener {
+    fn port(&self) -> u16 {
+        self.addresses.first().map_or(0, SocketAddr::port)
+    }
+
+    /// Adds it to a plan, without the addresses of IPv6 on a machine that has none.
+    pub(crate) fn plan(mut self, plan: &mut Plan, name: String) -> ItemId {
+        let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
+        self.addresses.retain(|address| has_ipv6 || address.is_ipv4());
+        let shown = Vec::from_iter(self.addresses.iter().map(ToString::to_string));
+        let item = plan.kept(
+            name,
+            format!("{} on {}, TLS: {}", self.protocol, shown.join(" and "), self.tls),
+        );
+
+        match plan
+            .listeners
+            .iter_mut()
+            .find(|(_, other)| other.port() == self.port())
+        {
+            Some((_, other)) if other.protocol == self.protocol && other.tls == self.tls => {
+                other.addresses.extend(self.addresses)
+            }
+            Some(_) => plan.amend(
+                item,
+                Verdict::NotPossible,
+                "another service has the same port; add its listener by hand",
+            ),
+            None => plan.listeners.push((item, self)),
+        }
+        item
+    }
+}
+
+pub(crate) struct ConfigFile<'m> {
+    path: PathBuf,
+    /// What is on the disk; `None` if the file is new.
+    written: Option<String>,
+    document: DocumentMut,
+    machine: &'m dyn Machine,
+    /// The copies and secrets that the document names, until they are written.
+    files: Vec<(PathBuf, Vec<u8>)>,
+}
+
+impl<'m> ConfigFile<'m> {
+    pub(crate) fn open(path: &Path, machine: &'m dyn Machine) -> anyhow::Result<Self> {
+        let written = match fs::read(path) {
+            Err(why) if why.kind() == io::ErrorKind::NotFound => None,
+            read => {
+                let content = read.with_context(|| format!("cannot read {}", path.display()))?;
+                Some(String::from_utf8_lossy(&config::text::to_utf8(content)).into_owned())
+            }
+        };
+        let text = written.clone().unwrap_or_else(|| machine.first_configuration());
+        let document = text
+            .parse()
+            .with_context(|| format!("{} is not valid TOML", path.display()))?;
+        Ok(Self {
+            path: std::path::absolute(path)?,
+            written,
+            document,
+            machine,
+            files: Vec::new(),
+        })
+    }
+
+    /// Takes the settings and the listeners of a plan; the listeners stay closed. A setting that the server would refuse makes its
+    /// item impossible.
+    pub(crate) fn take(&mut self, plan: &mut Plan, journal: &mut Journal) {
+        self.add_listeners(plan, journal);
+        let mut due = Vec::new();
+        let mut wanted = BTreeSet::new();
+        for (item, setting) in plan.settings.clone() {
+            let key = json!(setting.path).to_string();
+            if !wanted.insert(key.clone()) {
+                continue;
+            }
+            match self.resolved(&setting, plan, item) {
+                Ok(value)
+                    if journal.settings.get(&key) == Some(&digest(&value))
+                        && get(&self.document, &setting.path).is_some() => {}
+                Ok(value) => due.push((item, setting.path, value)),
+                Err(why) => plan.amend(item, Verdict::NotPossible, &format!("{why:#}")),
+            }
+        }
+        for (key, _) in journal.settings.extract_if(.., |key, _| !wanted.contains(key)) {
+            remove(
+                self.document.as_table_mut(),
+                &serde_json::from_str::<Vec<String>>(&key).unwrap_or_default(),
+            );
+        }
+
+        // Each round leaves out the items to which the errors belong.
+        let before = self.document.clone();
+        let known = BTreeSet::from_iter(self.errors().into_iter().map(|error| error.key));
+        loop {
+            self.document = before.clone();
+            due.iter()
+                .for_each(|(_, path, value)| set(&mut self.document, path, value.clone()));
+            let errors = self
+                .errors()
+                .into_iter()
+                .filter(|error| !known.contains(&error.key));
+            let blamed = Vec::from_iter(errors.filter_map(|error| {
+                let (item, ..) = due.iter().find(|(_, path, _)| is_about(&error, path))?;
+                Some((*item, format!("{}: {}", error.key, error.message)))
+            }));
+            if blamed.is_empty() {
+                break;
+            }
+            for (item, why) in blamed {
+                plan.amend(item, Verdict::NotPossible, &why);
+                due.retain(|(other, ..)| *other != item);
+            }
+        }
+
+        journal.settings.extend(
+            due.iter()
+                .map(|(_, path, value)| (json!(path).to_string(), digest(value))),
+        );
+        self.add_preview(plan);
+    }
+
+    /// A listener that has one of the old ports already is taken over, and so is closed until the switch.
+    fn add_listeners(&mut self, plan: &mut Plan, journal: &mut Journal) {
+        if !plan.listeners.is_empty() {
+            journal.listeners.clear();
+        }
+        for (item, listener) in plan.listeners.clone() {
+            let port = listener.port();
+            let name = self
+                .listener_on(port)
+                .unwrap_or_else(|| format!("{}-{port}", listener.protocol));
+            let addresses = Value::from_iter(listener.addresses.iter().map(ToString::to_string));
+            plan.set(item, &["listeners", &name, "protocol"], listener.protocol);
+            plan.set(item, &["listeners", &name, "bind"], addresses);
+            plan.set(item, &["listeners", &name, "tls"], listener.tls);
+            plan.set(
+                item,
+                &["listeners", &name, "plaintext_auth"],
+                listener.plaintext_auth,
+            );
+            plan.set(item, &["listeners", &name, "enabled"], false);
+            if !listener.scanners.is_empty() {
+                plan.set(
+                    item,
+                    &["listeners", &name, "scanners"],
+                    Value::from_iter(listener.scanners),
+                );
+            }
+            journal
+                .settings
+                .remove(&json!(["listeners", name, "enabled"]).to_string());
+            journal.listeners.insert(name);
+        }
+    }
+
+    fn listener_on(&self, port: u16) -> Option<String> {
+        let has_port = |address: &str| {
+            address
+                .parse::<SocketAddr>()
+                .is_ok_and(|address| address.port() == port)
+        };
+        let listeners = self.document.get("listeners")?.as_table_like()?;
+        let mut found =
+            listeners.iter().filter(
+                |(_, listener)| match listener.get("bind").and_then(Item::as_value) {
+                    Some(Value::Array(addresses)) => addresses.iter().filter_map(Value::as_str).any(has_port),
+                    address => address.and_then(Value::as_str).is_some_and(has_port),
+                },
+            );
+        found.next().map(|(name, _)| name.to_owned())
+    }
+
+    /// A server needs a listener, and the administrator one on which to look at the copy.
+    fn add_preview(&mut self, plan: &mut Plan) {
+        let path = |key: &str| ["listeners", PREVIEW, key].map(str::to_owned);
+        if self.errors().iter().any(|error| error.key == "listeners") {
+            let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
+            let bind = free.map_or_else(|_| "127.0.0.1:0".to_owned(), |address| address.to_string());
+            for (key, value) in [
+                ("protocol", "imap"),
+                ("bind", &bind),
+                ("tls", "none"),
+                ("plaintext_auth", "loopback"),
+            ] {
+                set(&mut self.document, &path(key), value.into());
+            }
+        }
+        if get(&self.document, &path("bind")).is_some() {
+            plan.changed(
+                "listener:preview",
+                "until the switch, IMAP on loopback shows the copy; angarium status has its port",
+            );
+        }
+    }
+
+    fn resolved(&mut self, setting: &Setting, plan: &mut Plan, item: ItemId) -> anyhow::Result<Value> {
+        let name = setting.path.join("-").replace(
+            |it: char| !it.is_ascii_alphanumeric() && !"-._@".contains(it),
+            "_",
+        );
+        let own = self.path.with_file_name("adopted").join(name);
+        let shown = own.display().to_string();
+
+        match &setting.value {
+            SettingValue::Plain(value) => Ok(value.clone()),
+            SettingValue::File(file) => {
+                let content = fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+                if self.machine.can_server_read(file) {
+                    return Ok(file.display().to_string().into());
+                }
+                let remedy = format!(
+                    "the server may not read {}, so it gets the copy {shown}; let renewals write that too, or set acme.enabled",
+                    file.display()
+                );
+                plan.amend(item, Verdict::Changed, &remedy);
+                self.files.push((own, content));
+                Ok(shown.into())
+            }
+            SettingValue::Secret(secret) => {
+                self.files.push((own, secret.clone().into_bytes()));
+                Ok(format!("file:{shown}").into())
+            }
+        }
+    }
+
+    /// Opens the listeners that have waited for the switch.
+    pub(crate) fn open_listeners(&mut self, journal: &Journal) {
+        for name in &journal.listeners {
+            let path = ["listeners", name, "enabled"].map(str::to_owned);
+            // One that was not possible has no table.
+            if get(&self.document, &path).is_some() {
+                set(&mut self.document, &path, true.into());
+            }
+        }
+        if !journal.listeners.is_empty() {
+            remove(
+                self.document.as_table_mut(),
+                &["listeners", PREVIEW].map(str::to_owned),
+            );
+        }
+    }
+
+    /// Fails if the server would refuse the file once its listeners are open. That must be known while the old ones still are.
+    pub(crate) fn check_opening(mut self, journal: &Journal) -> anyhow::Result<()> {
+        self.open_listeners(journal);
+        let errors = Vec::from_iter(self.errors().iter().map(ToString::to_string));
+        ensure!(
+            errors.is_empty(),
+            "the old ports cannot be opened here: {}",
+            errors.join("; ")
+        );
+        Ok(())
+    }
+
+    /// The addresses of these listeners.
+    pub(crate) fn addresses(&self, names: &BTreeSet<String>) -> Vec<SocketAddr> {
+        let lists = names.iter().filter_map(|name| {
+            get(&self.document, &["listeners", name, "bind"].map(str::to_owned))?.as_array()
+        });
+        lists
+            .flatten()
+            .filter_map(|address| address.as_str()?.parse().ok())
+            .collect()
+    }
+
+    pub(crate) fn has(&self, path: &[&str]) -> bool {
+        get(
+            &self.document,
+            &Vec::from_iter(path.iter().map(|&part| part.to_owned())),
+        )
+        .is_some()
+    }
+
+    fn errors(&self) -> Vec<ConfigError> {
+        let source = Source::file("the configuration", self.document.to_string());
+        config::parse(&[source], Profile::Production)
+            .err()
+            .unwrap_or_default()
+    }
+
+    /// The configuration of a server that only answers where mail would go. It has no secrets, and reaches nothing.
+    pub(crate) fn for_rehearsal(&self, data: &Path) -> anyhow::Result<Config> {
+        let mut document = self.document.clone();
+        document.retain(|section, _| REHEARSED.contains(&section));
+        if let Some(server) = document.get_mut("server").and_then(Item::as_table_like_mut) {
+            let others = Vec::from_iter(
+                server
+                    .iter()
+                    .map(|(key, _)| key.to_owned())
+                    .filter(|key| key != "hostname"),
+            );
+            others.iter().for_each(|key| drop(server.remove(key)));
+        }
+        for (_, route) in document
+            .get_mut("routes")
+            .and_then(Item::as_table_like_mut)
+            .into_iter()
+            .flat_map(|routes| routes.iter_mut())
+        {
+            for key in [
+                "user",
+                "password",
+                "token_url",
+                "client_id",
+                "client_secret",
+                "refresh_token",
+                "scope",
+            ] {
+                route.as_table_like_mut().map(|route| route.remove(key));
+            }
+        }
+        set(
+            &mut document,
+            &["server", "profile"].map(str::to_owned),
+            "testing".into(),
+        );
+        set(
+            &mut document,
+            &["server", "data"].map(str::to_owned),
+            data.display().to_string().into(),
+        );
+
+        let parsed = config::parse(
+            &[Source::file("the configuration", document.to_string())],
+            Profile::Testing,
+        );
+        parsed.map_err(|errors| {
+            anyhow::anyhow!(
+                "{}",
+                Vec::from_iter(errors.iter().map(ToString::to_string)).join("\n")
+            )
+        })
+    }
+
+    /// Writes the file, and has a running server use it. If that refuses, the file is as it was.
+    pub(crate) fn save(&mut self, server: &Server) -> anyhow::Result<()> {
+        let has_new_files = self.write_files()?;
+        let text = self.document.to_string();
+        if self.written.as_ref() == Some(&text) && !has_new_files {
+            return Ok(());
+        }
+
+        let original = self.path.with_extension("before-adopt");
+        if let Some(written) = self.written.as_ref().filter(|_| !original.exists()) {
+            self.write_like_original(&original, written)?;
+        }
+        self.write_like_original(&self.path, &text)?;
+        if server.is_running()
+            && let Err(why) = reload(server)
+        {
+            if let Some(written) = &self.written {
+                self.write_like_original(&self.path, written)?;
+            }
+            return Err(why);
+        }
+        self.written = Some(text);
+        Ok(())
+    }
+
+    fn write_like_original(&self, path: &Path, text: &str) -> anyhow::Result<()> {
+        create_parent(path)?;
+        // The file may be a link into a repository.
+        let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        match fs::metadata(&self.path) {
+            Ok(old) => replace_file(
+                &path,
+                text.as_bytes(),
+                old.mode() & 0o777,
+                Some((old.uid(), old.gid())),
+            ),
+            Err(_) => replace_file(&path, text.as_bytes(), 0o644, None),
+        }
+    }
+
+    /// Returns whether any was new or different.
+    fn write_files(&mut self) -> anyhow::Result<bool> {
+        let mut is_changed = false;
+        for (path, content) in self.files.drain(..) {
+            if fs::read(&path).ok().as_ref() != Some(&content) {
+                create_parent(&path)?;
+                replace_file(&path, &content, 0o600, self.machine.server_user())?;
+                is_changed = true;
+            }
+        }
+        Ok(is_changed)
+    }
+}
+
+/// Has the server read its configuration again.
+pub(crate) fn reload(server: &Server) -> anyhow::Result<()> {
+    let report = server.ask("reload", json!({}))?;
+    let errors = strings(report.get("errors"));
+    ensure!(
+        errors.is_empty(),
+        "the server refuses the new configuration: {}",
+        errors.join("; ")
+    );
+    Ok(())
+}
+
+/// The server runs as another user, whatever the umask is.
+fn create_parent(path: &Path) -> io::Result<()> {
+    let Some(directory) = path.parent().filter(|directory| !directory.exists()) else {
+        return Ok(());
+    };
+    create_parent(directory)?;
+    fs::create_dir(directory)?;
+    fs::set_permissions(directory, fs::Permissions::from_mode(0o755))
+}
+
+fn digest(value: &Value) -> String {
+    blake3::hash(value.to_string().as_bytes()).to_hex().to_string()
+}
+
+/// Whether an error names a setting, or another one of the same route, listener or the like.
+fn is_about(error: &ConfigError, path: &[String]) -> bool {
+    let key = error.key.replace('"', "");
+    let table = path.get(..2).unwrap_or(path).join(".");
+    key == table
+        || key
+            .strip_prefix(&table)
+            .and_then(|rest| rest.strip_prefix('.'))
+            .is_some_and(|rest| !rest.contains('.'))
+}
+
+fn get<'d>(document: &'d DocumentMut, path: &[String]) -> Option<&'d Value> {
+    path.iter()
+        .try_fold(document.as_item(), |item, key| item.get(key))?
+        .as_value()
+}
+
+fn set(document: &mut DocumentMut, path: &[String], mut value: Value) {
+    let Some((key, tables)) = path.split_last() else {
+        return;
+    };
+    let mut table: &mut dyn TableLike = document.as_table_mut();
+    for name in tables {
+        let mut new = Table::new();
+        new.set_implicit(true);
+        // Something else than a table is an error that the server reports.
+        let Some(below) = table.entry(name).or_insert(Item::Table(new)).as_table_like_mut() else {
+            return;
+        };
+        table = below;
+    }
+
+    match table.get_mut(key).and_then(Item::as_value_mut) {
+        Some(old) => {
+            *value.decor_mut() = old.decor().clone();
+            *old = value;
+        }
+        None => drop(table.insert(key, Item::Value(value))),
+    }
+}
+
+/// A table that is left empty goes, too.
+fn remove(table: &mut dyn TableLike, path: &[String]) {
+    let Some((first, rest)) = path.split_first() else {
+        return;
+    };
+    if let Some(below) = table
+        .get_mut(first)
+        .and_then(Item::as_table_like_mut)
+        .filter(|_| !rest.is_empty())
+    {
+        remove(below, rest);
+        if !below.is_empty() {
+            return;
+        }
+    }
+    table.remove(first);
+}
+
+#[cfg(test)]
+mod tests;

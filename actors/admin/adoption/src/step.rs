@@ -1,0 +1,348 @@
+//! The changes of the directory that an adoption makes. Each is done with the ordinary operations, so it is checked and recorded
+//! like any other, and each may be repeated.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::server::{Failure, Server, strings};
+
+/// A state that the server is to have. They are brought about in the order of the variants.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) enum Step {
+    Domain {
+        domain: String,
+    },
+    Account {
+        address: String,
+        name: Option<String>,
+    },
+    Password {
+        address: String,
+        password: Password,
+    },
+    Quota {
+        address: String,
+        bytes: Option<u64>,
+        messages: Option<u64>,
+    },
+    Suspension {
+        address: String,
+    },
+    AliasDomain {
+        domain: String,
+        of: String,
+    },
+    /// Without targets, its mail is discarded.
+    Alias {
+        address: String,
+        targets: Vec<String>,
+    },
+    CatchAll {
+        domain: String,
+        address: String,
+    },
+    Recipients {
+        domain: String,
+        addresses: Vec<String>,
+    },
+    Forwarding {
+        address: String,
+        to: String,
+        keeps_copy: bool,
+    },
+    Identity {
+        address: String,
+        identity: String,
+    },
+    DeniedSender {
+        sender: String,
+    },
+    AllowedSender {
+        sender: String,
+    },
+    ArchiveCopy {
+        address: String,
+    },
+    DkimKey {
+        domain: String,
+        selector: String,
+        key: String,
+    },
+    GlobalScript {
+        name: String,
+        stage: &'static str,
+        script: String,
+    },
+    Script {
+        address: String,
+        name: String,
+        script: String,
+    },
+    ActiveScript {
+        address: String,
+        name: String,
+    },
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) enum Password {
+    /// As a file of Dovecot has it, with its scheme.
+    Hash(String),
+    Clear(String),
+}
+
+/// The operation that undoes a step, when the old site no longer has its cause.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Withdrawal {
+    pub(crate) operation: String,
+    pub(crate) fields: Value,
+}
+
+impl Step {
+    /// What it is about. A later step with the same key replaces it.
+    pub(crate) fn key(&self) -> String {
+        match self {
+            Self::Domain { domain } => format!("domain {domain}"),
+            Self::Account { address, .. } => format!("account {address}"),
+            Self::Password { address, .. } => format!("password {address}"),
+            Self::Quota { address, .. } => format!("quota {address}"),
+            Self::Suspension { address } => format!("suspension {address}"),
+            Self::AliasDomain { domain, .. } => format!("alias domain {domain}"),
+            Self::Alias { address, .. } => format!("alias {address}"),
+            Self::CatchAll { domain, .. } => format!("catch-all {domain}"),
+            Self::Recipients { domain, .. } => format!("recipients {domain}"),
+            Self::Forwarding { address, .. } => format!("forwarding {address}"),
+            Self::Identity { address, identity } => format!("identity {address} {identity}"),
+            Self::DeniedSender { sender } | Self::AllowedSender { sender } => format!("sender {sender}"),
+            Self::ArchiveCopy { .. } => "archive copy".to_owned(),
+            Self::DkimKey { domain, selector, .. } => format!("key {domain} {selector}"),
+            Self::GlobalScript { name, .. } => format!("global script {name}"),
+            Self::Script { address, name, .. } => format!("script {address} {name}"),
+            Self::ActiveScript { address, .. } => format!("active script {address}"),
+        }
+    }
+
+    /// The key of a later step that must be made again after this one. A suspension stops a forwarding that is older.
+    pub(crate) fn undoes(&self) -> Option<String> {
+        match self {
+            Self::Suspension { address } => Some(format!("forwarding {address}")),
+            _ => None,
+        }
+    }
+
+    /// Whether steps of its kind can be made at the same time. Others may share a record.
+    pub(crate) const fn is_independent(&self) -> bool {
+        matches!(
+            self,
+            Self::Account { .. }
+                | Self::Password { .. }
+                | Self::Quota { .. }
+                | Self::Alias { .. }
+                | Self::Script { .. }
+                | Self::ActiveScript { .. }
+        )
+    }
+
+    /// Whether a hash of it would help to guess a password.
+    pub(crate) fn has_clear_password(&self) -> bool {
+        match self {
+            Self::Password {
+                password: Password::Hash(hash),
+                ..
+            } => ["{PLAIN", "{CLEAR"]
+                .iter()
+                .any(|scheme| hash.to_uppercase().starts_with(scheme)),
+            step => matches!(step, Self::Password { .. }),
+        }
+    }
+
+    /// Domains, keys and mail are never deleted: an account that has gone is only suspended.
+    pub(crate) fn withdrawal(&self) -> Option<Withdrawal> {
+        let (operation, fields) = match self {
+            Self::Account { address, .. } => (
+                "account suspend",
+                json!({"address": address, "refuse_mail": true}),
+            ),
+            Self::Quota { address, .. } => (
+                "account limit",
+                json!({"address": address, "size": "none", "messages": "none"}),
+            ),
+            Self::Suspension { address } => ("account resume", json!({"address": address})),
+            Self::AliasDomain { domain, .. } => ("domain alias", json!({"domain": domain})),
+            Self::Alias { address, .. } => ("alias delete", json!({"address": address})),
+            Self::CatchAll { domain, .. } => ("domain catch-all", json!({"domain": domain, "none": true})),
+            Self::Forwarding { address, .. } => ("forwarding off", json!({"address": address})),
+            Self::Identity { address, identity } => (
+                "account identity remove",
+                json!({"address": address, "identity": identity}),
+            ),
+            Self::DeniedSender { sender } | Self::AllowedSender { sender } => {
+                ("sender remove", json!({"sender": sender}))
+            }
+            Self::ArchiveCopy { .. } => ("archive copy", json!({})),
+            Self::GlobalScript { name, .. } => ("sieve global delete", json!({"name": name})),
+            Self::Script { address, name, .. } => ("sieve delete", json!({"address": address, "name": name})),
+            Self::ActiveScript { address, .. } => ("sieve deactivate", json!({"address": address})),
+            Self::Domain { .. } | Self::Password { .. } | Self::Recipients { .. } | Self::DkimKey { .. } => {
+                return None;
+            }
+        };
+        Some(Withdrawal {
+            operation: operation.to_owned(),
+            fields,
+        })
+    }
+
+    /// Brings the state about, unless the server has it.
+    pub(crate) fn make(&self, server: &Server) -> Result<(), Failure> {
+        let (operation, fields) = match self {
+            Self::Domain { domain }
+                if server
+                    .look_up("domain key list", json!({"domain": domain}))?
+                    .is_some() =>
+            {
+                return Ok(());
+            }
+            Self::Domain { domain } => ("domain add", json!({"domain": domain, "no_keys": true})),
+            Self::Account { address, name } => return make_account(server, address, name.as_deref()),
+            Self::Password {
+                address,
+                password: Password::Hash(hash),
+            } => ("account password", json!({"address": address, "hash": hash})),
+            Self::Password {
+                address,
+                password: Password::Clear(password),
+            } => (
+                "account password",
+                json!({"address": address, "password": password}),
+            ),
+            Self::Quota {
+                address,
+                bytes,
+                messages,
+            } => return make_quota(server, address, *bytes, *messages),
+            Self::Suspension { address } if !shown(server, address, "suspended")?.is_null() => return Ok(()),
+            Self::Suspension { address } => ("account suspend", json!({"address": address})),
+            Self::AliasDomain { domain, of } => ("domain alias", json!({"domain": domain, "of": of})),
+            Self::Alias { address, targets } => {
+                let exists = server
+                    .look_up("alias show", json!({"address": address}))?
+                    .is_some();
+                let operation = if exists { "alias set" } else { "alias add" };
+                (
+                    operation,
+                    json!({"address": address, "targets": targets, "discard": targets.is_empty()}),
+                )
+            }
+            Self::CatchAll { domain, address } => {
+                ("domain catch-all", json!({"domain": domain, "address": address}))
+            }
+            Self::Recipients { domain, addresses } => (
+                "domain recipients",
+                json!({"domain": domain, "recipients": addresses.join("\n")}),
+            ),
+            Self::Forwarding {
+                address,
+                to,
+                keeps_copy,
+            } => (
+                "forwarding set",
+                json!({"address": address, "to": to, "no_copy": !keeps_copy}),
+            ),
+            Self::Identity { address, identity } => {
+                let known = server.ask("account identity list", json!({"address": address}))?;
+                if strings(Some(&known))
+                    .iter()
+                    .any(|known| known.eq_ignore_ascii_case(identity))
+                {
+                    return Ok(());
+                }
+                (
+                    "account identity add",
+                    json!({"address": address, "identity": identity}),
+                )
+            }
+            Self::DeniedSender { sender } => return make_sender_rule(server, "sender deny", sender),
+            Self::AllowedSender { sender } => return make_sender_rule(server, "sender allow", sender),
+            Self::ArchiveCopy { address } => ("archive copy", json!({"address": address})),
+            Self::DkimKey {
+                domain,
+                selector,
+                key,
+            } => (
+                "domain key import",
+                json!({"domain": domain, "selector": selector, "key": key}),
+            ),
+            Self::GlobalScript { name, stage, script } => (
+                "sieve global put",
+                json!({"name": name, "stage": stage, "script": script}),
+            ),
+            Self::Script {
+                address,
+                name,
+                script,
+            } => (
+                "sieve put",
+                json!({"address": address, "name": name, "script": script}),
+            ),
+            Self::ActiveScript { address, name } => {
+                ("sieve activate", json!({"address": address, "name": name}))
+            }
+        };
+        server.ask(operation, fields).map(drop)
+    }
+}
+
+/// A field of `account show`.
+fn shown(server: &Server, address: &str, field: &str) -> Result<Value, Failure> {
+    let account = server.ask("account show", json!({"address": address}))?;
+    Ok(account.get(field).cloned().unwrap_or_default())
+}
+
+fn make_account(server: &Server, address: &str, name: Option<&str>) -> Result<(), Failure> {
+    let Some(known) = server.look_up("account show", json!({"address": address}))? else {
+        return server
+            .ask(
+                "account add",
+                json!({"address": address, "name": name, "no_password": true}),
+            )
+            .map(drop);
+    };
+
+    // That is how it was withdrawn.
+    if known.get("incoming_mail").is_some_and(|mail| mail == "refused") {
+        server.ask("account resume", json!({"address": address}))?;
+    }
+    if name.is_some() && known.get("name").and_then(Value::as_str) != name {
+        server.ask("account name", json!({"address": address, "name": name}))?;
+    }
+    Ok(())
+}
+
+fn make_quota(
+    server: &Server,
+    address: &str,
+    bytes: Option<u64>,
+    messages: Option<u64>,
+) -> Result<(), Failure> {
+    let account = server.ask("account show", json!({"address": address}))?;
+    let limit = |field| account.get(field).and_then(Value::as_u64);
+    if limit("limit_size") == bytes && limit("limit_messages") == messages {
+        return Ok(());
+    }
+
+    let size = bytes.map_or_else(|| "none".to_owned(), |bytes| format!("{bytes}B"));
+    let messages = messages.map_or_else(|| "none".to_owned(), |messages| messages.to_string());
+    server
+        .ask(
+            "account limit",
+            json!({"address": address, "size": size, "messages": messages}),
+        )
+        .map(drop)
+}
+
+/// Any earlier rule goes first: giving a sender the rule that it has is refused.
+fn make_sender_rule(server: &Server, operation: &str, sender: &str) -> Result<(), Failure> {
+    server.look_up("sender remove", json!({"sender": sender}))?;
+    server.ask(operation, json!({"sender": sender})).map(drop)
+}

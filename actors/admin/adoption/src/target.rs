@@ -1,0 +1,111 @@
+//! The server that gets the steps and settings of a plan: the real one, or a throw-away one for a rehearsal.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use tempfile::TempDir;
+
+use crate::{
+    Adoption, Machine, Rehearsal,
+    journal::Journal,
+    plan::{Plan, Verdict},
+    server::Server,
+    settings::ConfigFile,
+};
+
+pub(crate) struct Target<'m> {
+    pub(crate) server: Server,
+    pub(crate) journal: Journal,
+    /// `None` in a rehearsal, and for a server without a configuration file.
+    config: Option<PathBuf>,
+    machine: &'m dyn Machine,
+    /// In this order, so that the server ends before its files go.
+    rehearsal: Option<(Rehearsal, TempDir)>,
+}
+
+impl<'m> Target<'m> {
+    /// The real server, which need not be running.
+    pub(crate) fn real(adoption: &Adoption, machine: &'m dyn Machine) -> anyhow::Result<Self> {
+        Ok(Self {
+            server: Server::at(&adoption.data),
+            journal: Journal::open(&adoption.data)?,
+            config: adoption.config.clone(),
+            machine,
+            rehearsal: None,
+        })
+    }
+
+    /// A new server in a temporary directory, with the settings that the real one would get.
+    pub(crate) fn rehearsal(
+        adoption: &Adoption,
+        machine: &'m dyn Machine,
+        plan: &mut Plan,
+    ) -> anyhow::Result<Self> {
+        let directory = tempfile::Builder::new()
+            .prefix("angarium-adopt-")
+            .tempdir()
+            .context("cannot create a temporary directory")?;
+        let path = adoption
+            .config
+            .clone()
+            .unwrap_or_else(|| directory.path().join("angarium.toml"));
+        let mut file = ConfigFile::open(&path, machine)?;
+        file.take(plan, &mut Journal::default());
+
+        let data = directory.path().join("data");
+        let running = machine
+            .rehearse(file.for_rehearsal(&data)?)
+            .context("cannot start a server to try the plan on")?;
+        Ok(Self {
+            server: Server::at(&data),
+            journal: Journal::default(),
+            config: None,
+            machine,
+            rehearsal: Some((running, directory)),
+        })
+    }
+
+    pub(crate) fn config_file(&self) -> anyhow::Result<ConfigFile<'m>> {
+        ConfigFile::open(
+            self.config
+                .as_ref()
+                .context("the server needs a configuration file; give --config FILE")?,
+            self.machine,
+        )
+    }
+
+    /// Gives the server the settings and the steps of a plan. It is started if need be.
+    pub(crate) fn prepare(&mut self, plan: &mut Plan) -> anyhow::Result<()> {
+        if self.rehearsal.is_none() {
+            self.configure(plan)?;
+        }
+        self.journal.make_steps(&self.server, plan)
+    }
+
+    pub(crate) fn configure(&mut self, plan: &mut Plan) -> anyhow::Result<()> {
+        if self.config.is_some() {
+            let mut file = self.config_file()?;
+            file.take(plan, &mut self.journal);
+            file.save(&self.server)?;
+        } else {
+            let items = Vec::from_iter(
+                plan.settings
+                    .iter()
+                    .map(|(item, _)| *item)
+                    .chain(plan.listeners.iter().map(|(item, _)| *item)),
+            );
+            for item in items {
+                plan.amend(
+                    item,
+                    Verdict::NotPossible,
+                    "it is a setting; start the server with --config FILE, and give this command the same",
+                );
+            }
+        }
+
+        if !self.server.is_running() {
+            self.machine.start_server()?;
+        }
+        self.journal.save()
+    }
+}

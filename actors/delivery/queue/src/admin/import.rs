@@ -1,0 +1,148 @@
+//! Takes over a message that another server has accepted and not delivered. That server has checked it, so it is not checked again.
+
+use std::time::Duration;
+
+use directory::{DirectorySnapshot, Resolution, current_snapshot};
+use message::{BodyKind, EmailAddress, MessageId, RecipientOptions, ReversePath};
+use operation_schema::{Problem, Server, Spec};
+use runtime::admin::{AdminContext, Arg, Call, Changed, DEFAULT_TENANT, Notes, Operation};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use store::{
+    command::{Accept, Addressee, Batch, Command, Save, Spooled},
+    key::trail::TRACKED,
+    read::outbound::saved,
+    record::{spool::Route, trail::Tracked},
+};
+
+/// How long a repetition is recognised.
+const REMEMBERED: Duration = Duration::from_hours(30 * 24);
+
+/// Take over a message from the queue of another server; its text follows the request
+#[derive(Deserialize, JsonSchema)]
+pub struct QueueImport {
+    /// Identifies it there; a message is taken only once
+    id: String,
+    /// The sender; <> if there is none
+    from: Option<Arg<ReversePath>>,
+    /// The recipients that still wait for it
+    #[serde(default)]
+    to: Vec<Arg<EmailAddress>>,
+    /// The bytes of its text, whose lines end with CRLF
+    size: u64,
+}
+
+impl Operation for QueueImport {
+    const SPEC: Spec = Spec::permanent("queue import", "the message is delivered")
+        .on(Server::Running)
+        .hidden();
+    type Answer = Changed;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        let name = format!("imported/{}", self.id);
+        let wanted = name.clone();
+        if context
+            .read(move |store| saved(&store.snapshot(), &TRACKED, DEFAULT_TENANT, &wanted))
+            .await?
+            .is_some()
+        {
+            return Ok(Changed {
+                receipt: None,
+                answer: Some(Notes::default()),
+            });
+        }
+
+        let id: MessageId = context.ids.id();
+        let mut writer = context.store.blob_writer(DEFAULT_TENANT, id.id().into());
+        let mut input = call.input()?;
+        let mut left = self.size;
+        let mut is_ascii = true;
+        while left > 0 {
+            let piece = input.recv().await.ok_or_else(|| Problem::failed("interrupted"))?;
+            left = left
+                .checked_sub(piece.len() as u64)
+                .ok_or_else(|| Problem::malformed("the text is longer than its size"))?;
+            is_ascii &= piece.is_ascii();
+            writer.push(&piece).await?;
+        }
+        let blob = writer.seal_pending();
+
+        let now = context.clock.timestamp();
+        let mut spooled = Spooled::generated(DEFAULT_TENANT, id, &blob.sealed.blob, now);
+        spooled.reverse_path = self.from.map_or(ReversePath::Null, |from| from.0);
+        spooled.body = if is_ascii {
+            BodyKind::SevenBit
+        } else {
+            BodyKind::EightBitMime
+        };
+        spooled.arrival.verdicts = vec![format!("imported={}", self.id)];
+        let directory = current_snapshot(context).await?;
+        for to in &self.to {
+            add_recipient(&mut spooled, &directory, to)?;
+        }
+        if let ReversePath::Address(sender) = &spooled.reverse_path {
+            spooled.options.utf8 |= sender.needs_utf8();
+        }
+
+        let taken = Save::new(
+            &TRACKED,
+            DEFAULT_TENANT,
+            &name,
+            &Tracked {
+                expires: now + REMEMBERED,
+            },
+        )?
+        .replacing::<Tracked>(None)?;
+        let accept = Accept::generated(spooled, blob.sealed.clone(), "/shell");
+        let at = context.clone();
+        let work = async move {
+            at.propose_until_taken(Command::Batch(Batch(vec![
+                Command::Save(taken),
+                Command::Accept(accept),
+            ])))
+            .await?;
+            // Its chunks would be deleted if it were dropped before the commit.
+            drop(blob);
+            Ok(Notes::default())
+        };
+        call.change(format!("take over the message {} as {id}", self.id))
+            .make(context, work)
+            .await
+    }
+}
+
+/// An address that takes no mail here goes to its tenant all the same, whose queue then tells the sender.
+fn add_recipient(
+    spooled: &mut Spooled,
+    directory: &DirectorySnapshot,
+    to: &EmailAddress,
+) -> Result<(), Problem> {
+    let domain = to
+        .domain()
+        .name()
+        .ok_or_else(|| Problem::usage(format!("{to} has no domain name")))?;
+    let routes = match (directory.resolve(to), directory.tenant_of_domain(domain)) {
+        (Resolution::Local(tenant, routes), _) if tenant == spooled.tenant => routes,
+        (Resolution::Discard, _) => vec![(to.clone(), Route::Discard)],
+        (Resolution::Foreign | Resolution::Relay, _) | (_, None) => {
+            vec![(to.clone(), Route::Remote(domain.clone()))]
+        }
+        (_, Some(tenant)) => vec![(to.clone(), Route::Tenant(tenant))],
+    };
+
+    for (address, route) in routes {
+        let is_same = |known: &Addressee| {
+            known.route == route && (matches!(route, Route::Local(_)) || known.address == address)
+        };
+        if !spooled.recipients.iter().any(is_same) {
+            spooled.options.utf8 |= address.needs_utf8();
+            spooled.recipients.push(Addressee {
+                address,
+                original: to.to_string(),
+                route,
+                options: RecipientOptions::default(),
+            });
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,317 @@
+//! `angarium adopt`: its options, what it needs of this machine, and its output. The work is in the crate `adoption`.
+
+use std::{
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::{self, Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
+
+use adoption::{Adoption, Machine, Outcome, Rehearsal, RemoteServer, Stage, Verdict};
+use anyhow::{bail, ensure};
+use config::Config;
+use nix::unistd::{Uid, User};
+use operation_schema::protocol::Progress;
+use parking_lot::Mutex;
+use serde_json::json;
+
+use super::{
+    password,
+    printer::print,
+    progress::ProgressLine,
+    setup::{SERVICE_USER, start_service},
+};
+use crate::{
+    boot::{Server, open_store},
+    privileges,
+    sources::{INSTALLED, Overrides, Sources},
+};
+
+/// The data directory in a new configuration file.
+const INSTALLED_DATA: &str = "/var/lib/angarium";
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Run it as root on the machine of Postfix and Dovecot. Without --copy and --switch it prints a plan and changes nothing.
+--copy runs beside the old site, and can be repeated. After any failure, the same command does the rest.")]
+pub(super) struct Adopt {
+    #[command(flatten)]
+    pub(super) overrides: Overrides,
+    /// Make this server a copy of the old one, which keeps running
+    #[arg(long)]
+    copy: bool,
+    /// Copy what is left, and take over the ports and the queue
+    #[arg(long, conflicts_with = "copy")]
+    switch: bool,
+    /// Accept that this line of the plan is not possible; a * at the end stands for any text; may be repeated
+    #[arg(long, value_name = "NAME")]
+    waive: Vec<String>,
+    /// The directory with main.cf (default: /etc/postfix)
+    #[arg(long, value_name = "DIR")]
+    postfix: Option<PathBuf>,
+    /// Dovecot's configuration (default: /etc/dovecot/dovecot.conf)
+    #[arg(long, value_name = "FILE")]
+    dovecot: Option<PathBuf>,
+    /// OpenDKIM's configuration (default: /etc/opendkim.conf)
+    #[arg(long, value_name = "FILE")]
+    opendkim: Option<PathBuf>,
+    /// Read another map in place of one that cannot be listed, such as mysql:/etc/postfix/alias.cf=texthash:/root/alias
+    #[arg(long, value_name = "MAP=MAP", value_parser = replacement)]
+    map: Vec<(String, String)>,
+    /// A CSV file of users, with the columns address and password or hash, and perhaps login and name
+    #[arg(long, value_name = "FILE")]
+    logins: Option<PathBuf>,
+    /// Copy from this IMAP server, instead of Postfix and Dovecot
+    #[arg(long, value_name = "HOST", requires = "logins", conflicts_with_all = ["postfix", "dovecot", "opendkim", "map"])]
+    imap: Option<String>,
+    /// Its port (default: 993, or 143 if TLS is not implicit)
+    #[arg(long, requires = "imap")]
+    port: Option<u16>,
+    /// How TLS begins there (default: implicit)
+    #[arg(long, requires = "imap", value_parser = ["implicit", "starttls", "none"])]
+    tls: Option<String>,
+    /// Accept exactly this certificate (PEM) there, instead of one of a public authority
+    #[arg(long, value_name = "FILE", requires = "imap")]
+    certificate: Option<PathBuf>,
+    /// Log in there as this administrator, whose password is asked for, or read from standard input
+    #[arg(long, value_name = "NAME", requires = "imap")]
+    master_user: Option<String>,
+    /// Also copy calendars and contacts, from this CalDAV and CardDAV server
+    #[arg(long, value_name = "URL", requires = "imap")]
+    dav: Option<String>,
+    /// How many accounts are copied at the same time
+    #[arg(long, value_name = "NUMBER", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=32))]
+    parallel: u8,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+fn replacement(text: &str) -> Result<(String, String), &'static str> {
+    let (old, new) = text
+        .rsplit_once('=')
+        .ok_or("expected two maps with = between them")?;
+    Ok((old.to_owned(), new.to_owned()))
+}
+
+impl Adopt {
+    pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        let stage = match (self.copy, self.switch) {
+            (true, _) => Stage::Copy,
+            (_, true) => Stage::Switch,
+            _ => Stage::Plan,
+        };
+        let machine = ThisMachine::of(&self.overrides)?;
+        let adoption = Adoption {
+            stage,
+            data: machine.data.clone(),
+            config: machine.config.clone(),
+            remote: self.remote()?,
+            postfix: self.postfix,
+            dovecot: self.dovecot,
+            opendkim: self.opendkim,
+            maps: self.map,
+            logins: self.logins,
+            waived: self.waive,
+            parallel: self.parallel.into(),
+        };
+
+        let outcome = adoption.run(&machine);
+        machine.progress.lock().clear();
+        let outcome = outcome?;
+        if self.json {
+            print(&format!(
+                "{}\n",
+                json!({"done": outcome.is_done, "summary": outcome.summary, "items": outcome.plan.items})
+            ))?;
+        } else {
+            print(&in_words(&outcome, stage))?;
+        }
+        Ok(if outcome.is_done {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::FAILURE
+        })
+    }
+
+    fn remote(&self) -> anyhow::Result<Option<RemoteServer>> {
+        let Some(host) = self.imap.clone() else {
+            return Ok(None);
+        };
+        // A URL might have a password, which would be recorded.
+        ensure!(
+            !host.contains(['/', '@']),
+            "--imap: expected the name of a host, not a URL"
+        );
+
+        Ok(Some(RemoteServer {
+            host,
+            port: self.port,
+            tls: self.tls.clone().unwrap_or_else(|| "implicit".to_owned()),
+            certificate: self.certificate.as_ref().map(path::absolute).transpose()?,
+            master: self
+                .master_user
+                .clone()
+                .map(|name| password::ask("password").map(|password| (name, password)))
+                .transpose()?,
+            dav: self.dav.clone(),
+        }))
+    }
+}
+
+/// A plan has every line. After a copy, what is kept is only counted.
+fn in_words(outcome: &Outcome, stage: Stage) -> String {
+    let plan = &outcome.plan;
+    let mut text = plan.text(if stage == Stage::Plan {
+        Verdict::Kept
+    } else {
+        Verdict::Changed
+    });
+    for line in &outcome.summary {
+        text += &format!("done: {line}\n");
+    }
+
+    if plan.count(Verdict::NotPossible) > 0 {
+        let state = if stage == Stage::Switch {
+            "The switch is not complete."
+        } else {
+            "The switch will refuse."
+        };
+        text += &format!(
+            "\n{state} Mend what is not possible, or accept it with:\n    {}\n",
+            plan.waivers()
+        );
+    }
+    match stage {
+        Stage::Plan => text + "\nNothing was changed. Next: the same command with --copy.\n",
+        Stage::Copy => {
+            text + "\nThe old site runs as before. Repeat --copy as often as you like, then use --switch.\n"
+        }
+        Stage::Switch => text,
+    }
+}
+
+struct ThisMachine {
+    config: Option<PathBuf>,
+    data: PathBuf,
+    /// As whom the server runs, or will.
+    user: Option<User>,
+    progress: Mutex<ProgressLine>,
+}
+
+impl ThisMachine {
+    fn of(overrides: &Overrides) -> anyhow::Result<Self> {
+        let sources = Sources::from(overrides.clone()).or_file(INSTALLED.as_ref());
+        let named = std::env::var_os(config::CONFIG_FILE)
+            .filter(|file| !file.is_empty())
+            .map(PathBuf::from);
+        let config = sources
+            .overrides
+            .config
+            .clone()
+            .or(named)
+            .or_else(|| overrides.data.is_none().then(|| INSTALLED.into()));
+
+        let data = match &config {
+            Some(file) if overrides.data.is_none() && !file.exists() && file == Path::new(INSTALLED) => {
+                INSTALLED_DATA.into()
+            }
+            Some(file) if overrides.data.is_none() && !file.exists() => {
+                path::absolute(file.with_file_name("data"))?
+            }
+            _ => path::absolute(sources.data_directory())?,
+        };
+        let user = match fs::metadata(&data) {
+            Ok(directory) => User::from_uid(Uid::from_raw(directory.uid()))?,
+            Err(_) if data == Path::new(INSTALLED_DATA) => User::from_name(SERVICE_USER)?,
+            Err(_) => None,
+        };
+        Ok(Self {
+            config,
+            data,
+            user,
+            progress: Mutex::default(),
+        })
+    }
+
+    fn is_service(&self) -> bool {
+        self.config.as_deref() == Some(Path::new(INSTALLED)) && Path::new("/run/systemd/system").exists()
+    }
+}
+
+impl Machine for ThisMachine {
+    fn first_configuration(&self) -> String {
+        let mut text = "# Written by \"angarium adopt\". \"angarium check config --explain\" lists all settings.\n\n[server]\n".to_owned();
+        // This value in JSON is also TOML.
+        text += &format!("data = {}\n", json!(self.data.to_string_lossy()));
+        if self.is_service() {
+            // The unit creates this directory.
+            text += "sendmail = \"/run/angarium/sendmail.sock\"\n";
+        }
+        text
+    }
+
+    fn can_server_read(&self, file: &Path) -> bool {
+        let is_hidden = self.is_service()
+            && ["/home", "/root", "/tmp", "/var/tmp"]
+                .iter()
+                .any(|hidden| file.starts_with(hidden));
+        !is_hidden
+            && self
+                .user
+                .as_ref()
+                .is_none_or(|user| privileges::check_readable(&user.name, file).is_ok())
+    }
+
+    fn server_user(&self) -> Option<(u32, u32)> {
+        self.user
+            .as_ref()
+            .map(|user| (user.uid.as_raw(), user.gid.as_raw()))
+    }
+
+    fn start_server(&self) -> anyhow::Result<()> {
+        match &self.config {
+            Some(_) if self.is_service() => start_service(),
+            Some(file) => bail!(
+                "no server is running; start it, and run this command again:\n    angarium serve --config {}",
+                file.display()
+            ),
+            None => bail!("no server is running on {}", self.data.display()),
+        }
+    }
+
+    fn rehearse(&self, config: Config) -> anyhow::Result<Rehearsal> {
+        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+        let server = runtime.block_on(async {
+            let (store, _) = open_store(&config, false)?;
+            Server::start(config, store).await
+        })?;
+        Ok(Box::new(RunningRehearsal(Some((runtime, server)))))
+    }
+
+    fn say(&self, text: &str) {
+        self.progress.lock().clear();
+        eprintln!("{text}");
+    }
+
+    fn progress(&self, done: u64, total: Option<u64>) {
+        self.progress.lock().show(&Progress {
+            what: "messages".to_owned(),
+            done,
+            total,
+        });
+    }
+}
+
+struct RunningRehearsal(Option<(tokio::runtime::Runtime, Server)>);
+
+impl Drop for RunningRehearsal {
+    fn drop(&mut self) {
+        if let Some((runtime, server)) = self.0.take() {
+            // Its files are deleted next, however it ends.
+            drop(runtime.block_on(server.stop()));
+            runtime.shutdown_timeout(Duration::from_secs(1));
+        }
+    }
+}
