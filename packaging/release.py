@@ -163,6 +163,13 @@ def manuals(program: pathlib.Path, zsh_directory: str) -> dict[str, bytes]:
     }
 
 
+def control_fields(version: str) -> dict[str, str]:
+    return {
+        "version": version.replace("-", "~"),  # sorts 1.0.0-rc.1 before 1.0.0
+        "maintainer": os.environ.get("DEBEMAIL") or run("git", "log", "-1", "--format=%an <%ae>"),
+    }
+
+
 def debian_package(program, version, documents, work):
     files = {
         "usr/bin/angarium": program.read_bytes(),
@@ -177,31 +184,45 @@ def debian_package(program, version, documents, work):
     (work / "debian/control").touch()
     (work / "DEBIAN").mkdir()
     control = (PACKAGING / "debian/control").read_text().format(
-        version=version.replace("-", "~"),  # sorts 1.0.0-rc.1 before 1.0.0
+        **control_fields(version),
         architecture=ARCHITECTURE,
-        maintainer=os.environ.get("DEBEMAIL") or run("git", "log", "-1", "--format=%an <%ae>"),
         size=sum(map(len, files.values())) // 1024,
         libraries=run("dpkg-shlibdeps", "-O", program, cwd=work).removeprefix("shlibs:Depends="),
     )
     md5sums = "".join(f"{hashlib.md5(files[path]).hexdigest()}  {path}\n" for path in sorted(files))
     files |= {"DEBIAN/control": control.encode(), "DEBIAN/md5sums": md5sums.encode()}
     files |= {f"DEBIAN/{name}": (PACKAGING / "debian" / name).read_bytes() for name in ("postinst", "prerm", "postrm")}
-    root = work / "root"
-    for path, content in files.items():
+    return build_package(work / "angarium-root", files, {})
+
+
+def mta_package(version: str, work: pathlib.Path) -> bytes:
+    """Makes Angarium the mail transport agent. Debian allows only one, so the main package cannot be that beside Postfix."""
+    control = (PACKAGING / "debian/mta-control").read_text().format(**control_fields(version))
+    links = {
+        "usr/sbin/sendmail": "../bin/angarium",
+        "usr/lib/sendmail": "../bin/angarium",
+        "usr/bin/mailq": "angarium",
+        "usr/bin/newaliases": "angarium",
+        "usr/share/doc/angarium-mta": "angarium",
+    }
+    return build_package(work / "angarium-mta-root", {"DEBIAN/control": control.encode()}, links)
+
+
+def build_package(root: pathlib.Path, files: dict[str, bytes], links: dict[str, str]) -> bytes:
+    for path in [*files, *links]:
         (root / path).parent.mkdir(parents=True, exist_ok=True)
+    for path, content in files.items():
         (root / path).write_bytes(content)
         (root / path).chmod(0o755 if content.startswith((b"\x7fELF", b"#!")) else 0o644)
-    (root / "usr/sbin").mkdir()
-    for link in ("usr/sbin/sendmail", "usr/lib/sendmail"):
-        (root / link).symlink_to("../bin/angarium")
-    for link in ("usr/bin/mailq", "usr/bin/newaliases"):
-        (root / link).symlink_to("angarium")
+    for path, target in links.items():
+        (root / path).symlink_to(target)
+
     # dpkg-deb only lowers later times to SOURCE_DATE_EPOCH.
-    for path in [root, *root.rglob("*")]:
-        os.utime(path, (EPOCH, EPOCH), follow_symlinks=False)
-    environment = os.environ | {"SOURCE_DATE_EPOCH": str(EPOCH)}
-    run("dpkg-deb", "--root-owner-group", "--build", root, work / "angarium.deb", env=environment)
-    return (work / "angarium.deb").read_bytes()
+    for entry in [root, *root.rglob("*")]:
+        os.utime(entry, (EPOCH, EPOCH), follow_symlinks=False)
+    package = root.with_suffix(".deb")
+    run("dpkg-deb", "--root-owner-group", "--build", root, package, env=os.environ | {"SOURCE_DATE_EPOCH": str(EPOCH)})
+    return package.read_bytes()
 
 
 def image(program, version, documents):
@@ -279,6 +300,7 @@ def main():
         chart["angarium/Chart.yaml"] = re.sub(rb"(?m)^(version|appVersion): .*", rb"\1: " + version.encode(), chart["angarium/Chart.yaml"])
         files = {
             f"angarium_{version}_{ARCHITECTURE}.deb": debian_package(program, version, documents, work),
+            f"angarium-mta_{version}_all.deb": mta_package(version, work),
             f"angarium-{version}-{ARCHITECTURE}.oci.tar": image(program, version, with_system),
             f"angarium-{version}-chart.tgz": compress(tar(chart)),
             f"angarium-{version}.cdx.json": documents["bom.cdx.json"],

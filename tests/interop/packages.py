@@ -68,6 +68,8 @@ _angarium angarium que angarium
 echo "${COMPREPLY[@]}"
 """
 
+COUNT = "import imaplib; it = imaplib.IMAP4_SSL('127.0.0.1'); it.login('alice', 'secret'); print(int(it.select()[1][0]))"
+
 READY = "import http.client as web; it = web.HTTPConnection('127.0.0.1:9090'); it.request('GET', '/readyz'); print(it.getresponse().status)"
 
 # Runs "angarium setup" on a terminal, and answers each question when it appears.
@@ -189,14 +191,14 @@ def the_bill_of_materials_lists_what_is_linked(work):
 
 
 def the_package_has_the_man_page_and_completions(work):
-    run("dpkg-deb", "--extract", file_of(work, "*.deb"), work / "manuals")
+    run("dpkg-deb", "--extract", file_of(work, "angarium_*.deb"), work / "manuals")
     assert ".TH ANGARIUM 1" in run("zcat", work / "manuals/usr/share/man/man1/angarium.1.gz")
     for shell, path in COMPLETIONS.items():
         assert (work / "manuals/usr/share" / path).read_text().strip() == run(work / "angarium", "completion", shell)
 
 
 def the_debian_package_from_installation_to_purge(work):
-    package = file_of(work, "*.deb")
+    package = file_of(work, "angarium_*.deb")
     run("dpkg-deb", "--raw-extract", package, work / "newer")
     run("sed", "-i", "s/^Version: .*/&+newer/", work / "newer/DEBIAN/control")
     (work / "newer/usr/share/doc/angarium/newer").touch()
@@ -239,6 +241,38 @@ def the_debian_package_from_installation_to_purge(work):
         assert shell("test -e /var/lib/angarium/format; find /etc /usr -name '*angarium*'") == ""
 
 
+def the_package_adopts_the_postfix_and_dovecot_of_debian(work):
+    """Their configuration is that of Debian's packages, with Maildir for the users of the machine."""
+    (work / "old").mkdir()
+    # Apt works out what the other system lacks.
+    root = os.environ["DEBIAN_ROOT"]
+    options = [f"-oDir::State::status={root}/var/lib/dpkg/status", f"-oDir::Cache::archives={work}/old", "-oDir::Cache::pkgcache="]
+    run("apt-get", "install", "--yes", "--download-only", "--no-install-recommends", *options, "postfix", "dovecot-imapd")
+
+    with booted(work) as shell:
+        shell("echo 'postfix postfix/mailname string example.org' | debconf-set-selections; apt-get install -y /mnt/old/*.deb")
+        shell("useradd --create-home alice; echo alice:secret | chpasswd; echo 'root: alice' >>/etc/aliases; newaliases")
+        shell("postconf home_mailbox=Maildir/ myhostname=mail.example.org 'mydestination=example.org, mail.example.org, localhost'")
+        shell("echo 'mail_location = maildir:~/Maildir' >/etc/dovecot/local.conf; systemctl restart postfix dovecot")
+        shell("sendmail root", input="Subject: before\n\nText\n")
+        until("the first message", lambda: shell("ls /home/alice/Maildir/new 2>/dev/null || true"))
+
+        listening = shell("ss -Hltnp")
+        assert "angarium adopt" in shell("apt-get install -y /mnt/release/angarium_*.deb")
+        assert "0 not possible" in (shown := shell("angarium adopt")), shown
+        assert shell("ss -Hltnp") == listening and shell("dpkg -S /usr/sbin/sendmail").startswith("postfix")
+        shell("angarium adopt --copy; systemctl is-active postfix@- dovecot angarium")
+        shell("angarium adopt --switch")
+
+        assert shell("systemctl is-enabled postfix dovecot angarium || true").split() == ["disabled", "disabled", "enabled"]
+        shell("sendmail root", input="Subject: after\n\nText\n")
+        until("the second message", lambda: shell("python3 -", input=COUNT) == "2")
+        shell("apt-get install -y /mnt/release/angarium-mta_*.deb; test ! -e /usr/sbin/postconf")
+        shell("sendmail root", input="Subject: without Postfix\n\nText\n")
+        until("the third message", lambda: shell("python3 -", input=COUNT) == "3")
+        shell("apt-get remove -y angarium; test ! -L /usr/sbin/sendmail; test -z \"$(dpkg-divert --list '*mail*')\"")
+
+
 def setup_can_be_repeated_after_a_failure(work):
     setup = "angarium setup --domain example.org --account alice"
     with booted(work) as shell:
@@ -257,7 +291,7 @@ def setup_can_be_repeated_after_a_failure(work):
 
 
 def the_ansible_role_installs_once(work):
-    package = file_of(work, "*.deb").name
+    package = file_of(work, "angarium_*.deb").name
     variables = f"angarium_package=/mnt/release/{package} angarium_domain=example.org angarium_account=alice angarium_password=secret"
     play = f"PYTHONPATH=/opt python3 -m ansible playbook -v -i /root/hosts /srv/site.yml -e '{variables}'"
     with booted(work) as shell:
@@ -265,6 +299,7 @@ def the_ansible_role_installs_once(work):
         shown = shell(play)
         assert "IN MX 10 mail.example.org." in shown and "secret" not in shown, shown
         shell("python3 - first", input=MAIL)
+        assert shell("dpkg-query -W -f '${Status}' angarium-mta") == "install ok installed"
         assert "changed=0" in shell(play)
         shell(f"cp {CONFIG} /root/own; printf '[smtp]\\nmax_recipients = 123\\n' >>/root/own")
         assert "RUNNING HANDLER" in shell(play + " -e angarium_config=/root/own")
@@ -389,6 +424,7 @@ def main():
     of_files = [the_bill_of_materials_lists_what_is_linked, the_package_has_the_man_page_and_completions, the_chart_renders_valid_objects_and_settings]
     in_podman = [the_image_runs_without_privileges, three_containers_with_the_settings_of_the_chart_form_a_cluster]
     in_debian = [the_debian_package_from_installation_to_purge, setup_can_be_repeated_after_a_failure, the_ansible_role_installs_once]
+    in_debian.append(the_package_adopts_the_postfix_and_dovecot_of_debian)
     with tempfile.TemporaryDirectory() as work, concurrent.futures.ThreadPoolExecutor() as pool:
         work = pathlib.Path(work)
         work.chmod(0o755)
@@ -398,7 +434,7 @@ def main():
             debian = pool.submit(make_debian, root)
         if given.is_dir():
             shutil.copytree(given, work / "release")
-            run("dpkg-deb", "--extract", file_of(work, "*.deb"), work / "files")
+            run("dpkg-deb", "--extract", file_of(work, "angarium_*.deb"), work / "files")
             (work / "files/usr/bin/angarium").rename(work / "angarium")
             in_debian.append(the_static_program_runs_without_loading_libraries)
         else:

@@ -1,12 +1,13 @@
-- name: Copy the package
+- name: Copy the packages
   ansible.builtin.copy:
-    src: "{{ angarium_package }}"
-    dest: /var/cache/angarium.deb
+    src: "{{ item.value }}"
+    dest: "/var/cache/{{ item.key }}"
     mode: "0644"
+  loop: "{{ {'angarium.deb': angarium_package, 'angarium-mta.deb': angarium_mta_package} | dict2items | selectattr('value') }}"
 
 # The apt module installs files with dpkg, which cannot remove another mail server.
 - name: Install or upgrade the package
-  ansible.builtin.command: apt-get install --yes /var/cache/angarium.deb
+  ansible.builtin.command: apt-get install --yes /var/cache/angarium.deb {{ '/var/cache/angarium-mta.deb' if angarium_mta_package else '' }}
   environment: { DEBIAN_FRONTEND: noninteractive, LC_ALL: C }
   register: angarium_installation
   changed_when: "'Setting up angarium' in angarium_installation.stdout"
