@@ -24,6 +24,7 @@ attacks        run      main     hostile clients beside honest ones
 bucket         run      main     object storage in SeaweedFS
 operations     run      main     restarts, mailing lists, forwarding, personal data and encryption
 people         run      main     the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
+adoption       run      main     angarium adopt with Postfix and Dovecot: clients keep their caches, under load and with kills
 console        run      main     the types of the scripts of console and webmail, and both in Chromium
 format         run      idle     cargo fmt
 ruff           run      idle     lints Python files that are not exempt
@@ -226,6 +227,12 @@ step_people() {
     interop interop/{chores.py,scim.py,directories.py,single_sign_on.py}
 }
 
+step_adoption() {
+    [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
+    need_clients
+    interop interop/adoption{,_faults,_remote}.py
+}
+
 step_console() {
     need_peers
     need_npm console
@@ -310,7 +317,7 @@ step_deb() {
     need_optimised dist
 
     packaging/release.py "$RUN/deb" --program "$ANGARIUM"
-    dpkg-deb --extract "$RUN"/deb/*.deb "$RUN/deb/root"
+    dpkg-deb --extract "$RUN"/deb/angarium_*.deb "$RUN/deb/root"
     tests/interop/first_steps.sh "$RUN/deb/root/usr/bin/angarium"
 }
 
