@@ -75,6 +75,7 @@ pub use values::byte_size::ByteSize;
 pub use values::duration::{parse_duration, print_duration};
 pub use values::endpoint::{Endpoint, Host};
 pub use values::network::Network;
+pub use values::prefix::Prefix;
 pub use values::secret::{SecretManager, SecretReference};
 pub use values::url::{BucketUrl, HttpsUrl, WebhookUrl};
 pub use values::window::Window;

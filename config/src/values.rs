@@ -4,6 +4,7 @@ pub(crate) mod byte_size;
 pub(crate) mod duration;
 pub(crate) mod endpoint;
 pub(crate) mod network;
+pub(crate) mod prefix;
 pub(crate) mod secret;
 pub(crate) mod url;
 pub(crate) mod window;

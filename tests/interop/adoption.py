@@ -82,8 +82,8 @@ def a_copy_leaves_the_old_files_alone(story):
         client.expunge()
 
     def files():
-        """Dovecot keeps its indexes and counts up to date whenever it reads."""
-        own = re.compile(r"/dovecot[.-](list\.)?(index|uidlist|uidvalidity|acl-list|mailbox\.log|map)|maildirsize|svbin")
+        """Dovecot keeps its indexes and counts up to date whenever it reads. `shared-mailboxes` is its index of the ACL files."""
+        own = re.compile(r"/dovecot[.-](list\.)?(index|uidlist|uidvalidity|acl-list|mailbox\.log|map)|maildirsize|svbin|shared-mailboxes")
         return {path: text for path, text in story.old.files().items() if not own.search(path)}
 
     before = files()

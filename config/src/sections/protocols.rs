@@ -10,6 +10,7 @@ use crate::{
     values::{
         byte_size::ByteSize,
         duration::{DAY, MINUTE, SECOND},
+        prefix::Prefix,
     },
 };
 
@@ -164,7 +165,7 @@ section! {
         separator: String = "/".to_owned();
 
         /// What precedes the names of a user's own folders, such as "INBOX.".
-        personal_prefix: String = String::new();
+        personal_prefix: Prefix = Prefix::default();
 
         /// What precedes the owners of shared folders.
         shared_prefix: String = OTHER_USERS.to_owned();
@@ -176,7 +177,7 @@ section! {
         shared_inbox_level: bool = true;
 
         /// What precedes the names of public folders. It may be empty if personal_prefix is not.
-        public_prefix: String = PUBLIC_FOLDERS.to_owned();
+        public_prefix: Prefix = Prefix(PUBLIC_FOLDERS.to_owned());
     }
 }
 

@@ -15,7 +15,10 @@ async fn a_mirror_keeps_its_numbers_and_a_short_key_signs() -> Result<()> {
             .await?
             .ok("STATUS INBOX (MESSAGES UIDNEXT UIDVALIDITY)")
             .await?;
-        has(status.text(), &[stored.fact("/status")]);
+        // A restore skips UIDs, which clients may have seen after the backup.
+        if source == Source::Store {
+            has(status.text(), &[stored.fact("/status")]);
+        }
 
         let text = format!("From: {ALICE}\r\nSubject: With the old key\r\n\r\nText\r\n");
         let mut client = stored.submission(ALICE, PASSWORD).await?;

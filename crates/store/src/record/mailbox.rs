@@ -84,7 +84,7 @@ pub struct MailboxMessage {
     pub flags: StoredFlags,
     /// INTERNALDATE.
     pub internal_date: Timestamp,
-    /// The MODSEQ at which it was appended; grows with the UID.
+    /// The MODSEQ at which it was appended. Above the floor of its mailbox, it grows with the UID.
     pub appended: ModSeq,
     /// The MODSEQ of its last change. If this is not `appended`, the message is in the index of changed
     /// messages.

@@ -183,7 +183,11 @@ impl StoreCheck<'_> {
             let entry = owner.key.changed(row.modseq, uid);
             self.count("entries of the index of changed messages", &entry, 1);
         }
-        let is_newer = owner.newest < row.appended;
+        // A mirror may add a message below others, and then raises the floor to its MODSEQ.
+        let was_placed = owner
+            .state
+            .is_none_or(|state| owner.newest <= state.vanished_floor);
+        let is_newer = owner.newest < row.appended || was_placed;
         self.expect(key, is_newer, "MODSEQ at append does not grow with the UID");
         self.mailbox = Some(Owner {
             newest: row.appended,

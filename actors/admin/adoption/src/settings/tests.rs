@@ -75,7 +75,7 @@ fn the_file_keeps_its_comments_and_gives_up_the_old_ports() {
         before
     );
     let config = config::parse(&[Source::file("a", text)], Profile::Production).unwrap();
-    assert!(!config.listeners["mx"].enabled && config.listeners[PREVIEW].enabled);
+    assert_eq!(Vec::from_iter(config.listeners.keys()), [PREVIEW]);
 
     let mut file = ConfigFile::open(&path, &Unprivileged).unwrap();
     file.open_listeners(&journal);

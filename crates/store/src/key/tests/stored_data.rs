@@ -148,7 +148,6 @@ fn every_variant_has_stored_data() {
         // Their commands keep no outcome.
         "Outcome::FlagsChanged",
         "Outcome::Reaped",
-        "Outcome::MarkedRecent",
         // A plan has the time of the deletion instead.
         "Status::Deleted",
     ];
