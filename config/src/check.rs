@@ -114,6 +114,15 @@ impl Checks<'_> {
                 "required: the domain of the list",
             );
         }
+        for (name, list) in &config.dns_lists {
+            let points = format!("dns_lists.{name}.points");
+            if list.links && list.points == 0 {
+                self.error(&[&points], "required for a list of links, such as 4");
+            }
+            if list.points > 0 && !config.inbound.signals {
+                self.error(&[&points, "inbound.signals"], "points need the built-in signals");
+            }
+        }
         if config.oidc.issuer.is_some() && config.oidc.client_id.is_none() {
             let message = "required: the id of this server at the provider";
             self.error(&["oidc.client_id", "oidc.issuer"], message);

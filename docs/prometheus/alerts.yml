@@ -146,3 +146,15 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "A Sieve script has failed in the last 24 hours", evidence: "angarium trail MESSAGE"}
+      - alert: AngariumDnsList
+        expr: angarium_alerts_level{rule="dns_list"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "A DNS list fails its test entries", evidence: "angarium check routine"}
+      - alert: AngariumNewRecipients
+        expr: angarium_alerts_level{rule="new_recipients"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "An account has written to too many new recipients, and may be stolen", evidence: "angarium queue list --why rate-limit"}

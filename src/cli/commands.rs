@@ -59,6 +59,7 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
         // Each run takes as long as it measures.
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
         "filter score" => perform_once(target, &filter::score(invocation)?, None),
+        "filter signals" => perform_once(target, &filter::signals(invocation)?, None),
         "restore" => perform_once(
             target,
             offline::of_account(invocation)?.as_ref().unwrap_or(invocation),

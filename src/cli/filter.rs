@@ -1,15 +1,19 @@
-//! Reads the files of `filter learn` and `filter score`. The server gets only their tokens.
+//! Reads the files of `filter learn`, `filter score` and `filter signals`. The server gets only their tokens or signals.
 
 use std::io;
 
+use anyhow::ensure;
 use operation_schema::protocol::{MAX_REQUEST, MAX_TEXT};
 use serde_json::{Value, json};
 use spam_classifier::{MAX_MESSAGE_OCTETS, Sample};
+use spam_signals::report_of_file;
 
 use super::{arguments::Invocation, input::read};
 
 /// Octets of a request that are for messages. The rest is for options.
 const MAX_BATCH_OCTETS: usize = MAX_REQUEST - 4 * MAX_TEXT;
+/// Octets of a message for `filter signals`.
+const MAX_FILE_OCTETS: usize = 128 << 20;
 
 /// `filter score` with the tokens of its input.
 pub(super) fn score(invocation: &Invocation) -> anyhow::Result<Invocation> {
@@ -25,6 +29,23 @@ pub(super) fn score(invocation: &Invocation) -> anyhow::Result<Invocation> {
         "tokens".to_owned(),
         Sample::of_file(&message).tokens().hashes().into(),
     );
+    Ok(invocation)
+}
+
+/// `filter signals` with the signals of its input.
+pub(super) fn signals(invocation: &Invocation) -> anyhow::Result<Invocation> {
+    let mut invocation = invocation.clone();
+    let fields = &mut invocation.request.request;
+    let message = read(fields.remove("file").as_ref(), MAX_FILE_OCTETS + 1)?;
+    ensure!(
+        message.len() <= MAX_FILE_OCTETS,
+        "the message has more than {} MiB",
+        MAX_FILE_OCTETS >> 20
+    );
+    ensure!(!message.trim_ascii().is_empty(), "the message is empty");
+
+    let field = report_of_file(&message).field().replace("\r\n", "");
+    fields.insert("field".to_owned(), field.into());
     Ok(invocation)
 }
 

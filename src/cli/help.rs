@@ -38,7 +38,7 @@ const TASKS: [(&str, &str); 11] = [
     ),
     (
         "Mailboxes, rules and spam",
-        "import mirror mailbox public-folder mail rule sieve forwarding vacation sender filter",
+        "import mirror mailbox public-folder mail rule sieve forwarding vacation sender filter quarantine",
     ),
     (
         "Calendars, contacts and phones",
@@ -167,6 +167,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "mailing-list" => "Manage mailing lists and their held posts",
         "mailing-list member" => "Manage the members of a mailing list",
         "public-folder" => "Manage the folders that all accounts of a tenant see",
+        "quarantine" => "Show the mail that is held because it may be forged or harmful",
         "queue" => "Show why mail waits, and retry, hold or delete it",
         "resource" => "Manage rooms and equipment that answer invitations by themselves",
         "retention" => "Manage how long mail stays in folders",

@@ -1,6 +1,7 @@
 //! `angarium setup`: from an installed program to a server with one account. Steps that are done already are skipped, so it
 //! can be repeated after a failure.
 
+mod dns_lists;
 mod encryption;
 
 use std::{
@@ -65,6 +66,9 @@ pub(super) struct FirstSetup {
     /// The master key for that, which is created if it is missing (default: /etc/angarium/master-key)
     #[arg(long, value_name = "FILE", requires = "encrypt")]
     master_key: Option<PathBuf>,
+    /// Look up servers and links in the DNS lists of this provider, whose terms you accept; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    dns_list: Vec<dns_lists::Preset>,
     /// Do not start the server with systemd, as in a container
     #[arg(long)]
     no_start: bool,
@@ -87,6 +91,7 @@ impl FirstSetup {
             print(&format!("{INSTALLED} exists and is not changed\n"))?;
         } else {
             let mut text = self.configuration(domain)?;
+            text += &dns_lists::sections(&self.dns_list)?;
             if encrypts {
                 text += &encryption::section(self.master_key.as_deref())?;
             }

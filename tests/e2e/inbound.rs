@@ -50,7 +50,13 @@ impl Internet {
 
     async fn node(&self, settings: &[&str]) -> Result<Node> {
         let dns = format!("outbound.dns={}", self.dns.address);
-        Node::new(&[&[&*dns, "listeners.mx.xclient_from=127.0.0.0/8"], settings].concat()).await
+        // The messages here are so bare that the signals would take those of strangers for junk.
+        let own = [
+            &*dns,
+            "listeners.mx.xclient_from=127.0.0.0/8",
+            "inbound.signals=false",
+        ];
+        Node::new(&[&own, settings].concat()).await
     }
 
     fn signed(&self, domain: &str, text: &str) -> Result<String> {

@@ -58,6 +58,7 @@ mod shell;
 mod sieve_delivery;
 mod smtp;
 mod spam_filter;
+mod spam_protection;
 mod statsd;
 mod storage;
 mod stored_data;

@@ -80,6 +80,7 @@ if child == 0:
     os.execvp("angarium", ["angarium", "setup"])
 shown = b""
 answers = [(b"domain: ", b"example.org"), (b"account: ", b"alice"), (b"[no]: ", b""), (b"[mail.example.org]: ", b"")]
+answers += [(b"[none]: ", b"")]
 for question, answer in [*answers, (b"password: ", b"secret")]:
     while not shown.endswith(question):
         shown += (part := os.read(terminal, 4096))

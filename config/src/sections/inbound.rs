@@ -37,6 +37,10 @@ section! {
         /// Whether SPF, DKIM, DMARC and ARC are verified. The DNS servers are those of outbound.dns.
         authentication: bool = true;
 
+        /// Whether the built-in signals file mail in Junk. They need no training, and never refuse a message. With authentication,
+        /// the reverse name of each client is looked up for them.
+        signals: bool = true;
+
         /// The action if DMARC fails and the domain of the author has p=reject.
         dmarc_reject: InboundAction = InboundAction::Reject;
 
@@ -77,17 +81,30 @@ section! {
         /// How long mail stays in quarantine. Then it is deleted; its sender is not told. Keep it below store.trail_retention,
         /// so that the trail still tells why.
         quarantine_retention: Duration = 10 * DAY, SECOND..=365 * DAY;
+
+        /// Whether users get a daily digest of their mail in quarantine, and may release it on their account page. They never see
+        /// what a virus scanner has caught.
+        self_release: bool = false;
     }
 }
 
 section! {
-    /// A DNS block list or allow list of client addresses (RFC 5782). Replies and trails show its name, not its zone.
+    /// A DNS block list or allow list of client addresses, or a list of domains (RFC 5782). Replies and trails show its name, not its zone.
     pub struct DnsList: Shared {
         /// The zone. Required.
         zone: Option<DomainName> = None;
 
         /// What a listing adds to the score of a client; negative for an allow list. See inbound.block_threshold.
         weight: i32 = 1, -1_000..=1_000;
+
+        /// If above 0, a listing adds so many points to the built-in signals, of which 5 mean Junk, and weight is not used.
+        points: u32 = 0, 0..=10;
+
+        /// Whether it lists domains, which are taken from the links in a message. Needs points.
+        links: bool = false;
+
+        /// A name below the zone that the list always has, if it is not "2.0.0.127", or "test" for a list of domains.
+        test_entry: Option<String> = None;
 
         /// The answers that count, such as `["127.0.0.2", "127.0.0.4/30"]`; without any, all that are not error codes.
         codes: Vec<Network> = Vec::new();

@@ -95,6 +95,13 @@ section! {
         /// The same for all accounts of a tenant.
         sent_per_tenant: u32 = 50_000, 0..=MAX_COUNT;
 
+        /// Recipients on other servers to whom an account can write for the first time in a day. Mail for further ones is held in
+        /// the queue, with an alert. "angarium setup" sets it to 200.
+        new_recipients_per_account: u32 = 0, 0..=MAX_COUNT;
+
+        /// The accounts that have no such limit, because they send newsletters or notices.
+        bulk_senders: Vec<message::EmailAddress> = Vec::new();
+
         /// Audit entries and stored API responses that a user can cause in a day, half of it with one token or session. A
         /// change takes about 500 bytes. Further ones get 429.
         audit_per_account: ByteSize = ByteSize::mib(16), ByteSize::bytes(0)..=ByteSize::gib(2);

@@ -80,6 +80,11 @@ impl<'a> Summary<'a> {
         thread::hash_of(self.listed, b"message-id")
     }
 
+    /// The same for the message that a header names in In-Reply-To.
+    pub fn answered_by(header: &[u8]) -> Option<ThreadId> {
+        thread::hash_of(header, b"in-reply-to")
+    }
+
     /// The number of ids in References, which is 0 with only In-Reply-To; `None` if the message is not a reply.
     pub fn references(&self) -> Option<usize> {
         thread::references(self.listed)

@@ -31,7 +31,7 @@ pub fn header_value(value: &[u8]) -> String {
 }
 
 /// A body without its transfer encoding.
-pub(crate) fn body(encoding: &Encoding, body: &[u8]) -> Vec<u8> {
+pub fn body(encoding: &Encoding, body: &[u8]) -> Vec<u8> {
     let mut decoded = Vec::with_capacity(body.len());
     let mut decoder = TransferDecoder::new(encoding).unwrap_or(TransferDecoder::Binary);
     decoder.decode(body, true, &mut decoded);

@@ -11,6 +11,8 @@ pub const MIN_SPAM: u32 = 10;
 /// A model is computed from so many of the newest messages of each class.
 pub const MAX_OF_CLASS: usize = 4000;
 
+/// A model that has learned fewer good newsletters takes them for spam.
+const MIN_NEWSLETTERS: usize = 20;
 /// Tokens of a model, of 12 octets each. Ordinary mail stays below that.
 const MAX_KNOWN: usize = 250_000;
 /// The probability of an unknown token, and as how many messages it counts.
@@ -40,6 +42,7 @@ pub struct Model {
     bias: f64,
     ham: u32,
     spam: u32,
+    pub(crate) is_young: bool,
 }
 
 impl Model {
@@ -56,18 +59,18 @@ impl Model {
         messages.sort_unstable();
         messages.sort_by_cached_key(|(_, tokens)| {
             tokens
-                .hashes()
+                .scored()
                 .iter()
                 .fold(0, |sum: u32, hash| sum.wrapping_add(*hash))
         });
         let (mut known, mut bias) = (HashMap::<u32, TokenStatistics>::new(), 0.0);
         for (is_spam, tokens) in &messages {
             let scale = scale(tokens);
-            let weights = tokens.hashes().iter().filter_map(|hash| known.get(hash));
+            let weights = tokens.scored().iter().filter_map(|hash| known.get(hash));
             let sum: f64 = weights.map(|token| f64::from(token.weight)).sum();
             let step = LEARNING_RATE * (f64::from(*is_spam) - sigmoid(bias + sum * scale));
             bias += step / 10.0;
-            for hash in tokens.hashes() {
+            for hash in tokens.scored() {
                 if known.len() >= MAX_KNOWN && !known.contains_key(hash) {
                     continue;
                 }
@@ -79,7 +82,11 @@ impl Model {
         }
         let mut tokens = Vec::from_iter(known);
         tokens.sort_unstable_by_key(|(hash, _)| *hash);
+        let newsletters = messages
+            .iter()
+            .filter(|(is_spam, tokens)| !is_spam && tokens.is_newsletter());
         Some(Self {
+            is_young: newsletters.count() < MIN_NEWSLETTERS,
             tokens,
             bias,
             ham,
@@ -99,7 +106,7 @@ impl Model {
 
     pub(crate) fn score(&self, tokens: &Tokens) -> f64 {
         let (mut weights, mut for_ham, mut for_spam, mut combined) = (0.0, 0.0, 0.0, 0_u32);
-        for token in tokens.hashes().iter().filter_map(|hash| self.token(*hash)) {
+        for token in tokens.scored().iter().filter_map(|hash| self.token(*hash)) {
             weights += f64::from(token.weight);
             let probability = self.probability(token);
             if (probability - 0.5).abs() >= MIN_DEVIATION {
@@ -137,7 +144,7 @@ fn chi_square_tail(k: u32, x: f64) -> f64 {
 
 /// The value of each token of a message in the regression.
 pub(crate) fn scale(tokens: &Tokens) -> f64 {
-    (tokens.hashes().len().max(1) as f64).sqrt().recip()
+    (tokens.scored().len().max(1) as f64).sqrt().recip()
 }
 
 pub(crate) fn sigmoid(x: f64) -> f64 {

@@ -103,6 +103,12 @@ impl Classifier {
         Some((score, deciding))
     }
 
+    /// Whether the model with this name has learned too few good newsletters to be trusted alone.
+    pub fn is_young(&self, name: &str) -> bool {
+        self.models()
+            .any(|(known, _, model)| known == name && model.is_young)
+    }
+
     /// The tokens of a message that speak most for spam, or most against it; the strongest first.
     pub fn clues(&self, sample: &Sample, tokens: &Tokens, for_spam: bool) -> Vec<Clue> {
         let weight = |hash| {
@@ -112,7 +118,7 @@ impl Classifier {
             REGRESSION_WEIGHT * scale(tokens) * weights.sum::<f64>()
         };
         let mut weights: Vec<_> = tokens
-            .hashes()
+            .scored()
             .iter()
             .map(|hash| (*hash, weight(*hash)))
             .collect();

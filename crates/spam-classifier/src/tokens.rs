@@ -27,6 +27,9 @@ const MAX_WORD_OCTETS: usize = 24;
 /// Characters of a token that an explanation shows.
 const MAX_SHOWN_CHARACTERS: usize = 60;
 
+/// Stands among the hashes of a newsletter. It is not a token: models count it, and give it no weight.
+const NEWSLETTER: u32 = 0;
+
 /// The hashes of the tokens of a message: ascending, and at most [`MAX_TOKENS`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tokens(Vec<u32>);
@@ -46,6 +49,16 @@ impl Tokens {
     /// The hashes.
     pub fn hashes(&self) -> &[u32] {
         &self.0
+    }
+
+    /// Whether the message can be unsubscribed from, and is no discussion.
+    pub fn is_newsletter(&self) -> bool {
+        self.0.first() == Some(&NEWSLETTER)
+    }
+
+    /// The hashes that are scored.
+    pub(crate) fn scored(&self) -> &[u32] {
+        self.0.strip_prefix(&[NEWSLETTER]).unwrap_or(&self.0)
     }
 
     /// The form in which they are stored.
@@ -120,6 +133,7 @@ pub struct Sample {
     pub(crate) found: Vec<(u32, TokenKind, Range<usize>)>,
     texts: String,
     sender: u32,
+    is_newsletter: bool,
 }
 
 impl Sample {
@@ -134,7 +148,12 @@ impl Sample {
             texts.push_str(text);
         });
         let sender = TokenKind::Sender.hash(name_and_address(&message.from).1);
-        Self { found, texts, sender }
+        Self {
+            found,
+            texts,
+            sender,
+            is_newsletter: !message.list_unsubscribe.is_empty() && !message.list_post.contains('<'),
+        }
     }
 
     /// Reads a file, whose lines may end with a bare LF, and which may begin with the `From ` line of an mbox.
@@ -149,7 +168,8 @@ impl Sample {
 
     /// The hashes of its tokens.
     pub fn tokens(&self) -> Tokens {
-        self.found.iter().map(|(hash, ..)| *hash).collect()
+        let hashes = self.found.iter().map(|(hash, ..)| *hash);
+        hashes.chain(self.is_newsletter.then_some(NEWSLETTER)).collect()
     }
 
     /// A hash of the address in From.
@@ -170,6 +190,8 @@ struct DecodedMessage {
     subject: String,
     from: String,
     reply_to: String,
+    list_unsubscribe: String,
+    list_post: String,
     is_author_proven: bool,
     /// What a reader sees of all text parts.
     text: String,
@@ -193,6 +215,8 @@ impl DecodedMessage {
                 b"subject" => &mut decoded.subject,
                 b"from" => &mut decoded.from,
                 b"reply-to" => &mut decoded.reply_to,
+                b"list-unsubscribe" => &mut decoded.list_unsubscribe,
+                b"list-post" => &mut decoded.list_post,
                 _ => continue,
             };
             if field.is_empty() {

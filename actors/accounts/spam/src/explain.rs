@@ -10,6 +10,7 @@ use runtime::admin::{AdminContext, Arg, Call, Operation, Word};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use spam_classifier::{Classifier, Clue, MAX_MESSAGE_OCTETS, Sample};
+use spam_signals::Report;
 use store::{
     key::{filter::ModelKey, mailbox::MailboxKey},
     read::{
@@ -67,6 +68,10 @@ pub struct FilterExplanation {
     for_junk: Vec<String>,
     /// The strongest signs of good mail.
     against_junk: Vec<String>,
+    /// Of the built-in signals, where 5 mean Junk; null if it was not examined.
+    points: Option<f64>,
+    /// The built-in signals, each with its points and its name.
+    signals: Vec<String>,
     /// What the filter has learned from this message.
     learned: Option<String>,
     /// What was found when it was delivered: authentication, block lists, filters and rules.
@@ -185,12 +190,24 @@ fn explanation(
             .collect()
     };
     let is_trace = |field: &[u8]| {
-        let names = ["Return-Path:", "X-Original-To:", "Delivered-To:"];
+        let names = [
+            "Return-Path:",
+            "X-Original-To:",
+            "Delivered-To:",
+            "X-Angarium-Signals:",
+        ];
         names.iter().any(|name| field.starts_with(name.as_bytes()))
     };
     let fields = split_header(&content.prefix).filter(|field| !is_trace(field));
     let unfolded = |field| Vec::from_iter(String::from_utf8_lossy(field).split_whitespace()).join(" ");
+    let report = Report::of_fields(&content.prefix);
     Ok(FilterExplanation {
+        points: report.as_ref().map(|report| report.points().as_f64()),
+        signals: report
+            .iter()
+            .flat_map(Report::reasons)
+            .map(|it| it.to_string())
+            .collect(),
         mailbox: name.to_string(),
         verdict: match score {
             Some((score, deciding)) => in_words(score, deciding),

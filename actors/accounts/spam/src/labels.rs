@@ -3,6 +3,8 @@
 //! Sessions call this themselves: the change feed would not tell who has moved a message, and may drop changes. A power
 //! cut between the move and its label keeps only the move.
 
+use std::collections::HashSet;
+
 use message::{
     Timestamp,
     mailbox::{FlagChange, SpecialUse, SystemFlags, Uid},
@@ -10,8 +12,9 @@ use message::{
 use operation_schema::Problem;
 use runtime::node::Node;
 use spam_classifier::{MAX_MESSAGE_OCTETS, Sample, Score};
+use spam_signals::{Points, Report};
 use store::{
-    command::MAX_TRAINED,
+    command::{MAX_TRAINED, Save},
     key::{filter::ModelKey, mailbox::MailboxKey},
     read::{
         bucket::object,
@@ -24,9 +27,10 @@ use store::{
 };
 
 use crate::{
-    beginning, is_enabled, report,
+    HEADER_OCTETS, beginning, is_enabled, report,
+    standing::{Author, Standing, header_of, only_author, save_all},
     training::{Labelled, learn},
-    verdict::{is_author_proven, score_at_delivery},
+    verdict::{is_author_proven, score_at_delivery, was_overruled},
 };
 
 /// Messages of one action that are examined for implicit labels.
@@ -35,8 +39,9 @@ const MAX_EXAMINED: usize = 100;
 const FEW_EVENTS: u32 = 20;
 /// Without a usable score, implicit labels end at so many events of a class: an account without spam must not learn for ever.
 const MAX_WITHOUT_SCORE: u32 = 200;
-/// Octets of a message in which its sender is looked for.
-const HEADER_OCTETS: usize = 32 << 10;
+
+/// Below so many good events, each newsletter that is read is learned.
+const MAX_FOR_ANY_NEWSLETTER: u32 = 1000;
 
 /// What has happened to messages in a mailbox.
 #[derive(Clone, Copy, Debug)]
@@ -97,7 +102,11 @@ pub async fn observe(
         at,
     };
     let learned = async {
-        let messages = node.read(move |store| observation.labelled(store)).await??;
+        let read = node.read(move |store| {
+            Ok::<_, Problem>((observation.standings(store)?, observation.labelled(store)?))
+        });
+        let (standings, messages) = read.await??;
+        save_all(node, &standings).await?;
         learn(node, model, &messages).await
     };
     if let Err(why) = Box::pin(learned).await {
@@ -114,6 +123,36 @@ struct Observation {
 }
 
 impl Observation {
+    /// What a move to Junk or out of it says about the senders, whatever the tier is. Blocks.
+    fn standings(&self, store: &Store) -> Result<Vec<Save>, Problem> {
+        let view = &store.snapshot();
+        let Some((is_spam, true)) = self.action.meaning(view, self.mailbox)? else {
+            return Ok(Vec::new());
+        };
+
+        let mut authors = HashSet::new();
+        for uid in &self.uids {
+            let Some(content) = mailbox::content(view, self.mailbox, *uid)? else {
+                continue;
+            };
+            let beginning = beginning(store, self.model.tenant, &content.blob, HEADER_OCTETS)?;
+            let is_aligned = Report::of_fields(&content.prefix).is_some_and(|it| it.is_author_proven);
+            let is_proven = is_aligned || is_author_proven(&content.prefix);
+            authors.extend(only_author(header_of(&beginning)).map(|it| Author::new(&it, is_proven)));
+        }
+
+        let standing = if is_spam {
+            Standing::Junked
+        } else {
+            Standing::Welcome
+        };
+        let mut saves = Vec::new();
+        for author in authors {
+            saves.extend(author.saves(self.model, standing, self.at)?);
+        }
+        Ok(saves)
+    }
+
     /// The messages to learn. Blocks.
     fn labelled(&self, store: &Store) -> Result<Vec<Labelled>, Problem> {
         let (view, mut labelled) = (&store.snapshot(), Vec::new());
@@ -168,6 +207,16 @@ impl Observation {
 
 /// Whether an implicit label is worth learning. A message without a prefix was not delivered, but uploaded or imported.
 fn is_informative(prefix: &[u8], is_spam: bool, training: &Training) -> bool {
+    let signals = Report::of_fields(prefix).unwrap_or_default();
+    if is_spam && signals.points() >= Points::JUNK {
+        // The model must not learn the mistakes of the signals.
+        return false;
+    }
+    // A model stays young until it has learned newsletters, also those that it gets right.
+    if !is_spam && (was_overruled(prefix) || signals.is_newsletter && training.ham < MAX_FOR_ANY_NEWSLETTER) {
+        return true;
+    }
+
     let score = score_at_delivery(prefix).filter(|_| training.ham.min(training.spam) >= FEW_EVENTS);
     let of_class = if is_spam { training.spam } else { training.ham };
     let is_beginning = !prefix.is_empty() && score.is_none() && of_class < MAX_WITHOUT_SCORE;

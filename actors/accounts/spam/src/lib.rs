@@ -4,12 +4,15 @@
 //! message. It is logged and counted, and the delivery or the move still succeeds.
 //!
 //! Deliveries call [`SpamFilter::judge`]. Sessions call [`observe`], which turns what users do into training events (`labels`,
-//! `training`), from which `models` computes the models. The statistics are in the crate `spam-classifier`.
+//! `training`), from which `models` computes the models. The statistics are in the crate `spam-classifier`. Imports call
+//! [`learn_from_mailboxes`]. `standing` has what an account thinks of each sender.
 
 mod explain;
 mod labels;
+mod mailboxes;
 mod models;
 mod operations;
+mod standing;
 mod training;
 mod verdict;
 
@@ -21,13 +24,18 @@ use store::{blob::BlobRef, key::filter::ModelKey, read::tenant::plan, store::Sto
 pub use self::{
     explain::{FilterExplain, MailExplain},
     labels::{MailAction, observe},
+    mailboxes::{FilterTrain, learn_from_mailboxes},
     models::SpamFilter,
     operations::{
         FilterForget, FilterLearn, FilterScore, FilterServerForget, FilterServerShow, FilterShare,
-        FilterShow, FilterUnshare,
+        FilterShow, FilterSignals, FilterUnshare,
     },
+    standing::{Standing, addresses_in, answers_sent_mail, header_of, only_author},
     verdict::{JudgedMessage, SharedSample, Verdict, probability_at_delivery},
 };
+
+/// Octets of a message in which its header is looked for.
+const HEADER_OCTETS: usize = 32 << 10;
 
 /// Whether the tier of the tenant includes the filter. Blocks.
 fn is_enabled(view: &View, model: ModelKey) -> Result<bool, Problem> {

@@ -7,6 +7,7 @@ use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use spam_classifier::Tokens;
+use spam_signals::{Points, Report};
 use store::{
     command::TrainingChange,
     key::filter::ModelKey,
@@ -61,7 +62,7 @@ pub struct FilterState {
 }
 
 impl FilterState {
-    async fn read(context: &AdminContext, model: ModelKey) -> Result<Self, Problem> {
+    pub(crate) async fn read(context: &AdminContext, model: ModelKey) -> Result<Self, Problem> {
         let filter = filter_of(context);
         let read = move |store: &Store| {
             let (view, is_server) = (store.snapshot(), model == ModelKey::SERVER);
@@ -175,6 +176,42 @@ impl Operation for FilterScore {
             .await?;
         let score = classifier.score(&Tokens::from_iter(self.tokens));
         Ok(score.map_or(0.5, |(score, _)| score.probability()))
+    }
+}
+
+/// Show the built-in signals of a message, without those that need DNS or the directory; 5 points mean Junk
+#[derive(Deserialize, JsonSchema)]
+pub struct FilterSignals {
+    /// The message; standard input unless given
+    #[schemars(extend("format" = FILE))]
+    #[expect(dead_code, reason = "the client reads it")]
+    file: Option<String>,
+    /// The header field with what the client has found.
+    #[schemars(skip)]
+    field: String,
+}
+
+/// The built-in signals of a message.
+#[derive(Serialize, JsonSchema)]
+pub struct SignalsOfFile {
+    points: f64,
+    junk: bool,
+    /// Each with its points and its name, the strongest first.
+    signals: Vec<String>,
+}
+
+impl Operation for FilterSignals {
+    const SPEC: Spec = Spec::read("filter signals").argument("file").administrators();
+    type Answer = SignalsOfFile;
+
+    async fn run(self, _: &AdminContext, _: &Call) -> Result<SignalsOfFile, Problem> {
+        let report = Report::of_fields(self.field.as_bytes())
+            .ok_or_else(|| Problem::usage("the client has sent no signals"))?;
+        Ok(SignalsOfFile {
+            points: report.points().as_f64(),
+            junk: report.points() >= Points::JUNK,
+            signals: report.reasons().iter().map(ToString::to_string).collect(),
+        })
     }
 }
 

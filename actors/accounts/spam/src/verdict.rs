@@ -17,6 +17,7 @@ use telemetry::{FILTER_VERDICTS_HAM, FILTER_VERDICTS_JUNK};
 use crate::{SpamFilter, beginning, report};
 
 const FIELD: &str = "X-Angarium-Filter:";
+const OVERRULED: &str = " overruled;";
 /// Tokens that the field names.
 const FIELD_CLUES: usize = 3;
 /// The largest message that is judged without the thread pool. A larger one would delay other tasks.
@@ -31,6 +32,10 @@ pub struct Verdict {
     pub field: String,
     /// For the trail; it has no words of the message.
     pub reason: String,
+    /// Whether the deciding model has learned too few good newsletters to be trusted alone.
+    pub is_young: bool,
+    /// Whether the message is a newsletter.
+    pub is_newsletter: bool,
 }
 
 /// The tokens of one message. The first verdict reads them, and those for its other recipients use them again.
@@ -143,7 +148,15 @@ impl Verdict {
             is_junk,
             field: field + "\r\n",
             reason: in_words(score, model),
+            is_young: classifier.is_young(model),
+            is_newsletter: tokens.is_newsletter(),
         })
+    }
+
+    /// The field for a message that is not filed in Junk, although the model would.
+    #[must_use]
+    pub fn overruled_field(&self) -> String {
+        self.field.replacen(" junk;", OVERRULED, 1)
     }
 }
 
@@ -164,6 +177,12 @@ pub(crate) fn score_at_delivery(prefix: &[u8]) -> Option<Score> {
         .nth(1)?
         .strip_prefix(" score=")?;
     score.parse().ok().map(Score)
+}
+
+/// Whether those fields say that the message was not filed in Junk, although the model would have.
+pub(crate) fn was_overruled(prefix: &[u8]) -> bool {
+    let field = split_header(prefix).find_map(|field| field.strip_prefix(FIELD.as_bytes()));
+    field.is_some_and(|field| field.starts_with(OVERRULED.as_bytes()))
 }
 
 /// The probability of spam according to those fields, from 0 to 1; `None` if the filter has not judged the message.

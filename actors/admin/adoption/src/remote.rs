@@ -104,6 +104,7 @@ impl RemoteServer {
         };
         if is_done && adoption.stage == Stage::Switch {
             server.ask("mirror finish", json!({"source": self.host}))?;
+            summary.push(server.train_filters(&self.host)?);
             summary.push("users can work here now; point DNS here, and repeat this command to add mail that still arrives there".to_owned());
         }
         Ok(Outcome {
@@ -268,24 +269,34 @@ fn plan_naming(plan: &mut Plan, naming: &SourceNaming, has_shared: bool) {
             naming.personal_prefix, naming.separator
         ),
     );
-    let settings = [
-        ("separator", Some(&naming.separator)),
-        ("personal_prefix", Some(&naming.personal_prefix)),
-        ("shared_prefix", naming.shared_prefix.as_ref()),
-        ("public_prefix", naming.public_prefix.as_ref()),
-    ];
-    let usual = config::ImapConfig::default();
-    // A server that writes names as this one does needs no configuration file.
-    if naming.separator == usual.separator
-        && naming.personal_prefix.is_empty()
-        && naming.shared_prefix.is_none()
-        && naming.public_prefix.is_none()
-    {
-        return;
-    }
 
+    // A server that writes names as this one does needs no configuration file.
+    let usual = config::ImapConfig::default().naming();
+    let differs =
+        |prefix: &&String, own: &str| naming.separator != "/" || prefix.trim_end_matches('/') != own;
+    let settings = [
+        ("separator", Some(&naming.separator).filter(|it| *it != "/")),
+        (
+            "personal_prefix",
+            Some(&naming.personal_prefix).filter(|it| !it.is_empty()),
+        ),
+        (
+            "shared_prefix",
+            naming
+                .shared_prefix
+                .as_ref()
+                .filter(|it| differs(it, &usual.shared)),
+        ),
+        (
+            "public_prefix",
+            naming
+                .public_prefix
+                .as_ref()
+                .filter(|it| differs(it, &usual.public)),
+        ),
+    ];
     for (key, value) in settings {
-        if let Some(value) = value.filter(|value| !value.is_empty()) {
+        if let Some(value) = value.filter(|value| !value.is_empty() || !naming.personal_prefix.is_empty()) {
             plan.set(item, &["imap", key], value.as_str());
         }
     }

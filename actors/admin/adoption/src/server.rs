@@ -10,7 +10,7 @@ use operation_schema::{
     Exit,
     protocol::{End, Frame, Request, join},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use shell::client::Client;
 
 /// Why an operation has no answer.
@@ -72,6 +72,27 @@ impl Server {
             Err(Failure::Refused(_)) => Ok(None),
             answer => answer.map(Some),
         }
+    }
+
+    /// Trains the spam filters of the accounts that were copied from a source. Returns a line for the summary: the move does not
+    /// depend on it.
+    pub(crate) fn train_filters(&self, source: &str) -> Result<String, Failure> {
+        let mirrors = self.ask("mirror list", json!({}))?;
+        let rows = mirrors.as_array().into_iter().flatten();
+        let of_source = rows.filter(|row| row.get("source").is_some_and(|it| it == source));
+
+        let mut trained = 0;
+        for address in of_source.filter_map(|row| row.get("address")) {
+            match self.ask("filter train", json!({"address": address})) {
+                Err(Failure::Refused(why)) => {
+                    return Ok(format!(
+                        "the spam filter of {address} and others was not trained: {why}"
+                    ));
+                }
+                answer => answer.map(|_| trained += 1)?,
+            }
+        }
+        Ok(format!("trained the spam filters of {trained} accounts"))
     }
 
     /// Runs an operation that has input. `more` may send the rest of it, and `show` gets the parts of the answer.

@@ -310,6 +310,9 @@ fn finish(
         sessions.copy_late(&mut copy, &readers.unwrap_or_else(|| sessions.addresses()))?;
         copy.report_in(plan);
     }
+    outcome
+        .summary
+        .push(target.server.train_filters(&site.dovecot.source())?);
     outcome.is_done = !has_obstacles(plan, adoption);
 
     // It is needed to mend what has failed.

@@ -113,6 +113,8 @@ enum AttentionKind {
     Notify,
     Directory,
     Script,
+    DnsList,
+    NewRecipients,
 }
 
 /// The result of a routine check.

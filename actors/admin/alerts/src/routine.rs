@@ -12,6 +12,7 @@ use message::{DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::{admin::AdminContext, blocking_pool::BlockingPool};
+use sender_checks::{ListFault, faulty_lists};
 use store::{key::SYSTEM_TENANT, read::directory as records, store::Store};
 use tokio::{
     sync::Notify,
@@ -48,6 +49,8 @@ pub(crate) struct CheckResults {
     pub(crate) surveys: HashMap<(TenantId, Survey), SurveyResult>,
     pub(crate) dns: HashMap<TenantId, BTreeMap<DomainName, DnsResult>>,
     pub(crate) backup: LastBackup,
+    /// The DNS lists that have failed their test entries.
+    pub(crate) lists: Vec<(String, ListFault)>,
     pub(crate) alerts: AlertResults,
 }
 
@@ -106,6 +109,9 @@ impl RoutineChecks {
 
     async fn check_dns(&self, context: &AdminContext, lifetime: Duration) -> Result<(), Problem> {
         let config = context.config();
+        let faulty = faulty_lists(&config).await.into_iter();
+        self.results().lists = faulty.map(|(name, fault)| (name.clone(), fault)).collect();
+
         let tenants = if checks_dns(&config) {
             tenants(context).await?
         } else {

@@ -37,6 +37,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_certificates(report, context).await?;
     add_secrets(report, context);
     crate::people::add_to(report, context)?;
+    add_dns_lists(report, context)?;
     add_scanners(report, context).await?;
     add_actors(report, context.running()?).await
 }
@@ -246,6 +247,25 @@ fn add_secrets(report: &mut DailyReport, context: &AdminContext) {
             .found
             .add(problem.about(&row.setting).error_if(row.read.is_none()));
     }
+}
+
+fn add_dns_lists(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
+    let config = context.config();
+    for (name, fault) in &context.service::<RoutineChecks>()?.results().lists {
+        // It may have been removed since.
+        let Some(list) = config.dns_lists.get(name) else {
+            continue;
+        };
+        let effect = if fault.disables(list) {
+            "It is not used. Check its zone and its terms; many lists refuse public DNS servers."
+        } else {
+            "It may be out of service. If it has another test entry, name that in test_entry."
+        };
+        let problem =
+            AttentionKind::DnsList.problem(format!("The DNS list {name} {fault}"), effect, "check routine");
+        report.found.add(problem.about(name));
+    }
+    Ok(())
 }
 
 async fn add_scanners(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {

@@ -16,6 +16,7 @@ use store::{
     read::{audit, directory, spool},
     record::{
         audit::{AuditEntry, AuditOutcome},
+        reason::ReasonKind,
         spool::{Pause, RecipientState, Route, SpoolMessage, SpoolRecipient},
         state::AccountState,
     },
@@ -182,6 +183,14 @@ fn obstacle<'r>(
         (Route::Webhook(_), ..) => None,
         // It expires by itself.
         _ if recipient.is_quarantined() => None,
+        // The reason begins with the account.
+        (_, RecipientState::Held { why, .. }, _) if why.kind == ReasonKind::RateLimit && domain.is_some() => {
+            Some((
+                AttentionKind::NewRecipients,
+                why.text.split(' ').next(),
+                &why.text,
+            ))
+        }
         (_, RecipientState::Held { why, .. }, _) => Some((AttentionKind::Held, None, &why.text)),
         (.., Some(pause)) => Some((AttentionKind::Paused, domain, &pause.why.text)),
         _ => {
@@ -207,6 +216,14 @@ impl StuckMail {
                 format!("{} on hold", count("message is", "messages are")),
                 "queue list --held".to_owned(),
             ),
+            AttentionKind::NewRecipients => (
+                format!(
+                    "The account {} may be stolen: {} on hold",
+                    object.as_deref().unwrap_or("of a sender"),
+                    count("message is", "messages are")
+                ),
+                "queue list --why rate-limit".to_owned(),
+            ),
             AttentionKind::Webhook => (
                 format!(
                     "{} on hold, because a webhook has failed",
@@ -230,6 +247,7 @@ impl StuckMail {
         };
         match kind {
             AttentionKind::Held => problem.about(&self.first.to_string()).error_if(true),
+            AttentionKind::NewRecipients => problem.error_if(true),
             _ => problem,
         }
     }

@@ -208,7 +208,12 @@ fn add_survey(
         Survey::Queue => (
             "Queue",
             counted(count, "message", "messages"),
-            &[AttentionKind::Held, AttentionKind::Paused, AttentionKind::Waiting],
+            &[
+                AttentionKind::Held,
+                AttentionKind::NewRecipients,
+                AttentionKind::Paused,
+                AttentionKind::Waiting,
+            ],
         ),
         Survey::Mailboxes => (
             "Mailboxes",

@@ -18,6 +18,7 @@ use runtime::{
     admin::{AdminContext, Call, Changed},
     node::NamedLock,
 };
+use store::key::filter::ModelKey;
 use tokio::{runtime::Handle, task::spawn_blocking};
 
 pub(crate) use self::{digest::Digester, folders::Target, importer::Importer};
@@ -97,7 +98,7 @@ where
 
     Ok(move || {
         let _lock = lock;
-        let mut importer = Importer::new(node, tenant, id, output.clone(), is_dry_run)?;
+        let mut importer = Importer::new(node.clone(), tenant, id, output.clone(), is_dry_run)?;
         let result = Handle::current().block_on(async {
             let result = tokio::select! {
                 biased;
@@ -107,6 +108,15 @@ where
             let committed = importer.commit().await;
             result.and_then(|result| committed.map(|()| result))
         });
+
+        if result.is_ok() && importer.report.copied > 0 && !is_dry_run {
+            let model = ModelKey { tenant, account: id };
+            if let Err(why) = Handle::current().block_on(spam::learn_from_mailboxes(&node, model)) {
+                importer.report.note(format!(
+                    "the spam filter was not trained, which filter train repeats: {why}"
+                ));
+            }
+        }
 
         match (result, importer.report.copied) {
             (Ok(result), _) => Ok((importer.into_report(), result)),

@@ -1,5 +1,5 @@
 //! The chores of an organisation, as operations: [`groups`], [`public_folders`] and [`sharing`] of mailboxes, rules about
-//! [`senders`], [`deleted_mail`], and what takes several steps: a [`leaver`], a [`rename`] and a [`break_in`].
+//! [`senders`], [`deleted_mail`], the [`quarantine`], and what takes several steps: a [`leaver`], a [`rename`] and a [`break_in`].
 //!
 //! There is no actor. The crate `directory` has the accounts themselves.
 
@@ -8,6 +8,7 @@ pub mod deleted_mail;
 pub mod groups;
 pub mod leaver;
 pub mod public_folders;
+pub mod quarantine;
 pub mod rename;
 pub mod senders;
 pub mod sharing;

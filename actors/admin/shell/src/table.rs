@@ -189,6 +189,8 @@ const TABLE: &[Registered] = &[
     of::<spam::FilterExplain>(),
     of::<spam::FilterLearn>(),
     of::<spam::FilterScore>(),
+    of::<spam::FilterSignals>(),
+    of::<spam::FilterTrain>(),
     of::<spam::FilterServerForget>(),
     of::<spam::FilterServerShow>(),
     of::<spam::FilterShow>().get("/accounts/{address}/filter", AccountsRead, Level::Account),
@@ -196,6 +198,12 @@ const TABLE: &[Registered] = &[
     of::<spam::FilterShare>().put("/accounts/{address}/filter/sharing", MailWrite, Level::Account),
     of::<spam::FilterUnshare>().delete("/accounts/{address}/filter/sharing", MailWrite, Level::Account),
     of::<spam::MailExplain>().get("/accounts/{address}/messages/{id}/verdict", MailRead, Level::Account),
+    // The quarantine
+    of::<people::quarantine::QuarantineList>().get("/quarantine", TrailsRead, Level::Tenant),
+    of::<people::quarantine::QuarantineShow>().get("/quarantine/{message}", MailRead, Level::Tenant),
+    of::<people::quarantine::QuarantineDigest>(),
+    of::<people::quarantine::MailQuarantine>().get("/accounts/{address}/quarantine", MailRead, Level::Account),
+    of::<people::quarantine::MailRelease>().post("/accounts/{address}/quarantine/{message}/release", MailWrite, Level::Account),
     // Mailboxes
     of::<MailboxList>(),
     of::<MailboxCheck>(),
@@ -418,8 +426,9 @@ const TABLE: &[Registered] = &[
 ];
 
 /// The beginnings of the operations whose use by an administrator is always in the audit log.
-const PRIVATE: [&str; 6] = [
+const PRIVATE: [&str; 7] = [
     "mail ",
+    "quarantine show",
     "filter explain",
     "collection list",
     "event ",

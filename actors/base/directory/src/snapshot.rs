@@ -4,6 +4,7 @@ mod groups;
 mod load;
 mod local_users;
 mod lookup;
+mod names;
 mod parts;
 mod policy;
 mod resolve;
@@ -52,6 +53,8 @@ pub struct DirectorySnapshot {
     members: HashTrieMapSync<AccountId, HashTrieSetSync<AccountId>>,
     /// The group that has the public folders of a tenant.
     public_owners: HashTrieMapSync<TenantId, AccountId>,
+    /// How many people of a tenant have a full name with this hash of its shape.
+    names: HashTrieMapSync<(TenantId, names::Shape), u32>,
     /// The local parts of the aliases with `*` in each domain, the longest first.
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,

@@ -29,7 +29,7 @@ use std::{
 use arc_swap::ArcSwap;
 use config::Config;
 use message::{
-    address::DomainName,
+    address::{DomainName, EmailAddress},
     id::{AccountId, TenantId},
     time::Timestamp,
 };
@@ -196,6 +196,30 @@ impl Limits {
         ];
         count(counted, now, now.sent, recipients, |counters| &mut counters.sent)
             .map_err(|wait| self.refuse(Exceeded::Recipients(wait)))
+    }
+
+    /// Counts a recipient to whom an account has never written. False if it has written to too many of them.
+    #[must_use]
+    pub fn admits_new_recipient(&self, account: AccountId) -> bool {
+        let policy = self.shared.policy.load();
+        let now = policy.times(self.shared.clock.tick());
+        let key = name_key(&format!("new recipients of {account}"));
+
+        let counted = [(
+            &policy.tables.accounts,
+            key,
+            policy.limits.new_recipients_per_account,
+        )];
+        count(counted, now, now.sent, 1, |counters| &mut counters.sent).is_ok()
+    }
+
+    /// The limit of new recipients of the account with this address, if it has one.
+    #[must_use]
+    pub fn most_new_recipients(&self, address: Option<&EmailAddress>) -> Option<u32> {
+        let limits = &self.shared.policy.load().limits;
+        let is_own = |bulk: &EmailAddress| address.is_some_and(|it| it.lookup_key() == bulk.lookup_key());
+        Some(limits.new_recipients_per_account)
+            .filter(|most| *most > 0 && !limits.bulk_senders.iter().any(is_own))
     }
 
     /// Counts recipients on other servers of a mailing list, for `limits.sent_per_tenant`.

@@ -147,7 +147,9 @@ table! {
     FILTER_VERDICTS_HAM: Counter = "filter.verdicts.ham", Count;
     /// Messages that it has taken for junk.
     FILTER_VERDICTS_JUNK: Counter = "filter.verdicts.junk", Count;
-    /// Times that it could not judge or learn because of an error.
+    /// Deliveries that the built-in signals have made junk.
+    FILTER_SIGNALS_JUNK: Counter = "filter.signals.junk", Count;
+    /// Times that the filter could not judge or learn because of an error.
     FILTER_ERRORS: Counter = "filter.errors", Count;
     /// Models computed from their training events.
     FILTER_MODELS_LOADED: Counter = "filter.models.loaded", Count;
@@ -233,6 +235,8 @@ table! {
     LIMITS_REFUSED_MESSAGES: Counter = "limits.refused.messages", Count;
     /// Recipients refused by a rate limit.
     LIMITS_REFUSED_RECIPIENTS: Counter = "limits.refused.recipients", Count;
+    /// Recipients that were held because their sender has written to too many new ones.
+    LIMITS_HELD_RECIPIENTS: Counter = "limits.held.recipients", Count;
     /// Bans, automatic and manual.
     LIMITS_BANS_BEGUN: Counter = "limits.bans.begun", Count;
 

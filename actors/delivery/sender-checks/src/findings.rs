@@ -16,11 +16,21 @@ pub struct Findings {
     /// Results for its trail.
     pub notes: Vec<String>,
     screening: Screening,
+    /// The domains whose SPF or DKIM has passed, if they were checked.
+    pub(crate) proven_domains: Option<Vec<String>>,
 }
 
 impl Findings {
     pub(crate) fn of(results: &Authentication, hostname: &str, is_sender_proven: bool) -> Self {
+        let signers = results
+            .dkim
+            .iter()
+            .filter(|dkim| dkim.outcome == AuthResult::Pass);
+        let mut proven = Vec::from_iter(signers.map(|dkim| dkim.domain.to_lowercase()));
+        proven.extend((results.spf.outcome == AuthResult::Pass).then(|| results.spf.domain.to_lowercase()));
+
         Self {
+            proven_domains: Some(proven),
             fields: results.field(hostname),
             notes: vec![results.to_string()],
             screening: Screening {

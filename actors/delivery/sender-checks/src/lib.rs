@@ -4,14 +4,16 @@
 //! There is no actor: each SMTP session runs its own checks, so a crash or a slow DNS server concerns one message.
 //!
 //! A session calls [`Screener::check_client`] for each sender, [`Screener::check_recipient`] for each RCPT, and
-//! [`Screener::check_message`] at the end of the data. The rules of SPF, DKIM and DMARC are in the crate `sender-auth`.
+//! [`Screener::check_message`] and [`Screener::add_signals`] at the end of the data. The rules of SPF, DKIM and DMARC are in the crate `sender-auth`.
 
 mod dns;
+mod dns_lists;
 mod findings;
 mod greylist;
 mod header;
 pub mod policy;
 mod reputation;
+mod signals;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -29,7 +31,12 @@ use telemetry::{
 };
 
 use self::{dns::LazyResolver, policy::FailedCheck, reputation::Reputation};
-pub use self::{findings::Findings, header::HeaderCleaner};
+pub use self::{
+    dns_lists::{ListFault, faulty_lists},
+    findings::Findings,
+    header::HeaderCleaner,
+    signals::ExaminedMail,
+};
 
 /// Counts a message for DMARC reports: its results, its client, and the policy that was applied.
 pub type CountDmarc = Box<dyn Fn(&Authentication, IpAddr, Policy) + Send + Sync>;
@@ -107,9 +114,11 @@ impl Screener {
                 false => None,
             }
         };
+        let has_signals = self.settings.signals && self.settings.authentication;
+        let wants_name = self.wants_name || has_signals && spam_signals::is_public(client.address);
         let (spf, reputation) = tokio::join!(
             spf,
-            Reputation::check(&dns, &self.settings, &self.lists, &client, self.wants_name)
+            Reputation::check(&dns, &self.settings, &self.lists, &client, wants_name)
         );
         ClientChecks {
             address: client.address,

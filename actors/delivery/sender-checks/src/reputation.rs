@@ -6,12 +6,15 @@ use config::{DnsList, InboundAction, InboundConfig};
 use futures_util::future::{OptionFuture, join_all};
 use message::DomainName;
 use sender_auth::{Client, Dns, DnsFailure, DnsRecord, RecordType, reverse_name};
+use spam_signals::Points;
 use telemetry::{
     INBOUND_CLIENTS_BAD_HELO, INBOUND_CLIENTS_BLOCKED, INBOUND_CLIENTS_UNNAMED, INBOUND_LISTS_FAILED,
 };
-use tokio::time::timeout;
 
-use crate::policy::FailedCheck;
+use crate::{
+    dns_lists::{entry_of, is_listed},
+    policy::FailedCheck,
+};
 
 /// Reverse names of an address that are tried, as in RFC 7208 §4.6.4.
 const MAX_REVERSE_NAMES: usize = 10;
@@ -29,6 +32,10 @@ pub(crate) struct Reputation {
     pub(crate) is_allowed: bool,
     /// A reverse name that leads back to the address.
     pub(crate) name: Option<String>,
+    /// Whether DNS has said that there is none.
+    pub(crate) is_unnamed: bool,
+    /// The lists with points that have the client.
+    pub(crate) listings: Vec<(String, Points)>,
 }
 
 impl Reputation {
@@ -41,8 +48,10 @@ impl Reputation {
         wants_name: bool,
     ) -> Self {
         let wants_name = wants_name || settings.reverse_name.is_some() || settings.greylisting;
+        let entry = entry_of(client.address);
+        let of_addresses = lists.values().filter(|list| !list.links);
         let (listings, name, helo) = tokio::join!(
-            join_all(lists.values().map(|list| is_listed(dns, list, client.address))),
+            join_all(of_addresses.map(|list| is_listed(dns, list, &entry))),
             OptionFuture::from(wants_name.then(|| confirmed_name(dns, client.address))),
             OptionFuture::from(settings.helo.map(|_| has_valid_helo(dns, client))),
         );
@@ -50,6 +59,7 @@ impl Reputation {
         reputation.weigh(settings, lists, listings);
         let named = name.map(|found| {
             reputation.name = found?;
+            reputation.is_unnamed = reputation.name.is_none();
             Ok(reputation.name.is_some())
         });
         if let Some((action, checked)) = settings.reverse_name.zip(named) {
@@ -79,9 +89,12 @@ impl Reputation {
     fn weigh(&mut self, settings: &InboundConfig, lists: &BTreeMap<String, DnsList>, listings: Vec<Checked>) {
         let (mut score, mut unknown_credit) = (0, 0);
         let (mut blocking, mut notes) = (Vec::new(), String::new());
-        for ((name, list), listing) in lists.iter().zip(listings) {
+        for ((name, list), listing) in lists.iter().filter(|(_, list)| !list.links).zip(listings) {
             match listing {
                 Ok(false) => {}
+                Ok(true) if list.points > 0 => self
+                    .listings
+                    .push((name.clone(), Points::tenths(10 * list.points))),
                 Ok(true) => {
                     score += list.weight;
                     blocking.extend((list.weight > 0).then_some(name.as_str()));
@@ -129,39 +142,11 @@ impl Reputation {
     }
 }
 
-async fn is_listed(dns: &impl Dns, list: &DnsList, client: IpAddr) -> Checked {
-    let reversed = reverse_name(client);
-    let labels = reversed
-        .trim_end_matches("in-addr.arpa")
-        .trim_end_matches("ip6.arpa");
-    let name = format!("{labels}{}", list.zone.as_ref().ok_or(DnsFailure)?.as_str());
-    let codes = timeout(list.timeout, addresses(dns, &name, RecordType::A))
-        .await
-        .map_err(|_| DnsFailure)??;
-    let mut is_listed = false;
-    for code in codes {
-        let mut wanted = list.codes.iter().filter(|codes| codes.contains(code)).peekable();
-        is_listed |= list.codes.is_empty() || wanted.peek().is_some();
-        // A few lists give a meaning to such a code; then it is configured as a single address.
-        if is_error_code(code) && !wanted.any(|codes| codes.prefix() == 32) {
-            return Err(DnsFailure);
-        }
-    }
-    Ok(is_listed)
-}
-
-/// Lists answer so when they refuse a resolver or a key. Addresses outside 127.0.0.0/8 come from expired zones, and from resolvers
-/// that redirect unknown names.
-const fn is_error_code(code: IpAddr) -> bool {
-    match code {
-        IpAddr::V4(code) => {
-            !code.is_loopback() || matches!(code.octets(), [_, 255, 255, _] | [_, 0, 0, 0 | 1 | 255])
-        }
-        IpAddr::V6(_) => true,
-    }
-}
-
-async fn addresses(dns: &impl Dns, name: &str, kind: RecordType) -> Result<Vec<IpAddr>, DnsFailure> {
+pub(crate) async fn addresses(
+    dns: &impl Dns,
+    name: &str,
+    kind: RecordType,
+) -> Result<Vec<IpAddr>, DnsFailure> {
     let records = dns.lookup(name, kind).await?.unwrap_or_default();
     let address = |record: &DnsRecord| match record {
         DnsRecord::Address(address) => Some(*address),

@@ -57,7 +57,17 @@ impl SmtpSession {
             Checked::Passed(checked) => *checked,
             Checked::Refused(reply) => return Ok(reply),
         };
-        let extra = extra_commands.map(|make| make(&mut spooled));
+        let mut extra = extra_commands.map(|make| make(&mut spooled));
+        if spooled.arrival.login.is_some() {
+            let holds = match Box::pin(self.hold_new_recipients(&mut spooled, &actor)).await {
+                Ok(holds) => holds,
+                Err(reply) => return Ok(reply),
+            };
+            if !holds.is_empty() {
+                let (_, commands) = extra.get_or_insert_with(|| (self.parts.node.ids.id(), Vec::new()));
+                commands.extend(holds);
+            }
+        }
 
         let message = spooled.message;
         let reply = accepted(message);
@@ -129,7 +139,9 @@ impl SmtpSession {
             return Err(table::NOT_YOUR_ADDRESS);
         }
 
-        let mut findings = self.screen_message(writing.verifier.take()).await?;
+        let mut findings = self
+            .screen_message(writing.verifier.take(), writing.examiner.take())
+            .await?;
         findings.notes.extend(writing.verdict.map(str::to_owned));
         let mut blob = writing.writer.seal_pending();
         let is_discarded = match &self.parts.scanners {

@@ -13,6 +13,7 @@ use message::{
 };
 use sender_checks::HeaderCleaner;
 use smtp::{Mode, SmtpReply, reply::table};
+use spam_signals::Examiner;
 use store::{
     blob::{BlobError, BlobWriter},
     record::spool::Route,
@@ -42,6 +43,8 @@ pub(super) struct Writing {
     pub(super) signer: Option<MessageSigner>,
     /// For a message from a client that is not trusted.
     pub(super) verifier: Option<Box<MessageVerifier>>,
+    /// Finds the signals of spam in such a message.
+    pub(super) examiner: Option<Box<Examiner>>,
     /// Removes forged header fields from such a message.
     cleaner: Option<HeaderCleaner>,
     /// The domain of From in a submitted message.
@@ -90,6 +93,9 @@ impl Writing {
         // The sender has signed the text as it arrives, not as it is stored.
         if let Some(verifier) = &mut self.verifier {
             verifier.feed(octets);
+        }
+        if let Some(examiner) = &mut self.examiner {
+            examiner.feed(octets);
         }
         if let Some(cleaner) = &mut self.cleaner {
             stored = cleaner.feed(stored, false, hostname);
@@ -154,6 +160,10 @@ impl SmtpSession {
             verifier: self
                 .screener()
                 .and_then(|screener| screener.verifier())
+                .map(Box::new),
+            examiner: self
+                .screener()
+                .and_then(|screener| screener.examiner())
                 .map(Box::new),
             cleaner: self.screener().map(|_| HeaderCleaner::default()),
             author: None,

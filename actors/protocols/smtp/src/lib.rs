@@ -2,7 +2,8 @@
 //! handles its events.
 //!
 //! To follow a message, read `recipient.rs` (RCPT), `body.rs` (DATA) and `accept.rs` (the 250). They call the checks in
-//! `login.rs`, `offences.rs`, `quota.rs`, `relay.rs`, `screening.rs` and `scan.rs`. [`direct`] runs a session without a connection.
+//! `login.rs`, `new_recipients.rs`, `offences.rs`, `quota.rs`, `relay.rs`, `screening.rs` and `scan.rs`.
+//! [`direct`] runs a session without a connection.
 //!
 //! If a session crashes, the current command gets 451, and a SASL exchange 454. The rest of a message is discarded; the reply to
 //! it is 250 if it had been accepted before the crash, and 451 if not.
@@ -14,6 +15,7 @@ pub mod direct;
 mod list;
 mod log;
 mod login;
+mod new_recipients;
 mod offences;
 mod quota;
 mod recipient;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use dkim::MessageVerifier;
 use message::{EmailAddress, id::TenantId};
-use sender_checks::{Findings, Screener};
+use sender_checks::{ExaminedMail, Findings, Screener};
 use smtp::{SmtpReply, reply::table};
+use spam_signals::Examiner;
 
 use super::SmtpSession;
 
@@ -43,11 +44,27 @@ impl SmtpSession {
     pub(super) async fn screen_message(
         &self,
         message: Option<Box<MessageVerifier>>,
+        examiner: Option<Box<Examiner>>,
     ) -> Result<Findings, SmtpReply> {
         let Some(screener) = self.screener() else {
             return Ok(Findings::default());
         };
         let checks = self.state.checks.as_ref().ok_or(table::LOCAL_ERROR)?;
-        Box::pin(screener.check_message(checks, self.tenant(), message.map(|boxed| *boxed))).await
+        let mut findings =
+            Box::pin(screener.check_message(checks, self.tenant(), message.map(|boxed| *boxed))).await?;
+
+        if let Some((examiner, transaction)) = examiner.zip(self.state.server.transaction()) {
+            let recipients = transaction.recipients.iter();
+            let directory = self.directory();
+            let mail = ExaminedMail {
+                examiner: *examiner,
+                helo: self.helo(),
+                recipients: recipients.filter_map(|it| self.address(&it.named)).collect(),
+                tenant: self.tenant(),
+                directory: &directory,
+            };
+            Box::pin(screener.add_signals(checks, mail, &mut findings)).await;
+        }
+        Ok(findings)
     }
 }

@@ -1,4 +1,4 @@
-//! The tenant keeper: once a minute and after a reload it applies changed tiers, sends notices about limits, records usage,
+//! The tenant keeper: once a minute and after a reload it applies changed tiers, sends notices and digests, records usage,
 //! deletes for good the tenants and accounts that have waited long enough, and continues erasures of accounts.
 //! On a follower of a cluster it only records the API calls of this node.
 //!
@@ -32,13 +32,16 @@ use tokio::{task::JoinSet, time::Instant};
 use crate::{
     account_erasure::{self, erasures},
     erasure::{RESTORABLE, erase, reports},
-    notices, quota_warnings, set_plan,
+    notices, quarantine, quota_warnings, set_plan,
     tiers::follow_tier,
     undelete, usage,
 };
 
 /// The time between rounds.
 const INTERVAL: Duration = Duration::from_secs(60);
+
+/// Digests of the quarantine are looked for in one of so many rounds, because that reads the whole queue.
+const DIGEST_ROUNDS: u64 = 60;
 
 /// How long after an erasure it looks for records that sessions and deliveries were still writing.
 const RECHECK_TIME: Duration = Duration::from_secs(24 * 60 * 60);
@@ -107,6 +110,12 @@ impl Actor for TenantKeeper {
             if is_leading {
                 log_failure("record usage", usage::record_sizes(context, directory).await);
                 log_failure("check quotas", quota_warnings::send_due(context, directory).await);
+            }
+            if is_leading && config.inbound.self_release && state.rounds % DIGEST_ROUNDS == 1 {
+                let sent =
+                    quarantine::send_digests(context, &directory.snapshot(), quarantine::DIGEST_INTERVAL)
+                        .await;
+                log_failure("send digests of the quarantine", sent);
             }
         }
         if is_leading {

@@ -20,6 +20,9 @@ use crate::{
 /// The protocol in the history of an answer to an invitation. Its recipient is not remembered: declining spam must not admit more.
 pub const REPLY_PROTOCOL: &str = "calendar-reply";
 
+/// The verdict in the history of a message with recipients that are held. None is remembered, or sending it again would pass.
+pub const TOO_MANY_NEW: &str = "held: too many new recipients";
+
 /// Digests in each of the 256 records of an account.
 const DIGESTS_PER_RECORD: usize = 16;
 /// Recipients of one message that are remembered. A mailing to many must not displace the others.
@@ -44,6 +47,15 @@ pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<()
     else {
         return Ok(());
     };
+    if spooled
+        .arrival
+        .verdicts
+        .iter()
+        .any(|verdict| verdict == TOO_MANY_NEW)
+    {
+        return Ok(());
+    }
+
     let recipients = spooled.recipients.iter();
     let others = recipients.filter(|to| !matches!(to.route, Route::Local(_) | Route::Discard));
     for to in others.take(MAX_REMEMBERED) {

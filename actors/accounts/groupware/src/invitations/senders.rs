@@ -43,7 +43,10 @@ impl User {
     }
 
     /// Whether a sender is a colleague, was written to, or is in an address book of the user. Blocks.
-    pub(super) fn knows(&self, reader: &Reader<'_>, sender: &EmailAddress) -> Result<bool> {
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn knows(&self, reader: &Reader<'_>, sender: &EmailAddress) -> Result<bool> {
         if self.is_colleague(sender) || has_written_to(reader.view, self.tenant, self.account, sender)? {
             return Ok(true);
         }

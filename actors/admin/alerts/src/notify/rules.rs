@@ -77,6 +77,8 @@ rules! {
     Notify, "notify", Object, ServerRead, "alert list", "Alerts or the heartbeat cannot be sent";
     Directory, "directory", Object, ServerRead, "directory status", "An LDAP directory cannot be synchronised, or only in part";
     Script, "script", Object, ServerRead, "trail MESSAGE", "A Sieve script has failed in the last 24 hours";
+    DnsList, "dns_list", ObjectOfAnyNode, ServerRead, "check routine", "A DNS list fails its test entries";
+    NewRecipients, "new_recipients", Object, QueueRead, "queue list --why rate-limit", "An account has written to too many new recipients, and may be stolen";
 }
 
 impl AlertRule {

@@ -10,6 +10,7 @@
 mod feedback;
 mod filter;
 mod invitation;
+mod junk;
 mod list;
 mod members;
 mod other_tenant;
@@ -29,14 +30,14 @@ use limits::Limits;
 use message::{
     EmailAddress, MessageId,
     id::{AccountId, TenantId},
-    received::{Received, delivery_fields},
+    received::Received,
 };
 use runtime::node::Node;
-use spam::{JudgedMessage, SharedSample, SpamFilter};
+use spam::SpamFilter;
+use spam_signals::Points;
 use store::{
     blob::BlobError,
     command::{Append, Command, Spooled},
-    key::filter::ModelKey,
     read::{directory::account as read_account, spool::SpoolView},
     record::{
         mailbox::{Flags, MAX_PREFIX_OCTETS},
@@ -53,7 +54,6 @@ use tokio::{
 
 use crate::{
     attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded, hold_of_scheduled},
-    bounce::original_address,
     local,
     schedule::must_wait,
 };
@@ -193,6 +193,8 @@ struct Findings {
     private_fields: String,
     /// Why it is junk.
     junk: Option<String>,
+    /// Of the built-in signals, if it was examined.
+    points: Option<Points>,
 }
 
 /// What an attempt has learned from rejected commands.
@@ -350,7 +352,7 @@ impl State {
             return Err(self.explain_missing_inbox(account).await.into());
         };
 
-        let mut findings = self.findings(attempt, account, owner).await;
+        let mut findings = self.findings(attempt, account, owner).await?;
         if directory.has_sender_rules() {
             Box::pin(self.apply_sender_rules(attempt, &directory, account, &mut findings)).await?;
         }
@@ -402,47 +404,6 @@ impl State {
             Ok(Some(_)) => Failure::local_error("the account has no INBOX"),
             Err(why) => Failure::local_error(why),
         }
-    }
-
-    /// Adds the verdict of the spam filter to what was found when the message arrived.
-    async fn findings(
-        &self,
-        attempt: &DeliveryAttempt,
-        account: AccountId,
-        owner: &EmailAddress,
-    ) -> Findings {
-        let args = &self.args;
-        let SpoolView { message, blob, .. } = &attempt.spool;
-        let original = original_address(&attempt.spool.recipient);
-        let mut findings = Findings {
-            private_fields: delivery_fields(&message.reverse_path, &original, owner),
-            junk: message.screening.junk.clone(),
-        };
-
-        let model = ModelKey {
-            tenant: args.tenant,
-            account,
-        };
-        let judged = JudgedMessage {
-            blob,
-            text: attempt.text.as_deref(),
-            is_author_proven: message.screening.is_author_proven,
-            sample: match message.recipients {
-                1 => SharedSample::default(),
-                _ => args.recent.shared(attempt.recipient.message).sample,
-            },
-        };
-        let verdict = args
-            .spam_filter
-            .judge_message(&args.node, &attempt.config, model, judged);
-        if let Some(verdict) = verdict.await {
-            findings.private_fields += &verdict.field;
-            // A reason from the arrival of the message comes first.
-            if verdict.is_junk && findings.junk.is_none() {
-                findings.junk = Some(verdict.reason);
-            }
-        }
-        findings
     }
 
     /// Reads a chunk of the message.

@@ -5,6 +5,7 @@ use jmap_server::{JmapCall, Result};
 use mail_api::IndexedEmail;
 use message::mailbox::{SpecialUse, Uid};
 use serde_json::{Value, json};
+use spam_signals::{Points, Report};
 use store::{
     key::filter::ModelKey,
     read::{filter::event, mailbox, trail},
@@ -55,6 +56,12 @@ fn reasons(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Vec<S
     {
         reasons.extend(finding(&name, value.trim()));
     }
+
+    // Signals alone are no reason: most mail has some.
+    let report = content.and_then(|content| Report::of_fields(&content.prefix));
+    if let Some(report) = report.filter(|_| !was_moved && !reasons.is_empty()) {
+        reasons.extend(report.reasons().into_iter().map(|reason| reason.sentence));
+    }
     if reasons.is_empty() {
         reasons.push(String::from(match delivered_to {
             Some(_) => "One of your rules or Sieve scripts put it in Junk.",
@@ -67,6 +74,9 @@ fn reasons(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Vec<S
 /// A sentence for a field that a delivery has put before the message.
 fn finding(name: &[u8], value: &str) -> Option<String> {
     if name.eq_ignore_ascii_case(b"x-angarium-junk") {
+        if Points::is_reason(value) {
+            return Some("It has several signs of spam.".to_owned());
+        }
         return Some(match value.contains("DMARC") || value.contains("SPF") {
             true => format!("The sender's address may be forged: {value}."),
             false => format!("It failed a check when it arrived: {value}."),

@@ -2,11 +2,7 @@
 //! what only From shows, so that mail is junk.
 
 use directory::DirectorySnapshot;
-use message::{
-    AccountId, EmailAddress, ReversePath,
-    field::{split_field, split_header},
-    submission::authors,
-};
+use message::{AccountId, ReversePath};
 use store::record::policy::SenderVerdict;
 
 use super::{AttemptResult, DeliveryAttempt, Findings, State};
@@ -25,7 +21,7 @@ impl State {
         if let ReversePath::Address(sender) = &message.reverse_path {
             senders.push((sender.clone(), screening.is_sender_proven));
         }
-        let authors = authors_of(&self.chunk(attempt, 0).await?);
+        let authors = spam::addresses_in(spam::header_of(&self.chunk(attempt, 0).await?), &["from"]);
         senders.extend(
             authors
                 .into_iter()
@@ -50,13 +46,4 @@ impl State {
         }
         Ok(())
     }
-}
-
-fn authors_of(beginning: &[u8]) -> Vec<EmailAddress> {
-    let end = memchr::memmem::find(beginning, b"\r\n\r\n").map_or(beginning.len(), |end| end + 2);
-    let fields = split_header(beginning.split_at(end).0).filter_map(split_field);
-    let from = fields.filter(|(name, _)| name.eq_ignore_ascii_case(b"from"));
-    from.filter_map(|(_, value)| authors::read(value))
-        .flatten()
-        .collect()
 }

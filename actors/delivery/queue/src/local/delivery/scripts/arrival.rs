@@ -13,7 +13,7 @@ use super::Findings;
 
 /// Junk has at least this value and other mail less, so that one threshold in a script fits all filters.
 const JUNK_PERCENT: u8 = 50;
-/// For a score of rspamd or SpamAssassin, which take 5 or 6 points for spam by default.
+/// For the built-in signals, rspamd and SpamAssassin, which take 5 or 6 points for spam by default.
 const PERCENT_PER_POINT: f64 = 10.0;
 /// Copies that are followed back to the message that a client has sent: for another tenant, for the members of a list, or both.
 const MAX_COPIES: usize = 4;
@@ -48,6 +48,11 @@ pub(super) fn original(
 pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &Findings) -> Circumstances {
     let probability = spam::probability_at_delivery(findings.private_fields.as_bytes());
     let mut percent = probability.map(|probability| (100.0 * probability) as u8);
+    percent = percent.max(
+        findings
+            .points
+            .map(|points| (PERCENT_PER_POINT * points.as_f64()) as u8),
+    );
     let mut is_spam = findings.junk.is_some();
     let mut virus_scan = VirusScan::Untested;
 
@@ -166,7 +171,15 @@ mod tests {
                 ..Arrival::new(Timestamp::EPOCH)
             };
             let junk = is_junk.then(String::new);
-            let found = circumstances("mx", Some(&arrival), &Findings { private_fields, junk });
+            let found = circumstances(
+                "mx",
+                Some(&arrival),
+                &Findings {
+                    private_fields,
+                    junk,
+                    points: None,
+                },
+            );
             assert_eq!((found.spam_percent, found.virus_scan), expected, "{verdicts:?}");
         }
     }

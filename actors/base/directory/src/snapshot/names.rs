@@ -1,0 +1,65 @@
+//! The full names of people, as a reader would recognise them in the From of a stranger.
+
+use message::TenantId;
+use store::record::people::Profile;
+use unicode_security::skeleton;
+
+use super::DirectorySnapshot;
+
+/// The same for names that differ only in case, accents, letters that look alike (UTS 39), punctuation and the order of words.
+pub(super) type Shape = [u8; 16];
+
+/// `None` for a single word: many people are called Anna or Support.
+fn shape(name: &str) -> Option<Shape> {
+    let is_shown = |letter: &char| !matches!(letter, '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}');
+    let letters = String::from_iter(skeleton(&name.to_lowercase()).filter(is_shown)).to_lowercase();
+
+    let mut words = Vec::from_iter(
+        letters
+            .split(|it: char| !it.is_alphanumeric())
+            .filter(|word| !word.is_empty()),
+    );
+    words.sort_unstable();
+    let hash = blake3::hash(words.join(" ").as_bytes());
+    hash.as_bytes().first_chunk().copied().filter(|_| words.len() > 1)
+}
+
+impl DirectorySnapshot {
+    /// Whether somebody in a tenant has this name. Groups do not count.
+    pub fn has_person_named(&self, tenant: TenantId, name: &str) -> bool {
+        !self.names.is_empty() && shape(name).is_some_and(|shape| self.names.contains_key(&(tenant, shape)))
+    }
+
+    pub(super) fn count_name(&mut self, tenant: TenantId, profile: &Profile, change: i32) {
+        let Some(shape) = shape(&profile.name).filter(|_| profile.group.is_none()) else {
+            return;
+        };
+
+        let key = (tenant, shape);
+        let before = self.names.get(&key).copied().unwrap_or_default();
+        match before.saturating_add_signed(change) {
+            0 => drop(self.names.remove_mut(&key)),
+            count => self.names.insert_mut(key, count),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_recognised_in_disguise() {
+        let real = shape("Renée Miller");
+        for disguise in [
+            "renee miller",
+            "MILLER, Renée",
+            "Renée  Mi11er",
+            "R\u{435}née Mil\u{200b}ler",
+        ] {
+            assert_eq!(shape(disguise), real, "{disguise}");
+        }
+        assert_ne!(shape("Renée Miller (Tickets)"), real);
+        assert_eq!(shape("Support"), None);
+    }
+}

@@ -1,0 +1,242 @@
+//! Decides whether a message is junk for an account: from the checks at its arrival, the built-in signals, the models, and what the
+//! account knows of the sender. That is read only for a message that would be junk or marked, so most good mail costs no read.
+
+use groupware::{Groupware, GroupwareError};
+use message::{AccountId, EmailAddress, ReversePath, received::delivery_fields};
+use spam::{JudgedMessage, SharedSample, Standing, Verdict};
+use spam_signals::{Points, Report};
+use store::{
+    key::filter::ModelKey,
+    read::spool::SpoolView,
+    record::spool::{Priority, SpoolMessage},
+    store::Store,
+};
+use telemetry::FILTER_SIGNALS_JUNK;
+
+use super::{AttemptResult, DeliveryAttempt, Findings, State};
+use crate::{attempt::Failure, bounce::original_address};
+
+/// What an account knows of the sender of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sender {
+    Stranger,
+    /// With the reason, for the header.
+    Known(&'static str),
+    /// The account has moved their mail to Junk.
+    Junked,
+}
+
+/// Why a message is junk.
+#[derive(Debug, PartialEq, Eq)]
+enum Cause {
+    Signals,
+    Model,
+}
+
+impl State {
+    /// Adds the verdicts for an account to what was found when the message arrived.
+    pub(super) async fn findings(
+        &self,
+        attempt: &DeliveryAttempt,
+        account: AccountId,
+        owner: &EmailAddress,
+    ) -> AttemptResult<Findings> {
+        let message = &attempt.spool.message;
+        let original = original_address(&attempt.spool.recipient);
+        let mut fields = delivery_fields(&message.reverse_path, &original, owner);
+        let verdict = self.verdict(attempt, account).await;
+        let mut report = Report::of_fields(&message.screening.fields);
+
+        let is_suspect = verdict.as_ref().is_some_and(|it| it.is_junk)
+            || report
+                .as_ref()
+                .is_some_and(|it| it.points() >= Points::JUNK || it.has_warning());
+        let mut sender = Sender::Stranger;
+        if is_suspect {
+            let is_aligned = report.as_ref().is_some_and(|it| it.is_author_proven);
+            sender = Box::pin(self.sender(attempt, account, is_aligned)).await?;
+        }
+        if let Sender::Known(why) = sender {
+            fields += &format!("X-Angarium-Known: {why}\r\n");
+            report.iter_mut().for_each(Report::trust_author);
+        }
+        for warning in report.iter().flat_map(Report::warnings) {
+            fields += &format!("X-Angarium-Warning: {warning}\r\n");
+        }
+
+        // Somebody has looked at a message that was released from quarantine.
+        let points = report
+            .map(|it| it.points())
+            .filter(|_| message.screening.quarantine.is_none());
+        let cause = cause(points, verdict.as_ref(), sender);
+        if let Some(verdict) = &verdict {
+            let is_overruled = verdict.is_junk && cause.is_none();
+            fields += &if is_overruled {
+                verdict.overruled_field()
+            } else {
+                verdict.field.clone()
+            };
+        }
+
+        // A reason from the arrival of the message comes first.
+        let mut junk = message.screening.junk.clone();
+        match cause.filter(|_| junk.is_none()) {
+            Some(Cause::Signals) => {
+                FILTER_SIGNALS_JUNK.count(1);
+                let why = junk.insert(points.unwrap_or_default().as_reason());
+                fields += &format!("X-Angarium-Junk: {why}\r\n");
+            }
+            Some(Cause::Model) => junk = verdict.map(|it| it.reason),
+            None => {}
+        }
+        Ok(Findings {
+            private_fields: fields,
+            junk,
+            points,
+        })
+    }
+
+    async fn verdict(&self, attempt: &DeliveryAttempt, account: AccountId) -> Option<Verdict> {
+        let args = &self.args;
+        let SpoolView { message, blob, .. } = &attempt.spool;
+        let model = ModelKey {
+            tenant: args.tenant,
+            account,
+        };
+        let judged = JudgedMessage {
+            blob,
+            text: attempt.text.as_deref(),
+            is_author_proven: message.screening.is_author_proven,
+            sample: match message.recipients {
+                1 => SharedSample::default(),
+                _ => args.recent.shared(attempt.recipient.message).sample,
+            },
+        };
+        args.spam_filter
+            .judge_message(&args.node, &attempt.config, model, judged)
+            .await
+    }
+
+    async fn sender(
+        &self,
+        attempt: &DeliveryAttempt,
+        account: AccountId,
+        is_aligned: bool,
+    ) -> AttemptResult<Sender> {
+        let args = &self.args;
+        let message = &attempt.spool.message;
+        if is_notice_of_server(message) {
+            return Ok(Sender::Known("this server has written it"));
+        }
+
+        let beginning = self.chunk(attempt, 0).await?;
+        let Some(author) = spam::only_author(spam::header_of(&beginning)) else {
+            return Ok(Sender::Stranger);
+        };
+        let is_proven = is_aligned || message.screening.is_author_proven;
+        let owner = ModelKey {
+            tenant: args.tenant,
+            account,
+        };
+
+        let address = author.clone();
+        let read = move |store: &Store| {
+            let view = store.snapshot();
+            match Standing::read(&view, owner, &address, is_proven)? {
+                Standing::Junked => Ok(Sender::Junked),
+                Standing::Welcome if is_proven => Ok(Sender::Known(
+                    "you have written to the sender, or taken their mail out of Junk",
+                )),
+                Standing::Welcome | Standing::Unknown => {
+                    let is_reply = spam::answers_sent_mail(&view, owner, spam::header_of(&beginning));
+                    is_reply.map(|is_reply| {
+                        if is_reply {
+                            Sender::Known("it answers a message of yours")
+                        } else {
+                            Sender::Stranger
+                        }
+                    })
+                }
+            }
+        };
+        let sender = args
+            .node
+            .read_for(account, read)
+            .await?
+            .map_err(Failure::local_error)?;
+
+        // The server has checked the address of a user who has logged in.
+        let may_be_contact = sender == Sender::Stranger && (is_proven || message.login.is_some());
+        if may_be_contact
+            && self
+                .knows(account, author)
+                .await
+                .map_err(|why| Failure::local_error(why.problem()))?
+        {
+            return Ok(Sender::Known(
+                "the sender is a colleague or in your contacts, or you have written to them",
+            ));
+        }
+        Ok(sender)
+    }
+
+    async fn knows(&self, account: AccountId, author: EmailAddress) -> Result<bool, GroupwareError> {
+        let args = &self.args;
+        let user =
+            Groupware::new(args.node.clone(), args.directory.clone(), args.limits.clone()).user(account)?;
+        let asking = user.clone();
+        user.read(move |reader| asking.knows(reader, &author)).await
+    }
+}
+
+/// Such as the digest of the quarantine, which quotes spam. No client can give its mail this priority.
+fn is_notice_of_server(message: &SpoolMessage) -> bool {
+    message.priority == Priority::High && message.reverse_path == ReversePath::Null
+}
+
+/// `points` is `None` for a message that was not examined, such as one from a trusted gateway.
+fn cause(points: Option<Points>, verdict: Option<&Verdict>, sender: Sender) -> Option<Cause> {
+    if matches!(sender, Sender::Known(_)) {
+        return None;
+    }
+    if points >= Some(Points::JUNK) {
+        return Some(Cause::Signals);
+    }
+
+    let verdict = verdict.filter(|it| it.is_junk)?;
+    let is_confirmed = points.map_or(!verdict.is_newsletter, |points| points >= Points::SUSPICIOUS);
+    (!verdict.is_young || is_confirmed || sender == Sender::Junked).then_some(Cause::Model)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_young_model_needs_a_second_opinion() {
+        let known = Sender::Known("");
+        for (tenths, is_young, is_newsletter, sender, wanted) in [
+            (Some(29), true, false, Sender::Stranger, None),
+            (Some(30), true, true, Sender::Stranger, Some(Cause::Model)),
+            (Some(0), true, true, Sender::Junked, Some(Cause::Model)),
+            (Some(0), false, true, Sender::Stranger, Some(Cause::Model)),
+            (None, true, true, Sender::Stranger, None),
+            (None, true, false, Sender::Stranger, Some(Cause::Model)),
+            (Some(50), true, false, Sender::Stranger, Some(Cause::Signals)),
+            (Some(100), false, false, known, None),
+        ] {
+            let verdict = Verdict {
+                is_junk: true,
+                field: String::new(),
+                reason: String::new(),
+                is_young,
+                is_newsletter,
+            };
+            assert_eq!(
+                cause(tenths.map(Points::tenths), Some(&verdict), sender),
+                wanted,
+                "{tenths:?} {verdict:?} {sender:?}"
+            );
+        }
+    }
+}

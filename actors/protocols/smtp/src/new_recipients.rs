@@ -1,0 +1,123 @@
+//! Stops a stolen account: above `limits.new_recipients_per_account`, mail to people that it has never written to is accepted and held.
+//! A refusal would tell the thief to try again later, and would lose the mail of an honest program that does not.
+
+use message::{AccountId, EmailAddress, TenantId};
+use operation_schema::Problem;
+use smtp::{SmtpReply, reply::table};
+use spam::Standing;
+use store::{
+    command::{
+        Command, MAX_BATCH, Settle, Spooled,
+        correspondents::{TOO_MANY_NEW, has_written_to},
+    },
+    key::filter::ModelKey,
+    record::{
+        reason::{Reason, ReasonKind},
+        spool::{MAX_VERDICTS, RecipientNumber},
+        trail::Settlement,
+    },
+    store::Store,
+};
+use telemetry::LIMITS_HELD_RECIPIENTS;
+
+use super::SmtpSession;
+
+/// Recipients of one message that can be held. The batch also has the message and what its client has added.
+const MAX_HELD: usize = MAX_BATCH - 16;
+
+impl SmtpSession {
+    /// Counts the new recipients of a submitted message. Returns the commands that hold those above the limit.
+    pub(super) async fn hold_new_recipients(
+        &self,
+        spooled: &mut Spooled,
+        actor: &str,
+    ) -> Result<Vec<Command>, SmtpReply> {
+        let limits = &self.parts.logins.limits;
+        let Some(login) = self.login().filter(|_| spooled.screening.quarantine.is_none()) else {
+            return Ok(Vec::new());
+        };
+        let address = self.directory().address(login.account).cloned();
+        let Some(most) = limits.most_new_recipients(address.as_ref()) else {
+            return Ok(Vec::new());
+        };
+
+        let mut held = self.new_recipients(spooled, login.account).await?;
+        held.retain(|_| !limits.admits_new_recipient(login.account));
+        if held.is_empty() {
+            return Ok(Vec::new());
+        }
+        if held.len() > MAX_HELD {
+            return Err(SmtpReply::new(
+                "452 4.5.3",
+                "Too many new recipients in one message",
+            ));
+        }
+
+        let name = address.map_or_else(|| login.name.to_string(), |address| address.to_string());
+        tracing::warn!(
+            target: "angarium::security",
+            peer = %self.state.peer, account = name, message = %spooled.message,
+            "the account has written to too many new recipients today; their mail is held"
+        );
+        LIMITS_HELD_RECIPIENTS.count(held.len() as u64);
+        spooled.arrival.verdicts.truncate(MAX_VERDICTS - 1);
+        spooled.arrival.verdicts.push(TOO_MANY_NEW.to_owned());
+
+        let why = Reason::new(
+            ReasonKind::RateLimit,
+            format!("{name} has written to more than {most} new recipients in a day"),
+        );
+        let hold = |recipient| Settle {
+            tenant: spooled.tenant,
+            message: spooled.message,
+            recipient,
+            attempt: 1,
+            settlement: Settlement::Held { why: why.clone() },
+            route: None,
+            actor: actor.to_owned(),
+            accept: None,
+        };
+        Ok(held.into_iter().map(hold).map(Command::Settle).collect())
+    }
+
+    /// The recipients on other servers that the account does not know.
+    async fn new_recipients(
+        &self,
+        spooled: &Spooled,
+        account: AccountId,
+    ) -> Result<Vec<RecipientNumber>, SmtpReply> {
+        let numbered = (0..).map(RecipientNumber::new).zip(&spooled.recipients);
+        let remote = numbered.filter(|(_, to)| to.route.remote_domain().is_some());
+        let remote = Vec::from_iter(remote.map(|(number, to)| (number, to.address.clone())));
+        if remote.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let tenant = spooled.tenant;
+        let read = self
+            .parts
+            .node
+            .try_read(move |store| unknown(store, tenant, account, remote));
+        read.await.map_err(|why| {
+            tracing::error!(target: "angarium::smtp", %why, "cannot read whom an account has written to");
+            table::LOCAL_ERROR
+        })
+    }
+}
+
+/// Blocks.
+fn unknown(
+    store: &Store,
+    tenant: TenantId,
+    account: AccountId,
+    recipients: Vec<(RecipientNumber, EmailAddress)>,
+) -> Result<Vec<RecipientNumber>, Problem> {
+    let view = store.snapshot();
+    let mut unknown = Vec::new();
+    for (number, address) in recipients {
+        let is_known = has_written_to(&view, tenant, account, &address)?
+            || Standing::read(&view, ModelKey { tenant, account }, &address, true)? == Standing::Welcome;
+        unknown.extend((!is_known).then_some(number));
+    }
+    Ok(unknown)
+}

@@ -1,0 +1,262 @@
+//! The mail in quarantine, and the daily digest that tells users of theirs. The quarantine is a part of the queue, and has no index:
+//! finding its mail reads the queue of a tenant.
+
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+use config::Config;
+use directory::{DirectorySnapshot, Resolution, discovery::web_host};
+use message::{AccountId, EmailAddress, MessageId, TenantId, Timestamp, compose::text_part};
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use spam_signals::{Examiner, Preview};
+use store::{
+    command::{Batch, Command, Save},
+    key::trail::TRACKED,
+    read::{self, outbound::saved, spool, trail},
+    record::{
+        spool::{RecipientNumber, Route, SpoolMessage, SpoolRecipient},
+        trail::{Tracked, TrailEvent},
+    },
+    store::Store,
+};
+
+use crate::notices::write_mail;
+
+/// Messages of the queue that are read at once.
+const PAGE: usize = 256;
+/// The least time between two digests of an account.
+pub(crate) const DIGEST_INTERVAL: Duration = Duration::from_hours(24);
+/// The record of a digest expires so long after it, when the quarantine has nothing older.
+const DIGEST_KEPT: Duration = Duration::from_hours(366 * 24);
+/// Messages that a digest names.
+const MAX_IN_DIGEST: usize = 50;
+
+/// A message with its recipients that are in quarantine.
+#[derive(Clone)]
+pub struct Quarantined {
+    /// Whose queue has it.
+    pub tenant: TenantId,
+    /// Its id in the queue.
+    pub id: MessageId,
+    /// Its envelope.
+    pub message: SpoolMessage,
+    /// At least one.
+    pub recipients: Vec<(RecipientNumber, SpoolRecipient)>,
+    is_infected: bool,
+}
+
+impl Quarantined {
+    /// `None` if no recipient of the message is in quarantine. Blocks.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn of(
+        store: &Store,
+        tenant: TenantId,
+        id: MessageId,
+        message: SpoolMessage,
+    ) -> Result<Option<Self>, Problem> {
+        if message.screening.quarantine.is_none() {
+            return Ok(None);
+        }
+
+        let view = store.snapshot();
+        let mut recipients = spool::recipients(&view, tenant, id)?;
+        recipients.retain(|(_, recipient)| recipient.is_quarantined());
+
+        // The reason is only that of the first check that has failed.
+        let mut verdicts = Vec::from_iter(message.screening.quarantine.clone());
+        if let Some(TrailEvent::Accepted { arrival, .. }) =
+            trail::accepted(&view, tenant, id)?.map(|step| step.event)
+        {
+            verdicts.extend(arrival.verdicts);
+        }
+        let is_infected = verdicts.iter().any(|verdict| verdict.contains("=virus"));
+        Ok((!recipients.is_empty()).then_some(Self {
+            tenant,
+            id,
+            message,
+            recipients,
+            is_infected,
+        }))
+    }
+
+    /// Calls `each` with the messages of a tenant. Blocks.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn each(store: &Store, tenant: TenantId, mut each: impl FnMut(Self)) -> Result<(), Problem> {
+        for partition in spool::partitions_with_messages(&store.snapshot(), tenant)? {
+            let mut after = None;
+            loop {
+                let page = spool::messages(&store.snapshot(), tenant, partition, after.as_deref(), PAGE)?;
+                for (id, message) in page.rows {
+                    Self::of(store, tenant, id, message)?
+                        .into_iter()
+                        .for_each(&mut each);
+                }
+                after = page.next;
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Why it is held.
+    #[must_use]
+    pub fn why(&self) -> &str {
+        self.message.screening.quarantine.as_deref().unwrap_or_default()
+    }
+
+    /// The accounts that may see and release it: its recipients, unless a virus was found.
+    pub fn accounts(&self) -> impl Iterator<Item = AccountId> {
+        self.recipients
+            .iter()
+            .filter_map(|(_, recipient)| match recipient.route {
+                Route::Local(account) if !self.is_infected => Some(account),
+                _ => None,
+            })
+    }
+
+    /// From its first chunks. Blocks.
+    ///
+    /// # Errors
+    /// When its text cannot be read.
+    pub fn preview(&self, store: &Store, chunks: u32) -> Result<Preview, Problem> {
+        let blob = read::blob(&store.snapshot(), self.tenant, self.message.blob(self.id))?;
+        let reader = store.blob_reader(self.tenant, &blob);
+
+        let mut examiner = Examiner::default();
+        for number in 0..blob.chunks.min(chunks) {
+            examiner.feed(&reader.chunk(number)?);
+        }
+        Ok(examiner.finish().preview())
+    }
+}
+
+/// Sends a digest to each account that has new mail in quarantine, and has had no digest for `pause`. Returns their number. A digest
+/// and the record that it was sent are one batch.
+///
+/// # Errors
+/// When the store cannot be read or written.
+pub async fn send_digests(
+    context: &AdminContext,
+    directory: &DirectorySnapshot,
+    pause: Duration,
+) -> Result<usize, Problem> {
+    // The keeper and an administrator must not both send the same ones.
+    let Some(_lock) = context.try_lock("quarantine digests").await? else {
+        return Ok(0);
+    };
+    let config = context.config();
+    let now = context.clock.timestamp();
+    let mut sent = 0;
+
+    for &tenant in directory.tenants().keys() {
+        for (account, (count, previews)) in context.read(move |store| news(store, tenant, now, pause)).await?
+        {
+            let Some(address) = directory
+                .address(account)
+                .filter(|_| !directory.is_suspended(account))
+            else {
+                continue;
+            };
+            let record = Tracked {
+                expires: now + DIGEST_KEPT,
+            };
+            let mut commands = vec![Command::Save(Save::new(
+                &TRACKED,
+                tenant,
+                &digest_name(account),
+                &record,
+            )?)];
+
+            let to = Resolution::Local(tenant, vec![(address.clone(), Route::Local(account))]);
+            commands.extend(
+                write_mail(
+                    context,
+                    to,
+                    &digest(&config, address, count, &previews),
+                    "/tenancy",
+                )
+                .await?,
+            );
+            context.propose(Command::Batch(Batch(commands))).await?;
+            sent += 1;
+        }
+    }
+    Ok(sent)
+}
+
+fn digest_name(account: AccountId) -> String {
+    format!("{account}/quarantine-digest")
+}
+
+/// For each account whose digest is due: how many messages are new, and the newest of them. Blocks.
+fn news(
+    store: &Store,
+    tenant: TenantId,
+    now: Timestamp,
+    pause: Duration,
+) -> Result<BTreeMap<AccountId, (usize, Vec<Preview>)>, Problem> {
+    let mut all = Vec::new();
+    Quarantined::each(store, tenant, |held| all.push(held))?;
+    all.sort_by_key(|held| Reverse(held.message.arrived));
+
+    let view = store.snapshot();
+    let mut news = BTreeMap::<_, (usize, Vec<_>)>::new();
+    for held in all.iter().filter(|held| held.message.arrived <= now) {
+        for account in held.accounts() {
+            let last =
+                saved(&view, &TRACKED, tenant, &digest_name(account))?.map(|it| it.expires - DIGEST_KEPT);
+            if last.is_some_and(|last| held.message.arrived <= last || now.since(last) < pause) {
+                continue;
+            }
+
+            let (count, previews) = news.entry(account).or_default();
+            *count += 1;
+            if previews.len() < MAX_IN_DIGEST {
+                previews.push(held.preview(store, 1)?);
+            }
+        }
+    }
+    Ok(news)
+}
+
+/// Subject and body.
+fn digest(config: &Config, address: &EmailAddress, count: usize, previews: &[Preview]) -> Vec<u8> {
+    let messages = if count == 1 {
+        "1 message".to_owned()
+    } else {
+        format!("{count} messages")
+    };
+    let mut text = format!(
+        "This mail for {} was held back, because it may be forged or harmful:\n\n",
+        address.shown()
+    );
+    for preview in previews {
+        text += &format!("From:    {}\nSubject: {}\n\n", preview.author, preview.subject);
+    }
+    if count > previews.len() {
+        text += &format!("And {} more.\n\n", count - previews.len());
+    }
+
+    text += &match web_host(config) {
+        Some((host, 443)) => {
+            format!("To read or release one, open your account page: https://{host}/account\n")
+        }
+        Some((host, port)) => {
+            format!("To read or release one, open your account page: https://{host}:{port}/account\n")
+        }
+        None => "To read or release one, open your account page from the webmail.\n".to_owned(),
+    };
+    let kept = operation_schema::text::duration(config.inbound.quarantine_retention);
+    text += &format!("You need not do anything: each is deleted {kept} after it has arrived.\n");
+
+    let header = format!(
+        "Subject: {messages} in quarantine\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n"
+    );
+    text_part(&header, &text)
+}

@@ -1,0 +1,212 @@
+//! The signals of one message, their sum, and the header field that has them.
+
+use std::{collections::BTreeSet, fmt, iter::Sum, ops::Add};
+
+use message::field::split_header;
+
+use crate::Signal;
+
+const FIELD: &str = "X-Angarium-Signals:";
+const REASON: &str = "its signals of spam have";
+/// The name of an entry for a DNS list begins so.
+const LISTED: &str = "listed-by-";
+/// Entries of the field that have their sentence. More would not fit before the message.
+const MAX_SENTENCES: usize = 12;
+
+/// Tenths of a point.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Points(u32);
+
+impl Points {
+    /// A message with so many is junk.
+    pub const JUNK: Self = Self(50);
+    /// A model that has seen few newsletters files a message in Junk only if it has so many.
+    pub const SUSPICIOUS: Self = Self(30);
+    /// The most that the client and the form give together.
+    const FORMAL: Self = Self(45);
+
+    /// So many tenths.
+    #[must_use]
+    pub const fn tenths(tenths: u32) -> Self {
+        Self(tenths)
+    }
+
+    /// As a number.
+    #[must_use]
+    pub fn as_f64(self) -> f64 {
+        f64::from(self.0) / 10.0
+    }
+
+    /// The reason for Junk, as the header and the trail have it.
+    #[must_use]
+    pub fn as_reason(self) -> String {
+        format!("{REASON} {self} points, and {} mean junk", Self::JUNK)
+    }
+
+    /// Whether a reason for Junk is that.
+    #[must_use]
+    pub fn is_reason(text: &str) -> bool {
+        text.starts_with(REASON)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        text.replace('.', "").parse().ok().map(Self)
+    }
+}
+
+impl Add for Points {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+}
+
+impl Sum for Points {
+    fn sum<I: Iterator<Item = Self>>(points: I) -> Self {
+        points.fold(Self(0), Add::add)
+    }
+}
+
+impl fmt::Display for Points {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.0 / 10, self.0 % 10)
+    }
+}
+
+/// What the signals say about a message, whoever gets it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    /// The signals that it has.
+    pub signals: BTreeSet<Signal>,
+    /// The names of the DNS lists that have its client or the host of a link, with their points.
+    pub listings: Vec<(String, Points)>,
+    /// Whether SPF or DKIM has proven the domain in From.
+    pub is_author_proven: bool,
+    /// Whether it can be unsubscribed from, and is no discussion.
+    pub is_newsletter: bool,
+}
+
+/// A signal or a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    /// Its name in the header.
+    pub name: String,
+    /// What it adds.
+    pub points: Points,
+    /// What it means.
+    pub sentence: String,
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}: {}", self.points, self.name, self.sentence)
+    }
+}
+
+impl Report {
+    /// Adds a signal if something is the case.
+    pub fn add_if(&mut self, is_found: bool, signal: Signal) {
+        self.signals.extend(is_found.then_some(signal));
+    }
+
+    /// The sum.
+    #[must_use]
+    pub fn points(&self) -> Points {
+        let sum = |is_formal| {
+            let signals = self
+                .signals
+                .iter()
+                .filter(|signal| signal.is_formal() == is_formal);
+            signals.map(|signal| signal.points()).sum::<Points>()
+        };
+        let of_lists = self.listings.iter().map(|(_, points)| *points).sum();
+        sum(true).min(Points::FORMAL) + sum(false) + of_lists
+    }
+
+    /// Whether users are to be warned.
+    #[must_use]
+    pub fn has_warning(&self) -> bool {
+        self.warnings().next().is_some()
+    }
+
+    /// What they are told.
+    pub fn warnings(&self) -> impl Iterator<Item = &'static str> {
+        let warnings = self.signals.iter().filter(|signal| signal.is_warning());
+        warnings.map(|signal| signal.sentence())
+    }
+
+    /// Removes the warnings about a proven author whom the recipient knows, such as a colleague with a private address.
+    pub fn trust_author(&mut self) {
+        if self.is_author_proven {
+            self.signals
+                .retain(|signal| !matches!(signal, Signal::ColleaguesName | Signal::LookAlikeDomain));
+        }
+    }
+
+    /// Warnings first, and then the strongest.
+    #[must_use]
+    pub fn reasons(&self) -> Vec<Reason> {
+        let mut signals = Vec::from_iter(self.signals.iter().copied());
+        signals.sort_by_key(|signal| std::cmp::Reverse((signal.is_warning(), signal.points())));
+        let of_signals = signals.into_iter().map(|signal| Reason {
+            name: signal.name().to_owned(),
+            points: signal.points(),
+            sentence: signal.sentence().to_owned(),
+        });
+
+        let of_lists = self.listings.iter().map(|(list, points)| {
+            let list = list.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
+            Reason {
+                name: format!("{LISTED}{list}"),
+                points: *points,
+                sentence: format!("The list {list} knows its server or one of its links for spam."),
+            }
+        });
+        of_signals.chain(of_lists).collect()
+    }
+
+    /// A whole header field, with one reason on each line.
+    #[must_use]
+    pub fn field(&self) -> String {
+        let mut field = format!("{FIELD} points={}", self.points());
+        for (is_true, word) in [
+            (self.is_author_proven, "; proven"),
+            (self.is_newsletter, "; newsletter"),
+        ] {
+            field.extend(is_true.then_some(word));
+        }
+        for (number, reason) in self.reasons().iter().enumerate() {
+            field += &format!(";\r\n {}={}", reason.name, reason.points);
+            if number < MAX_SENTENCES {
+                field += &format!(" ({})", reason.sentence);
+            }
+        }
+        field + "\r\n"
+    }
+
+    /// Reads the field among those that this server has put before a message. `None` if the message was not examined.
+    #[must_use]
+    pub fn of_fields(fields: &[u8]) -> Option<Self> {
+        let field = split_header(fields).find_map(|field| field.strip_prefix(FIELD.as_bytes()))?;
+        let mut report = Self::default();
+        for entry in str::from_utf8(field)
+            .ok()?
+            .split(';')
+            .filter_map(|entry| entry.split_whitespace().next())
+        {
+            let (name, points) = entry.split_once('=').unwrap_or((entry, ""));
+            report.is_author_proven |= name == "proven";
+            report.is_newsletter |= name == "newsletter";
+            report
+                .signals
+                .extend(Signal::ALL.iter().find(|signal| signal.name() == name));
+            report.listings.extend(
+                name.strip_prefix(LISTED)
+                    .map(str::to_owned)
+                    .zip(Points::parse(points)),
+            );
+        }
+        Some(report)
+    }
+}
