@@ -13,5 +13,6 @@ import './stories/pages.mjs';
 import './stories/webmail-day.mjs';
 import './stories/webmail-list.mjs';
 import './stories/webmail-reading.mjs';
+import './stories/spam.mjs';
 import './stories/webmail-hostile.mjs';
 import './stories/webmail-writing.mjs';

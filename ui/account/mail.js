@@ -1,9 +1,10 @@
-// Parts of the account page: allowed and blocked senders, and deleted mail.
+// Parts of the account page: allowed and blocked senders, deleted mail, and mail in quarantine.
 import { Action, change } from '../admin/page.js';
 import { path } from '../ui/api.js';
-import { shortTime } from '../ui/format.js';
+import { ask } from '../ui/form.js';
+import { sentence, shortTime } from '../ui/format.js';
 import { useList } from '../ui/live.js';
-import { Item, items, Section } from '../ui/parts.js';
+import { facts, Failure, Item, items, Section } from '../ui/parts.js';
 import { html } from '../ui/view.js';
 
 const RULES = { deny: 'Blocked', allow: 'Never junk' };
@@ -45,6 +46,27 @@ export function DeletedMail({ at }) {
       ${items({ ...list, data: list.data?.slice(0, MAX_SHOWN) }, 'None that can be brought back.', ({ id, subject, from, folder, deleted }) => html`
         <${Item} key=${id} title=${subject || 'No subject'} detail=${[from, folder, shortTime(deleted)].filter(Boolean).join(' · ')}>
           <${Action} kind="bare" label="Bring back" run=${() => undelete({ messages: [id] })} />
+        <//>`)}
+    <//>`;
+}
+
+/** What the server has made harmless of a message in quarantine. @param {any} preview */
+export const previewOf = ({ from, subject, why, attachments, text }) => html`
+  ${facts({ From: from, Subject: subject, Attachments: attachments.join(', '), 'Held because': sentence(why) })}
+  <p class="secondary" dir="auto">${text || 'It has no text.'}</p>`;
+
+/** Shown only while there is such mail. @param {{ at: string }} props */
+export function Quarantine({ at }) {
+  const list = useList(`${at}/quarantine`);
+  if (!list.data?.length) return html`<${Failure} error=${list.error} />`;
+  return html`
+    <${Section} title="Quarantine">
+      <p class="secondary">This mail was held back, because it may be forged or harmful. Release only what you expect.</p>
+      ${items(list, '', (row) => html`
+        <${Item} key=${row.id} title=${row.subject || 'No subject'} detail="${row.from} · ${shortTime(row.arrived)}">
+          <button class="bare" onClick=${() => ask({
+            title: 'Message in quarantine', body: previewOf(row), action: 'Release', submit: () => change('POST', `${at}/quarantine/${row.id}/release`),
+          })}>Preview</button>
         <//>`)}
     <//>`;
 }

@@ -13,7 +13,7 @@ import { ENDED, Login, SingleSignOn } from '../ui/login.js';
 import { Failure, Item, items, loaded, Section, showError, toast, Toast } from '../ui/parts.js';
 import { html, render, useEffect } from '../ui/view.js';
 import { Invitation, invitationCode } from './invitation.js';
-import { DeletedMail, Senders } from './mail.js';
+import { DeletedMail, Quarantine, Senders } from './mail.js';
 
 const PROTOCOLS = {
   imap: 'Mail program (IMAP)', pop3: 'Mail program (POP3)', smtp: 'Mail program (SMTP)', jmap: 'Mail program (JMAP)', web: 'Browser',
@@ -48,6 +48,7 @@ function Account({ address }) {
   return html`
     <main class="account">
       <div><h1>Your account</h1><p class="secondary">You are logged in as ${address}.</p></div>
+      <${Quarantine} at=${at} />
       <${LogIn} />
       <${Sessions} isOwn=${true} />
       <${Section} title="Phones"><${DeviceList} address=${address} none="None. To add one, choose the account type Exchange on it and enter your address." /><//>

@@ -76,6 +76,15 @@ export function authentication({ headers, from }) {
 }
 
 /**
+ * The values of a field that this server has put above its Received. What is below may be the sender's own.
+ * @param {{ headers: { name: string, value: string }[] }} content @param {string} name @returns {string[]}
+ */
+export function addedFields({ headers }, name) {
+  const added = headers.slice(0, Math.max(0, headers.findIndex((field) => /^received$/i.test(field.name))));
+  return added.filter((field) => field.name === name).map(({ value }) => value.trim());
+}
+
+/**
  * Cleaned HTML for quoting in another message, whose own text its style sheets would change. Patterns are enough
  * because `<` occurs in it only where a tag begins.
  * @param {string} markup

@@ -12,7 +12,7 @@ import { askRule, Unsent, write } from '../write.js';
 import { Attachments, Preview } from './attachments.js';
 import { Body, isJunk, isTrusted, trustSender } from './body.js';
 import { addressOfPart } from './loading.js';
-import { Invitation, JunkReasons, Snoozed, Unsubscribe } from './notices.js';
+import { FirstMessage, Invitation, JunkReasons, Snoozed, Unsubscribe, Warnings } from './notices.js';
 
 const isMe = ({ email }) => email.toLowerCase() === own.name.toLowerCase();
 
@@ -56,11 +56,15 @@ function Recipients({ email, content }) {
 
 function Content({ email, content }) {
   return html`
-    <div class="origin"><${Recipients} email=${email} content=${content} /><${Unsubscribe} email=${email} content=${content} /></div>
+    <div class="origin">
+      <${Recipients} email=${email} content=${content} />
+      <${FirstMessage} email=${email} content=${content} /><${Unsubscribe} email=${email} content=${content} />
+    </div>
     <${Unsent} email=${email} accountId=${account.id} />
     <${Snoozed} email=${email} />
     ${isJunk(email) ? html`<${JunkReasons} email=${email} />` : authentication(content)?.hasFailed && html`
       <${Notice} level="warning">This message may be forged: the domain of its sender does not confirm it. Be careful with its links and attachments.<//>`}
+    ${!isJunk(email) && html`<${Warnings} content=${content} />`}
     <${Invitation} email=${email} content=${content} />
     <${Body} email=${email} content=${content} />
     <${Attachments} content=${content} />`;

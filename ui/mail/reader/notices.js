@@ -2,10 +2,10 @@
 import { ask } from '../../ui/form.js';
 import { dateTime } from '../../ui/format.js';
 import { Icon } from '../../ui/icons.js';
-import { facts, Failure, showError, toast } from '../../ui/parts.js';
+import { facts, Failure, Notice, showError, toast } from '../../ui/parts.js';
 import { html, useState } from '../../ui/view.js';
 import { move, notJunk } from '../actions.js';
-import { nameOf } from '../content.js';
+import { addedFields, nameOf } from '../content.js';
 import { call } from '../jmap.js';
 import { account, byRole, may, own, useObjects } from '../state.js';
 import { isJunk } from './body.js';
@@ -26,6 +26,21 @@ export function JunkReasons({ email }) {
       </div>
       ${byRole('inbox') && may(email, 'mayRemoveItems') && html`<button onClick=${() => notJunk([email])}>Not junk</button>`}
     </div>`;
+}
+
+/** In Junk they are among the reasons. @param {{ content: any }} props */
+export function Warnings({ content }) {
+  const warnings = addedFields(content, 'X-Angarium-Warning');
+  return warnings.length > 0 && html`<${Notice} level="warning">${warnings.join(' ')}<//>`;
+}
+
+/** Only for mail from outside that is no newsletter. @param {{ email: any, content: any }} props */
+export function FirstMessage({ email, content }) {
+  const [signals] = addedFields(content, 'X-Angarium-Signals');
+  const from = account === own && signals && !signals.includes('; newsletter') && content.from?.[0]?.email;
+  const earlier = { operator: 'AND', conditions: [{ before: email.receivedAt }, { operator: 'OR', conditions: [{ from }, { to: from }] }] };
+  const { data } = useLoaded(() => from && call('Email/query', { filter: earlier, limit: 1 }), [email.id]);
+  return data?.ids?.length === 0 && html`<span class="secondary">First message from this address</span>`;
 }
 
 function SnoozedUntil({ email }) {
