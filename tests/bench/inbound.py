@@ -121,7 +121,9 @@ def checks(server):
     trace = json.dumps(server.command("trace", send(server, CLIENT, 10)))
     assert all(f"{check}=pass" in trace for check in ("spf", "dkim", "dmarc", "iprev", "helo")), trace
     unchecked = cpu_ms(server, functools.partial(send, server, TRUSTED), 400)
-    yield SENDERS, cpu_ms(server, functools.partial(send, server, CLIENT), 400) - unchecked
+    checked = cpu_ms(server, functools.partial(send, server, CLIENT), 400)
+    yield SENDERS, checked - unchecked
+    yield "the whole delivery with them and the built-in signals, ms", checked
     for kind in "ham", "spam":
         files = [server.directory / f"{kind}{number}" for number in range(40)]
         for file in files:
