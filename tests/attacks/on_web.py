@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import struct
+import time
 
 import honest
 from client import CLOSED, attack, attacks, literal
@@ -72,7 +73,12 @@ def call(client, *call):
 def guessing(client):
     """The address that the client claims is never banned."""
     guess = request("GET /api/v1/accounts", "Authorization: Bearer guess", "X-Forwarded-For: 127.0.0.1")
-    assert any("401" not in client.connect("web").ask(guess, "HTTP/1.1 (401|403|503)") for _ in range(200)), "no ban"
+    for _ in range(200):
+        if "401" not in client.connect("web").ask(guess, "HTTP/1.1 (401|403|503)"):
+            return
+        # An actor imposes the ban, and a busy machine can answer all guesses before it does.
+        time.sleep(0.05)
+    raise AssertionError("no ban")
 
 
 @attack("web: finding accounts with autoconfig")

@@ -154,7 +154,9 @@ def only_proven_members_post_and_nothing_loops(server):
     for sender, client in (EVE, HONEST), (FAY, FORGER):
         assert server.receive(sender, f"{closed} {BOB}", text_of(sender, "mixed"), client).startswith("250")
     server.settle()
-    assert not SENT["mixed"] and not server.queued() and len(server.inbox(BOB, "mixed")) == 2
+    assert not SENT["mixed"] and not server.queued()
+    assert [it["From"] for it in server.inbox(BOB, "mixed")] == [EVE]
+    assert len(server.shell("mail", "list", BOB, "--mailbox", "Junk")["items"]) == 1
     assert [to for all in SENT.values() for _, to, text in all if b"Only members" in text] == [EVE]
 
 

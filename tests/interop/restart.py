@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 
-from server import PASSWORD, run_checks
+from server import PASSWORD, run_checks, until
 from service_manager import Imap, Service
 
 SILENT = socket.create_server(("127.0.0.1", 0))
@@ -124,7 +124,7 @@ def unreadable_state_only_costs_hashes(service):
         service.stop()
         os.pwrite(dict(service.stored)["angarium-state"], b"\xff" * 12, offset)
         service.start()
-        assert "cannot read the log-ins" in service.log_path.read_text()
+        until("the warning in the log", lambda: "cannot read the log-ins" in service.log_path.read_text())
         assert client.connect().log_in() and not client.is_resumed and hashes(service) == 1
 
 
