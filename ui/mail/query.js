@@ -30,7 +30,7 @@ const findFolder = (word) => folders().find(({ path }) => path.toLowerCase() ===
 function conditionOf(name, text) {
   const word = text.replaceAll('"', '').toLowerCase();
   const given = (property, value) => value && { [property]: value };
-  if (['from', 'to', 'cc', 'bcc', 'subject', 'body'].includes(name)) return { [name]: text };
+  if (['from', 'to', 'cc', 'bcc', 'subject', 'body', 'filename'].includes(name)) return { [name]: text };
   if (name === 'in') return word === 'anywhere' ? {} : given('inMailbox', findFolder(word)?.id);
   if (name === 'has') return given('hasAttachment', /^attachments?$/.test(word));
   if (name === 'is') return Object.hasOwn(STATES, word) && STATES[word];

@@ -13,6 +13,7 @@ const [MAX_SUGGESTIONS, MAX_RECENT] = [10, 3];
 const OPERATORS = {
   'from:': 'Sender', 'to:': 'Recipient', 'subject:': 'Words in the subject', 'in:': 'Folder', 'has:attachment': 'With files', 'is:unread': 'Not read yet',
   'after:': 'A date, or 7d for a week ago', 'is:flagged': 'With a flag', 'before:': 'A date such as 2026-12-31', 'larger:': 'A size such as 5M', 'smaller:': 'A size such as 100k',
+  'filename:': 'The name of an attached file',
 };
 
 /** Those of the known mail whose name or address has a word that begins so. */

@@ -16,13 +16,15 @@ use crate::{Scope, Text, TextKey};
 
 /// Part of each checksum, so that blocks of other versions count as damaged. Raise it with any change of the format or of
 /// what [`Text`] has for a message.
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 /// Messages in a block.
 const SLOTS: usize = 512;
-/// Header fields with a column of their own. Then come the columns of all other header text, and of the body.
+/// Header fields with a column of their own. Then come the columns of all other header text, of the names of files,
+/// and of the body.
 const FIELDS: [&[u8]; 5] = [b"subject", b"from", b"to", b"cc", b"bcc"];
 const OTHER: usize = FIELDS.len();
-const BODY: usize = OTHER + 1;
+const FILE_NAMES: usize = OTHER + 1;
+const BODY: usize = FILE_NAMES + 1;
 const COLUMNS: usize = BODY + 1;
 const SECTIONS: usize = 1 + 2 * COLUMNS;
 /// Octets of memory that a block may need while it is built, and that one message may add. A message that exceeds a limit is
@@ -188,7 +190,12 @@ impl Block {
         let fields = text
             .fields()
             .flat_map(|(name, value)| [(OTHER, name), (column(name.as_bytes()), value)]);
-        for (column, text) in fields.chain([(OTHER, &*text.part_headers), (BODY, &*text.body)]) {
+        let parts = [
+            (OTHER, &*text.part_headers),
+            (FILE_NAMES, &*text.file_names),
+            (BODY, &*text.body),
+        ];
+        for (column, text) in fields.chain(parts) {
             let words = self.columns.get_mut(column)?;
             for word in text.split(is_separator).filter(|word| !word.is_empty()) {
                 if let Some(slots) = words.get_mut(word.as_bytes()) {
@@ -315,6 +322,7 @@ impl<'r> StoredBlock<'r> {
     fn candidates(&self, key: &TextKey) -> Option<(SlotSet, bool)> {
         let columns = match &key.scope {
             Scope::Field(name) => column(name)..column(name) + 1,
+            Scope::FileName => FILE_NAMES..BODY,
             Scope::Body => BODY..COLUMNS,
             Scope::Everywhere => 0..COLUMNS,
         };

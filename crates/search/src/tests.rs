@@ -41,6 +41,7 @@ fn keys_match_the_displayed_text() {
             "CAFÉ bold 1 < 2 r&d hyphen",
             "hidden|secret|note|div|lines caf",
         ),
+        (Scope::FileName, "invoice.pdf|VOICE", "application|inner|heute"),
         (
             Scope::Everywhere,
             "subject: grü|invoice.pdf|inner",
@@ -136,6 +137,7 @@ fn key() -> impl Strategy<Value = TextKey> {
         field("x"),
         Scope::Body,
         Scope::Everywhere,
+        Scope::FileName,
     ];
     (select(scopes), "[abseé日 .:]{0,4}").prop_map(|(scope, key)| TextKey::new(scope, &key))
 }

@@ -30,6 +30,8 @@ pub enum Scope {
     Body,
     /// In the body, and in the names and values of all header fields, also those of parts.
     Everywhere,
+    /// In the names of attached files.
+    FileName,
 }
 
 /// A string to search for.
@@ -56,6 +58,7 @@ pub struct Text {
     /// Lines of the form `NAME: VALUE`.
     pub(crate) header: String,
     pub(crate) part_headers: String,
+    pub(crate) file_names: String,
     pub(crate) body: String,
 }
 
@@ -103,8 +106,8 @@ impl Text {
             }
             // In its field the name may be in pieces and percent-encoded.
             if let Some(name) = decode::file_name(part) {
-                add_folded(&name, &mut text.part_headers);
-                text.part_headers.push('\n');
+                add_folded(&name, &mut text.file_names);
+                text.file_names.push('\n');
             }
             add_folded(&displayed(part, body), &mut text.body);
             text.body.push('\n');
@@ -121,7 +124,11 @@ impl Text {
                 fields.any(|(name, value)| wanted.eq_ignore_ascii_case(name.as_bytes()) && is_in(value))
             }
             Scope::Body => is_in(&self.body),
-            Scope::Everywhere => is_in(&self.header) || is_in(&self.part_headers) || is_in(&self.body),
+            Scope::FileName => is_in(&self.file_names),
+            Scope::Everywhere => {
+                let texts = [&self.header, &self.part_headers, &self.file_names, &self.body];
+                texts.into_iter().any(|text| is_in(text))
+            }
         }
     }
 
