@@ -51,7 +51,9 @@ fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
         ("crates", "dav" | "jscalendar") => Some(&["calendar", "message"]),
         ("crates", "sender-auth") => Some(&["dkim", "message", "search", "xml-text"]),
         ("crates", "legacy") => Some(&["message", "store"]),
-        ("crates", "spam-classifier" | "spam-signals" | "jmap" | "sieve") => Some(&["message", "search"]),
+        ("crates", "spam-classifier" | "spam-signals" | "jmap" | "sieve" | "tnef") => {
+            Some(&["message", "search"])
+        }
         ("crates", "imap") => Some(&["auth", "message", "search"]),
         ("crates", "managesieve" | "pop3" | "smtp") => Some(&["auth", "message"]),
         ("crates" | "config", _) => Some(&["message"]),

@@ -8,13 +8,14 @@ import { html, useEffect, useMemo, useState } from '../../ui/view.js';
 import { addressFields, CONTENT, otherParts, withoutControls } from '../content.js';
 import { call } from '../jmap.js';
 import { Tool } from '../menu.js';
-import { account } from '../state.js';
+import { account, own } from '../state.js';
 import { Body } from './body.js';
 import { addressOfPart, download, useLoaded } from './loading.js';
 
 const MAX_TEXT_OCTETS = 1 << 20;
 const MAX_THUMBNAIL_OCTETS = 8 << 20;
 const MAX_THUMBNAILS = 12;
+const MAX_CONTAINERS = 3;
 
 /** For files that are sent as application/octet-stream. */
 const TYPES = {
@@ -22,7 +23,10 @@ const TYPES = {
   log: 'text/plain', csv: 'text/csv', md: 'text/markdown', eml: 'message/rfc822', mp3: 'audio/mpeg', wav: 'audio/wav', mp4: 'video/mp4',
 };
 
-const NAMES = { 'message/rfc822': 'Attached message.eml', 'text/calendar': 'Event.ics', 'text/plain': 'Attachment.txt' };
+const NAMES = {
+  'message/rfc822': 'Attached message.eml', 'text/calendar': 'Event.ics', 'text/plain': 'Attachment.txt',
+  'message/delivery-status': 'Delivery report.txt', 'text/rfc822-headers': 'Header of the message.txt',
+};
 
 /** With a name that can be shown, and the type that its ending suggests if it has none. */
 export function described(part) {
@@ -108,8 +112,22 @@ export function Preview({ files, first, onClose }) {
     <//>`;
 }
 
+/** Outlook packs the files of a message into this one. */
+const isContainer = ({ type, name }) => /^application\/(vnd\.)?ms-tnef$/.test(type) || /^winmail\.dat$/i.test(name);
+
+/** The files of a message. Each container is followed by those in it. @returns {{ files: any[], problem: string | null }} */
+function useFiles(content) {
+  const attached = useMemo(() => otherParts(content).files.map(described), [content.blobId]);
+  const containers = account === own ? attached.filter(isContainer).slice(0, MAX_CONTAINERS) : [];
+  const { data, error } = useLoaded(() => Promise.all(containers.map(({ blobId }) => call('Blob/unpack', { blobId }))), [content.blobId]);
+
+  const files = attached.flatMap((file) => [file, ...(data?.[containers.indexOf(file)]?.files.map(described) ?? [])]);
+  if (error) return { files, problem: `winmail.dat cannot be unpacked: ${error.message}.` };
+  return { files, problem: data?.some(({ isIncomplete }) => isIncomplete) ? 'winmail.dat is damaged or too large, so files may be missing here.' : null };
+}
+
 export function Attachments({ content }) {
-  const files = useMemo(() => otherParts(content).files.map(described), [content.blobId]);
+  const { files, problem } = useFiles(content);
   const [shown, setShown] = useState(-1);
   const hasThumbnail = (file, i) => i < MAX_THUMBNAILS && /^image\/(png|jpeg|gif|webp|avif)$/.test(file.type) && file.size <= MAX_THUMBNAIL_OCTETS;
   return files.length > 0 && html`
@@ -124,5 +142,6 @@ export function Attachments({ content }) {
         <a class="button icon" aria-label="Download ${file.name}" title="Download" href=${addressOfPart(file)} download><${Icon} name="download" /></a>
       </li>`)}
     </ul>
+    ${problem && html`<${Notice} level="warning">${problem}<//>`}
     ${shown >= 0 && html`<${Preview} files=${files} first=${shown} onClose=${() => setShown(-1)} />`}`;
 }

@@ -6,7 +6,7 @@
 //! | `snooze`, `timer` | snoozing; the actor that releases held submissions and ends snoozes |
 //! | `rules`, `sieve_script` | `VacationResponse` and `MailRule`; `SieveScript` (RFC 9661) |
 //! | `quota` | RFC 9425 |
-//! | `junk`, `unsubscribe`, `invitation`, `suggest` | the other methods of the webmail's capability |
+//! | `junk`, `unsubscribe`, `invitation`, `suggest`, `unpack` | the other methods of the webmail's capability |
 //! | `listed` | what the types share whose objects are all read at once |
 
 mod email;
@@ -22,6 +22,7 @@ mod snooze;
 mod submission;
 mod suggest;
 mod timer;
+mod unpack;
 mod unsubscribe;
 
 use jmap_server::{AccountPart, Capability, JmapMethod};
@@ -149,6 +150,7 @@ static WEBMAIL: Capability = Capability {
         read "Email/getInvitation" => invitation::get,
         send "Email/answerInvitation" => invitation::answer,
         read "Address/suggest" => suggest::suggest,
+        read "Blob/unpack" => unpack::unpack,
     },
     states: |call, store| Ok(vec![SNOOZE.state(call, store)?, MAIL_RULE.state(call, store)?]),
     ..OWN
