@@ -7,10 +7,11 @@ import { setKeyword, trash } from '../actions.js';
 import { addressFields, authentication, nameOf, withoutControls } from '../content.js';
 import { ref, request, set } from '../jmap.js';
 import { MenuButton, Tool } from '../menu.js';
-import { account, contentOf, may, own } from '../state.js';
+import { account, byRole, contentOf, may, own } from '../state.js';
 import { askRule, Unsent, write } from '../write.js';
 import { Attachments, Preview } from './attachments.js';
 import { Body, isJunk, isTrusted, trustSender } from './body.js';
+import { Delivery } from './delivery.js';
 import { addressOfPart } from './loading.js';
 import { FirstMessage, Invitation, JunkReasons, Snoozed, Unsubscribe, Warnings } from './notices.js';
 
@@ -67,7 +68,8 @@ function Content({ email, content }) {
     ${!isJunk(email) && html`<${Warnings} content=${content} />`}
     <${Invitation} email=${email} content=${content} />
     <${Body} email=${email} content=${content} />
-    <${Attachments} content=${content} />`;
+    <${Attachments} content=${content} />
+    ${account === own && email.mailboxIds[byRole('sent')?.id] && html`<${Delivery} email=${email} />`}`;
 }
 
 /** @param {{ email: any, isExpanded: boolean, setExpanded: (is: boolean) => void, print: () => void, printAll: false | (() => void) }} props */

@@ -38,6 +38,9 @@ const PROPERTIES: [&str; 9] = [
     "mdnBlobIds",
 ];
 
+/// An extension, which is returned only if it is named.
+const DELIVERY_TIMES: &str = "deliveryTimes";
+
 const TERMS: QueryTerms = QueryTerms {
     conditions: &[
         ("identityIds", |it, wanted| {
@@ -71,7 +74,7 @@ fn is_before(object: &Value, wanted: &Value) -> Option<bool> {
 }
 
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
-    let mut get = GetCall::parse(&mut args, &PROPERTIES, &|_| false)?;
+    let mut get = GetCall::parse(&mut args, &PROPERTIES, &|name| name == DELIVERY_TIMES)?;
     let read = move |call: &JmapCall, store: &Store| {
         let (outbox, view) = (outbox(call, store)?, store.snapshot());
         let by_id = BTreeMap::from_iter(
@@ -86,7 +89,7 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
                 return Ok(None);
             };
             let mut object = object(submission);
-            if (get.wants("envelope") || get.wants("deliveryStatus"))
+            if (get.wants("envelope") || get.wants("deliveryStatus") || get.wants(DELIVERY_TIMES))
                 && let Some(envelope) =
                     submitted_envelope(&view, call.tenant, call.account, submission.message)?
             {
@@ -95,11 +98,12 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
                     "envelope",
                     serde_json::from_str::<Value>(&envelope.json)?,
                 );
-                put(
-                    &mut object,
-                    "deliveryStatus",
-                    status::delivery(&view, call.tenant, submission, &envelope.named)?,
-                );
+                if let Some(outcomes) =
+                    status::Outcomes::read(&view, call.tenant, submission, &envelope.named)?
+                {
+                    put(&mut object, "deliveryStatus", outcomes.statuses());
+                    put(&mut object, DELIVERY_TIMES, outcomes.times());
+                }
             }
             Ok(Some(object))
         })

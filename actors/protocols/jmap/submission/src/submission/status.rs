@@ -1,9 +1,10 @@
-//! `deliveryStatus`, from the history of the message.
+//! `deliveryStatus` and `deliveryTimes`, from the history of the message.
 
 use std::collections::BTreeMap;
 
+use jmap::utc_date;
 use jmap_server::Result;
-use message::TenantId;
+use message::{TenantId, Timestamp};
 use serde_json::{Value, json};
 use store::{
     read::trail,
@@ -25,33 +26,70 @@ enum Delivered {
     No,
 }
 
-/// Null when the history has expired. `named` has the address of the envelope for each recipient in the spool.
-pub(super) fn delivery(
-    view: &View,
-    tenant: TenantId,
-    submission: &SubmittedMail,
-    named: &[String],
-) -> Result<Value> {
-    let steps = trail::of_message(view, tenant, submission.message)?;
-    if steps.is_empty() {
-        return Ok(Value::Null);
-    }
-    let mut last = vec![(Delivered::Queued, "250 2.1.5 Ok".to_owned()); named.len()];
-    for (key, step) in steps {
-        let status = key
-            .recipient
-            .and_then(|number| last.get_mut(usize::from(number.get())));
-        if let Some((status, new)) = status.zip(after(step.event, submission.status)) {
-            *status = new;
+/// What became of the mail for one recipient.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Outcome {
+    delivered: Delivered,
+    reply: String,
+    /// `None` before the first attempt.
+    at: Option<Timestamp>,
+}
+
+/// The outcomes by the addresses of the envelope.
+pub(super) struct Outcomes<'a>(BTreeMap<&'a str, Outcome>);
+
+impl<'a> Outcomes<'a> {
+    /// `None` when the history has expired. `named` has the address of the envelope for each recipient in the spool.
+    pub(super) fn read(
+        view: &View,
+        tenant: TenantId,
+        submission: &SubmittedMail,
+        named: &'a [String],
+    ) -> Result<Option<Self>> {
+        let steps = trail::of_message(view, tenant, submission.message)?;
+        if steps.is_empty() {
+            return Ok(None);
         }
+
+        let untried = Outcome {
+            delivered: Delivered::Queued,
+            reply: "250 2.1.5 Ok".to_owned(),
+            at: None,
+        };
+        let mut last = vec![untried; named.len()];
+        for (key, step) in steps {
+            let outcome = key
+                .recipient
+                .and_then(|number| last.get_mut(usize::from(number.get())));
+            if let Some((outcome, (delivered, reply))) = outcome.zip(after(step.event, submission.status)) {
+                let at = Some(step.at);
+                *outcome = Outcome { delivered, reply, at };
+            }
+        }
+
+        let mut sorted = Vec::from_iter(named.iter().map(String::as_str).zip(last));
+        sorted.sort();
+        Ok(Some(Self(sorted.into_iter().collect())))
     }
-    let mut sorted = Vec::from_iter(last.into_iter().zip(named));
-    sorted.sort();
-    let status =
-        |(delivered, reply)| json!({"smtpReply": reply, "delivered": delivered, "displayed": "unknown"});
-    Ok(json!(BTreeMap::from_iter(
-        sorted.into_iter().map(|(last, address)| (address, status(last)))
-    )))
+
+    /// `deliveryStatus`
+    pub(super) fn statuses(&self) -> Value {
+        self.by_address(
+            |it| json!({"smtpReply": it.reply, "delivered": it.delivered, "displayed": "unknown"}),
+        )
+    }
+
+    /// `deliveryTimes`
+    pub(super) fn times(&self) -> Value {
+        self.by_address(|it| it.at.map(utc_date).into())
+    }
+
+    fn by_address(&self, value: impl Fn(&Outcome) -> Value) -> Value {
+        self.0
+            .iter()
+            .map(|(address, outcome)| (*address, value(outcome)))
+            .collect()
+    }
 }
 
 fn after(event: TrailEvent, status: UndoStatus) -> Option<(Delivered, String)> {
