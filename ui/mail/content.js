@@ -47,6 +47,13 @@ export function otherParts(content) {
   return { embedded: unique.filter(isEmbedded), files: unique.filter((part) => !isEmbedded(part)) };
 }
 
+/** Photos that the sender has put between pieces of text, as Apple's Mail does. @returns {any[]} */
+export function placedImages(content) {
+  const { embedded } = otherParts(content);
+  const isPlaced = ({ type, blobId }) => /^image\/(png|jpeg|gif|webp|avif)$/.test(type) && !embedded.some((part) => part.blobId === blobId);
+  return content.htmlBody.filter(isPlaced);
+}
+
 /** @param {string} text */
 function decoded(text) {
   try {
@@ -82,14 +89,4 @@ export function authentication({ headers, from }) {
 export function addedFields({ headers }, name) {
   const added = headers.slice(0, Math.max(0, headers.findIndex((field) => /^received$/i.test(field.name))));
   return added.filter((field) => field.name === name).map(({ value }) => value.trim());
-}
-
-/**
- * Cleaned HTML for quoting in another message, whose own text its style sheets would change. Patterns are enough
- * because `<` occurs in it only where a tag begins.
- * @param {string} markup
- */
-export function quotable(markup) {
-  const body = markup.match(/<body([^>]*)>/)?.[1].replace(/ bgcolor="[^"]*"/, '') ?? '';
-  return `<div${body}>${markup.replace(/<style[^>]*>[^<]*<\/style>|<(html|body)[^>]*>/g, '')}</div>`;
 }

@@ -1,19 +1,23 @@
 // The settings: identities with their signatures, rules, the vacation reply, sharing, and preferences of this browser.
 import { addDays } from '../ui/days.js';
 import { ask, Form } from '../ui/form.js';
-import { Item, items, Section, toast } from '../ui/parts.js';
+import { size } from '../ui/format.js';
+import { Failure, Item, items, Section, toast } from '../ui/parts.js';
 import { parameter, setParameters } from '../ui/route.js';
 import { askButton, ruleQuestion, Rules, startOf, Vacation } from '../ui/rules.js';
 import { html, useEffect, useState } from '../ui/view.js';
 import { isValid, parseAddresses, written } from './compose/addresses.js';
+import { IMAGE_TYPE } from './compose/attachments.js';
 import { Editor, Formats, useEditing } from './compose/editor.js';
-import { fromText, toText } from './compose/markup.js';
+import { escape, fromText, toText } from './compose/markup.js';
 import { call, set } from './jmap.js';
 import { attempt } from './menu.js';
 import { preference, setPreference } from './preferences.js';
 import { folders, own, useObjects } from './state.js';
 
 const RIGHTS = ['mayReadItems', 'maySetSeen', 'maySetKeywords', 'mayAddItems', 'mayRemoveItems'];
+/** The logo is stored with the identity, and sent with every message. */
+const MAX_LOGO_OCTETS = 32 << 10;
 const ACCESS = { read: 'Can read', write: 'Can read, add, move and delete' };
 
 /** Changes objects, reads them again, and confirms it. @param {{ reload: () => unknown }} resource @param {string} type @param {object} args @param {string} text */
@@ -23,9 +27,25 @@ async function change(resource, type, args, text) {
   toast({ text });
 }
 
+/** An image for a signature, as HTML that contains it. @param {File} file @returns {Promise<string>} */
+async function logoOf(file) {
+  if (!IMAGE_TYPE.test(file.type)) throw new Error(`“${file.name}” was not added: a signature can have images in PNG, JPEG, GIF or WebP`);
+  if (file.size > MAX_LOGO_OCTETS) throw new Error(`“${file.name}” (${size(file.size)}) was not added: an image in a signature can have ${size(MAX_LOGO_OCTETS)}`);
+
+  const octets = new Uint8Array(await file.arrayBuffer());
+  return `<img src="data:${file.type};base64,${btoa(String.fromCharCode(...octets))}" alt="${escape(file.name)}">`;
+}
+
 function IdentityForm({ identity, save, onClose }) {
   const editing = useEditing();
   const [signature, setSignature] = useState(identity.htmlSignature || fromText(identity.textSignature ?? ''));
+  const [refusal, setRefusal] = useState(null);
+  const receive = (/** @type {Event} */ event, /** @type {DataTransfer} */ { files }) => {
+    if (!files.length) return;
+    event.preventDefault();
+    setRefusal(null);
+    Promise.all([...files].map(logoOf)).then((images) => editing.insert(images.join('')), setRefusal);
+  };
   const listField = (name, label, hint) => ({ name, label, hint, isOptional: true, isHalf: true, value: identity[name]?.map(written).join(', ') });
   const fields = [
     { name: 'name', label: 'Name', isOptional: true, isHalf: true, value: identity.name, attributes: { autocapitalize: 'words' } },
@@ -48,9 +68,10 @@ function IdentityForm({ identity, save, onClose }) {
   useEffect(() => document.getElementById('field-name')?.focus(), []);
   return html`
     <${Form} fields=${fields} action="Save" submit=${submit}>
-      <div class="signature-field">
+      <div class="signature-field" onPaste=${(event) => receive(event, event.clipboardData)} onDrop=${(event) => receive(event, event.dataTransfer)}>
         <div class="heading"><span>Signature</span><${Formats} editing=${editing} /></div>
         <${Editor} editing=${editing} label="Signature" content=${signature} onChange=${setSignature} />
+        <${Failure} error=${refusal} />
       </div>
       <button type="button" onClick=${onClose}>Cancel</button>
     <//>`;

@@ -102,7 +102,8 @@ fn is_prelude(text: &str) -> bool {
     }
 }
 
-/// `name:value;` if it is allowed. Without `hosts` it may have no address.
+/// `name:value;` if it is allowed. Without `hosts` it may have no address, and `background` keeps only its other values:
+/// the text may be unreadable without their colour.
 fn declaration(text: &str, hosts: Option<&mut ImageHosts>) -> Option<String> {
     let (name, value) = text.split_once(':')?;
     let (name, value) = (name.trim(), value.trim());
@@ -119,12 +120,17 @@ fn declaration(text: &str, hosts: Option<&mut ImageHosts>) -> Option<String> {
         if !is_allowed(before) || before.ends_with(is_name_character) {
             return None;
         }
-        let url = hosts.as_mut()?.image(argument.trim().trim_matches(['"', '\'']))?;
-        written.extend([before, "url(\"", &url, "\")"]);
+        if hosts.is_none() && property == "background" && value != format!("url({argument})") {
+            written.extend([before, "none "]);
+        } else {
+            let url = hosts.as_mut()?.image(argument.trim().trim_matches(['"', '\'']))?;
+            written.extend([before, "url(\"", &url, "\")"]);
+        }
         position = start + "url()".len() + argument.len();
     }
     let rest = value.get(position..).filter(|rest| is_allowed(rest))?;
-    Some(written + rest + ";")
+    written += rest;
+    Some(format!("{};", written.trim_end()))
 }
 
 /// Whether it calls only known functions, and cannot change how the text after it is read. Strings are checked like

@@ -151,6 +151,7 @@ impl HtmlWriter {
             let (name, value) = (String::from_utf8_lossy(name), String::from_utf8_lossy(value));
             let value = match (element, &*name) {
                 ("a", "href") => urls::link(&value),
+                ("a", "name") => Some(value.into_owned()),
                 ("img", "src") | ("body" | "table" | "td" | "th", "background") => self.hosts.image(&value),
                 (_, "style") => {
                     Some(css::inline_style(&value, &mut self.hosts)).filter(|css| !css.is_empty())

@@ -15,6 +15,10 @@ const CASES: &[(&str, &str)] = &[
      r#"<p style="font-family:'A B', serif;background:#fff url(&quot;cid:a%20b&quot;) top;"></p>"#),
     ("<a href=' HTTPS://a.example/?a=1&b=\"' ping=//b.example target=_top>a</a>",
      r#"<a href="HTTPS://a.example/?a=1&amp;b=%22" target="_blank" rel="noopener noreferrer">a</a>"#),
+    ("<style>.a { background: #222 url(//a.example) top } .b { background: url(//a.example)red }</style>",
+     "<style>.a{background:#222 none  top;}.b{background:none red;}</style>"),
+    ("<a href=#two>a</a><a name=two>b</a>",
+     r##"<a href="#two" target="_blank" rel="noopener noreferrer">a</a><a name="two" target="_blank" rel="noopener noreferrer">b</a>"##),
     // What is active is not.
     ("<a href='java\tscript:x()'>a<a href=/api>b", r#"<a target="_blank" rel="noopener noreferrer">a</a><a target="_blank" rel="noopener noreferrer">b</a>"#),
     ("<script>a</script><svg><a>b</a></svg><svg/><form action=x>c<input><select>d</select><!--e-->", "c"),

@@ -1,9 +1,9 @@
-//! The addresses of links and images. They are absolute, and need no escaping in a string of CSS.
+//! The addresses of links and images. They are absolute or lead to a place in the message, and need no escaping in a string of CSS.
 
 /// Images from more servers are left out, so that the reader can be told all of them.
 const MAX_HOSTS: usize = 32;
 
-const LINK_SCHEMES: [&str; 4] = ["http://", "https://", "mailto:", "tel:"];
+const LINK_STARTS: [&str; 5] = ["http://", "https://", "mailto:", "tel:", "#"];
 
 /// Images that are part of the message. SVG is not among them.
 const LOCAL_IMAGES: [&str; 5] = [
@@ -16,9 +16,9 @@ const LOCAL_IMAGES: [&str; 5] = [
 
 pub(crate) fn link(value: &str) -> Option<String> {
     let url = normalized(value);
-    LINK_SCHEMES
+    LINK_STARTS
         .iter()
-        .any(|scheme| has_prefix(&url, scheme))
+        .any(|start| has_prefix(&url, start))
         .then_some(url)
 }
 

@@ -1,15 +1,19 @@
 // The files of a draft: their uploads, and their list.
 import { size } from '../../ui/format.js';
 import { Icon } from '../../ui/icons.js';
+import { showError } from '../../ui/parts.js';
 import { html, redraw } from '../../ui/view.js';
 import { downloadUrl, isTemporary, limit, MAIL, session, upload, whenOnline } from '../jmap.js';
 import { own } from '../state.js';
+import { escape } from './markup.js';
 import { attachmentsInUse, randomId } from './message.js';
 
 /** @typedef {import('./message.js').Attachment} Attachment */
 /** @typedef {{ share: number, error?: Error, abort: AbortController, done?: Promise<unknown> }} Progress */
 
 const RETRY_MS = 3000;
+/** Images that every mail program shows in the text. */
+export const IMAGE_TYPE = /^image\/(png|jpeg|gif|webp)$/;
 
 export class Uploads {
   /** What the user has attached, by the key of the attachment. @type {Map<string, Blob>} */ files = new Map();
@@ -34,6 +38,23 @@ export class Uploads {
     this.draft.change({ attachments: [...fields.attachments, attachment] });
     this.start(attachment);
     return attachment;
+  }
+
+  /** Adds a file, or tells the user why not. @param {File} file @param {boolean} mayInline @returns {string} The image for the text, if it is to be shown there. */
+  attach(file, mayInline) {
+    try {
+      const { cid } = this.add(file, mayInline && !this.draft.fields.isPlain && IMAGE_TYPE.test(file.type));
+      return cid ? `<img src="cid:${cid}" alt="${escape(file.name)}">` : '';
+    } catch (/** @type {any} */ error) {
+      showError(error);
+      return '';
+    }
+  }
+
+  /** Attaches the images that are part of the HTML, because many mail programs do not show those. @param {string} content */
+  withoutData(content) {
+    return content.replace(/<img\b[^<>]*?src="data:(image\/(\w+));base64,([\w+/=]+)"[^>]*>/g, (_, type, ending, data) =>
+      this.attach(new File([Uint8Array.from(atob(data), (c) => c.charCodeAt(0))], `image.${ending}`, { type }), true));
   }
 
   /** One runs at a time, because the server limits them. Without a connection it waits for one. @param {Attachment} attachment */

@@ -1,7 +1,7 @@
 // The form in which a message is written, as a window or under its conversation.
 import { ask } from '../../ui/form.js';
 import { Icon } from '../../ui/icons.js';
-import { Failure, Notice, showError } from '../../ui/parts.js';
+import { Failure, Notice } from '../../ui/parts.js';
 import { html, redraw, useEffect, useMemo, useRef, useState } from '../../ui/view.js';
 import { downloadUrl, isOnline, isTemporary, session } from '../jmap.js';
 import { chooseTime, openMenu, Tool } from '../menu.js';
@@ -11,7 +11,7 @@ import { AddressField, isValid, written } from './addresses.js';
 import { AttachmentList } from './attachments.js';
 import { drafts, restoreDrafts, shownDraft } from './draft.js';
 import { Editor, Formats, useEditing } from './editor.js';
-import { escape, fromText, toText } from './markup.js';
+import { fromText, parse, serialize, toText } from './markup.js';
 import { asPlainText, attachmentsInUse, mentionsAttachment, RECIPIENTS, recipients, withSignature } from './message.js';
 import { chooseTemplate, draftFor, draftOf, identities, loadIdentities, replyToAll, saveAsTemplate, unschedule } from './open.js';
 
@@ -20,7 +20,6 @@ export { shownDraft };
 /** @typedef {import('./draft.js').Draft} Draft */
 
 const LABELS = { to: 'To', cc: 'Cc', bcc: 'Bcc' };
-const IMAGE_TYPE = /^image\/(png|jpeg|gif|webp)$/;
 
 /** Counts how often the user has asked for the composer, which then takes the focus. */
 let requests = 0;
@@ -84,9 +83,14 @@ function send(draft, time) {
   const { fields } = draft;
   const doubt = mentionsAttachment(fields) && !attachmentsInUse(fields).length ? { title: 'Send without an attachment?', text: 'Your text mentions one, but no file is attached.' }
     : !fields.subject.trim() && { title: 'Send without a subject?' };
+  const submit = () => {
+    // The logo of a signature is still part of the HTML.
+    if (draft.fields.html.includes(' src="data:')) draft.change({ html: draft.uploads.withoutData(draft.fields.html) });
+    draft.send(time);
+  };
   // The dialog for an own time is still closing.
-  if (doubt) setTimeout(() => ask({ ...doubt, action: 'Send anyway', submit: () => void draft.send(time) }));
-  else draft.send(time);
+  if (doubt) setTimeout(() => ask({ ...doubt, action: 'Send anyway', submit }));
+  else submit();
 }
 
 /** @param {{ draft: Draft }} props */
@@ -120,19 +124,24 @@ function Envelope({ draft }) {
     </div>`;
 }
 
-/** The original, in the sandboxed frame. @param {{ draft: Draft }} props */
-function Original({ draft }) {
+/** The original, in the sandboxed frame. @param {{ draft: Draft, editing: import('./editor.js').Editing }} props */
+function Original({ draft, editing }) {
   const { quote, isPlain, inReplyTo, attachments } = draft.fields;
   const [isShown, setShown] = useState(!inReplyTo);
   const load = (part) => fetch(downloadUrl(part)).then(async (response) => [[part.cid, await response.blob()]], () => []);
   const images = useMemo(() => isShown && Promise.all(attachments.filter(({ cid, blobId }) => cid && blobId).map(load)).then((all) => new Map(/** @type {any} */ (all.flat()))), [isShown]);
   const content = useMemo(() => (isPlain ? fromText(toText(quote)) : quote), [isPlain]);
-  const edit = () => draft.change({ quote: '', html: draft.fields.html + fromText(`\n${toText(quote)}`).replaceAll(' class="signature"', '') });
+  // The focus goes where Ctrl+Z brings the original back.
+  const replace = (/** @type {string} */ added) => {
+    draft.change({ quote: '', html: draft.fields.html + added.replaceAll(' class="signature"', '') });
+    editing.root.focus();
+  };
+  const edit = () => replace(isPlain ? fromText(`\n${toText(quote)}`) : fromText('') + serialize(parse(quote)));
   return html`
     <div class="original">
       <button type="button" class="bare" aria-expanded=${isShown} onClick=${() => setShown(!isShown)}>${isShown ? 'Hide' : 'Show'} the original</button>
       <button type="button" class="bare" title="To answer between its lines" onClick=${edit}>Edit as text</button>
-      <button type="button" class="bare" aria-label="Remove the original" onClick=${() => draft.change({ quote: '' })}>Remove</button>
+      <button type="button" class="bare" aria-label="Remove the original" onClick=${() => replace('')}>Remove</button>
       ${isShown && html`<${HtmlFrame} key=${isPlain} title="The original message" html=${content} images=${images} />`}
     </div>`;
 }
@@ -158,26 +167,14 @@ export function Compose({ draft, isInline }) {
     });
   }, [requests]);
 
-  /** @param {File} file @returns {string} The image for the text, if it is to be shown there. */
-  const attach = (file, mayInline) => {
-    try {
-      const { cid } = uploads.add(file, mayInline && !fields.isPlain && IMAGE_TYPE.test(file.type));
-      return cid ? `<img src="cid:${cid}" alt="${escape(file.name)}">` : '';
-    } catch (/** @type {any} */ error) {
-      return showError(error), '';
-    }
-  };
   /** Images go into the text if they are pasted or dropped there. */
   const receive = (event, { files }) => {
     setDropTarget(false);
     if (!files.length) return;
     event.preventDefault();
-    const images = [...files].map((file) => attach(file, editing.root.contains(event.target))).join('');
+    const images = [...files].map((file) => uploads.attach(file, editing.root.contains(event.target))).join('');
     if (images) editing.insert(images);
   };
-  /** Many mail programs do not show images that are part of the HTML. */
-  const withoutData = (content) => content.replace(/<img\b[^<>]*?src="data:(image\/(\w+));base64,([\w+/=]+)"[^>]*>/g, (_, type, ending, data) =>
-    attach(new File([Uint8Array.from(atob(data), (c) => c.charCodeAt(0))], `image.${ending}`, { type }), true));
   const more = ({ currentTarget: anchor }) => {
     const range = editing.range.cloneRange();
     openMenu(anchor, 'More options', [
@@ -210,8 +207,9 @@ export function Compose({ draft, isInline }) {
       <div class="sheet">
         <${Envelope} draft=${draft} />
         <${Editor} editing=${editing} label="Message" content=${fields.html} isPlain=${fields.isPlain} onChange=${(content) => draft.change({ html: content })}
-          imageUrl=${(source) => uploads.imageUrl(source)} onPaste=${withoutData} />
-        ${fields.quote && html`<${Original} draft=${draft} />`}
+          imageUrl=${(source) => uploads.imageUrl(source)} onPaste=${(content) => uploads.withoutData(content)}
+          original=${fields.quote} onOriginal=${(quote) => draft.change({ quote })} />
+        ${fields.quote && html`<${Original} draft=${draft} editing=${editing} />`}
       </div>
       <div class="actions">
         <${AttachmentList} uploads=${uploads} />
@@ -221,7 +219,7 @@ export function Compose({ draft, isInline }) {
         ${!fields.isTemplate && html`<${Tool} icon="clock" label="Send later" shortcut="Ctrl+Shift+L"
           onClick=${({ currentTarget }) => isSendable(draft) && chooseTime(currentTarget, 'Send later', (time) => send(draft, time), maxDelay())} />`}
         <${Tool} icon="file" label="Attach files" shortcut="Ctrl+Shift+A" onClick=${() => picker.current.click()} />
-        <input ref=${picker} type="file" multiple hidden onChange=${({ target }) => void ([...target.files].forEach((file) => attach(file, false)), (target.value = ''))} />
+        <input ref=${picker} type="file" multiple hidden onChange=${({ target }) => void ([...target.files].forEach((file) => uploads.attach(file, false)), (target.value = ''))} />
         ${!fields.isPlain && html`<${Formats} editing=${editing} />`}
         <span class="gap" />
         <${Tool} icon="more" label="More options" aria-haspopup="dialog" onClick=${more} />

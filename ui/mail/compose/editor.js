@@ -20,8 +20,9 @@ const selection = () => /** @type {Selection} */ (getSelection());
 export class Editing {
   /** @type {HTMLElement} */ root = element('div');
   /** What the nodes stand for. @type {string | null} */ html = null;
+  /** The original that is shown below them. Undoing restores it too. */ original = '';
   /** Those of `Editor`. @type {any} */ props;
-  /** @type {{ copy: Node, path: number[], offset: number }[][]} */ history = [[], []];
+  /** @type {{ copy: Node, path: number[], offset: number, original: string }[][]} */ history = [[], []];
   last = { kind: '', at: 0 };
 
   /** The selection if it is in the editor, else the beginning of the first line. */
@@ -42,7 +43,7 @@ export class Editing {
   snapshot() {
     const path = [];
     for (let /** @type {any} */ node = this.range.endContainer; node !== this.root; node = node.parentNode) path.unshift([...node.parentNode.childNodes].indexOf(node));
-    return { copy: this.root.cloneNode(true), path, offset: this.range.endOffset };
+    return { copy: this.root.cloneNode(true), path, offset: this.range.endOffset, original: this.original };
   }
 
   /** Call it before each change. */
@@ -59,13 +60,15 @@ export class Editing {
     this.root.replaceChildren(...state.copy.childNodes);
     selection().collapse(state.path.reduce((/** @type {Node} */ node, i) => node.childNodes[i], this.root), state.offset);
     this.last.kind = '';
+    if (state.original !== this.original) this.props.onOriginal((this.original = state.original));
     this.changed();
   }
 
   /** Shows content that was changed elsewhere. @param {string} content */
-  load(content) {
+  load(content, original = '') {
+    if (this.html !== null && (content !== this.html || original !== this.original)) this.remember();
+    this.original = original;
     if (content === this.html) return;
-    if (this.html !== null) this.remember();
     this.root.replaceChildren(...parse((this.html = content)).childNodes);
     this.showImages();
   }
@@ -179,7 +182,7 @@ export class Editing {
     if (kind.startsWith('format') && this.props.isPlain) return event.preventDefault();
     if (kind.startsWith('history')) return event.preventDefault(), this.undo(kind === 'historyRedo');
     this.remember(kind);
-    if (kind === 'insertParagraph' && this.within('blockquote') && !this.within('li')) event.preventDefault(), this.splitQuote();
+    if (kind === 'insertParagraph' && this.within('blockquote') && !this.within('li, td, th')) event.preventDefault(), this.splitQuote();
   }
 
   /** What is dragged within the editor is moved by the browser. @param {DragEvent} event */
@@ -195,15 +198,16 @@ export const useEditing = () => useMemo(() => new Editing(), []);
 
 /**
  * @param {{ editing: Editing, label: string, content: string, onChange: (content: string) => void, isPlain?: boolean,
- *   imageUrl?: (source: string) => string | undefined, onPaste?: (content: string) => string }} props
+ *   imageUrl?: (source: string) => string | undefined, onPaste?: (content: string) => string,
+ *   original?: string, onOriginal?: (original: string) => void }} props
  */
 export function Editor(props) {
   const [{ editing, label, content }, ref] = [props, useRef()];
   editing.props = props;
   useEffect(() => {
     editing.root = ref.current;
-    editing.load(content);
-  }, [content]);
+    editing.load(content, props.original);
+  }, [content, props.original]);
   return html`
     <div ref=${ref} class="writing" contenteditable="true" role="textbox" aria-multiline="true" aria-label=${label} dir="auto"
       onInput=${() => editing.changed()} onBeforeInput=${(event) => editing.onBeforeInput(event)} onKeyDown=${(event) => editing.onKeyDown(event)}

@@ -1,10 +1,11 @@
 // The fields of a draft: what they are at first for a reply, a forward or a stored draft, and the Email that they make.
 import { dateTime } from '../../ui/format.js';
-import { inFull, otherParts, quotable, textParts } from '../content.js';
+import { inFull, otherParts, textParts } from '../content.js';
 import { preference } from '../preferences.js';
 import { unflowed } from '../reader/text.js';
 import { distinct, parseAddresses } from './addresses.js';
 import { escape, fromText, parse, serialize, toText } from './markup.js';
+import { quotable } from './quoting.js';
 
 /**
  * @typedef {import('./addresses.js').Address} Address

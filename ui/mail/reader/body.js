@@ -2,12 +2,12 @@
 import { plural } from '../../ui/format.js';
 import { Notice, showError, toast } from '../../ui/parts.js';
 import { html, redraw, useMemo } from '../../ui/view.js';
-import { authentication, imageHosts, nameOf, otherParts, textParts } from '../content.js';
+import { authentication, imageHosts, nameOf, otherParts, placedImages, textParts } from '../content.js';
 import { preference, setPreference } from '../preferences.js';
 import { account, byRole } from '../state.js';
 import { keepCopy, readCopy } from '../storage.js';
 import { HtmlFrame } from './html.js';
-import { download } from './loading.js';
+import { addressOfPart, download } from './loading.js';
 import { PlainText } from './text.js';
 
 /** Each part may need a frame, and each image a request. */
@@ -15,6 +15,8 @@ const MAX_PARTS = 20;
 const MAX_EMBEDDED_IMAGES = 60;
 const MAX_COPY_OCTETS = 1 << 20;
 const NAMED_HOSTS = 3;
+/** The subject of a forward, whose original is its point, as mail programs write it in their languages. */
+const FORWARD = /^\s*(fwd?|wg|tr|rv|enc|i|vs|vb|pd|doorst|転送|转发|轉寄|전달)\s*[:：]/i;
 
 /** The blob ids of the messages whose images were asked for since the page was loaded. */
 const allowedOnce = new Set();
@@ -70,20 +72,31 @@ function BlockedImages({ email, content, hosts }) {
     </div>`;
 }
 
+/** In the order of the message. @param {{ htmlBody: any[] }} content @param {any[]} parts */
+const inOrder = ({ htmlBody }, parts) => htmlBody.flatMap(({ partId }) => parts.find((part) => part.partId === partId) ?? []);
+
+/** One that cannot be shown is still among the files. @param {{ part: any }} props */
+const PlacedImage = ({ part }) => html`
+  <img class="placed-image" alt=${part.name ?? 'Image'} loading="lazy" src=${addressOfPart(part)} onError=${({ target }) => (target.hidden = true)} />`;
+
 /** @param {{ email: any, content: any }} props  `email` is null for an attached message. */
 export function Body({ email, content }) {
   const { blobId, subject, inReplyTo, from } = content;
   const { parts, hosts } = useMemo(() => ({ parts: textParts(content), hosts: imageHosts(content) }), [blobId]);
+  const shown = useMemo(() => inOrder(content, [...parts.slice(0, MAX_PARTS), ...placedImages(content).slice(0, MAX_PARTS)]), [blobId]);
   const images = useMemo(() => embeddedImages(content), [blobId]);
   const isAllowed = hosts.length > 0 && allowsRemote(email, content);
-  const foldsQuote = Boolean(inReplyTo) && !/^\s*fwd?:/i.test(subject ?? '');
+  const foldsQuote = Boolean(inReplyTo) && !FORWARD.test(subject ?? '');
+  const show = (part) => {
+    if (part.type.startsWith('image/')) return html`<${PlacedImage} key=${part.partId} part=${part} />`;
+    if (part.type !== 'text/html') return html`<${PlainText} key=${part.partId} part=${part} foldsQuote=${foldsQuote} />`;
+    return html`
+      <${HtmlFrame} key="${part.partId} ${isAllowed}" title="Message from ${nameOf(from?.[0])}" html=${part.value}
+        images=${images} allowsRemote=${isAllowed} foldsQuote=${foldsQuote} />`;
+  };
   return html`
     ${hosts.length > 0 && !isAllowed && html`<${BlockedImages} email=${email} content=${content} hosts=${hosts} />`}
-    ${parts.slice(0, MAX_PARTS).map((part) => (part.type === 'text/html'
-      ? html`
-        <${HtmlFrame} key="${part.partId} ${isAllowed}" title="Message from ${nameOf(from?.[0])}" html=${part.value}
-          images=${images} allowsRemote=${isAllowed} foldsQuote=${foldsQuote} />`
-      : html`<${PlainText} key=${part.partId} part=${part} foldsQuote=${foldsQuote} />`))}
+    ${shown.map(show)}
     ${(parts.length > MAX_PARTS || parts.some((part) => part.isTruncated)) && html`
       <${Notice} level="warning">This message is too long to be shown in full. Download it to read the rest.<//>`}`;
 }

@@ -8,6 +8,8 @@ const REMOVED = 'area, base, embed, form, frame, iframe, link, math, meta, objec
 /** How mail programs mark what a reply quotes. Outlook marks only its beginning. */
 const QUOTES = '.gmail_quote, .yahoo_quoted, .protonmail_quote, .moz-cite-prefix, blockquote[type="cite"]';
 const OUTLOOK_QUOTE = '#appendonsend, #divRplyFwdMsg';
+/** Outlook for Windows has only a line above the header of the original, whose first word is bold and ends with a colon. */
+const OUTLOOK_LINE = 'div[style*="border:none"][style*="border-top:solid"]';
 /** Wider mail is not made smaller than this, but scrolls. */
 const MIN_ZOOM = 0.45;
 /** Within the margins of A4 and Letter. */
@@ -26,6 +28,8 @@ const MAIL_STYLE = `
   :where(blockquote[type="cite"]) { margin: 8px 0; padding-left: 12px; border-left: 2px solid #b9c4c1; }
   :where(img[alt]:not([src], [alt=""])) { background: rgb(128 128 128 / 10%); }
   [data-folded], br:has(+ [data-folded]) { display: none !important; }`;
+/** For mail that states no direction: each paragraph has that of its first letter. */
+const DIRECTION_STYLE = ':where(body, div, p, li, td, th, h1, h2, h3, h4, blockquote, pre) { unicode-bidi: plaintext; }';
 
 /** @param {string} name @param {(Node | string)[]} children */
 function element(name, ...children) {
@@ -61,9 +65,25 @@ function falseHost(link) {
   return shown && link.hostname && !`.${link.hostname}`.endsWith(`.${shown}`) ? shown : null;
 }
 
+/** Makes a link scroll to its place in the message. @param {HTMLAnchorElement} link @param {Element} root @param {MessagePort} port */
+function prepareJump(link, root, port) {
+  const name = link.getAttribute('href')?.slice(1);
+  link.removeAttribute('target');
+  link.onclick = link.onauxclick = (event) => {
+    event.preventDefault();
+    const isNamed = (/** @type {Element} */ node) => [node.id, node.getAttribute('name')].some((value) => value && [value, encodeURI(value)].includes(name ?? ''));
+    const place = [...root.querySelectorAll('[id], a[name]')].find(isNamed);
+    if (place || name === 'top') port.postMessage({ top: place?.getBoundingClientRect().top ?? 0 });
+  };
+}
+
 /** @param {Element} root @param {MessagePort} port */
 function prepareLinks(root, port) {
   for (const link of root.querySelectorAll('a')) {
+    if (link.getAttribute('href')?.startsWith('#')) {
+      prepareJump(link, root, port);
+      continue;
+    }
     if (!/^(https?:\/\/|mailto:|tel:)/i.test(link.getAttribute('href') ?? '')) link.removeAttribute('href');
     Object.assign(link, { target: '_blank', rel: 'noopener noreferrer', title: link.href });
     link.onclick = link.onauxclick = (event) => {
@@ -75,18 +95,29 @@ function prepareLinks(root, port) {
   }
 }
 
+/** The header of the original in a reply of Outlook for Windows, with the elements that hold nothing else. @param {HTMLElement} body */
+function outlookHeader(body) {
+  const isHeader = (/** @type {Element} */ line) => [...line.querySelectorAll('b')].filter(({ textContent }) => /[:：]\s*$/.test(textContent ?? '')).length > 2;
+  let header = [...body.querySelectorAll(OUTLOOK_LINE)].find(isHeader);
+  while (header?.parentElement && header.parentElement !== body && header.parentElement.textContent?.trim() === header.textContent?.trim()) header = header.parentElement;
+  return header;
+}
+
 /** The quoted message at the end of a reply. Nothing is folded if the author has written below or between quotes. @param {HTMLElement} body */
 function trailingQuote(body) {
-  const first = body.querySelector(`${QUOTES}, ${OUTLOOK_QUOTE}`);
+  const marked = body.querySelector(`${QUOTES}, ${OUTLOOK_QUOTE}`);
+  const header = outlookHeader(body);
+  const isMarkedFirst = marked && (!header || marked.compareDocumentPosition(header) & Node.DOCUMENT_POSITION_FOLLOWING);
+  const first = isMarkedFirst ? marked : header;
   if (!first) return [];
   const after = [first];
   for (let next = first.nextElementSibling; next; next = next.nextElementSibling) after.push(next);
-  const quote = first.matches(OUTLOOK_QUOTE) ? after : after.filter((node) => node.matches(QUOTES));
+  const quote = first === header || first.matches(OUTLOOK_QUOTE) ? after : after.filter((node) => node.matches(QUOTES));
   const [above, below] = [new Range(), new Range()];
   [above, below].forEach((range) => range.selectNodeContents(body));
   above.setEndBefore(first);
   below.setStartAfter(quote[quote.length - 1]);
-  const isInterleaved = after.filter((node) => node.matches('blockquote')).length > 1;
+  const isInterleaved = first !== header && after.filter((node) => node.matches('blockquote')).length > 1;
   return above.toString().trim() && !isInterleaved && /^\s*($|--\s)/.test(below.toString()) ? quote : [];
 }
 
@@ -100,7 +131,8 @@ function add(part, port) {
   prepareLinks(root, port);
   const host = element('div');
   const shadow = host.attachShadow({ mode: 'open' });
-  shadow.append(element('style', MAIL_STYLE), root);
+  const statesDirection = / dir=|direction\s*:/i.test(part.html);
+  shadow.append(element('style', MAIL_STYLE, statesDirection ? '' : DIRECTION_STYLE), root);
   const section = document.body.appendChild(element('section', host));
   return { section, host, shadow, setImages, quote: part.foldsQuote ? trailingQuote(body) : [] };
 }

@@ -42,6 +42,13 @@ function follow(link, shown) {
   });
 }
 
+/** Brings a place in the frame to the top. The frame itself does not scroll. @param {HTMLElement} frame @param {number} top */
+function scrollWithin(frame, top) {
+  frame.style.scrollMarginTop = `${-top}px`;
+  frame.scrollIntoView({ block: 'start' });
+  frame.style.scrollMarginTop = '';
+}
+
 /** @param {{ isFolded: boolean, set: (isFolded: boolean) => void }} props */
 export const QuoteButton = ({ isFolded, set }) => html`
   <button class="bare quote-button" aria-expanded=${!isFolded} onClick=${() => set(!isFolded)}>${isFolded ? 'Show' : 'Hide'} quoted text</button>`;
@@ -65,6 +72,7 @@ export function HtmlFrame({ title, images, ...part }) {
     port.current.onmessage = ({ data }) => {
       if ('height' in data) return setLayout({ height: Math.min(data.height, MAX_HEIGHT), hasQuote: data.hasQuote });
       if (data.link) return follow(data.link, data.shown);
+      if ('top' in data) return scrollWithin(frame, data.top);
       if (document.activeElement === frame) frame.dispatchEvent(new KeyboardEvent('keydown', { ...data.press, bubbles: true, cancelable: true }));
     };
   };

@@ -6,10 +6,11 @@ import { facts, Failure, Notice, showError, toast } from '../../ui/parts.js';
 import { html, useState } from '../../ui/view.js';
 import { move, notJunk } from '../actions.js';
 import { addedFields, nameOf } from '../content.js';
-import { call } from '../jmap.js';
+import { call, request, set } from '../jmap.js';
 import { account, byRole, may, own, useObjects } from '../state.js';
 import { isJunk } from './body.js';
 import { useLoaded } from './loading.js';
+import { withLinks } from './text.js';
 
 const ANSWERS = { accepted: 'Accept', tentative: 'Tentative', declined: 'Decline' };
 const STATES = { accepted: 'accepted', tentative: 'may come', declined: 'declined' };
@@ -88,6 +89,26 @@ function attendeesOf({ attendees }) {
   return names.join(', ') + (attendees.length > names.length ? ` and ${attendees.length - names.length} more` : '');
 }
 
+/** Copies the events of a file, such as a ticket, into the default calendar. Nobody is told. @param {{ blobId: string }} file */
+async function addToCalendar({ blobId }) {
+  const [{ list }, { parsed }] = await request([['Calendar/get', {}], ['CalendarEvent/parse', { blobIds: [blobId] }]]);
+  const calendar = list.find(({ isDefault }) => isDefault) ?? list[0];
+  const events = parsed?.[blobId] ?? [];
+  if (!calendar) throw new Error('you have no calendar');
+  if (!events.length) throw new Error('the file has no event that can be read');
+
+  // Properties that are null belong to the server, and a stored event has no method.
+  const copy = (event) => Object.fromEntries(Object.entries({ ...event, method: null, calendarIds: { [calendar.id]: true } }).filter(([, value]) => value !== null));
+  const { created, notCreated } = await call('CalendarEvent/set', { create: Object.fromEntries(events.map((event, i) => [`e${i}`, copy(event)])) });
+  const ids = Object.values(created ?? {}).map(({ id }) => id);
+  const refused = Object.values(notCreated ?? {}).find(({ type }) => type !== 'alreadyExists');
+  if (refused) throw new Error(`${ids.length} of ${events.length} events were added: ${refused.description ?? refused.type}`);
+  if (!ids.length) return toast({ text: 'This is in your calendar already.' });
+
+  const undo = () => set('CalendarEvent', { destroy: ids }).then(() => toast({ text: 'Removed from your calendar.' }), showError);
+  toast({ text: `Added to ${calendar.name}.`, undo });
+}
+
 export function Invitation({ email, content }) {
   const isCalendar = ({ type, name }) => /^(text\/calendar|application\/ics)$/.test(type) || /\.ics$/i.test(name ?? '');
   const first = useLoaded(() => account === own && content.attachments.some(isCalendar) && call('Email/getInvitation', { id: email.id }), [email.id]);
@@ -103,12 +124,14 @@ export function Invitation({ email, content }) {
     <div class="invitation" role="group" aria-label="Event">
       <h2><${Icon} name="calendar" />${KINDS[invitation.method] ?? 'Event'}: ${invitation.title || '(no title)'}</h2>
       ${facts({
-        When: when && when + (invitation.isRecurring ? ', repeats' : ''), Where: invitation.location,
+        When: when && when + (invitation.isRecurring ? ', repeats' : ''), Where: invitation.location && withLinks(invitation.location),
         Organizer: invitation.organizer && nameOf(invitation.organizer), Who: attendeesOf(invitation),
       })}
       ${invitation.method === 'request' && !isJunk(email) && html`
         <div class="choice" role="group" aria-label="Your answer">${Object.entries(ANSWERS).map(([status, label]) => html`
           <button aria-pressed=${invitation.status === status} onClick=${() => invitation.status === status || answer(status)}>${label}</button>`)}
         </div>`}
+      ${['publish', 'other'].includes(invitation.method) && !isJunk(email) && html`
+        <div class="choice"><button onClick=${() => addToCalendar(content.attachments.find(isCalendar)).catch(showError)}>Add to calendar</button></div>`}
     </div>`;
 }

@@ -6,6 +6,9 @@ import { openMailto, QuoteButton } from './html.js';
 const MAX_PIECES = 3000;
 const MAX_QUOTE_DEPTH = 6;
 const LINK = /((?:https?:\/\/|\bwww\.)[^\s<>"\p{Cf}]{2,2000}|(?<![\w.+-])[\w.+-]{1,64}@(?:[\w-]{1,63}\.){1,8}[a-z]{2,24})/giu;
+/** Outlook's line above the original, in any language: a few words between dashes, or a row of underscores. */
+const SEPARATOR = /^(-{5,8} ?[^-]{2,40} ?-{5,8}|_{30,})\s*$/;
+const FIELD = /^[\p{L} .]{1,20}[:：]/u;
 
 /** @typedef {{ depth: number, text: string }} Line */
 
@@ -39,20 +42,29 @@ function link(found) {
   return html`<a href=${href} target="_blank" rel="noopener noreferrer" onClick=${onClick}>${text}</a>${found.slice(text.length)}`;
 }
 
+/** Text in which addresses are links. @param {string} text */
+export const withLinks = (text) => text.split(LINK).map((piece, i) => (i % 2 ? link(piece) : piece));
+
 /** @param {Line[]} lines  All are quoted at least `depth` times. @returns {unknown[]} */
 function blocks(lines, depth = 0) {
   const isDeeper = (line) => line.depth > depth && depth < MAX_QUOTE_DEPTH;
   const starts = [...lines.keys()].filter((i) => !i || isDeeper(lines[i]) !== isDeeper(lines[i - 1]));
   return starts.map((start, i) => lines.slice(start, starts[i + 1])).map((run) => (isDeeper(run[0])
     ? html`<blockquote>${blocks(run, depth + 1)}</blockquote>`
-    : html`<div dir="auto">${`${run.map(({ text }) => text).join('\n')}\n`.split(LINK).map((piece, i) => (i % 2 ? link(piece) : piece))}</div>`));
+    : html`<div dir="auto">${withLinks(`${run.map(({ text }) => text).join('\n')}\n`)}</div>`));
+}
+
+/** Where an original begins that has no quote marks, but a separator and header fields. @param {Line[]} lines */
+function separatorAt(lines) {
+  const hasFields = (i) => [1, 2].every((below) => FIELD.test(lines[i + below]?.text ?? ''));
+  return lines.findIndex(({ text }, i) => /^-{5} ?Original Message ?-{5}$/i.test(text) || (SEPARATOR.test(text) && hasFields(i)));
 }
 
 /** Where the quoted message at the end of a reply begins, with its "… wrote:". A signature may follow it. @param {Line[]} lines */
 function quoteStart(lines) {
   const lastQuoted = lines.findLastIndex(({ depth }) => depth);
   const below = lines.slice(lastQuoted + 1).find(({ text }) => text.trim());
-  if (lastQuoted < 0) return lines.findIndex(({ text }) => /^-{5} ?Original Message ?-{5}$/i.test(text));
+  if (lastQuoted < 0) return separatorAt(lines);
   if (below && below.text !== '-- ') return -1;
   const own = (end) => lines.findLastIndex(({ depth, text }, i) => i < end && !depth && text.trim());
   const above = own(lastQuoted);
