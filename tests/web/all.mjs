@@ -13,6 +13,7 @@ import './stories/pages.mjs';
 import './stories/webmail-day.mjs';
 import './stories/webmail-list.mjs';
 import './stories/webmail-reading.mjs';
+import './stories/webmail-foreign.mjs';
 import './stories/spam.mjs';
 import './stories/webmail-hostile.mjs';
 import './stories/webmail-writing.mjs';

@@ -10,6 +10,18 @@ export const file = (name, type, content) => part(type, content, `Content-Dispos
 export const multipart = (kind, ...parts) =>
   [`Content-Type: multipart/${kind}; boundary="=${kind}"`, '', ...parts.flatMap((one) => [`--=${kind}`, one]), `--=${kind}--`].join('\r\n');
 
+/** The winmail.dat of Outlook with these files, by their names. MS-OXTNEF §2.1.3 */
+export function tnef(files) {
+  const attribute = (id, value) => {
+    const [head, checksum] = [Buffer.from(`02${id}00000000`, 'hex'), Buffer.alloc(2)];
+    head.writeUInt32LE(value.length, 5);
+    checksum.writeUInt16LE(value.reduce((sum, octet) => sum + octet, 0) % 65536);
+    return [head, value, checksum];
+  };
+  const attachment = ([name, content]) => [attribute('02900600', Buffer.alloc(14)), attribute('10800100', Buffer.from(`${name}\0`)), attribute('0f800600', Buffer.from(content))];
+  return Buffer.concat([Buffer.from('789f3e220100', 'hex'), ...Object.entries(files).flatMap(attachment).flat()]);
+}
+
 /** An image that looks like planks of wood. */
 export function png(width, height) {
   const number = (value) => Buffer.from(value.toString(16).padStart(8, '0'), 'hex');

@@ -1,11 +1,13 @@
 // Writing: what the recipient gets, drafts that survive, sending that happens once, templates and the settings.
 import assert from 'node:assert/strict';
 import { PHONE, Tab } from '../browser.mjs';
+import { startRemote } from '../remote.mjs';
 import { until } from '../server.mjs';
 import { mailStory, USER, webmail } from '../webmail.mjs';
 
 const BOB = 'bob@localhost';
 const PNG = 'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==';
+const REMOTE_PORT = await startRemote({ 'ida@post.example': '451 4.7.1 Greylisted', 'gone@post.example': '550 5.1.1 <b>No such user</b>' });
 const file = (name, text) => ({ name, mimeType: 'application/pdf', buffer: Buffer.from(text) });
 
 /**
@@ -77,6 +79,7 @@ const CONVERSIONS = [
   ['clean', '<b style="font-weight:normal"><span style="font-weight:700">a</span><span style="color:red">b</span></b><h1>c</h1>', '<b>a</b>b<p><b>c</b></p>'],
   ['toText', '<p>a\n b</p><p>c<br>d</p><ol><li>e<li>f<ul><li>g</ul></ol><blockquote>h<blockquote>i</blockquote></blockquote>', 'a b\n\nc\nd\n\n1. e\n2. f\n   - g\n> h\n>> i'],
   ['toText', '<a href="https://a.example/">a.example</a> <a href="https://b.example/x">b</a><pre>  c\n d</pre><table><tr><td>e<td>f</table>', 'a.example b <https://b.example/x>\n  c\n d\ne f'],
+  ['clean', '<p class=MsoNormal>a<p style="margin:0cm;">b<p style="margin:0 0 9px">c</p><i style="display: none">d</i><td>e', '<div>a</div><div>b</div><p>c</p> e'],
   ['roundTrip', 'a  <b>\n\n  c\n> d\n>\n>> e\n-- \nf', 'a  <b>\n\n  c\n> d\n>\n>> e\n-- \nf'],
   ['addresses', '"Frey, Tom" <t@a>; Roux, M <m@b>\nAnn Lee\tann@c,x@d y@e <z@f>', '"Frey, Tom" <t@a>|"Roux, M" <m@b>|Ann Lee <ann@c>|"x@d y@e" <z@f>'],
   ['addresses', 'a@b c@d, nobody', 'a@b|c@d|nobody'],
@@ -164,6 +167,28 @@ writingStory('a reply to a blind copy comes from the address that got it', async
     has((await mail.received(`Re: ${subject}`))[0], 'From: <shop@localhost>');
   }
 });
+
+writingStory('a sent message shows what became of it', async (mail) => {
+  await mail.start();
+  await mail.write('Dates', 'Monday?');
+  await mail.field('To').fill(`${BOB}, ida@post.example, gone@post.example, jo@post.example, lee@post.example`);
+  await mail.click('Send');
+  await mail.received('Dates');
+  await until(async () => (await mail.jmap('EmailSubmission/get')).list[0].deliveryStatus['ida@post.example'].smtpReply.startsWith('4'));
+  assert(!('deliveryTimes' in (await mail.jmap('EmailSubmission/get')).list[0]));
+
+  await mail.stored('INBOX', (bounces) => bounces.length === 1);
+  await mail.folder('Sent');
+  await mail.read('Dates');
+  await mail.see('could not be delivered', mail.pane);
+  await mail.click('Expand all');
+  const lines = mail.pane.getByRole('list', { name: 'Delivery' }).getByRole('listitem');
+  await lines.filter({ hasText: /bob@localhost: delivered, \d\d:\d\d/ }).waitFor();
+  await lines.filter({ hasText: 'ida@post.example: delayed, and will be tried again (Greylisted)' }).waitFor();
+  await lines.filter({ hasText: 'gone@post.example: not delivered (<b>No such user</b>)' }).waitFor();
+  await lines.filter({ hasText: 'jo@post.example, lee@post.example: accepted by their server' }).waitFor();
+  await mail.check();
+}, { settings: [`routes."*".port=${REMOTE_PORT}`] });
 
 writingStory('replies and forwards', async (mail, server) => {
   const { form } = mail;
