@@ -1,6 +1,6 @@
 //! The users of Dovecot, with their password hashes and quotas. No command prints a hash, so those come from its files.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, ops::Range};
 
 use anyhow::{Context as _, ensure};
 
@@ -14,6 +14,10 @@ use crate::{
 
 /// Users that one call of `doveadm` looks up.
 const LOOKED_UP_AT_ONCE: usize = 500;
+
+/// Services have the ids below this one, or those that systemd and `nobody` use.
+const FIRST_PERSON_UID: u32 = 1000;
+const DYNAMIC_UIDS: Range<u32> = 60_000..65_536;
 
 /// Fields of the user database that only say where and how the mail is stored.
 const STORAGE_FIELDS: [&str; 9] = [
@@ -34,6 +38,9 @@ pub(crate) struct User {
     pub(crate) address: String,
     name: Option<String>,
     password: Option<Password>,
+    uid: Option<u32>,
+    /// A user of the machine that belongs to a program, and has no password.
+    is_service: bool,
     /// Those of its line in a password file.
     login_fields: Vec<String>,
     /// What the user database says.
@@ -60,6 +67,7 @@ impl Dovecot {
         }
         for row in given {
             let user = known.entry(row.login.to_lowercase()).or_default();
+            user.is_service = false;
             user.address.clone_from(&row.address);
             user.name = row.name.clone().or(user.name.take());
             user.password = row.password.clone().or(user.password.take());
@@ -130,17 +138,11 @@ impl Dovecot {
                 plan.kept(name, format!("the password hashes of {file}"))
             }
             "pam" | "passwd" | "shadow" => {
-                let names = password_file(&read("/etc/passwd")?, "CRYPT");
-                for (login, entry) in password_file(&read("/etc/shadow")?, "CRYPT") {
-                    let name = names.get(&login).and_then(|user| user.name.clone());
-                    known.insert(
-                        login,
-                        User {
-                            name,
-                            password: entry.password,
-                            ..User::default()
-                        },
-                    );
+                for (login, user) in system_users(&read("/etc/passwd")?, &read("/etc/shadow")?) {
+                    // Dovecot asks the next database when a service cannot log in.
+                    if !user.is_service || !known.contains_key(&login) {
+                        known.insert(login, user);
+                    }
                 }
                 plan.changed(
                     name,
@@ -186,7 +188,20 @@ impl Dovecot {
         logins.retain(|login| login != "nobody");
         logins.sort();
         logins.dedup();
-        logins
+
+        let is_service = |login: &String| {
+            known
+                .get(&login.to_lowercase())
+                .is_some_and(|user| user.is_service)
+        };
+        let (services, people): (Vec<_>, Vec<_>) = logins.into_iter().partition(is_service);
+        for login in services {
+            plan.changed(
+                format!("user:{login}"),
+                "a system user without a password gets no account; to keep it and its mail, name it in --logins FILE",
+            );
+        }
+        people
     }
 
     fn look_up(&self, users: &mut [User]) -> anyhow::Result<()> {
@@ -224,9 +239,7 @@ impl Dovecot {
             .any(|field| field.split('=').next() == Some("nologin"));
         let detail = match &user.password {
             _ if is_locked => "an account that is suspended, as it could not log in",
-            Some(Password::Hash(hash)) if hash.contains("}*") || hash.contains("}!") => {
-                "an account without a password"
-            }
+            Some(password) if is_disabled(password) => "an account without a password",
             _ => "an account with its password",
         };
         let item = plan.kept(format!("user:{}", user.login), detail);
@@ -323,6 +336,30 @@ fn read(file: &str) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&content).into_owned())
 }
 
+/// Whether it is a mark such as `!`, which no password matches.
+fn is_disabled(password: &Password) -> bool {
+    matches!(password, Password::Hash(hash) if hash.contains("}*") || hash.contains("}!"))
+}
+
+/// The users of the machine, from the texts of `/etc/passwd` and `/etc/shadow`.
+fn system_users(passwd: &str, shadow: &str) -> BTreeMap<String, User> {
+    let mut accounts = password_file(passwd, "CRYPT");
+    let user = |(login, entry): (String, User)| {
+        let account = accounts.remove(&login).unwrap_or_default();
+        let has_service_id = account
+            .uid
+            .is_some_and(|uid| uid < FIRST_PERSON_UID || DYNAMIC_UIDS.contains(&uid));
+        let user = User {
+            name: account.name,
+            is_service: has_service_id && entry.password.as_ref().is_some_and(is_disabled),
+            password: entry.password,
+            ..User::default()
+        };
+        (login, user)
+    };
+    password_file(shadow, "CRYPT").into_iter().map(user).collect()
+}
+
 /// Lines of `user:password:uid:gid:name:home:shell:fields`, by the login in lower case.
 fn password_file(text: &str, scheme: &str) -> BTreeMap<String, User> {
     let mut users = BTreeMap::new();
@@ -342,6 +379,7 @@ fn password_file(text: &str, scheme: &str) -> BTreeMap<String, User> {
 
         let user = User {
             password: part(1).map(hash).map(Password::Hash),
+            uid: part(2).and_then(|uid| uid.parse().ok()),
             // Unix puts the room and phone numbers after commas.
             name: part(4)
                 .map(|name| name.split(",,").next().unwrap_or(name).to_owned())
@@ -399,6 +437,20 @@ mod tests {
         assert_eq!(quota("*:bytes=2MB"), Some((Some(2 << 20), None)));
         assert_eq!(quota("*:bytes=0"), Some((None, None)));
         assert_eq!(quota("?:storage=10%"), None);
+    }
+
+    #[test]
+    fn services_have_a_system_id_and_no_password() {
+        let users = system_users(
+            "systemd-network:x:998:998::/:\nnobody:x:65534:65534::/:\nold:x:501:501::/:\nleft:x:1001:1001::/:\n",
+            "systemd-network:!*:1::::::\nnobody:*:1::::::\nold:$6$a$b:1::::::\nleft:!$6$a$b:1::::::\n",
+        );
+
+        let services = users
+            .iter()
+            .filter(|(_, user)| user.is_service)
+            .map(|(login, _)| login.as_str());
+        assert_eq!(Vec::from_iter(services), ["nobody", "systemd-network"]);
     }
 
     #[test]
