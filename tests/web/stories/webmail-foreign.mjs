@@ -87,12 +87,13 @@ mailStory('files are found by name, winmail.dat is unpacked, and a ticket goes i
   const packed = tnef({ 'contract.txt': 'Signed in full.', 'plan.pdf': PDF });
   const ticket = ['BEGIN:VCALENDAR', 'VERSION:2.0', 'PRODID:rail', 'METHOD:PUBLISH', 'BEGIN:VEVENT', 'UID:trip', 'DTSTAMP:20270101T000000Z', 'DTSTART:20270105T090000Z',
     'DTEND:20270105T130000Z', 'SUMMARY:To Munich', 'LOCATION:https://rail.example/platform', 'END:VEVENT', 'END:VCALENDAR', ''].join('\r\n');
+  const back = ticket.replace('UID:trip', 'UID:back').replace('To Munich', 'To Berlin');
   await add(mail, {
     Bill: multipart('mixed', part(TEXT, 'Here.'), file('Rechnung Müller.pdf', 'application/pdf', PDF)),
     Question: part(TEXT, 'Where is the Rechnung?'),
     Packed: multipart('mixed', part(TEXT, 'Here.'), file('winmail.dat', 'application/ms-tnef', packed)),
     Damaged: multipart('mixed', part(TEXT, 'Here.'), file('winmail.dat', 'application/ms-tnef', packed.subarray(0, -30))),
-    Ticket: multipart('mixed', part(TEXT, 'Here.'), file('trip.ics', 'text/calendar', ticket)),
+    Ticket: multipart('mixed', part(TEXT, 'Here.'), file('trip.ics', 'text/calendar', ticket), file('back.ics', 'text/calendar', back)),
   });
   await mail.start();
 
@@ -108,11 +109,11 @@ mailStory('files are found by name, winmail.dat is unpacked, and a ticket goes i
   await mail.read('Ticket');
   await mail.pane.getByRole('link', { name: 'https://rail.example/platform' }).waitFor();
   await mail.click('Add to calendar');
-  await mail.see('Added to');
+  await mail.see('2 events added to');
   await mail.check();
   await mail.click('Add to calendar');
   await mail.see('This is in your calendar already.');
-  assert.deepEqual((await mail.jmap('CalendarEvent/get')).list.map(({ title }) => title), ['To Munich']);
+  assert.deepEqual((await mail.jmap('CalendarEvent/get')).list.map(({ title }) => title).sort(), ['To Berlin', 'To Munich']);
 
   for (const [query, subjects] of [['Rechnung Müller.pdf', 'Bill'], ['rechnung', 'Bill,Question'], ['filename:rechnung', 'Bill']]) {
     await mail.page.getByRole('combobox', { name: 'Search' }).fill(query);

@@ -89,11 +89,12 @@ function attendeesOf({ attendees }) {
   return names.join(', ') + (attendees.length > names.length ? ` and ${attendees.length - names.length} more` : '');
 }
 
-/** Copies the events of a file, such as a ticket, into the default calendar. Nobody is told. @param {{ blobId: string }} file */
-async function addToCalendar({ blobId }) {
-  const [{ list }, { parsed }] = await request([['Calendar/get', {}], ['CalendarEvent/parse', { blobIds: [blobId] }]]);
+/** Copies the events of files, such as the tickets of a journey, into the default calendar. Nobody is told. @param {{ blobId: string }[]} files */
+async function addToCalendar(files) {
+  const blobIds = files.map(({ blobId }) => blobId);
+  const [{ list }, { parsed }] = await request([['Calendar/get', {}], ['CalendarEvent/parse', { blobIds }]]);
   const calendar = list.find(({ isDefault }) => isDefault) ?? list[0];
-  const events = parsed?.[blobId] ?? [];
+  const events = Object.values(parsed ?? {}).flat();
   if (!calendar) throw new Error('you have no calendar');
   if (!events.length) throw new Error('the file has no event that can be read');
 
@@ -106,7 +107,7 @@ async function addToCalendar({ blobId }) {
   if (!ids.length) return toast({ text: 'This is in your calendar already.' });
 
   const undo = () => set('CalendarEvent', { destroy: ids }).then(() => toast({ text: 'Removed from your calendar.' }), showError);
-  toast({ text: `Added to ${calendar.name}.`, undo });
+  toast({ text: `${ids.length > 1 ? `${ids.length} events added` : 'Added'} to ${calendar.name}.`, undo });
 }
 
 export function Invitation({ email, content }) {
@@ -132,6 +133,6 @@ export function Invitation({ email, content }) {
           <button aria-pressed=${invitation.status === status} onClick=${() => invitation.status === status || answer(status)}>${label}</button>`)}
         </div>`}
       ${['publish', 'other'].includes(invitation.method) && !isJunk(email) && html`
-        <div class="choice"><button onClick=${() => addToCalendar(content.attachments.find(isCalendar)).catch(showError)}>Add to calendar</button></div>`}
+        <div class="choice"><button onClick=${() => addToCalendar(content.attachments.filter(isCalendar)).catch(showError)}>Add to calendar</button></div>`}
     </div>`;
 }
