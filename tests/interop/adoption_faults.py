@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -99,6 +100,23 @@ def a_switch_is_killed_while_deliveries_are_paused(story):
     assert is_open(25)
 
 
+def a_delivery_that_ends_during_the_pause_does_not_hold_the_switch_up(story):
+    story.new.ask("adopt", *story.old.options, "--copy")
+    with socket.create_server(("127.0.0.1", 2527)) as silent:
+        silent.settimeout(120)
+        old_site.run("postqueue", "-c", story.old.directory / "etc/postfix", "-f")
+        delivery, _ = silent.accept()
+
+    def has_closed_the_ports():
+        if story.manager_is_suspended():
+            delivery.close()
+        return not is_open(143)
+
+    story.interrupt("--switch", has_closed_the_ports, "command")
+    story.new.ask("adopt", *story.old.options, "--copy")
+    until("Dovecot", lambda: is_open(143))
+
+
 def a_switch_is_killed_while_the_ports_are_closed(story):
     story.interrupt("--switch", lambda: not is_open(143), "command")
 
@@ -145,6 +163,7 @@ CHECKS = [
     a_copy_is_killed_among_the_messages,
     a_message_that_cannot_be_read_stops_the_switch,
     a_switch_is_killed_while_deliveries_are_paused,
+    a_delivery_that_ends_during_the_pause_does_not_hold_the_switch_up,
     a_switch_is_killed_while_the_ports_are_closed,
     the_old_site_opens_again_when_the_server_dies,
     a_switch_is_killed_when_it_opens_the_ports,

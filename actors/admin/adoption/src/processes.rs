@@ -8,10 +8,15 @@ use std::{
 };
 
 use anyhow::ensure;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::{
+    net::{RecvFlags, recv},
+    process::{Pid, PidfdFlags, PidfdGetfdFlags, Signal, kill_process, pidfd_getfd, pidfd_open},
+};
 
 /// The pause between two looks.
 const POLL: Duration = Duration::from_millis(20);
+
+const PEEKED_BYTES: usize = 256;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Process(Pid);
@@ -73,6 +78,28 @@ impl Process {
         descriptors
             .filter_map(|entry| fs::read_link(entry.path()).ok())
             .any(|file| file.starts_with(directory))
+    }
+
+    /// The beginning of what waits on each of its sockets. It stays there for the process to read.
+    pub(crate) fn unread_input(self) -> std::io::Result<Vec<Vec<u8>>> {
+        let process = pidfd_open(self.0, PidfdFlags::empty())?;
+        let descriptors = fs::read_dir(format!("/proc/{}/fd", self.0.as_raw_nonzero()))?;
+        let numbers = descriptors
+            .flatten()
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+
+        let mut unread = Vec::new();
+        for number in numbers {
+            let descriptor = pidfd_getfd(&process, number, PidfdGetfdFlags::empty())?;
+            let mut input = vec![0; PEEKED_BYTES];
+
+            // It fails for files, and for sockets without input.
+            if let Ok((length, _)) = recv(descriptor, &mut input[..], RecvFlags::PEEK | RecvFlags::DONTWAIT) {
+                input.truncate(length);
+                unread.push(input);
+            }
+        }
+        Ok(unread)
     }
 
     /// A process that has ended meanwhile needs no signal.

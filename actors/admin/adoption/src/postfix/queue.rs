@@ -12,7 +12,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use rustix::process::Signal;
 use serde::Deserialize;
 use serde_json::json;
@@ -29,6 +29,8 @@ use crate::{
 const DELIVERY_TIME: Duration = Duration::from_secs(120);
 /// How long a process needs to open the file of a message that it was told to deliver.
 const SETTLING_TIME: Duration = Duration::from_millis(200);
+/// It is in the report of a delivery to the queue manager, and in nothing else that this reads.
+const REPORT_ATTRIBUTE: &[u8] = b"diag_type";
 /// How often the queue manager runs again to have a notice of a failed delivery written.
 const ROUNDS: usize = 10;
 /// Recipients of one message here. An alias among them may have several.
@@ -90,16 +92,37 @@ impl Postfix {
         (without_names(managers), without_names(others))
     }
 
+    /// How many deliveries are under way while the queue manager is suspended.
+    ///
+    /// A process that has finished one keeps the file of the message open until the manager has read its report. It has
+    /// marked the recipients in that file before, so the report itself is not needed.
+    fn running_deliveries(&self) -> std::io::Result<usize> {
+        let active = self.queue_directory("active");
+        let (managers, others) = self.processes();
+
+        let is_report = |input: &&Vec<u8>| {
+            input
+                .split(|byte| *byte == 0)
+                .any(|word| word == REPORT_ATTRIBUTE)
+        };
+        let reports: std::io::Result<usize> = managers
+            .iter()
+            .map(|manager| Ok(manager.unread_input()?.iter().filter(is_report).count()))
+            .sum();
+
+        match others
+            .iter()
+            .filter(|process| process.has_file_in(&active))
+            .count()
+        {
+            0 => Ok(0),
+            begun => Ok(begun.saturating_sub(reports?)),
+        }
+    }
+
     /// Ends all deliveries and lets no more begin. Mail is still accepted.
     pub(crate) fn pause(&self) -> anyhow::Result<()> {
-        let active = self.queue_directory("active");
-        let is_idle = || {
-            !self
-                .processes()
-                .1
-                .iter()
-                .any(|process| process.has_file_in(&active))
-        };
+        let is_idle = || self.running_deliveries().is_ok_and(|running| running == 0);
         let stays_idle = || {
             is_idle() && {
                 sleep(SETTLING_TIME);
@@ -112,10 +135,12 @@ impl Postfix {
                 .0
                 .iter()
                 .for_each(|manager| manager.signal(Signal::STOP));
-            ensure!(
-                wait_until(DELIVERY_TIME, stays_idle),
-                "a delivery of Postfix has not ended in two minutes; try again when it has"
-            );
+            if !wait_until(DELIVERY_TIME, stays_idle) {
+                self.running_deliveries().context(
+                    "whether the deliveries of Postfix have ended cannot be seen; try again when its queue is empty",
+                )?;
+                bail!("a delivery of Postfix has not ended in two minutes; try again when it has");
+            }
             if round == ROUNDS || !has_files(&self.queue_directory("bounce")) {
                 break;
             }
