@@ -50,7 +50,9 @@ class Machine:
             imap.login(ALICE, PASSWORD)
             found = until(subject, lambda: imap.select() and imap.search(None, "SUBJECT", f'"{subject}"')[1][0].split())
             assert len(found) == 1, found
-            return imap.fetch(found[0], "BODY[]")[1][0][1].decode()
+            # News about other messages may come before the answer.
+            (text,) = [it[1] for it in imap.fetch(found[0], "BODY.PEEK[]")[1] if isinstance(it, tuple)]
+            return text.decode()
 
 
 def cron_calls_itself_root_for_every_user(machine):
