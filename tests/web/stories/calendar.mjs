@@ -1,170 +1,276 @@
-// Calendar, contacts, tasks and devices of an owner. The browser has a fixed zone, and the days are given.
+// The calendar and the tasks. The browser has a fixed zone, and the days are given.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { activate, PHONE } from '../browser.mjs';
 import { PASSWORD, until } from '../server.mjs';
-import { story } from '../story.mjs';
+import { mailStory, USER } from '../webmail.mjs';
 
-const [ALICE, BOB] = ['alice@localhost', 'bob@localhost'];
-const BERLIN = { timezoneId: 'Europe/Berlin' };
-/** Summer time begins on the 30th. */
+const BOB = 'bob@localhost';
+const BERLIN = { timezoneId: 'Europe/Berlin', locale: 'en-GB' };
+/** A Monday. Summer time begins on the 30th. */
 const MARCH = '/calendar?day=2098-03-03';
+
 const lines = (...all) => `${all.join('\r\n')}\r\n`;
 const calendar = (...all) => lines('BEGIN:VCALENDAR', 'VERSION:2.0', 'PRODID:test', ...all, 'END:VCALENDAR');
 const event = (uid, ...all) => ['BEGIN:VEVENT', `UID:${uid}`, 'DTSTAMP:20260101T000000Z', ...all, 'END:VEVENT'];
 
-/** A request of another program of Alice's. */
-async function dav({ origin }, method, path, body) {
-  const type = path.endsWith('.vcf') ? 'text/vcard' : 'text/calendar';
-  const response = await fetch(origin + path, { method, body, headers: { Authorization: `Basic ${btoa(`${ALICE}:${PASSWORD}`)}`, 'Content-Type': type } });
-  assert(response.ok, `${method} ${path}: ${response.status}`);
+/** A request of another client of the user's. */
+async function dav({ origin }, method, name, body) {
+  const headers = { Authorization: `Basic ${btoa(`${USER}:${PASSWORD}`)}`, 'Content-Type': 'text/calendar' };
+  const response = await fetch(`${origin}/dav/calendars/${USER}/calendar/${name}`, { method, body, headers });
+  assert(response.ok, `${method} ${name}: ${response.status}`);
   return response.text();
 }
 
-async function begin(tab, server, path, role) {
-  await server.addAccount(ALICE, role);
-  await server.addAccount(BOB);
-  await tab.logIn(ALICE);
-  await tab.page.goto(path);
-  await tab.page.locator('[data-connection="live"]').waitFor();
-  await tab.loaded();
+const add = (server, user, title, start, ...more) => server.shell('event', 'add', user, title, start, '--zone', 'Europe/Berlin', ...more);
+
+/** Waits until the server has these events in March, as "03T09:00-10:00" in Berlin. */
+async function stores(server, user, ...expected) {
+  const list = () => server.shell('event', 'list', user, '--start', '2098-03-01', '--zone', 'Europe/Berlin');
+  await until(async () => String((await list()).map(({ start, end }) => `${start.slice(8, 16)}-${end.slice(11, 16)}`)) === String(expected));
 }
 
-const entries = (tab) => tab.page.locator('button.event');
+const entries = (tab) => tab.page.locator('button.face');
+const entry = (tab, text, index = 0) => entries(tab).filter({ hasText: text }).nth(index);
+const open = (tab, text, index) => activate(entry(tab, text, index));
 const shows = (tab, ...texts) => until(async () => String(await entries(tab).allTextContents()) === String(texts));
-const open = (tab, text, index = 0) => activate(entries(tab).filter({ hasText: text }).nth(index));
 
-story('an owner adds a series, changes and deletes instances, and moves the rest', async (tab, server) => {
-  await begin(tab, server, MARCH);
+/** A point in the week on screen, whose Monday is the column 0. */
+async function point(tab, column, hour) {
+  const box = await tab.page.locator('.ec-body .ec-day').nth(column).boundingBox();
+  return [box.x + box.width / 2, box.y + (box.height * hour) / 24];
+}
+
+async function drag({ page: { mouse } }, from, to) {
+  await mouse.move(...from);
+  await mouse.down();
+  await mouse.move(...to, { steps: 4 });
+  await mouse.up();
+}
+
+mailStory('a series is planned with a colleague, its instances are changed and deleted, and the rest is moved', async (tab, server) => {
+  await server.addAccount(BOB);
+  await add(server, BOB, 'Dentist', '2098-03-10T08:30');
+  await tab.start(`${MARCH}&show=month`);
   tab.expectFailed(/status of (404|422)/);
-  await server.shell('event', 'add', BOB, 'Dentist', '2098-03-10T08:30Z');
-  await tab.click('Add event…');
-  await tab.dialog.getByLabel('Start').fill('2098-03-10T09:00');
-  await tab.dialog.getByLabel('Attendees').fill(BOB);
-  await tab.see(`${BOB} is busy then. Booked: 09:30–10:30.`);
+
+  await tab.press('c');
+  await tab.dialog.getByLabel('Start').fill('2098-03-10T08:00');
+  await tab.dialog.getByLabel('Attendees').fill('bo');
+  await tab.dialog.getByRole('option', { name: BOB }).click();
+  await tab.see('Busy 08:30–09:30');
+  await tab.click('Next time that suits all');
+  assert.equal(await tab.dialog.getByLabel('End', { exact: true }).inputValue(), '2098-03-10T10:30');
   await tab.submit({ Title: 'Planning', Repeat: 'Every week', Until: '2098-03-01' });
   await tab.see('Expected a day that is not before the start.');
   await tab.check();
   await tab.submit({ Until: '2098-03-31' });
-  await shows(tab, ...Array(4).fill('09:00 Planning'));
+  await shows(tab, ...Array(4).fill('09:30 Planning'));
 
   await open(tab, 'Planning', 1);
   await tab.act('Edit this event', { Title: 'Review', Start: '2098-03-18T14:00' });
-  await tab.see('Tuesday 18 March 2098, 14:00 to 15:00');
-  await shows(tab, '09:00 Planning', '14:00 Review', '09:00 Planning', '09:00 Planning');
+  await tab.see(/18 March 2098.*14:00.*15:00/);
+  await shows(tab, '09:30 Planning', '14:00 Review', '09:30 Planning', '09:30 Planning');
   await tab.check();
+
   await open(tab, 'Planning', 1);
   await tab.see('24 March', tab.panel);
   await tab.act('Delete');
-  await shows(tab, '09:00 Planning', '14:00 Review', '09:00 Planning');
+  await shows(tab, '09:30 Planning', '14:00 Review', '09:30 Planning');
   await open(tab, 'Planning');
   await tab.act('Edit series', { Start: '2098-03-10T11:00' });
   await shows(tab, '11:00 Planning', '14:00 Review', '11:00 Planning');
+
   const ofBob = async () => (await server.shell('event', 'list', BOB, '--start', '2098-03-11')).map(({ start }) => start.slice(5, 16));
   await until(async () => String(await ofBob()) === '03-18T13:00,03-31T09:00');
+
   await entries(tab).first().press('Enter');
   await tab.see('Every week until 31 March 2098', tab.panel.and(tab.page.locator(':focus')));
-  await tab.page.keyboard.press('Escape');
-  await tab.page.locator('button.event:focus').waitFor();
-  for (const view of ['Week', 'Agenda']) await tab.click(view).then(() => tab.check());
+  await tab.press('Escape');
+  await tab.page.locator('button.face:focus').waitFor();
+  await tab.press('a');
+  await shows(tab, '11:00–12:00 Planning', '14:00–15:00 Review', '11:00–12:00 Planning');
+  await tab.check();
 }, BERLIN);
 
-story('changes of other programs appear, and keep what only they know', async (tab, server) => {
-  // The session of an administrator gets the events of its own calendars, too.
-  await begin(tab, server, `${MARCH}&show=week`, 'tenant-admin');
+mailStory('events are made, moved and resized by dragging, and go back after Undo or a failure', async (tab, server) => {
+  const { page } = tab;
+  await server.addAccount(BOB);
+  await add(server, BOB, 'Dentist', '2098-03-07T09:00');
+  await add(server, USER, 'Standup', '2098-03-03T09:00', '--repeat', 'FREQ=WEEKLY;COUNT=2');
+  await tab.start(`${MARCH}&show=week`);
+
+  await drag(tab, await point(tab, 2, 13.1), await point(tab, 2, 13.9));
+  await tab.submit({ Title: 'A talk about the oak for the new staircase in the hall' });
+  await stores(server, USER, '03T09:00-10:00', '05T13:00-14:00', '10T09:00-10:00');
+  const box = await entry(tab, 'A talk').boundingBox();
+  const time = await entry(tab, 'A talk').locator('time').boundingBox();
+  assert(time.height > 10 && time.y + time.height <= box.y + box.height, 'a long title leaves room for the time');
+
+  await drag(tab, await point(tab, 2, 13.95), await point(tab, 2, 15.45));
+  await stores(server, USER, '03T09:00-10:00', '05T13:00-15:30', '10T09:00-10:00');
+
+  await drag(tab, await point(tab, 0, 9.4), await point(tab, 1, 11.4));
+  await stores(server, USER, '04T11:00-12:00', '05T13:00-15:30', '10T09:00-10:00');
+  await tab.holdToast();
+  assert.equal(await tab.panel.count(), 0);
+  await tab.click('Undo');
+  await stores(server, USER, '03T09:00-10:00', '05T13:00-15:30', '10T09:00-10:00');
+
+  // The event is at its new place while the server has not answered.
+  let fail;
+  const failure = new Promise((resolve) => (fail = resolve));
+  await page.route('**/api/v1/accounts/*/events/*', async (route) => (route.request().method() === 'PATCH' ? failure.then(() => route.abort()) : route.continue()));
+  tab.expectFailed(/ERR_FAILED/);
+  await drag(tab, await point(tab, 0, 9.4), await point(tab, 0, 10.4));
+  await entry(tab, '10:00–11:00 Standup').waitFor();
+  fail();
+  await tab.see('The server cannot be reached.');
+  await entry(tab, '09:00–10:00 Standup').waitFor();
+
+  await page.getByLabel('Meet with').fill(`${BOB},`);
+  await tab.see(`09:00–10:00 ${BOB}, Busy`);
+  await tab.check();
+
+  await tab.press('n');
+  await shows(tab, '09:00–10:00 Standup');
+  await tab.click('Wednesday, 5 March 2098');
+  await tab.press('d');
+  await until(async () => (await entries(tab).count()) === 1 && (await entry(tab, 'A talk').isVisible()));
+}, { ...BERLIN, serviceWorkers: 'block' });
+
+mailStory('changes of other clients appear, and keep what only they know', async (tab, server) => {
+  await server.addAccount(BOB);
+  await tab.start(`${MARCH}&show=week`);
   tab.expectFailed(/status of 412/);
-  const path = `/dav/calendars/${ALICE}/calendar/call.ics`;
+
   const kept = ['DTSTART;TZID=America/New_York:20980304T090000', 'DURATION:PT45M', 'X-COLOUR;X-WHY=mine:red'];
-  await dav(server, 'PUT', path, calendar(...event('call', 'SUMMARY:Call', ...kept)));
-  await open(tab, '15:00 Call');
+  await dav(server, 'PUT', 'call.ics', calendar(...event('call', 'SUMMARY:Call', ...kept)));
+  await open(tab, '15:00–15:45 Call');
   await tab.click('Edit…');
-  await dav(server, 'PUT', path, calendar(...event('call', 'SUMMARY:Long call', ...kept)));
+  await tab.see(/In your time zone: .*15:00/);
+  await dav(server, 'PUT', 'call.ics', calendar(...event('call', 'SUMMARY:Long call', ...kept)));
   await tab.submit({ Location: 'Room 2' });
   await tab.see('It was changed in the meantime');
   await tab.click('Cancel');
   await tab.see('Long call', tab.panel);
   await tab.act('Edit', { Location: 'Room 2' });
-  assert((await dav(server, 'GET', path)).includes(lines('SUMMARY:Long call', ...kept, 'LOCATION:Room 2')));
+  assert((await dav(server, 'GET', 'call.ics')).includes(lines('SUMMARY:Long call', ...kept, 'LOCATION:Room 2')));
 
-  await server.shell('event', 'add', BOB, 'Lunch', '2098-03-05T11:00Z', '--attendees', ALICE);
-  await tab.see('1 invitation waits for your answer.');
-  await open(tab, 'Lunch');
+  await tab.see('Room 2', tab.panel);
+  await tab.act('Edit', { 'Time zone': 'Europe/London' });
+  assert.match(await dav(server, 'GET', 'call.ics'), /DTSTART;TZID=Europe\/London:20980304T090000/);
+
+  await add(server, BOB, 'Lunch', '2098-03-05T12:00', '--attendees', USER);
+  await tab.click('1 invitation waits for your answer.');
+  await tab.see('No answer yet', tab.panel);
+  await tab.check();
   await tab.click('Accept');
   const [{ id }] = await server.shell('event', 'list', BOB, '--start', '2098-03-05');
   await until(async () => (await server.shell('event', 'show', BOB, id)).attendees[0].answer === 'accepted');
-  await tab.check();
 }, BERLIN);
 
-story('a calendar is added, filled from a file, shared, published and exported', async (tab, server) => {
-  await begin(tab, server, `${MARCH}&id=collections`);
+mailStory('a hostile event runs and loads nothing, and its meeting link is a link', async (tab, server) => {
+  const markup = '<img src=/loaded onerror=alert(1)><script>alert(1)</script>';
+  const texts = [`SUMMARY:${markup}`, `LOCATION:https://meet.example/room ${markup}`, `DESCRIPTION:javascript:alert(1) ${markup}`];
+  await dav(server, 'PUT', 'bad.ics', calendar(...event('bad', 'DTSTART:20980303T090000Z', 'DURATION:PT2H', ...texts)));
+
+  const harm = [];
+  tab.page.on('dialog', (dialog) => harm.push(dialog.message()));
+  tab.page.on('request', (request) => /\/loaded|meet\.example/.test(request.url()) && harm.push(request.url()));
+  await tab.start(`${MARCH}&show=week`);
+
+  for (const view of ['Day', 'Month', 'Agenda']) {
+    await tab.click(view);
+    await entry(tab, markup).waitFor();
+  }
+  await open(tab, markup);
+  await tab.see(`javascript:alert(1) ${markup}`, tab.panel);
+  assert.deepEqual(await tab.panel.getByRole('link').evaluateAll((links) => links.map(({ href }) => href)), ['https://meet.example/room']);
+  assert.equal(await tab.page.locator('main :is(img, script)').count(), 0);
+  assert.deepEqual(harm, []);
+}, BERLIN);
+
+mailStory('a calendar is added, filled from a file, shared, published and exported', async (tab, server) => {
+  await server.addAccount(BOB);
+  await tab.start(`${MARCH}&id=collections`);
   tab.expectFailed(/status of 409/);
+
   await tab.act('Add calendar', { Name: 'Club', Colour: 'Purple' });
   const club = tab.page.getByRole('region', { name: 'Club' });
   const file = calendar(...event('a', 'SUMMARY:Regatta', 'DTSTART;VALUE=DATE:20980308', 'DTEND;VALUE=DATE:20980310'), ...event('b', 'SUMMARY:Broken', 'DTSTART:soon'));
   await tab.click('Import…', club);
   await tab.submit({ File: { name: 'club.ics', mimeType: 'text/calendar', buffer: Buffer.from(file) } });
   await tab.see('“Broken”: ', tab.dialog);
-  await tab.check();
   await tab.click('Done');
-  await shows(tab, 'Regatta', 'Regatta');
+  await shows(tab, 'Regatta');
 
   await tab.click('Share…', club);
   await tab.submit({ Address: BOB });
   await tab.see('Can read', club);
   assert.equal((await server.shell('event', 'list', BOB, '--start', '2098-03-01'))[0].title, 'Regatta');
+
   await tab.click('Publish…', club);
   await tab.submit();
   const link = await club.locator('code').textContent();
   assert.match(await (await fetch(link)).text(), /Regatta/);
   await tab.check();
+
   const [download] = await Promise.all([tab.page.waitForEvent('download'), club.getByRole('link', { name: 'Export' }).click()]);
   assert.match(await readFile(await download.path(), 'utf8'), /SUMMARY:Regatta/);
   await tab.page.getByRole('checkbox', { name: 'Club' }).uncheck();
   await shows(tab);
 }, BERLIN);
 
-story('contacts, tasks, devices and the calendar work on a phone', async (tab, server) => {
-  await begin(tab, server, '/contacts');
-  const path = `/dav/contacts/${ALICE}/contacts/mia.vcf`;
-  const card = (number) => lines('BEGIN:VCARD', 'VERSION:3.0', 'UID:mia', 'FN:Mia Keller', 'N:Keller;Mia;;;', `item1.TEL;TYPE=CELL:${number}`, 'item1.X-ABLABEL:Boat', 'END:VCARD');
-  await dav(server, 'PUT', path, card('+49 170 1'));
-  await tab.act('Add contact', { 'Last name': 'Brandt', Email: 'l.brandt@architects.example' });
-  await tab.see('2 contacts.');
-  await tab.page.getByRole('searchbox').fill('kell mia');
-  await tab.see('1 contact found.');
-  await tab.select('Mia Keller');
-  await tab.act('Edit', { Phone: '+49 170 2' });
-  await tab.see('+49 170 2', tab.panel);
-  assert.equal(await dav(server, 'GET', path), card('+49 170 2'));
-  await tab.check();
+mailStory('a reminder is shown once, and the search finds its event', async (tab, server) => {
+  const soon = (minutes) => new Date(Date.now() + minutes * 60_000).toISOString().replace(/\.\d+/, '');
+  await add(server, USER, 'Call the sawmill', soon(10), '--reminder', '15');
+  await add(server, USER, 'Not yet', soon(40), '--reminder', '15');
+  await tab.start('/mail');
+  await tab.see(/^Reminder: “Call the sawmill”, [^“]*$/);
 
-  await tab.visit('Tasks');
+  await tab.page.reload();
+  await tab.loaded();
+  await add(server, USER, 'Glue', soon(20), '--reminder', '30');
+  await tab.press('Control+k');
+  await tab.page.keyboard.type('sawmill');
+  await activate(tab.dialog.getByRole('option', { name: /^Call the sawmill/ }));
+  await entry(tab, 'Call the sawmill').waitFor();
+  await tab.see(/^Reminder: “Glue”, [^“]*$/);
+}, BERLIN);
+
+mailStory('tasks and the calendar work on a phone', async (tab, server) => {
+  const { page } = tab;
+  await add(server, USER, 'A meeting with a long title', '2098-03-04T23:30');
+  await tab.start('/tasks');
+
   await tab.act('Add task', { Title: 'Order oak', Due: '2001-02-03' });
   await tab.see('1 task is open, 1 overdue.');
   await tab.check();
-  await tab.page.getByRole('checkbox', { name: 'Order oak' }).click();
+  await page.getByRole('checkbox', { name: 'Order oak' }).click();
   await tab.see('No open tasks');
   await tab.click('Done');
   await tab.see('Due 3 February 2001');
 
-  await server.shell('event', 'add', ALICE, 'A meeting with a long title', '2098-03-04T22:30Z');
-  for (const view of ['month', 'week', 'agenda']) {
-    await tab.page.goto(`${MARCH}&show=${view}`);
-    await shows(tab, '23:30 A meeting with a long title' + (view === 'agenda' ? ' ' : ''), 'until 00:30 A meeting with a long title' + (view === 'agenda' ? ' ' : ''));
+  await page.goto(MARCH);
+  await shows(tab, 'from 23:30 A meeting with a long title', 'until 00:30 A meeting with a long title');
+  await tab.check();
+  for (const view of ['Week', 'Month']) {
+    await tab.click(view);
     await tab.check();
   }
-  await tab.click('Add event…');
-  await tab.check();
-  await tab.click('Cancel');
 
-  // FolderSync with the key 0.
-  const body = Buffer.from('03016a00000756520330000101', 'hex');
-  const headers = { Authorization: `Basic ${btoa(`${ALICE}:${PASSWORD}`)}`, 'MS-ASProtocolVersion': '16.1', 'Content-Type': 'application/vnd.ms-sync.wbxml' };
-  await fetch(`${server.origin}/Microsoft-Server-ActiveSync?Cmd=FolderSync&User=${ALICE}&DeviceId=A1&DeviceType=iPhone`, { method: 'POST', headers, body });
-  await tab.visit('Devices');
-  await tab.click('Block');
-  await tab.see('Blocked');
+  await tab.click('Tasks');
+  await page.getByLabel('New task').fill('Oil the bench');
+  await tab.press('Enter');
+  await page.getByRole('checkbox', { name: 'Oil the bench' }).waitFor();
+  await tab.click('Close details');
+
+  await tab.click('Month and calendars');
+  await tab.click('Tuesday, 4 March 2098');
+  await tab.click('Add event…');
+  assert.equal(await tab.dialog.getByLabel('Start').inputValue(), '2098-03-04T09:00');
+  await tab.dialog.getByLabel('Attendees').fill('jonas@post.example');
+  await tab.see('No calendar here');
   await tab.check();
-  await tab.act('Remove');
-  await tab.see('None. To add a phone');
 }, { ...PHONE, ...BERLIN });

@@ -1,0 +1,320 @@
+// The form that adds or changes an event.
+import { useState } from 'preact/hooks';
+import type { Address } from '../jmap/types';
+import { isValid, parseAddresses } from '../mail/address';
+import { AddressField } from '../mail/compose/addresses';
+import { invalid } from '../shared/api';
+import { addDays, addMinutes, isDay, localTime, minutesBetween, now, today, ZONE } from '../shared/days';
+import { ask } from '../shared/dialog';
+import type { Field, Fields, Values } from '../shared/form';
+import { t } from '../shared/language';
+import { readAll } from '../shared/live';
+import { select } from '../shared/route';
+import { ofUser } from '../shared/session';
+import { Availability, type Saved } from './availability';
+import { eventAddress, type EventDetails, isAllDay, reminderName, RULES, type Span, spanName } from './events';
+import { type Collection, collectionField, collectionsAddress, differences, needUser, save } from './items';
+import { clockIn, instantOf, isKnownZone, zoneOptions } from './zones';
+
+const REMINDERS = ['0', '5', '15', '30', '60', '1440'];
+
+/** The values of the form. Its times are on the clock of its zone. */
+type Draft = {
+  title?: string;
+  collection?: string;
+  all_day?: boolean;
+  start: string;
+  end: string;
+  first_day: string;
+  last_day: string;
+  zone: string;
+  repeat?: string;
+  rule?: string;
+  until?: string;
+  reminder?: string;
+  location?: string;
+  attendees?: string[];
+  description?: string;
+};
+
+function timesOf(span: Span, zone: string): Draft {
+  if (!isAllDay(span))
+    return { ...span, all_day: false, zone, first_day: span.start.slice(0, 10), last_day: span.end.slice(0, 10) };
+
+  const last = addDays(span.end, -1);
+  return {
+    all_day: true,
+    zone,
+    first_day: span.start,
+    last_day: last,
+    start: `${span.start}T09:00`,
+    end: `${last}T10:00`,
+  };
+}
+
+function draftOf(event: EventDetails): Draft {
+  const zone = event.zone && isKnownZone(event.zone) ? event.zone : ZONE;
+  const rule = event.repeat ?? '';
+
+  return {
+    ...timesOf(event.all_day ? event : { start: clockIn(event.start, zone), end: clockIn(event.end, zone) }, zone),
+    title: event.title,
+    repeat: RULES.has(rule) ? rule : 'other',
+    rule,
+    until: event.until ?? undefined,
+    reminder: String(event.reminder ?? ''),
+    location: event.location ?? undefined,
+    attendees: event.attendees.map(({ address }) => address).filter((address) => address !== event.organizer),
+    description: event.description ?? undefined,
+  };
+}
+
+const hasDay = (time: unknown): time is string => typeof time === 'string' && isDay(time.slice(0, 10));
+
+/** Null while a time is being typed. */
+function spanOf({ all_day, first_day, last_day, start, end }: Draft): Span | null {
+  if (all_day) return hasDay(first_day) && hasDay(last_day) ? { start: first_day, end: addDays(last_day, 1) } : null;
+  return hasDay(start) && hasDay(end) ? { start, end } : null;
+}
+
+/** Times are sent as instants, so that an event keeps its zone unless another is sent. */
+function requestOf(draft: Draft): Record<string, unknown> {
+  const { title, collection, zone, repeat, rule, until, attendees, reminder, location, description } = draft;
+  const span = spanOf(draft);
+  if (!span) throw invalid('start', t('Enter a day between the years 1000 and 8999.'));
+
+  const times = isAllDay(span) ? span : { start: instantOf(span.start, zone), end: instantOf(span.end, zone), zone };
+  return {
+    title,
+    collection,
+    ...times,
+    repeat: repeat === 'other' ? rule : repeat,
+    until,
+    attendees,
+    reminder: reminder || 'none',
+    location,
+    description,
+  };
+}
+
+/** What is typed but not yet a chip counts too, once it is an address. */
+function Attendees({ first, set }: { first: string[]; set: (addresses: string[]) => void }) {
+  const [field, setField] = useState({ list: first.map((email): Address => ({ name: null, email })), text: '' });
+
+  function onChange(list: Address[], text: string): void {
+    setField({ list, text });
+    set([...list, ...parseAddresses(text).filter(isValid)].map(({ email }) => email.toLowerCase()));
+  }
+
+  return (
+    <div class="people-field">
+      <AddressField id="field-attendees" list={field.list} text={field.text} onChange={onChange} />
+    </div>
+  );
+}
+
+/** The event keeps its length when its start is moved. */
+const keepingLength =
+  (from: string, to: string): Field['also'] =>
+  (value, before) => {
+    const start = before[from];
+    const end = before[to];
+    return hasDay(value) && hasDay(start) && hasDay(end)
+      ? { [to]: addMinutes(value, minutesBetween(start, end)).slice(0, value.length) }
+      : {};
+  };
+
+function inOwnZone(values: Values) {
+  const { zone } = values as Draft;
+  const span = spanOf(values as Draft);
+  const own = (time: string): string => localTime(new Date(instantOf(time, zone)));
+
+  return (
+    span &&
+    zone !== ZONE && (
+      <p class="muted">
+        {t('In your time zone: {time}', { time: spanName({ start: own(span.start), end: own(span.end) }) })}
+      </p>
+    )
+  );
+}
+
+function timeFields(first: Draft): Field[] {
+  const isTimed = ({ all_day }: Values): boolean => !all_day;
+  const isWhole = ({ all_day }: Values): boolean => Boolean(all_day);
+  const sameDays: Field['also'] = (isOn, { start, end }) =>
+    isOn && hasDay(start) && hasDay(end) ? { first_day: start.slice(0, 10), last_day: end.slice(0, 10) } : {};
+
+  return [
+    {
+      name: 'start',
+      label: t('Start'),
+      type: 'datetime-local',
+      isHalf: true,
+      when: isTimed,
+      also: keepingLength('start', 'end'),
+    },
+    { name: 'end', label: t('End'), type: 'datetime-local', isHalf: true, when: isTimed },
+    {
+      name: 'first_day',
+      label: t('First day'),
+      type: 'date',
+      isHalf: true,
+      when: isWhole,
+      also: keepingLength('first_day', 'last_day'),
+    },
+    { name: 'last_day', label: t('Last day'), type: 'date', isHalf: true, when: isWhole },
+    { name: 'all_day', label: t('All day'), type: 'checkbox', also: sameDays },
+    {
+      name: 'zone',
+      label: t('Time zone'),
+      options: zoneOptions(ZONE, first.zone),
+      isHalf: true,
+      when: isTimed,
+      below: inOwnZone,
+    },
+  ];
+}
+
+const REPEAT_FIELDS: Field[] = [
+  {
+    name: 'repeat',
+    label: t('Repeat'),
+    options: [...RULES, ['other', t('By another rule')]],
+    isOptional: true,
+    isHalf: true,
+  },
+  { name: 'until', label: t('Until'), type: 'date', isOptional: true, isHalf: true, when: ({ repeat }) => repeat },
+  {
+    name: 'rule',
+    label: t('Rule'),
+    hint: t('As in iCalendar: FREQ=MONTHLY;BYDAY=-1FR is the last Friday of each month.'),
+    when: ({ repeat }) => repeat === 'other',
+  },
+];
+
+function reminderField(first: Draft): Field {
+  const options = [...new Set([...REMINDERS, first.reminder])].flatMap((minutes) =>
+    minutes ? [[minutes, reminderName(Number(minutes))]] : [],
+  );
+  return {
+    name: 'reminder',
+    label: t('Reminder'),
+    options: [['', t('None')], ...options],
+    isOptional: true,
+    isHalf: true,
+  };
+}
+
+function attendeesField(first: Draft, isSaved: boolean): Field {
+  const savedIn = (zone: string): Saved | undefined => {
+    const span = spanOf(first);
+    if (!span || !isSaved) return;
+
+    const there = (time: string): string => (isAllDay(span) ? time : clockIn(instantOf(time, first.zone), zone));
+    return { start: there(span.start), end: there(span.end), attendees: first.attendees ?? [] };
+  };
+
+  const below: Field['below'] = (values, set) => {
+    const { zone, attendees = [] } = values as Draft;
+    const span = spanOf(values as Draft);
+    const known = attendees.filter((email) => isValid({ name: null, email }));
+    if (!span || !known.length)
+      return <p class="muted">{t('Addresses of people and rooms. They get an invitation.')}</p>;
+
+    const moveTo = (start: string): void =>
+      set({ start, end: addMinutes(start, minutesBetween(span.start, span.end)) });
+    return <Availability attendees={known} span={span} zone={zone} saved={savedIn(zone)} moveTo={moveTo} />;
+  };
+
+  return {
+    name: 'attendees',
+    label: t('Attendees'),
+    isOptional: true,
+    control: (_, set) => <Attendees first={first.attendees ?? []} set={set} />,
+    below,
+  };
+}
+
+/** `event` is the one that is changed. */
+function fieldsOf(first: Draft, collections: Collection[], event?: EventDetails): Fields {
+  const all: Fields = [
+    { name: 'title', label: t('Title'), attributes: { autofocus: true, autocapitalize: 'sentences', dir: 'auto' } },
+    ...timeFields(first),
+    ...(event?.instance ? [] : REPEAT_FIELDS),
+    attendeesField(first, Boolean(event)),
+    reminderField(first),
+    collectionField(collections, t('Calendar')),
+    { name: 'location', label: t('Location'), isOptional: true, attributes: { dir: 'auto' } },
+    { name: 'description', label: t('Description'), type: 'lines', isOptional: true, attributes: { rows: 2 } },
+  ];
+
+  // An attendee can change only the reminder.
+  const fields = event?.answer ? [reminderField(first)] : all;
+  return fields.map((field) => field && { ...field, value: (first as Values)[field.name] });
+}
+
+/** The next full hour if the day is today, else the morning. */
+export function usualSpan(day: string): Span {
+  const start = day === today() ? addMinutes(`${now().slice(0, 13)}:00`, 60) : `${day}T09:00`;
+  return { start, end: addMinutes(start, 60) };
+}
+
+export function addEvent(
+  span: Span,
+  calendars: Collection[],
+  values: Pick<Draft, 'title' | 'description' | 'attendees'> = {},
+): void {
+  const first = { ...values, ...timesOf(span, ZONE) };
+  const submit = (filled: Draft): Promise<void> =>
+    save('POST', ofUser('/events'), { zone: ZONE, ...requestOf(filled) }, t('Event added.'));
+
+  ask({ title: t('New event'), action: t('Add event'), fields: fieldsOf(first, calendars), submit });
+}
+
+/** For other pages. The start is a day, a time on the clock of the browser, or an instant. */
+export async function newEvent({
+  start = today(),
+  ...values
+}: {
+  title?: string;
+  description?: string;
+  attendees?: string[];
+  start?: string;
+}): Promise<void> {
+  await needUser();
+  const calendars = await readAll<'collection_list'>(collectionsAddress('calendar'));
+
+  const time = localTime(new Date(start));
+  addEvent(isDay(start) ? usualSpan(start) : { start: time, end: addMinutes(time, 60) }, calendars, values);
+}
+
+/** Changes the whole series, unless the event is an instance. */
+export function editEvent(event: EventDetails): void {
+  const { etag, instance } = event;
+  const first = draftOf(event);
+
+  async function submit(filled: Draft): Promise<void> {
+    const wanted = requestOf(event.answer ? { ...first, reminder: filled.reminder } : filled);
+    const { repeat, until, zone, ...changes } = differences(requestOf(first), wanted);
+
+    // An end that is left out would move with the start. A new rule needs the zone, which comes with the times.
+    const times = (changes.start || zone || (repeat && !instance)) && { start: wanted.start, end: wanted.end };
+    const series = !instance && { repeat, until };
+    const body = {
+      ...changes,
+      ...(times || {}),
+      ...series,
+      etag,
+      instance,
+      zone: zone || (event.zone ? undefined : ZONE),
+    };
+    await save('PATCH', eventAddress(event.id), body, t('Event saved.'));
+
+    // The instances have other ids now.
+    if (!instance && event.repeat) select(null);
+  }
+
+  const title = instance ? t('Edit this event') : event.repeat ? t('Edit the series') : t('Edit event');
+  ask({ title, action: t('Save'), fields: fieldsOf(first, [], event), submit });
+}

@@ -1,0 +1,224 @@
+// Day, week and month, drawn by EventCalendar. It gets only texts and nodes from us, never HTML.
+import { type Calendar, createCalendar, DayGrid, destroyCalendar, Interaction, TimeGrid } from '@event-calendar/core';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { classes } from '../shared/classes';
+import { addMinutes, dayNumber, hourOf, localTime, longDayName, minutesBetween } from '../shared/days';
+import { shortWeekday } from '../shared/format';
+import { locale, t } from '../shared/language';
+import { isPhone, select, setParameters } from '../shared/route';
+import { type Entry, stateName, targetOf } from './entries';
+import { hoursName, isAllDay, type Span } from './events';
+import { firstDay } from './views';
+
+const LIBRARY_VIEWS = { day: 'timeGridDay', week: 'timeGridWeek', month: 'dayGridMonth' };
+const SLOT_SECONDS = 1800;
+const SLOT_PIXELS = 27;
+const LONG_PRESS_MS = 400;
+
+export interface GridProps {
+  view: keyof typeof LIBRARY_VIEWS;
+  day: string;
+  entries: Entry[];
+  /** The key of the entry whose details are open. */
+  selected: string;
+  onCreate: (span: Span) => void;
+  onMove: (key: string, span: Span) => void;
+}
+
+function element<K extends keyof HTMLElementTagNameMap>(
+  tag: K,
+  className: string,
+  ...children: (Node | string)[]
+): HTMLElementTagNameMap[K] {
+  const node = document.createElement(tag);
+  node.className = className;
+  node.append(...children);
+  return node;
+}
+
+const dayOf = (date: Date): string => localTime(date).slice(0, 10);
+
+function spanOf({ start, end, allDay }: { start: Date; end: Date; allDay: boolean }): Span {
+  return allDay ? { start: dayOf(start), end: dayOf(end) } : { start: localTime(start), end: localTime(end) };
+}
+
+const showDay = (day: string): void => setParameters({ day, show: 'day' });
+
+function dayButton(date: Date, hasWeekday: boolean): Calendar.Content {
+  const day = dayOf(date);
+  const button = element('button', 'day-button', element('span', 'day-number', dayNumber(day)));
+  if (hasWeekday) button.prepend(element('span', '', shortWeekday(date)), ' ');
+
+  button.ariaLabel = longDayName(day);
+  button.onclick = () => showDay(day);
+  // The cell below would take it for the beginning of a new event.
+  button.onpointerdown = (event) => event.stopPropagation();
+  return { domNodes: [button] };
+}
+
+/** While an event is dragged, the library asks for it with the times that it would get. */
+function entryContent({ event, view }: Calendar.EventContentInfo, selected: string): Calendar.Content {
+  const span = spanOf(event);
+  const entry = event.extendedProps?.entry as Entry | undefined;
+  const isBrief = view.type === LIBRARY_VIEWS.month || minutesBetween(span.start, span.end) < 45;
+  const time = event.allDay ? '' : element('time', '', isBrief && entry ? hourOf(span.start) : hoursName(span), ' ');
+  if (!entry) return { domNodes: [element('div', 'face', time)] };
+
+  const face = element(
+    entry.kind === 'busy' ? 'div' : 'button',
+    classes('face', isBrief && 'brief'),
+    time,
+    element('bdi', 'title', entry.title),
+  );
+  const state = stateName(entry);
+  if (state) face.append(element('span', 'visually-hidden', `, ${state}`));
+  if (entry.location && !isBrief && !event.allDay && minutesBetween(span.start, span.end) >= 90)
+    face.append(' ', element('bdi', 'place', entry.location));
+  if (entry.kind === 'busy') return { domNodes: [face] };
+
+  face.title = [entry.title, !event.allDay && hoursName(span), entry.location].filter(Boolean).join('\n');
+  face.dataset.key = entry.key;
+  face.ariaPressed = String(entry.key === selected);
+  face.onclick = () => select(targetOf(entry));
+  return { domNodes: [face] };
+}
+
+function libraryEvent(entry: Entry): Calendar.EventInput {
+  const { key, kind, state, start, end, colour, isMovable = false } = entry;
+  const isWhole = isAllDay(entry) || minutesBetween(start, end) >= 24 * 60;
+
+  return {
+    id: key,
+    start,
+    // On the clock, an event can end before its start when summer time ends.
+    end: end > start ? end : start,
+    allDay: isAllDay(entry),
+    editable: isMovable,
+    classNames: classes(`is-${kind}`, state && /^[a-z-]+$/.test(state) && `is-${state}`, isWhole && 'is-whole').split(
+      ' ',
+    ),
+    styles: [`--colour:${colour}`],
+    extendedProps: { entry },
+  };
+}
+
+function optionsOf(current: () => GridProps): Calendar.Options {
+  const moved = ({ event, oldEvent }: { event: Calendar.Event; oldEvent: Calendar.Event }): void => {
+    const span = spanOf(event);
+    if (JSON.stringify(span) !== JSON.stringify(spanOf(oldEvent))) current().onMove(String(event.id), span);
+  };
+
+  function clicked({ date, allDay, view }: Calendar.DateClickInfo): void {
+    const isMonth = view.type === LIBRARY_VIEWS.month;
+    if (isMonth && isPhone()) return showDay(dayOf(date));
+    if (allDay && !isMonth)
+      return current().onCreate({ start: dayOf(date), end: addMinutes(dayOf(date), 24 * 60).slice(0, 10) });
+
+    // A click is less exact than a drag, so it means the half hour.
+    const start = isMonth ? `${dayOf(date)}T09:00` : addMinutes(localTime(date), -(date.getMinutes() % 30));
+    current().onCreate({ start, end: addMinutes(start, 60) });
+  }
+
+  const timeGrid = { dayHeaderFormat: (date: Date) => dayButton(date, true) };
+  return {
+    view: LIBRARY_VIEWS[current().view],
+    date: current().day,
+    views: { timeGridDay: timeGrid, timeGridWeek: timeGrid },
+    locale,
+    firstDay: firstDay() as Calendar.dayOfWeek,
+    height: '100%',
+    headerToolbar: { start: '', center: '', end: '' },
+    buttonText: (texts) => ({ ...texts, close: t('Close') }),
+    allDayContent: '',
+    dayCellFormat: (date) => dayButton(date, false),
+    dayMaxEvents: true,
+    moreLinkContent: ({ num }) => t('{count, number} more', { count: num }),
+    nowIndicator: true,
+    scrollTime: '07:30',
+    slotDuration: SLOT_SECONDS,
+    slotHeight: SLOT_PIXELS,
+    slotEventOverlap: false,
+    slotLabelFormat: (time) => hourOf(localTime(time)),
+    snapDuration: '00:15',
+    longPressDelay: LONG_PRESS_MS,
+    selectable: true,
+    eventContent: (info) => entryContent(info, current().selected),
+    eventDrop: moved,
+    eventResize: moved,
+    dateClick: clicked,
+  };
+}
+
+/** The library calls itself a table, but its events are in no cell, and its margins are no landmarks. */
+function mendRoles(box: HTMLElement): void {
+  for (const part of box.querySelectorAll('[role="table"], [role^="row"], [role="cell"], [role="columnheader"]')) {
+    part.removeAttribute('role');
+    part.removeAttribute('aria-colindex');
+  }
+  for (const margin of box.querySelectorAll('aside:not([role])')) margin.setAttribute('role', 'none');
+  for (const popup of box.querySelectorAll('dialog:not([aria-label])')) popup.ariaLabel = t('Events');
+}
+
+export function Grid(props: GridProps) {
+  const { view, day, entries, selected } = props;
+  const box = useRef<HTMLDivElement>(null);
+  const calendar = useRef<Calendar | null>(null);
+  const latest = useRef(props);
+  latest.current = props;
+
+  const faces = (): HTMLElement[] => [...(box.current?.querySelectorAll<HTMLElement>('[data-key]') ?? [])];
+  const focusEntry = (key?: string): void => {
+    if (key && document.activeElement === document.body)
+      faces()
+        .find((face) => face.dataset.key === key)
+        ?.focus({ preventScroll: true });
+  };
+
+  useLayoutEffect(() => {
+    const target = box.current;
+    if (!target) return;
+
+    const observer = new MutationObserver(() => mendRoles(target));
+    observer.observe(target, { childList: true, subtree: true });
+
+    const created = createCalendar(target, [TimeGrid, DayGrid, Interaction], {
+      ...optionsOf(() => latest.current),
+      select(info) {
+        created.unselect();
+        latest.current.onCreate(spanOf(info));
+      },
+    });
+    calendar.current = created;
+
+    return () => {
+      observer.disconnect();
+      void destroyCalendar(created);
+    };
+  }, []);
+
+  useLayoutEffect(() => {
+    // The library scrolls to this time whenever the days change.
+    const hours = box.current?.querySelector('.ec-time-grid .ec-main');
+    if (hours?.scrollTop)
+      calendar.current?.setOption('scrollTime', Math.round((hours.scrollTop / SLOT_PIXELS + 0.5) * SLOT_SECONDS));
+
+    calendar.current
+      ?.setOption('view', LIBRARY_VIEWS[view])
+      .setOption('date', day)
+      .setOption('firstDay', firstDay() as Calendar.dayOfWeek);
+  }, [view, day, firstDay()]);
+
+  // All entries are drawn anew, so it is done only if one differs, and the focus is put back.
+  useLayoutEffect(() => {
+    const focused = faces().find((face) => face === document.activeElement)?.dataset.key;
+    calendar.current?.setOption('events', entries.map(libraryEvent));
+    requestAnimationFrame(() => focusEntry(focused));
+  }, [JSON.stringify(entries)]);
+
+  useLayoutEffect(() => {
+    for (const face of faces()) face.ariaPressed = String(face.dataset.key === selected);
+    return () => void requestAnimationFrame(() => focusEntry(selected));
+  }, [selected]);
+
+  return <div class="calendar-grid" ref={box} />;
+}

@@ -1,0 +1,131 @@
+// The events of the period on screen and of its neighbours, which are read in advance, and the moves that are shown before they are saved.
+import { useLayoutEffect } from 'preact/hooks';
+import { get, request } from '../shared/api';
+import { ZONE } from '../shared/days';
+import { t } from '../shared/language';
+import { follow, refresh, WholeList } from '../shared/live';
+import type { Loading } from '../shared/parts';
+import { redraw, useRedraw } from '../shared/redraw';
+import { toast } from '../shared/toast';
+import {
+  clockSpan,
+  detailsAddress,
+  eventAddress,
+  type EventRow,
+  isAllDay,
+  keyOf,
+  periodAddress,
+  type Span,
+} from './events';
+import { LIVE } from './items';
+import { instantOf } from './zones';
+
+const KEPT_PERIODS = 12;
+
+/** Counts the changes that the page has heard of. */
+let version = 0;
+
+class Period extends WholeList<'event_list'> {
+  requestedVersion = -1;
+  dataVersion = -1;
+
+  update(): void {
+    if (this.requestedVersion === version && !this.error) return;
+    this.requestedVersion = version;
+    void this.load();
+  }
+
+  protected override async read(): Promise<void> {
+    const before = version;
+    await super.read();
+    this.dataVersion = before;
+  }
+}
+
+/** By address, the last used one last. */
+const periods = new Map<string, Period>();
+
+/** By the key of the event. A move is laid over data that is older than the version in which it was saved. */
+const moves = new Map<string, { span: Span; savedIn: number }>();
+
+function periodOf(span: Span): Period {
+  const address = periodAddress(span);
+  const period = periods.get(address) ?? new Period(address);
+  periods.delete(address);
+  periods.set(address, period);
+
+  for (const old of [...periods.keys()].slice(0, -KEPT_PERIODS)) periods.delete(old);
+  return period;
+}
+
+export function usePeriod(span: Span, neighbours: Span[]): Loading<EventRow[]> {
+  const period = periodOf(span);
+  useRedraw();
+
+  // Nothing tells of changes while another page is shown.
+  useLayoutEffect(() => () => void version++, []);
+
+  useLayoutEffect(() => {
+    period.update();
+    return follow(() => {
+      version++;
+      period.update();
+    }, LIVE);
+  }, [period]);
+
+  // The neighbours wait, so that they do not delay what is on screen.
+  useLayoutEffect(() => {
+    if (period.data) neighbours.forEach((neighbour) => periodOf(neighbour).update());
+  }, [period, period.data]);
+
+  const withMove = (event: EventRow): EventRow => {
+    const move = moves.get(keyOf(event));
+    return move && move.savedIn > period.dataVersion ? { ...event, ...move.span, all_day: isAllDay(move.span) } : event;
+  };
+  return { data: period.data?.map(withMove), error: period.error };
+}
+
+/** Returns whether the event has attendees. */
+async function saveMove(event: EventRow, to: Span): Promise<boolean> {
+  const { id, instance } = event;
+  const stored = await get<'event_show'>(detailsAddress(id, instance));
+  if (JSON.stringify(clockSpan(stored)) !== JSON.stringify(clockSpan(event)))
+    throw new Error(t('This event was moved in the meantime.'));
+
+  // With instants an event keeps its zone.
+  const times = isAllDay(to) ? to : { start: instantOf(to.start, ZONE), end: instantOf(to.end, ZONE) };
+  await request('PATCH', eventAddress(id), {
+    ...times,
+    instance,
+    etag: stored.etag,
+    zone: stored.zone ? undefined : ZONE,
+  });
+  return stored.attendees.length > 0;
+}
+
+/** Each move starts from where the last one has put the event. */
+let lastSave: Promise<unknown> = Promise.resolve();
+
+/** Shows the event at its new time at once, and at the old one again if it cannot be saved. */
+export async function moveEvent(event: EventRow, to: Span, isUndo = false): Promise<void> {
+  const key = keyOf(event);
+  const move = { span: to, savedIn: Infinity };
+  moves.set(key, move);
+  redraw();
+
+  const saving = lastSave.then(() => saveMove(event, to));
+  lastSave = Promise.allSettled([saving]);
+  try {
+    const hasAttendees = await saving;
+    move.savedIn = ++version;
+
+    const undo = (): Promise<void> => moveEvent({ ...event, ...to }, clockSpan(event), true);
+    if (isUndo) toast({ text: t('The event has its old time again.') });
+    else toast({ text: hasAttendees ? t('Event saved. The attendees get an update.') : t('Event saved.'), undo });
+  } catch (error) {
+    if (moves.get(key) === move) moves.delete(key);
+    throw error;
+  } finally {
+    refresh();
+  }
+}

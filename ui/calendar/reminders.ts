@@ -1,0 +1,132 @@
+// Reminds of events while the app is open: with a toast, and with a notification if the user has allowed these.
+import { isTemporary, limit, session } from '../jmap/client';
+import { withQuery } from '../shared/api';
+import { day, hour, isToday, timeText } from '../shared/format';
+import { t } from '../shared/language';
+import { follow } from '../shared/live';
+import { toast } from '../shared/toast';
+import { type Alert, dayOf, inDays, type Instance, queryEvents } from './instances';
+
+const READ_MS = 5 * 60_000;
+const CHECK_MS = 10_000;
+/** A reminder that is further ahead of its event comes late. */
+const DAYS_AHEAD = 8;
+/** A reminder that was missed is still shown until so long after the start. */
+const GRACE_MS = 5 * 60_000;
+/** So long a hidden tab leaves a reminder to a visible one. */
+const HIDDEN_MS = 2 * CHECK_MS;
+const KEY = 'reminded';
+
+interface Reminder {
+  key: string;
+  event: Instance;
+  at: number;
+  expires: number;
+}
+
+let reminders: Reminder[] = [];
+
+/** In milliseconds. RFC 8984 §1.4.7 */
+function signedDuration(text: string): number {
+  const units: Record<string, number> = { W: 604_800, D: 86_400, H: 3600, M: 60, S: 1 };
+  const seconds = [...text.matchAll(/([\d.]+)([WDHMS])/g)].reduce(
+    (sum, [, count, unit]) => sum + Number(count) * units[unit],
+    0,
+  );
+  return seconds * (text.startsWith('-') ? -1000 : 1000);
+}
+
+function timeOf({ trigger: { when, offset = '', relativeTo } }: Alert, event: Instance): number {
+  return when
+    ? Date.parse(when)
+    : Date.parse(relativeTo === 'end' ? event.utcEnd : event.utcStart) + signedDuration(offset);
+}
+
+function remindersOf(event: Instance): Reminder[] {
+  const own = Object.values(event.participants ?? {}).find(
+    ({ calendarAddress }) => calendarAddress?.toLowerCase() === `mailto:${session.username}`.toLowerCase(),
+  );
+  if (event.status === 'cancelled' || own?.participationStatus === 'declined') return [];
+
+  return Object.values(event.alerts ?? {}).flatMap((alert) => {
+    const at = timeOf(alert, event);
+    if (alert.action === 'email' || Date.parse(alert.acknowledged ?? '') >= at) return [];
+    return { key: `${event.id} ${at}`, event, at, expires: Math.max(at, Date.parse(event.utcStart)) + GRACE_MS };
+  });
+}
+
+const mayNotify = (): boolean => 'Notification' in window && Notification.permission === 'granted';
+
+/** Those that no tab has shown, which from now on count as shown. */
+function claim(due: Reminder[]): Reminder[] {
+  const shown = JSON.parse(localStorage.getItem(KEY) ?? '{}') as Record<string, number>;
+  const fresh = due.filter(({ key }) => !shown[key]);
+
+  const kept = Object.entries(shown).filter(([, expires]) => expires > Date.now());
+  if (fresh.length)
+    localStorage.setItem(
+      KEY,
+      JSON.stringify(Object.fromEntries([...kept, ...fresh.map(({ key, expires }) => [key, expires])])),
+    );
+  return fresh;
+}
+
+function startName({ utcStart, showWithoutTime }: Instance): string {
+  if (showWithoutTime) return day(utcStart);
+  return isToday(utcStart) ? hour(utcStart) : timeText(utcStart);
+}
+
+async function show(events: Instance[]): Promise<void> {
+  const titleOf = ({ title }: Instance): string => title || t('No title');
+  toast({
+    text: events
+      .map((event) => t('Reminder: “{title}”, {time}.', { title: titleOf(event), time: startName(event) }))
+      .join(' '),
+  });
+
+  const registration = mayNotify() ? await navigator.serviceWorker?.getRegistration() : undefined;
+  for (const event of events) {
+    await registration?.showNotification(titleOf(event), {
+      body: startName(event),
+      tag: event.id,
+      data: withQuery('/calendar', { day: dayOf(event), show: 'day' }),
+    });
+  }
+}
+
+async function check(): Promise<void> {
+  // Nobody would see the toast, so it waits.
+  if (document.hidden && !mayNotify()) return;
+
+  const now = Date.now();
+  const due = reminders.filter(({ at, expires }) => at + (document.hidden ? HIDDEN_MS : 0) <= now && now < expires);
+  if (!due.length) return;
+
+  // Browsers have locks only with HTTPS and on loopback.
+  const fresh = navigator.locks ? await navigator.locks.request(KEY, () => claim(due)) : claim(due);
+  if (fresh.length) await show([...new Set(fresh.map(({ event }) => event))]);
+}
+
+async function read(): Promise<void> {
+  const query = {
+    filter: { after: inDays(-1 / 24), before: inDays(DAYS_AHEAD) },
+    expandRecurrences: true,
+    sort: [{ property: 'start' }],
+    limit: limit('maxObjectsInGet'),
+  };
+  try {
+    reminders = (await queryEvents(query, { isBackground: true })).flatMap(remindersOf);
+  } catch (error) {
+    // Offline, those that are known still come.
+    if (!isTemporary(error)) console.warn('the reminders could not be read', error);
+  }
+  await check();
+}
+
+export function watchReminders(): void {
+  void read();
+  follow(read, { on: ['collection.'] });
+  setInterval(read, READ_MS);
+  setInterval(check, CHECK_MS);
+  addEventListener('visibilitychange', check);
+}

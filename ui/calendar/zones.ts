@@ -1,0 +1,43 @@
+// Converts between instants and the clock of a time zone.
+import { addMinutes } from '../shared/days';
+
+/** Minutes ahead of UTC. */
+function offsetAt(instant: number, timeZone: string): number {
+  const name = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }).format(instant);
+  const [, sign, hours, minutes] = name.match(/GMT([+−-])(\d\d):(\d\d)/) ?? ['', '+', '0', '0'];
+  return (sign === '+' ? 1 : -1) * (Number(hours) * 60 + Number(minutes));
+}
+
+/** Outlook has names of its own, which browsers do not know. */
+export function isKnownZone(zone: string): boolean {
+  try {
+    offsetAt(0, zone);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export function clockIn(instant: string, zone: string): string {
+  const date = new Date(instant);
+  return addMinutes(date.toISOString(), offsetAt(date.getTime(), zone));
+}
+
+export function instantOf(clock: string, zone: string): string {
+  const asUtc = Date.parse(`${clock.slice(0, 16)}Z`);
+
+  // The first offset can be from the other side of a change to or from summer time.
+  const near = asUtc - offsetAt(asUtc, zone) * 60_000;
+  return new Date(asUtc - offsetAt(near, zone) * 60_000).toISOString();
+}
+
+/** Values and labels. The city comes first, so that typing it finds the zone. */
+export function zoneOptions(...needed: string[]): string[][] {
+  const label = (zone: string): string => {
+    const [city, ...region] = zone.replaceAll('_', ' ').split('/').reverse();
+    return region.length ? `${city} (${region.join(', ')})` : city;
+  };
+
+  const zones = new Set([...needed, 'UTC', ...Intl.supportedValuesOf('timeZone')]);
+  return [...zones].map((zone) => [zone, label(zone)]).sort((a, b) => (a[1] < b[1] ? -1 : 1));
+}
