@@ -37,13 +37,8 @@ impl Groupware {
             return Err(GroupwareError::NotFound);
         };
         let (owner, id) = (AccountId::from_bytes(owner), MailboxId::from_bytes(id));
-        let mut guest = self.user(owner)?;
-        if self.directory.is_suspended(owner) {
-            return Err(GroupwareError::NotFound);
-        }
+        let mut guest = self.guest_of(owner)?;
         let key = MailboxKey::new(guest.tenant, owner, id);
-        // All guests of an owner have one share of the thread pool, which is not the owner's.
-        guest.account = AccountId::from_bytes(owner.to_bytes().map(|octet| !octet));
         guest.link = Some(key);
         let collection = guest.read(move |reader| {
             let link = stored::collection(reader.view, key)?.and_then(|(row, _)| row.link);
@@ -55,6 +50,17 @@ impl Groupware {
         });
         let collection = collection.await?;
         Ok((guest, collection))
+    }
+
+    /// A guest who may read nothing yet. A suspended account has none.
+    pub(crate) fn guest_of(&self, owner: AccountId) -> Result<User> {
+        let mut guest = self.user(owner)?;
+        if self.directory.is_suspended(owner) {
+            return Err(GroupwareError::NotFound);
+        }
+        // All guests of an owner have one share of the thread pool, which is not the owner's.
+        guest.account = AccountId::from_bytes(owner.to_bytes().map(|octet| !octet));
+        Ok(guest)
     }
 }
 

@@ -16,6 +16,7 @@ use store::{
 
 use crate::{
     error::{GroupwareError, Result},
+    file_links::FILE_LINK,
     reader::Collection,
     target::{WriteOptions, WriteTarget, Written},
     user::{User, retry},
@@ -71,8 +72,10 @@ impl User {
         let outcome = retry(|| async {
             let target = self.file_target(collection, path, &options).await?;
             let properties = target.item.as_ref().map(|old| old.properties.clone());
+            let mut properties = properties.unwrap_or_default();
+            properties.remove(FILE_LINK);
             let put = target.put(Item {
-                properties: properties.unwrap_or_default(),
+                properties,
                 ..file.clone()
             });
             let upload = upload.clone();

@@ -6,6 +6,7 @@
 mod collections;
 mod devices;
 mod error;
+mod file_links;
 mod files;
 pub mod invitations;
 mod locks;
@@ -27,6 +28,7 @@ pub use store::record::collection::{
 
 pub use self::{
     error::{GroupwareError, Result},
+    file_links::FILE_LINK,
     reader::{
         COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT,
         WRITER, busy_type,

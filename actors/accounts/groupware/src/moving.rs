@@ -15,6 +15,7 @@ use store::{
 
 use crate::{
     error::{GroupwareError, Result},
+    file_links::FILE_LINK,
     reader::{Collection, Reader},
     target::{WriteOptions, WriteTarget, Written, removal},
     user::{User, retry},
@@ -36,7 +37,7 @@ struct PartialCopy {
 }
 
 impl User {
-    /// Moves an item with all below it. In another collection it has another id.
+    /// Moves an item with all below it. In another collection it has another id. Public links end first.
     pub async fn move_item(
         &self,
         from: ItemPath<'_>,
@@ -47,6 +48,19 @@ impl User {
         let begun = retry(|| async {
             let (source, item) = self.existing(from.0, from.1, &options).await?;
             source.locks.check_member(from.1, &options.lock_tokens)?;
+
+            let linked = self.linked_files(from.0, &item).await?;
+            if !linked.is_empty() {
+                // A move that is refused must leave the links alone.
+                let target = self.destination(from, &item, to, true, &options).await?;
+                if target.item.is_some() && !overwrite {
+                    return Err(GroupwareError::Exists);
+                }
+                self.end_links(from.0.key, &linked).await?;
+                // What was read above is out of date now, so begin again.
+                return Err(GroupwareError::Raced);
+            }
+
             if item.children > 0 && from.0.key != to.0.key {
                 let (written, tree) = self.begin_copy(from, to, overwrite, true, &options).await?;
                 return Ok((written, Some((source, item, tree))));
@@ -212,7 +226,9 @@ impl User {
     }
 }
 
-fn adding(collection: MailboxKey, item: Item) -> Command {
+/// Adds a copy, which has no public link.
+fn adding(collection: MailboxKey, mut item: Item) -> Command {
+    item.properties.remove(FILE_LINK);
     Command::PutItem(Box::new(PutItem {
         collection,
         replaced: None,

@@ -8,7 +8,7 @@ use dav::{
     headers::{self, ByteRange},
     path,
 };
-use groupware::{Collection, Item, TOP};
+use groupware::{Collection, Item, TOP, User};
 use http_listener::http::{self, Request, Response};
 use hyper::{
     StatusCode,
@@ -40,11 +40,14 @@ pub(crate) async fn get(call: DavCall) -> Result<Response> {
             "Open this URL with a WebDAV, CalDAV or CardDAV client.",
         ));
     };
-    let (tag, modified) = (format!("\"{}\"", item.etag), item.modified.as_secs());
+    if call.resource.files().is_some() {
+        return get_file(&call.session.user, &call.request, collection, item);
+    }
+
+    let tag = format!("\"{}\"", item.etag);
+    let modified = item.modified.as_secs();
     let mut response = if conditions::is_known(&call.request, &tag, Some(modified))? {
         http::empty(StatusCode::NOT_MODIFIED)
-    } else if call.resource.files().is_some() {
-        file(&call, collection, item, &tag)?
     } else {
         let (collection, item, media_type) = (collection.clone(), item.clone(), &item.media_type);
         let takes_version_4 = call.request.header("accept").is_some_and(accepts_version_4);
@@ -64,6 +67,23 @@ pub(crate) async fn get(call: DavCall) -> Result<Response> {
     if let Some(tag) = item.schedule_tag {
         http::set(&mut response, "schedule-tag", &format!("\"{tag}\""));
     }
+    Ok(download(response, &item.name, &tag))
+}
+
+pub(crate) fn get_file(user: &User, request: &Request, files: &Collection, item: &Item) -> Result<Response> {
+    let tag = format!("\"{}\"", item.etag);
+    let modified = item.modified.as_secs();
+    let mut response = if conditions::is_known(request, &tag, Some(modified))? {
+        http::empty(StatusCode::NOT_MODIFIED)
+    } else {
+        file(user, request, files, item, &tag)?
+    };
+
+    http::set(
+        &mut response,
+        LAST_MODIFIED,
+        &headers::date(modified.cast_signed()),
+    );
     Ok(download(response, &item.name, &tag))
 }
 
@@ -124,10 +144,10 @@ fn harmless(media_type: &str) -> &str {
     }
 }
 
-fn file(call: &DavCall, files: &Collection, item: &Item, tag: &str) -> Result<Response> {
+fn file(user: &User, request: &Request, files: &Collection, item: &Item, tag: &str) -> Result<Response> {
     // A date in If-Range is too coarse to prove that the file is the same.
-    let is_same = call.request.header("if-range").is_none_or(|it| it == tag);
-    let (status, range) = match headers::range(call.request.header("range").filter(|_| is_same), item.size) {
+    let is_same = request.header("if-range").is_none_or(|it| it == tag);
+    let (status, range) = match headers::range(request.header("range").filter(|_| is_same), item.size) {
         ByteRange::Whole => (StatusCode::OK, 0..item.size),
         ByteRange::Part(range) => (StatusCode::PARTIAL_CONTENT, range),
         ByteRange::Unsatisfiable => {
@@ -136,7 +156,7 @@ fn file(call: &DavCall, files: &Collection, item: &Item, tag: &str) -> Result<Re
             return Ok(response);
         }
     };
-    let body = call.session.user.stream(files, item, range.clone())?;
+    let body = user.stream(files, item, range.clone())?;
     let mut response = http::streamed(harmless(&item.media_type), body);
     *response.status_mut() = status;
     http::set(&mut response, ACCEPT_RANGES, "bytes");

@@ -35,9 +35,7 @@ pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
     let (user, path, request) = (&call.session.user, &call.resource.path, &mut call.request);
     let written = if call.resource.files().is_some() {
         let body = std::mem::replace(request.body.get_mut(), stream::empty().boxed());
-        let media_type = request
-            .header("content-type")
-            .unwrap_or("application/octet-stream");
+        let media_type = media_type(request.header("content-type"), path);
         let length = request.length().map(|length| length as u64);
         let max = call.session.config.groupware.max_file_size.as_bytes();
         user.put_file(&collection, path, media_type, body, length, max, options)
@@ -59,6 +57,15 @@ pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
         http::set(&mut response, ETAG, &format!("\"{}\"", written.etag));
     }
     Ok(response)
+}
+
+/// The app sends every file as plain bytes, and so do many clients. Then the name says more.
+fn media_type<'t>(given: Option<&'t str>, path: &str) -> &'t str {
+    const BYTES: &str = "application/octet-stream";
+    match given {
+        Some(given) if !given.eq_ignore_ascii_case(BYTES) => given,
+        _ => mime_guess::from_path(path).first_raw().unwrap_or(BYTES),
+    }
 }
 
 fn stored(written: &Written) -> Response {

@@ -11,10 +11,12 @@ mod error;
 mod get;
 mod items;
 mod locks;
+mod login;
 mod outbox;
 mod pages;
 mod properties;
 mod propfind;
+mod public_file;
 mod push;
 mod report;
 mod resource;
@@ -32,7 +34,6 @@ use hyper::{
     header::{ALLOW, LOCATION},
 };
 use operation_schema::Problem;
-use store::record::directory::Protocol;
 
 pub use self::push::PushSender;
 use self::{
@@ -93,10 +94,13 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
 
     if let Some(link) = path.strip_prefix("/dav/public/").filter(|_| request.is_read()) {
         http_listener::login::ready(site).await?;
+        if let Some(link) = link.strip_prefix("files/") {
+            return public_file::get(groupware, &request, link).await;
+        }
         let (guest, calendar) = groupware.by_link(link.trim_end_matches(".ics")).await?;
         return get::calendar(&DavSession::new(site, guest), &request, &calendar, true).await;
     }
-    let user = match http_listener::login::basic(site, &request, Protocol::Dav).await {
+    let user = match login::account(site, &request).await {
         Ok(account) => groupware.user(account)?,
         Err(refusal) => return Ok(refusal),
     };

@@ -4,6 +4,7 @@ mod account;
 mod basic;
 mod browser;
 mod oidc;
+mod passkeys;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -56,6 +57,12 @@ pub fn authenticate(site: &Site, request: &Request) -> Result<Credential, Proble
         credential.ok_or_else(|| refuse(site, request.peer, "token", "", "the token is unknown"))?;
     site.logins.limits.authenticated(request.peer.ip());
     Ok(credential)
+}
+
+/// Whether a request has the cookie of a session, valid or not.
+#[must_use]
+pub fn has_session_cookie(request: &Request) -> bool {
+    Cookie::SESSION.of(request).is_some()
 }
 
 fn verify(
@@ -133,6 +140,12 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
         ("POST", "/totp") => account::propose_totp(site, request).await,
         ("PUT", "/totp") => account::enable_totp(site, request).await,
         ("DELETE", "/totp") => account::disable_totp(site, request).await,
+        ("GET", "/passkeys") => passkeys::list(site, request).await,
+        ("POST", "/passkeys") => passkeys::propose(site, request).await,
+        ("PUT", "/passkeys") => passkeys::add(site, request).await,
+        ("DELETE", "/passkeys") => passkeys::remove(site, request).await,
+        ("POST", "/passkey-login") => passkeys::begin_login(site, request),
+        ("PUT", "/passkey-login") => passkeys::finish_login(site, request).await,
         ("GET", "/link" | "/oidc" | "/oidc/callback") if !is_console(site, request) => Err(
             Problem::not_allowed(format!("{} is not in web.console", request.peer.ip())),
         ),

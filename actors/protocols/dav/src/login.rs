@@ -1,0 +1,42 @@
+//! Who sends a request: a client with a password, or, for files only, the app with its session.
+
+use http_listener::{
+    Site,
+    http::{self, Request, Response},
+    login,
+};
+use hyper::header::AUTHORIZATION;
+use message::AccountId;
+use operation_schema::Problem;
+use store::record::directory::Protocol;
+
+/// The account, or the response that refuses the request.
+pub(crate) async fn account(site: &Site, request: &Request) -> Result<AccountId, Response> {
+    if !is_from_app(request) {
+        return login::basic(site, request, Protocol::Dav).await;
+    }
+    // Without a challenge, for which the browser would show its dialog.
+    of_session(site, request).await.map_err(|why| http::problem(&why))
+}
+
+/// A page that is still open after a logout has no cookie, but the browser says where its requests come from.
+fn is_from_app(request: &Request) -> bool {
+    request.head.uri.path().starts_with("/dav/files/")
+        && !request.head.headers.contains_key(AUTHORIZATION)
+        && (login::has_session_cookie(request) || request.header("sec-fetch-site") == Some("same-origin"))
+}
+
+async fn of_session(site: &Site, request: &Request) -> Result<AccountId, Problem> {
+    login::ready(site).await?;
+    let credential = login::authenticate(site, request)?;
+
+    let directory = site.logins.directory.snapshot();
+    let is_owner = |account: &AccountId| {
+        let address = directory.address(*account);
+        address.is_some_and(|address| credential.as_owner_of(address).is_some())
+    };
+    let account = credential.caller.account.map(|(_, account)| account);
+    account
+        .filter(is_owner)
+        .ok_or_else(|| Problem::not_allowed("files need the session of an account"))
+}
