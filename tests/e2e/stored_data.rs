@@ -6,7 +6,9 @@ mod adopted;
 mod encryption;
 mod keys;
 mod mail;
+mod passkeys;
 mod people;
+mod preferences;
 mod users;
 
 use std::{

@@ -8,15 +8,15 @@ mod draft;
 mod fields;
 mod header;
 mod import;
-mod parts;
 mod show;
+
+pub use search::parts::has_attachment;
 
 pub use self::{
     content::EmailSource,
     draft::{BlobEncoder, DraftPiece, EmailDraft},
     header::received_at,
     import::{MessageRepair, is_message},
-    parts::has_attachment,
     show::{EmailRequest, HtmlCleaner, MESSAGE_PROPERTIES},
 };
 

@@ -31,7 +31,12 @@ impl QueryFilter {
     /// Takes the argument `filter`.
     pub fn parse(args: &mut MethodArguments) -> Result<Self> {
         let filter = args.take("filter")?;
-        filter.map_or(Ok(Self::And(Vec::new())), |it| Self::of(it, 1, &mut 0))
+        filter.map_or(Ok(Self::And(Vec::new())), Self::from_value)
+    }
+
+    /// Reads a filter that is not an argument.
+    pub fn from_value(filter: Value) -> Result<Self> {
+        Self::of(filter, 1, &mut 0)
     }
 
     fn of(filter: Value, depth: usize, nodes: &mut usize) -> Result<Self> {

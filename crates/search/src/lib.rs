@@ -6,7 +6,9 @@
 pub mod block;
 mod charset;
 pub mod decode;
+mod documents;
 mod html;
+pub mod parts;
 mod text;
 pub mod transfer;
 mod words;

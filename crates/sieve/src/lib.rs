@@ -32,6 +32,9 @@ pub const MAX_SCRIPT_OCTETS: usize = 256 * 1024;
 /// Addresses to which one delivery is redirected.
 pub const MAX_REDIRECTS: usize = 4;
 
+/// The name under which the rules of an account run. The flags that they add are on each copy, whatever later scripts set.
+pub const RULES_NAME: &str = "(rules)";
+
 /// What scripts can `require`.
 pub const EXTENSIONS: &[&str] = &[
     "body",

@@ -97,6 +97,8 @@ struct Run<'r> {
     parts: parts::Parts,
     circumstances: Option<Circumstances>,
     special_mailboxes: Option<Vec<(SpecialUse, MailboxName)>>,
+    /// What [the rules](crate::RULES_NAME) have added, with spaces.
+    flags_of_rules: String,
     plan: Plan,
     /// Whether the implicit keep is cancelled.
     is_handled: bool,
@@ -123,6 +125,7 @@ impl<'r> Run<'r> {
             parts: parts::Parts::default(),
             circumstances: None,
             special_mailboxes: None,
+            flags_of_rules: String::new(),
             plan: Plan::default(),
             is_handled: false,
             has_vacation: false,

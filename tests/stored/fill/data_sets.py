@@ -40,7 +40,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         writer.pack(target)
         has_features = writer.format() > 3
 
-    write(program, target, [adopted, cluster, encrypted, interrupted, people, plain, sealed] if has_features else [plain])
+    write(program, target, [adopted, cluster, encrypted, interrupted, passkeys, people, plain, preferences, sealed] if has_features else [plain])
 
 
 def write(program: str, target: pathlib.Path, stories: list[Callable[[Writer], None]]) -> None:
@@ -249,6 +249,30 @@ def people(writer: Writer) -> None:
     client.logout()
     writer.back_up()
     writer.run(f"actor resume {basics.SWEEPER}")
+    writer.stop()
+
+
+def preferences(writer: Writer) -> None:
+    """Alice has set up the app, and has no rule but a search."""
+    basics.accounts(writer)
+    writer.start(*NETWORK)
+    alice = users.Jmap(writer, ALICE)
+    alice.call("Preferences/set", update={"singleton": {"theme": "dark"}})
+    alice.create("SearchRule", {"query": "subject:bill", "filter": {"subject": "bill"}, "folder": "Bills"})
+    writer.facts["jmap"] = {"account": alice.account}
+
+    writer.back_up()
+    writer.stop()
+
+
+def passkeys(writer: Writer) -> None:
+    """Alice has a passkey."""
+    basics.accounts(writer)
+    writer.start(*NETWORK)
+    administration.passkey(writer)
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
     writer.stop()
 
 

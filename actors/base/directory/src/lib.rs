@@ -203,11 +203,19 @@ pub const ADOPTION_FORMAT_LEVEL: u32 = 6;
 /// # Errors
 /// When a node of the cluster is older.
 pub async fn require_adoption_level(context: &AdminContext) -> Result<(), Problem> {
+    require_level(context, ADOPTION_FORMAT_LEVEL).await
+}
+
+/// The [format level](Node::has_format_level) of preferences and search rules.
+pub const APP_FORMAT_LEVEL: u32 = 7;
+
+/// Like [`require_format_level`], for any level.
+///
+/// # Errors
+/// When a node of the cluster is older.
+pub async fn require_level(context: &AdminContext, level: u32) -> Result<(), Problem> {
     let node = context.of_tenant(None).node;
-    if !context
-        .read(move |_| node.has_format_level(ADOPTION_FORMAT_LEVEL))
-        .await?
-    {
+    if !context.read(move |_| node.has_format_level(level)).await? {
         return Err(Problem::failed(NOT_UPGRADED));
     }
     Ok(())

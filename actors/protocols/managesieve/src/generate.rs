@@ -2,36 +2,67 @@
 //! `encoded-character` is required, so nothing in it is interpreted.
 
 use message::compose::{multipart, text_part};
+use operation_schema::Problem;
 use sieve::quote;
 use store::record::script::{MailRule, MailRules, RuleAction, RuleField, VacationReply};
 
-use crate::vacation_html;
+use crate::{annotation, search_filter, search_rules, vacation_html};
 
 const REQUIRE: &str =
     r#"require ["copy", "date", "fileinto", "mailbox", "relational", "special-use", "vacation"];"#;
+
+const REQUIRE_FOR_SEARCHES: &str =
+    r#"require ["body", "comparator-i;unicode-casemap", "environment", "imap4flags", "mime"];"#;
 
 /// Tests for junk with a forged author, which no rule may take out of Junk.
 const IS_FORGED: &str = r#"allof (exists "X-Angarium-Junk",
     header :contains "Authentication-Results" ["dmarc=fail", "dmarc=permerror"])"#;
 
-/// Tests for junk, which would harm the reputation of this server if it were forwarded.
+/// Tests for junk, which search rules leave in Junk, and which would harm the reputation of this server if it were forwarded.
 const IS_JUNK: &str = r#"anyof (exists "X-Angarium-Junk", header :matches "X-Angarium-Filter" "junk;*")"#;
 
-/// The reply comes first, because a rule that matches ends the run. It is not sent for mail that goes into Junk.
-pub(crate) fn script(rules: &MailRules) -> String {
-    let html = vacation_html::get(rules);
-    let mut script = html.as_deref().map(vacation_html::comment).unwrap_or_default();
-    script += &format!("{REQUIRE}\r\n");
+/// The reply and the keywords come first, because a rule that files a message ends the run. The reply is not sent for mail that
+/// goes into Junk.
+pub(crate) fn script(rules: &MailRules) -> Result<String, Problem> {
+    let searches = search_rules::all(rules)?;
+    let mut script = format!("{}{REQUIRE}\r\n", annotation::comments(rules));
+    if !searches.is_empty() {
+        script += &format!("{REQUIRE_FOR_SEARCHES}\r\n");
+    }
 
-    script.extend(
-        rules
-            .vacation
-            .iter()
-            .map(|reply| vacation(reply, html.as_deref())),
-    );
+    if let Some(reply) = &rules.vacation {
+        script += &vacation(reply, vacation_html::get(rules).as_deref());
+    }
+
+    let mut filing = String::new();
+    for search in &searches {
+        let test = search_filter::test(&search.filter)?;
+        if !search.keywords.is_empty() {
+            script += &format!("if {test} {{ addflag {}; }}\r\n", flags(&search.keywords));
+        }
+        if let Some(folder) = &search.folder {
+            let folder = quote(folder);
+            filing += &format!("if allof (not {IS_JUNK}, {test}) {{ fileinto :create {folder}; stop; }}\r\n");
+        }
+    }
+
     let (forwarding, others): (Vec<_>, _) = rules.rules.iter().partition(|it| it.field == RuleField::NotJunk);
     script.extend(forwarding.into_iter().chain(others).map(rule));
-    script
+    Ok(script + &filing)
+}
+
+/// Keywords of JMAP as a list of IMAP's flags. RFC 8621 §4.1.1
+fn flags(keywords: &[String]) -> String {
+    let flags = keywords
+        .iter()
+        .map(|keyword| match keyword.to_ascii_lowercase().as_str() {
+            "$answered" => r"\Answered",
+            "$draft" => r"\Draft",
+            "$flagged" => r"\Flagged",
+            "$seen" => r"\Seen",
+            _ => keyword.as_str(),
+        });
+    quote(&Vec::from_iter(flags).join(" "))
 }
 
 fn vacation(reply: &VacationReply, html: Option<&str>) -> String {

@@ -507,7 +507,7 @@ pub async fn command(context: &AdminContext, set: SetMailRules) -> Result<Comman
 
 /// Blocks.
 pub(crate) fn with_script(mut set: SetMailRules) -> Result<Command, Problem> {
-    set.new.source = crate::generate::script(&set.new);
+    set.new.source = crate::generate::script(&set.new)?;
     crate::check(&set.new.source)
         .map_err(|why| Problem::failed(format!("these rules cannot be used: {}", why.text)))?;
     Ok(Command::SetMailRules(Box::new(set)))
@@ -527,6 +527,6 @@ fn check_text(field: &str, text: &str, limit: usize) -> Result<(), Problem> {
     Ok(())
 }
 
-fn wrong(field: &str, why: impl Into<String>) -> Problem {
+pub(crate) fn wrong(field: &str, why: impl Into<String>) -> Problem {
     Problem::usage(why).in_field(field)
 }

@@ -1,25 +1,20 @@
-//! The HTML form of the vacation reply. RFC 8621 §8
-//!
-//! The record of rules has no field for it. It is a comment on the first line of their script, in base64, so the record stays
-//! readable for every version that shares a store or a cluster.
+//! The HTML form of the vacation reply, which is an annotation of the rules. RFC 8621 §8
 
-use base64ct::{Base64, Encoding};
 use store::record::script::{MailRules, VacationReply};
 
-const COMMENT: &str = "# vacation-html ";
+use crate::annotation;
+
+pub(crate) const NAME: &str = "vacation-html";
 
 /// The HTML of the reply, whether that is turned on or off.
 #[must_use]
 pub fn get(rules: &MailRules) -> Option<String> {
-    let encoded = rules.source.lines().next()?.strip_prefix(COMMENT)?;
-    String::from_utf8(Base64::decode_vec(encoded).ok()?).ok()
+    annotation::get(rules, NAME)
 }
 
 /// Replaces or removes it. The rest of the script is made anew when the rules are saved.
 pub fn set(rules: &mut MailRules, html: Option<&str>) {
-    if get(rules).as_deref() != html {
-        rules.source = html.map(comment).unwrap_or_default();
-    }
+    annotation::set(rules, NAME, html);
 }
 
 /// Sets or deletes the reply for a client that knows only text. The HTML stays as long as the text does.
@@ -39,8 +34,4 @@ pub fn replace_reply(rules: &mut MailRules, reply: Option<VacationReply>) {
     if text(rules) != before {
         set(rules, None);
     }
-}
-
-pub(crate) fn comment(html: &str) -> String {
-    format!("{COMMENT}{}\r\n", Base64::encode_string(html.as_bytes()))
 }

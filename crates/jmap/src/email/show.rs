@@ -1,12 +1,12 @@
 //! The properties of an Email that come from its message. RFC 8621 §4.2
 
 use message::structure::{MAX_HEADER, MimePart, PartKind};
+use search::parts::{BodyLists, children, has_attachment, name};
 use serde_json::{Value, json};
 
 use super::{
     content::{self, EmailSource},
     header::{HeaderProperty, headers, message_ids, raw_fields},
-    parts::{BodyLists, children, has_attachment, name},
 };
 use crate::{JmapError, JsonObject, MethodArguments, json_size, part_blob_id};
 

@@ -9,7 +9,7 @@ use super::{
     variables::{INTERNAL_FLAGS, flag_names, modified},
 };
 use crate::{
-    Checked, Plan, StoredCopy, compose,
+    Checked, Plan, RULES_NAME, StoredCopy, compose,
     header::{Field, REDIRECTED_FROM},
     language::Command,
     parser::{Arguments, Node},
@@ -128,6 +128,7 @@ impl Run<'_> {
             [] => self.variables.get(INTERNAL_FLAGS).to_owned(),
             lists => lists.join(" "),
         };
+        let list = format!("{list} {}", self.flags_of_rules);
         let flags = flag_names(&list)
             .into_iter()
             .filter_map(flag)
@@ -158,6 +159,10 @@ impl Run<'_> {
         let name = arguments.get("variable").unwrap_or(INTERNAL_FLAGS);
         let (before, given) = (self.variables.get(name), arguments.list("flag list").join(" "));
         self.steps.add(PARSE_STEPS * (before.len() + given.len()))?;
+        if command == Command::AddFlag && self.running == [RULES_NAME] {
+            self.flags_of_rules = flag_names(&format!("{} {given}", self.flags_of_rules)).join(" ");
+        }
+
         let after = match command {
             Command::AddFlag => flag_names(&format!("{before} {given}")).join(" "),
             Command::RemoveFlag => {

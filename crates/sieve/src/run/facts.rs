@@ -52,6 +52,7 @@ impl Run<'_> {
             "version" => env!("CARGO_PKG_VERSION").to_owned(),
             "location" => "MDA".to_owned(),
             "phase" => "during".to_owned(),
+            "vnd.angarium.has-attachment" => self.has_attachment()?.to_string(),
             "domain" => self.delivery.owner.domain().to_string(),
             "host" => self.circumstances()?.host.clone(),
             "remote-ip" => self

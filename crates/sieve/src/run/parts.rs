@@ -83,6 +83,17 @@ impl Run<'_> {
         Ok(number..number + 1 + descendants)
     }
 
+    /// Whether a reader would offer something to download.
+    pub(super) fn has_attachment(&mut self) -> Checked<bool> {
+        let count = self.with_descendants(0)?.len();
+        self.steps.add(NODE_STEPS * count)?;
+        Ok(self
+            .parts
+            .all
+            .as_deref()
+            .is_some_and(search::parts::has_attachment))
+    }
+
     /// Reads the header of a part, so that [`Parts::header`] has it.
     pub(super) fn read_header(&mut self, number: usize) -> Checked {
         if number > 0

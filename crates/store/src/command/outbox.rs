@@ -22,7 +22,7 @@ use crate::{
     key::{
         Key,
         mailbox::MailboxKey,
-        outbox::{OUTBOXES, SENDER_IDENTITIES, SUBMITTED_ENVELOPES},
+        outbox::{OUTBOXES, PREFERENCES, SENDER_IDENTITIES, SUBMITTED_ENVELOPES},
         spool::{DueKey, message as message_key, recipient as recipient_key},
     },
     record::{
@@ -394,5 +394,6 @@ pub(super) fn delete_all(
     }
     tx.delete(OUTBOXES.named(tenant, &name));
     tx.delete(SENDER_IDENTITIES.named(tenant, &name));
+    tx.delete(PREFERENCES.named(tenant, &name));
     Ok(())
 }

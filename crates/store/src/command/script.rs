@@ -132,10 +132,10 @@ impl SetMailRules {
         if self.old != tx.find(&key)?.unwrap_or_default() {
             return Err(Rejected::Stale("the rules were changed at the same time"));
         }
-        match self.new.rules.is_empty() && self.new.vacation.is_none() && self.new.disabled_vacation.is_none()
-        {
-            true => tx.delete(key),
-            false => tx.put(key, &self.new)?,
+        if self.new.is_empty() {
+            tx.delete(key);
+        } else {
+            tx.put(key, &self.new)?;
         }
         tx.notify(Change::Account(self.tenant, self.account));
         Ok(Outcome::Done)

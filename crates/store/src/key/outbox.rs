@@ -1,7 +1,7 @@
-//! Keys of submissions, snoozes and identities. Their names begin with the id of the account.
+//! Keys of submissions, snoozes, identities and preferences. Their names begin with the id of the account.
 
 use super::{Table, tables};
-use crate::record::outbox::{Outbox, SenderIdentities, SubmittedEnvelope};
+use crate::record::outbox::{Outbox, Preferences, SenderIdentities, SubmittedEnvelope};
 
 tables! {
     /// Submissions and snoozes.
@@ -10,4 +10,6 @@ tables! {
     SUBMITTED_ENVELOPES: Table<String, SubmittedEnvelope> = (Mailbox, b'N');
     /// Names and signatures.
     SENDER_IDENTITIES: Table<String, SenderIdentities> = (Mailbox, b'J');
+    /// The user's settings of the app.
+    PREFERENCES: Table<String, Preferences> = (Mailbox, b'A');
 }

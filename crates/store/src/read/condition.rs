@@ -7,7 +7,7 @@ use crate::{
     key::{
         Key, collection,
         mailbox::{self, MailboxKey},
-        outbox::{OUTBOXES, SENDER_IDENTITIES},
+        outbox::{OUTBOXES, PREFERENCES, SENDER_IDENTITIES},
         script,
     },
     record::collection::{CollectionKind, CollectionList, CollectionRow},
@@ -34,6 +34,8 @@ pub enum AccountPart {
     Outbox,
     /// Names and signatures of senders.
     Identities,
+    /// The settings of the app.
+    Preferences,
 }
 
 impl AccountPart {
@@ -72,6 +74,7 @@ impl AccountPart {
             Self::Rules => vec![script::rules(tenant, owner)],
             Self::Outbox => vec![OUTBOXES.named(tenant, &owner.to_string())],
             Self::Identities => vec![SENDER_IDENTITIES.named(tenant, &owner.to_string())],
+            Self::Preferences => vec![PREFERENCES.named(tenant, &owner.to_string())],
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// What the script that is made of the rules is called in the history of a message.
-const RULES_NAME: &str = "(rules)";
+pub const RULES_NAME: &str = "(rules)";
 
 /// The names of the scripts of an account.
 pub fn script_list(view: &View, tenant: TenantId, account: AccountId) -> Result<ScriptList, ReadError> {

@@ -91,3 +91,7 @@ pub struct Snooze {
 /// The identities that a user has created or changed, as a JSON array. RFC 8621 §6
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SenderIdentities(pub String);
+
+/// What a user has set in the app, as a JSON object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preferences(pub String);

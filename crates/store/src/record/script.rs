@@ -73,6 +73,33 @@ pub struct MailRules {
     pub disabled_vacation: Option<VacationReply>,
 }
 
+impl MailRules {
+    /// The [annotation](Self::annotation) with the rules that are searches.
+    pub const SEARCH_RULES: &str = "search-rules";
+
+    /// What the record has no field for is a comment `# NAME VALUE` at the top of the script. So the record stays readable for
+    /// every version that shares a store or a cluster. Later lines do not count: they may be the text of a reply.
+    pub fn annotations(&self) -> impl Iterator<Item = (&str, &str)> {
+        let lines = self.source.lines();
+        lines.map_while(|line| line.strip_prefix("# ")?.split_once(' '))
+    }
+
+    /// The value of one of the [annotations](Self::annotations).
+    #[must_use]
+    pub fn annotation(&self, name: &str) -> Option<&str> {
+        let found = self.annotations().find(|(other, _)| *other == name);
+        found.map(|(_, value)| value)
+    }
+
+    /// Whether there is nothing to store.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rules.is_empty()
+            && self.vacation.is_none()
+            && self.disabled_vacation.is_none()
+            && self.annotation(Self::SEARCH_RULES).is_none()
+    }
+}
+
 /// Where certain messages go.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailRule {

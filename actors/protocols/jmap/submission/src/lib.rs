@@ -5,6 +5,7 @@
 //! | `identity`, `submission` | RFC 8621 §6 and §7; a submission is an SMTP session without a connection |
 //! | `snooze`, `timer` | snoozing; the actor that releases held submissions and ends snoozes |
 //! | `rules`, `sieve_script` | `VacationResponse` and `MailRule`; `SieveScript` (RFC 9661) |
+//! | `search_rule`, `preferences` | `SearchRule` and `Preferences` of the webmail's capability |
 //! | `quota` | RFC 9425 |
 //! | `junk`, `unsubscribe`, `invitation`, `suggest`, `unpack` | the other methods of the webmail's capability |
 //! | `listed` | what the types share whose objects are all read at once |
@@ -15,8 +16,10 @@ mod invitation;
 mod junk;
 mod listed;
 mod outbox;
+mod preferences;
 mod quota;
 mod rules;
+mod search_rule;
 mod sieve_script;
 mod snooze;
 mod submission;
@@ -31,8 +34,10 @@ use store::record::script::{MAX_NAME_OCTETS, MAX_SCRIPT_OCTETS, MAX_SCRIPTS};
 
 use self::{
     identity::IDENTITY,
+    preferences::PREFERENCES,
     quota::QUOTA,
     rules::{MAIL_RULE, VACATION},
+    search_rule::SEARCH_RULE,
     sieve_script::SIEVE_SCRIPT,
     snooze::SNOOZE,
 };
@@ -140,11 +145,16 @@ static QUOTAS: Capability = Capability {
 
 static WEBMAIL: Capability = Capability {
     uri: outbox::WEBMAIL,
+    session: |call| json!({"imageProxy": call.config().web.image_proxy}),
     methods: methods! {
         read "Snooze/get" => |call, args| SNOOZE.get(call, args),
         write "Snooze/set" in Outbox => snooze::set,
         read "MailRule/get" => |call, args| MAIL_RULE.get(call, args),
         write "MailRule/set" in Rules => rules::set_rules,
+        read "SearchRule/get" => |call, args| SEARCH_RULE.get(call, args),
+        write "SearchRule/set" in Rules => search_rule::set,
+        read "Preferences/get" => preferences::get,
+        write "Preferences/set" in Preferences => preferences::set,
         read "Email/explainJunk" => junk::explain_junk,
         send "Email/unsubscribe" => unsubscribe::unsubscribe,
         read "Email/getInvitation" => invitation::get,
@@ -152,6 +162,13 @@ static WEBMAIL: Capability = Capability {
         read "Address/suggest" => suggest::suggest,
         read "Blob/unpack" => unpack::unpack,
     },
-    states: |call, store| Ok(vec![SNOOZE.state(call, store)?, MAIL_RULE.state(call, store)?]),
+    states: |call, store| {
+        Ok(vec![
+            SNOOZE.state(call, store)?,
+            MAIL_RULE.state(call, store)?,
+            SEARCH_RULE.state(call, store)?,
+            PREFERENCES.state(call, store)?,
+        ])
+    },
     ..OWN
 };

@@ -141,6 +141,21 @@ fn state_of(all: &[Value]) -> String {
     digest(&String::from_iter(all.iter().map(Value::to_string)))
 }
 
+/// Refuses what a call creates and destroys of a type with one object.
+pub(crate) fn keep_singleton(set: &mut SetCall) {
+    for (creation, _) in set.creates() {
+        set.created(&creation, Err(JmapError::new("singleton")));
+    }
+    for id in set.destroys() {
+        let kind = if id == "singleton" {
+            "singleton"
+        } else {
+            "notFound"
+        };
+        set.destroyed(&id, Err(JmapError::new(kind)));
+    }
+}
+
 /// A short hash that can be part of an id.
 pub(crate) fn digest(text: &str) -> String {
     blake3::hash(text.as_bytes()).to_hex().chars().take(16).collect()

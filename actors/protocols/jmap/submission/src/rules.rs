@@ -17,7 +17,7 @@ use store::{
     store::Store,
 };
 
-use crate::listed::{ListedType, QueryTerms, patched, property, put};
+use crate::listed::{ListedType, QueryTerms, keep_singleton, patched, property, put};
 
 /// The reply if the user has written none.
 const DEFAULT_REPLY: &str = "I am away and will read your message when I am back.";
@@ -43,7 +43,7 @@ pub(crate) static MAIL_RULE: ListedType = ListedType {
     terms: QueryTerms::NONE,
 };
 
-fn read(call: &JmapCall, store: &Store) -> Result<MailRules> {
+pub(crate) fn read(call: &JmapCall, store: &Store) -> Result<MailRules> {
     Ok(mail_rules(&store.snapshot(), call.tenant, call.account)?)
 }
 
@@ -66,9 +66,6 @@ fn vacation(rules: &MailRules) -> Value {
 pub(crate) async fn set_vacation(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     call.require(Scope::MailSend)?;
     let mut set = VACATION.begin_set(&call, &mut args).await?;
-    for (creation, _) in set.creates() {
-        set.created(&creation, Err(JmapError::new("singleton")));
-    }
     for (id, patch) in set.updates() {
         let outcome = match id.as_str() {
             "singleton" => {
@@ -81,16 +78,7 @@ pub(crate) async fn set_vacation(call: JmapCall, mut args: MethodArguments) -> R
         };
         set.updated(&id, outcome);
     }
-    for id in set.destroys() {
-        set.destroyed(
-            &id,
-            Err(JmapError::new(if id == "singleton" {
-                "singleton"
-            } else {
-                "notFound"
-            })),
-        );
-    }
+    keep_singleton(&mut set);
     VACATION.end_set(&call, set).await
 }
 

@@ -1,14 +1,18 @@
 //! Sorts the parts of a message into its text, its HTML and its attachments. RFC 8621 §4.1.4
 
 use message::structure::{MimePart, PartKind};
-use search::decode;
+
+use crate::decode;
 
 /// Indexes of parts.
 #[derive(Debug, Default)]
-pub(super) struct BodyLists {
-    pub(super) text: Vec<usize>,
-    pub(super) html: Vec<usize>,
-    pub(super) attachments: Vec<usize>,
+pub struct BodyLists {
+    /// What a reader who prefers plain text is shown.
+    pub text: Vec<usize>,
+    /// What a reader who prefers HTML is shown.
+    pub html: Vec<usize>,
+    /// What is not shown in both.
+    pub attachments: Vec<usize>,
 }
 
 /// Where the algorithm is in the tree.
@@ -22,6 +26,7 @@ struct Surroundings<'p> {
 }
 
 /// Whether a reader would offer something to download. Signatures and images in the HTML do not count.
+#[must_use]
 pub fn has_attachment(parts: &[MimePart]) -> bool {
     let attachments = BodyLists::of(parts).attachments.into_iter();
     attachments.filter_map(|index| parts.get(index)).any(|part| {
@@ -35,7 +40,8 @@ pub fn has_attachment(parts: &[MimePart]) -> bool {
 }
 
 /// The parts of a multipart. An attached message has none.
-pub(super) fn children(parts: &[MimePart], index: usize) -> Vec<usize> {
+#[must_use]
+pub fn children(parts: &[MimePart], index: usize) -> Vec<usize> {
     let Some(parent) = parts.get(index).filter(|part| part.kind == PartKind::Multipart) else {
         return Vec::new();
     };
@@ -45,7 +51,8 @@ pub(super) fn children(parts: &[MimePart], index: usize) -> Vec<usize> {
 }
 
 /// Folding can leave a tab in a name, which a new Email must not have.
-pub(super) fn name(part: &MimePart) -> Option<String> {
+#[must_use]
+pub fn name(part: &MimePart) -> Option<String> {
     decode::file_name(part).map(|name| name.replace(char::is_control, " "))
 }
 
@@ -56,7 +63,9 @@ fn is_attached(part: &MimePart) -> bool {
 }
 
 impl BodyLists {
-    pub(super) fn of(parts: &[MimePart]) -> Self {
+    /// Sorts all parts of a message.
+    #[must_use]
+    pub fn of(parts: &[MimePart]) -> Self {
         let top = Surroundings {
             multipart: "mixed",
             in_alternative: false,
