@@ -1,0 +1,209 @@
+// Accounts: all of them, the administrators, and those that were deleted.
+import { NEW_PASSWORD } from '../account/credentials';
+import { Action, change } from '../shared/action';
+import { path, type Row, withQuery } from '../shared/api';
+import type { Field, Texts } from '../shared/form';
+import { count, dateTime, day, quoted, size } from '../shared/format';
+import { useList } from '../shared/live';
+import { badge, Choice, Empty, facts, meter, Panel, Search } from '../shared/parts';
+import { parameter, select } from '../shared/route';
+import type { Columns } from '../shared/table';
+import { AccountDetails, ADDRESS, NAME } from './account';
+import { invite } from './chores';
+import { ExportAccounts, ImportAccounts } from './imports';
+import { amount, deleteSelected, ListPage, type Selected, tenantColumn } from './list';
+import { ROLES } from './roles';
+
+interface NewAccount {
+  address: string;
+  is_invited?: boolean;
+}
+
+const VIEWS = { '': 'All', roles: 'Administrators', deleted: 'Deleted' };
+
+const NEW_ACCOUNT: Field[] = [
+  ADDRESS,
+  NAME,
+  { name: 'is_invited', label: 'Let them choose the password, with a link', type: 'checkbox' },
+  { ...NEW_PASSWORD, label: 'Password', when: (values) => !values.is_invited },
+];
+
+async function add({ is_invited: isInvited = false, ...values }: NewAccount): Promise<void> {
+  await change('POST', '/accounts', { ...values, no_password: isInvited });
+  if (isInvited) await invite(values.address);
+  select(values.address);
+}
+
+const Add = ({ kind }: { kind?: string }) => (
+  <Action
+    scope="accounts:write"
+    kind={kind}
+    label="Add account"
+    title="Add an account"
+    fields={NEW_ACCOUNT}
+    run={add}
+  />
+);
+
+const Tools = () => (
+  <>
+    <Choice options={VIEWS} />
+    <ImportAccounts />
+    <ExportAccounts />
+    <Add kind="primary" />
+  </>
+);
+
+function lineOr(listing: string): string {
+  const id = parameter('id');
+  return id ? `account show ${quoted(id)}` : listing;
+}
+
+function AllAccounts() {
+  const search = parameter('q');
+  const list = useList<'account_list'>(withQuery('/accounts', { search }), { on: ['message.delivered'] });
+
+  const columns: Columns<Row<'account_list'>> = [
+    { name: 'Address', cell: (row) => row.address },
+    { name: 'Name', cell: (row) => row.name },
+    {
+      name: 'State',
+      width: 116,
+      isEssential: true,
+      cell: (row) => (row.suspended ? badge('Suspended', 'warning') : 'Active'),
+    },
+    { name: 'Storage', width: 240, isNumber: true, cell: (row) => meter(row.size, row.limit_size, size) },
+    { name: 'Messages', width: 110, isNumber: true, cell: (row) => count(row.messages) },
+    tenantColumn(list),
+  ];
+  const empty = (
+    <Empty title="No accounts yet">
+      <p>An account has an address, a password and mailboxes.</p>
+      <Add />
+    </Empty>
+  );
+
+  return (
+    <ListPage
+      title="Accounts"
+      summary={list.data && `${amount(list, 'account')}${search && ' found'}.`}
+      tools={
+        <>
+          <Search label="Find an account" />
+          <Tools />
+        </>
+      }
+      line={lineOr('account list')}
+      list={list}
+      columns={columns}
+      idOf={(row) => row.address}
+      details={AccountDetails}
+      empty={empty}
+    />
+  );
+}
+
+function Administrators() {
+  const list = useList<'role_list'>('/roles');
+
+  const columns: Columns<Row<'role_list'>> = [
+    { name: 'Address', cell: (row) => row.address },
+    { name: 'Role', width: 180, cell: (row) => ROLES[row.role] },
+    { name: 'Second factor', width: 130, cell: (row) => (row.totp ? 'On' : badge('Off', 'warning')) },
+    { name: 'Domains', cell: (row) => row.domains.join(', ') || 'All' },
+    tenantColumn(list),
+  ];
+  const empty = (
+    <Empty title="No administrators yet">
+      <p>Open an account and change its role. It can then log in here with its password.</p>
+    </Empty>
+  );
+
+  return (
+    <ListPage
+      title="Accounts"
+      summary={list.data && `${amount(list, 'administrator')}.`}
+      tools={<Tools />}
+      line={lineOr('role list')}
+      list={list}
+      columns={columns}
+      idOf={(row) => row.address}
+      details={AccountDetails}
+      empty={empty}
+    />
+  );
+}
+
+function DeletedDetails({ row }: Selected<Row<'account_deleted'>>) {
+  if (!row) return null;
+  const { id, address } = row;
+  const at = path`/deleted-accounts/${address}`;
+
+  async function bringBack(values: Texts): Promise<void> {
+    await change('POST', `${at}/undelete`, { ...values, id });
+    select(null);
+  }
+
+  return (
+    <Panel title={address}>
+      {facts({
+        Deleted: dateTime(row.deleted),
+        'Kept until': day(row.until),
+        Messages: count(row.messages),
+        Storage: size(row.size),
+      })}
+      <div class="buttons">
+        <Action
+          scope="accounts:write"
+          label="Bring back"
+          title={`Bring back ${address}?`}
+          run={bringBack}
+          fields={[{ ...ADDRESS, name: 'new_address', label: 'Under another address', isOptional: true }]}
+        />
+        <Action
+          scope="accounts:write"
+          kind="danger"
+          label="Delete for good"
+          title={`Delete ${address} for good?`}
+          text="This cannot be undone."
+          run={(values) => deleteSelected(at, { ...values, id })}
+        />
+      </div>
+    </Panel>
+  );
+}
+
+function DeletedAccounts() {
+  const list = useList<'account_deleted'>('/deleted-accounts');
+
+  const columns: Columns<Row<'account_deleted'>> = [
+    { name: 'Address', cell: (row) => row.address },
+    { name: 'Kept until', width: 160, cell: (row) => day(row.until) },
+    { name: 'Messages', width: 110, isNumber: true, cell: (row) => count(row.messages) },
+  ];
+  const empty = (
+    <Empty title="No deleted accounts">
+      <p>A deleted account waits here before it is deleted for good.</p>
+    </Empty>
+  );
+
+  return (
+    <ListPage
+      title="Accounts"
+      summary={list.data && `${amount(list, 'deleted account')}.`}
+      tools={<Choice options={VIEWS} />}
+      line="account deleted"
+      list={list}
+      columns={columns}
+      idOf={(row) => row.id}
+      details={DeletedDetails}
+      empty={empty}
+    />
+  );
+}
+
+export default function Accounts() {
+  const view = parameter('show');
+  if (view === 'deleted') return <DeletedAccounts />;
+  return view === 'roles' ? <Administrators /> : <AllAccounts />;
+}

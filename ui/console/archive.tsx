@@ -1,0 +1,71 @@
+// The search in the archive. It runs only on request, because each page is an entry of the audit log.
+import { useState } from 'preact/hooks';
+import { Action } from '../shared/action';
+import { type Answer, API, request, withQuery } from '../shared/api';
+import { type Field, Form, type Texts } from '../shared/form';
+import { dateTime, plural, size } from '../shared/format';
+import { refresh } from '../shared/live';
+import { Item, Section } from '../shared/parts';
+
+type Results = Required<Pick<Answer<'archive_search'>, 'messages' | 'next'>>;
+
+interface Found extends Results {
+  query: Texts;
+}
+
+const QUERY: Field[] = [
+  { name: 'text', label: 'Text', isOptional: true, isHalf: true },
+  { name: 'participant', label: 'Sender or recipient', isOptional: true, isHalf: true },
+  { name: 'since', label: 'Since (UTC)', type: 'date', isOptional: true, isHalf: true },
+  { name: 'until', label: 'Before (UTC)', type: 'date', isOptional: true, isHalf: true },
+];
+
+const midnight = (date: string): string => date && `${date}T00:00:00Z`;
+
+const exportLink = (label: string, query: Texts) => (
+  <a class="button" download="" href={withQuery(`${API}/archive.zip`, query)}>
+    {label}
+  </a>
+);
+
+const messageItem = (row: Results['messages'][number]) => (
+  <Item
+    title={row.subject || 'No subject'}
+    detail={`${row.from || '<>'} to ${row.to.join(', ')}, ${dateTime(row.at)}, ${size(row.size)}`}
+  >
+    {exportLink('Export', { message: row.id })}
+  </Item>
+);
+
+export function ArchiveSearch() {
+  const [found, setFound] = useState<Found | null>(null);
+
+  async function search(query: Texts, before?: Found): Promise<void> {
+    const { messages, next } = await request<Results>('POST', '/archive/search', { ...query, after: before?.next });
+    setFound({ query, messages: [...(before?.messages ?? []), ...messages], next });
+    refresh();
+  }
+
+  return (
+    <Section
+      title="Search the archive"
+      action={found && found.messages.length > 0 && exportLink('Export all', found.query)}
+    >
+      <p class="muted">Each search and each export is recorded in the audit log.</p>
+      <Form
+        fields={QUERY}
+        action="Search"
+        submit={(values) => search({ ...values, since: midnight(values.since), until: midnight(values.until) })}
+      />
+      {found && (
+        <>
+          <p role="status">
+            {plural(found.messages.length, 'message')} {found.next ? 'found so far' : 'found'}.
+          </p>
+          <ul class="items">{found.messages.map(messageItem)}</ul>
+          {found.next && <Action label="Search further" run={() => search(found.query, found)} />}
+        </>
+      )}
+    </Section>
+  );
+}

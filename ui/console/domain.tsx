@@ -1,0 +1,176 @@
+// The side panel of a domain: its DNS records, DKIM keys, DMARC reports and addresses.
+import { Action, change } from '../shared/action';
+import { type Answer, path, type Row, withQuery } from '../shared/api';
+import { capital, count, day, plural, sentence } from '../shared/format';
+import { useData, useList } from '../shared/live';
+import { badge, Copyable, facts, Item, items, loaded, Notice, Panel, Section } from '../shared/parts';
+import { Branding } from './branding';
+import { deleteSelected, type Selected } from './list';
+
+type DnsRecord = Row<'domain_check'>;
+
+const isPublished = ({ state }: DnsRecord): boolean => state === 'published';
+
+const recordEntry = (record: DnsRecord) => (
+  <details key={`${record.name} ${record.value}`} class="entry">
+    <summary>
+      <b>{record.type}</b>
+      <span>{record.name}</span>
+      {badge(capital(record.state), !isPublished(record) && 'warning')}
+    </summary>
+    {record.detail && <p class="secondary">{sentence(record.detail)}</p>}
+    <Copyable text={record.name} what="name" />
+    <Copyable text={record.value} what="value" />
+  </details>
+);
+
+function recordList(records: DnsRecord[]) {
+  const published = records.filter(isPublished);
+  const open = records.filter((record) => !isPublished(record));
+  const result = open.length
+    ? `${published.length} of ${records.length} records are published. Open the others and copy them to your DNS provider.`
+    : `All ${records.length} records are published.`;
+
+  return (
+    <>
+      <div role="status">
+        <Notice level={open.length ? 'warning' : undefined}>{result}</Notice>
+      </div>
+      <div>{[...open, ...published].map(recordEntry)}</div>
+    </>
+  );
+}
+
+function Dns({ at }: { at: string }) {
+  const records = useList<'domain_check'>(`${at}/dns`);
+  return (
+    <Section title="DNS records" action={<Action kind="bare" label="Check again" run={() => records.reload()} />}>
+      {loaded(records, recordList)}
+    </Section>
+  );
+}
+
+function Keys({ at }: { at: string }) {
+  const keys = useList<'domain_key_list'>(`${at}/keys`);
+
+  const add = (
+    <Action
+      scope="domains:write"
+      kind="bare"
+      label="Add keys"
+      title="Add new DKIM keys?"
+      run={(values) => change('POST', `${at}/keys`, values)}
+      text="To rotate keys, add new ones, publish their DNS records, and then retire the old ones."
+    />
+  );
+  return (
+    <Section title="DKIM keys" action={add}>
+      {items(keys, 'None: mail from this domain is not signed.', ({ selector, algorithm, signs, created }) => (
+        <Item
+          key={selector}
+          title={selector}
+          detail={`${algorithm ?? 'damaged'} · ${signs ? 'signs mail' : 'does not sign'} · made ${day(created)}`}
+        >
+          <Action
+            scope="domains:write"
+            kind="bare danger"
+            label="Retire"
+            title={`Retire ${selector}?`}
+            text="It no longer signs mail. Keep its DNS record for a week, for mail that is on its way. This cannot be undone."
+            run={(values) => change('POST', `${at}/keys/retire`, { selectors: [selector], ...values })}
+          />
+        </Item>
+      ))}
+    </Section>
+  );
+}
+
+function reportSummary({ reports, reporters, passed, failed, sources }: Answer<'dmarc_reports'>) {
+  if (!reports)
+    return <p class="muted">None in the last 30 days. Other servers send them to the address in the DMARC record.</p>;
+
+  return (
+    <>
+      {facts({
+        'Last 30 days': `${plural(reports, 'report')} from ${plural(reporters.length, 'receiver')}`,
+        Passed: plural(passed, 'message'),
+        Failed: plural(failed, 'message'),
+      })}
+      <details class="entry">
+        <summary>
+          <span>Who sent them</span>
+        </summary>
+        {sources.map((it) => (
+          <p key={it.source}>
+            {it.source}{' '}
+            <span class="secondary">
+              {count(it.passed)} passed, {count(it.failed)} failed
+            </span>
+          </p>
+        ))}
+      </details>
+    </>
+  );
+}
+
+const Reports = ({ at }: { at: string }) => (
+  <Section title="DMARC reports">{loaded(useData<'dmarc_reports'>(`${at}/dmarc-reports`), reportSummary)}</Section>
+);
+
+const Addresses = ({ at, domain }: { at: string; domain: Answer<'domain_show'> }) => (
+  <Section title="Addresses">
+    {facts({
+      'In use': (
+        <a href={withQuery('/accounts', { q: `@${domain.domain}` })}>
+          {plural(domain.address_count, 'address', 'addresses')}
+        </a>
+      ),
+      'All others': domain.catch_all ? `Go to ${domain.catch_all}` : 'Are refused',
+    })}
+    <div class="buttons">
+      <Action
+        scope="domains:write"
+        label="Set catch-all"
+        title="Mail for unknown addresses"
+        fields={[
+          {
+            name: 'address',
+            label: 'Goes to',
+            value: domain.catch_all,
+            isOptional: true,
+            hint: 'Empty to refuse such mail.',
+          },
+        ]}
+        run={({ address }) => change('PUT', `${at}/catch-all`, { address, none: !address })}
+      />
+      <Action
+        scope="domains:write"
+        level="tenant"
+        kind="danger"
+        label="Delete domain"
+        title={`Delete ${domain.domain}?`}
+        text="Its mail is refused, and its DKIM keys are lost. Its accounts and aliases must be deleted first."
+        run={(values) => deleteSelected(at, values)}
+      />
+    </div>
+  </Section>
+);
+
+export function DomainDetails({ id }: Selected) {
+  const at = path`/domains/${id}`;
+  const domain = useData<'domain_show'>(at);
+
+  return (
+    <Panel title={id}>
+      {loaded(domain, (data) => (
+        <>
+          <Dns at={at} />
+          <Keys at={at} />
+          <Reports at={at} />
+          <Branding at={at} />
+          <Addresses at={at} domain={data} />
+        </>
+      ))}
+    </Panel>
+  );
+}

@@ -1,0 +1,77 @@
+// Many accounts at once: from and to CSV, and from a directory.
+import { Action } from '../shared/action';
+import { type Answer, get, report } from '../shared/api';
+import { ask, type Question } from '../shared/dialog';
+import { plural, sentence } from '../shared/format';
+import { refresh } from '../shared/live';
+import { Item, saveAs } from '../shared/parts';
+
+type Import = 'account_import' | 'directory_sync';
+
+/** Lines of a plan that a dialog shows. */
+const MAX_LINES = 50;
+
+/** Spreadsheets save UTF-8, UTF-16, or the usual character set of Windows. */
+async function textOf(file: File): Promise<string> {
+  const bytes = new Uint8Array(await file.arrayBuffer());
+  const label = { 0xff: 'utf-16le', 0xfe: 'utf-16be' }[bytes[0]] ?? 'utf-8';
+  try {
+    return new TextDecoder(label, { fatal: true }).decode(bytes);
+  } catch {
+    return new TextDecoder('windows-1252').decode(bytes);
+  }
+}
+
+function describe(title: string, answer: Required<Answer<Import>>): Question {
+  const { added, changed, suspended, unchanged, problems, notes, changes } = answer;
+  const lines = [...problems.map((line) => `Left out: ${line}`), ...notes, ...changes];
+
+  return {
+    title,
+    text: `Added ${added}, changed ${changed}, suspended ${suspended}, unchanged ${unchanged}; ${plural(problems.length, 'problem')}.`,
+    body: (
+      <ul class="items">
+        {lines.slice(0, MAX_LINES).map((line) => (
+          <Item title={sentence(line)} />
+        ))}
+      </ul>
+    ),
+  };
+}
+
+/** Shows the plan, and runs it if that is wanted. */
+export async function planAndRun(address: string, body: object): Promise<void> {
+  async function submit(): Promise<void> {
+    ask(describe('Done', await report<Import>(address, body)));
+    refresh();
+  }
+
+  const plan = await report<Import>(address, { ...body, dry_run: true });
+  ask({ ...describe('This would be done', plan), action: 'Do it', submit });
+}
+
+async function importAccounts({ file }: { file: File }): Promise<void> {
+  await planAndRun('/account-imports', { file: await textOf(file) });
+}
+
+export const ImportAccounts = () => (
+  <Action
+    scope="accounts:write"
+    level="tenant"
+    label="Import"
+    action="Show the plan"
+    title="Import accounts"
+    text="Columns: address, and any of name, password, hash, quota, aliases and groups. Passwords that are set stay as they are."
+    fields={[{ name: 'file', label: 'CSV file', type: 'file' }]}
+    run={importAccounts}
+  />
+);
+
+async function exportAccounts(): Promise<void> {
+  const { csv } = await get<'account_csv'>('/account-csv');
+
+  // The byte order mark tells Excel that it is UTF-8.
+  saveAs(new Blob(['\ufeff', csv], { type: 'text/csv' }), 'accounts.csv');
+}
+
+export const ExportAccounts = () => <Action level="tenant" label="Export" run={exportAccounts} />;

@@ -1,0 +1,37 @@
+// The login of the console: also through the identity provider, or with a link.
+import { API } from '../shared/api';
+import { useJson } from '../shared/live';
+import { ENDED, Login, type LoginMethods } from '../shared/login';
+import { Failure } from '../shared/parts';
+import { parameter, setParameters } from '../shared/route';
+import { hasEnded, setUser, type User } from '../shared/session';
+
+const FAILURES = new Map([
+  ['expired', 'This link has been used or has expired.'],
+  ['failed', 'The log-in through your identity provider failed, or you have no role on this server.'],
+]);
+
+function onLogIn(user: User): void {
+  setParameters({ login: null });
+  setUser(user);
+}
+
+export default function ConsoleLogin() {
+  const methods = useJson<LoginMethods>('/session/methods');
+  const footer = (
+    <>
+      Do you run this server? <code>angarium web</code> prints a link that logs you in.
+    </>
+  );
+
+  return (
+    <Login notice={hasEnded ? ENDED : FAILURES.get(parameter('login'))} footer={footer} onLogIn={onLogIn}>
+      <Failure error={methods.error} />
+      {methods.data?.oidc && (
+        <a class="button" href={`${API}/session/oidc`}>
+          Log in with single sign-on
+        </a>
+      )}
+    </Login>
+  );
+}

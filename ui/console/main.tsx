@@ -1,0 +1,117 @@
+// The console: the login, or the sidebar and the current page.
+import { render } from 'preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { asError } from '../shared/api';
+import { brandName, readBranding } from '../shared/brand';
+import { ask, Dialog } from '../shared/dialog';
+import { lazy, type LazyComponent } from '../shared/lazy';
+import { connect } from '../shared/live';
+import { Empty, Failure } from '../shared/parts';
+import { useRedraw } from '../shared/redraw';
+import { APP_PAGES, handleLinks } from '../shared/route';
+import { can, isLoggedIn, readUser, user } from '../shared/session';
+import { showError, Toast, toast } from '../shared/toast';
+import { handleKeys } from './keys';
+import { Page } from './page';
+import { PAGES } from './pages';
+// Not loaded at its first use: keys typed meanwhile would go to the page, and could press a button there.
+import { Palette } from './palette';
+import { Sidebar } from './sidebar';
+
+/** What has an HTML page of its own, besides the app. */
+const OTHER_PAGES = /^\/(account|api)(?=[/?#]|$)/;
+
+const Login = lazy(() => import('./login'));
+
+function Content({ view: View }: { view: LazyComponent<object> }) {
+  const isLoaded = Boolean(View.load().data);
+
+  // A screen reader announces the new page when its heading gets the focus.
+  useLayoutEffect(() => {
+    if (!document.activeElement?.closest('main, dialog')) document.getElementById('content')?.focus();
+  }, [isLoaded]);
+
+  return isLoaded ? (
+    <View />
+  ) : (
+    <div class="placeholder">
+      <View />
+    </div>
+  );
+}
+
+const NotFound = () => (
+  <Page title="Page not found" line="help">
+    <Empty title="There is no such page for your role">
+      <a class="button" href="/">
+        Go to the first page
+      </a>
+    </Empty>
+  </Page>
+);
+
+function checkSession(): void {
+  if (!isLoggedIn()) return;
+  readUser().catch(() => {
+    // The page says already that the connection is lost.
+  });
+}
+
+function Console() {
+  const [hasPalette, setPalette] = useState(false);
+  const pages = PAGES.filter((page) => can(...page.needs));
+  const id = location.pathname.split('/')[1];
+  const current = id ? pages.find((page) => page.id === id) : pages[0];
+
+  const title = `${current?.name ?? 'Page not found'} · ${brandName()}`;
+  useLayoutEffect(() => {
+    document.title = title;
+  }, [title]);
+  useLayoutEffect(() => connect(checkSession), [user.id]);
+  useLayoutEffect(() => handleKeys(() => setPalette(true)), []);
+
+  // The next user of this tab must not see them.
+  useLayoutEffect(
+    () => () => {
+      ask(null);
+      toast(null);
+    },
+    [],
+  );
+
+  return (
+    <>
+      <div class="console">
+        <Sidebar pages={pages} current={current} openPalette={() => setPalette(true)} />
+        {current ? <Content key={location.pathname} view={current.view} /> : <NotFound />}
+      </div>
+      {hasPalette && <Palette pages={pages} onClose={() => setPalette(false)} />}
+      <Dialog />
+    </>
+  );
+}
+
+function Root() {
+  useRedraw();
+  return (
+    <>
+      {isLoggedIn() ? <Console /> : <Content view={Login} />}
+      <Toast />
+    </>
+  );
+}
+
+handleLinks((address) => !APP_PAGES.test(address) && !OTHER_PAGES.test(address));
+addEventListener('unauthorized', checkSession);
+
+Promise.all([readUser(), readBranding().catch(showError)]).then(
+  () => render(<Root />, document.body),
+  (error: unknown) =>
+    render(
+      <main class="login">
+        <h1>The console cannot start</h1>
+        <Failure error={asError(error)} />
+      </main>,
+      document.body,
+    ),
+);

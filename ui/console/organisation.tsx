@@ -1,0 +1,145 @@
+// What applies to everybody: directories, public folders, allowed and blocked senders, and the Sieve scripts of the server.
+import { Senders } from '../account/mail';
+import { Action, change } from '../shared/action';
+import { get, path, type Row } from '../shared/api';
+import { ask } from '../shared/dialog';
+import type { Field, Texts } from '../shared/form';
+import { plural, sentence, shortTime } from '../shared/format';
+import { useList } from '../shared/live';
+import { Item, items, Section } from '../shared/parts';
+import { planAndRun } from './imports';
+import { Page } from './page';
+import { isOperator } from './roles';
+
+const STAGES = {
+  before: 'Before the scripts of each account',
+  after: 'After the scripts of each account',
+  included: 'Only where a script includes it',
+};
+
+const NEW_FOLDER: Field[] = [
+  { name: 'folder', label: 'Name' },
+  {
+    name: 'rights',
+    label: 'Anyone may',
+    options: [
+      ['', 'Read and write'],
+      ['read', 'Only read'],
+    ],
+    isOptional: true,
+  },
+];
+
+function Directories() {
+  const list = useList<'directory_status'>('/directories');
+  return (
+    <Section title="LDAP directories">
+      {items(
+        list,
+        'None. The section [directory.NAME] of the configuration adds one.',
+        ({ name, url, last, result, problem }) => (
+          <Item
+            key={name}
+            title={`${name}: ${url}`}
+            detail={last ? `${shortTime(last)}: ${sentence(problem ?? result ?? '')}` : 'Not synchronised yet.'}
+          >
+            <Action
+              scope="server:write"
+              kind="bare"
+              label="Synchronise…"
+              run={() => planAndRun('/directory-syncs', { name })}
+            />
+          </Item>
+        ),
+      )}
+    </Section>
+  );
+}
+
+function PublicFolders() {
+  const list = useList<'public_folder_list'>('/public-folders');
+
+  const add = (
+    <Action
+      scope="accounts:write"
+      kind="bare"
+      label="Add folder"
+      title="Add a public folder"
+      fields={NEW_FOLDER}
+      run={(values) => change('POST', '/public-folders', values)}
+    />
+  );
+  return (
+    <Section title="Public folders" action={add}>
+      {items(list, 'None.', ({ folder, messages }) => (
+        <Item key={folder} title={folder} detail={plural(messages, 'message')}>
+          <Action
+            scope="accounts:write"
+            kind="bare"
+            label="Delete"
+            title={`Delete ${folder}?`}
+            text="The folders below it are deleted, too."
+            run={(values) => change('DELETE', path`/public-folders/${folder}`, values)}
+          />
+        </Item>
+      ))}
+    </Section>
+  );
+}
+
+async function editScript(old?: Row<'sieve_global_list'>): Promise<void> {
+  const stored = old && (await get<'sieve_global_show'>(path`/global-scripts/${old.name}`));
+
+  ask({
+    title: old ? `Change ${old.name}` : 'Add a script',
+    fields: [
+      !old && { name: 'name', label: 'Name' },
+      { name: 'stage', label: 'Runs', options: Object.entries(STAGES), value: old?.stage },
+      { name: 'script', label: 'Script', type: 'lines', value: stored?.script },
+    ],
+    action: 'Save',
+    submit: ({ name, ...values }: Texts) => change('PUT', path`/global-scripts/${old?.name ?? name}`, values),
+  });
+}
+
+function Scripts() {
+  const list = useList<'sieve_global_list'>('/global-scripts');
+  return (
+    <Section
+      title="Sieve scripts of the server"
+      action={<Action scope="server:write" kind="bare" label="Add script…" run={() => editScript()} />}
+    >
+      {items(list, 'None.', (script) => (
+        <Item key={script.name} title={script.name} detail={STAGES[script.stage]}>
+          <div class="buttons">
+            <Action scope="server:write" kind="bare" label="Change…" run={() => editScript(script)} />
+            <Action
+              scope="server:write"
+              kind="bare"
+              label="Delete"
+              title={`Delete ${script.name}?`}
+              run={(values) => change('DELETE', path`/global-scripts/${script.name}`, values)}
+            />
+          </div>
+        </Item>
+      ))}
+    </Section>
+  );
+}
+
+export default function Organisation() {
+  return (
+    <Page title="Organisation" summary="What applies to all accounts." line="sender list">
+      <div class="content narrow">
+        <Senders at="/senders" scope="domains:write" />
+        <PublicFolders />
+        {isOperator() && (
+          <>
+            <Scripts />
+            <Directories />
+          </>
+        )}
+      </div>
+    </Page>
+  );
+}

@@ -1,0 +1,31 @@
+// Security: the user's own password, second factor, passkeys and app passwords, and web sessions.
+import { MailAccess } from '../account/credentials';
+import { LogIn, Sessions } from '../account/security';
+import { can, user } from '../shared/session';
+import { Page } from './page';
+import { ROLES } from './roles';
+
+const NoAccount = () => (
+  <p>
+    This session came from a link or an identity provider, so it has no password here. To log in with a password and a
+    second factor, give your <a href="/accounts">account</a> a role.
+  </p>
+);
+
+export default function Security() {
+  return (
+    <Page title="Security" summary={`You are logged in as ${user.name}.`} line="session list">
+      <div class="content narrow">
+        {user.address ? (
+          <>
+            <LogIn />
+            <MailAccess address={user.address} />
+          </>
+        ) : (
+          <NoAccount />
+        )}
+        {can('tokens:read') && <Sessions roles={ROLES} />}
+      </div>
+    </Page>
+  );
+}

@@ -1,0 +1,276 @@
+// Today: what needs attention, the search for a message, mail volume, routine checks and recent changes.
+import { useRef } from 'preact/hooks';
+import { Action } from '../shared/action';
+import { type Answer, request, type Row, withQuery } from '../shared/api';
+import { classes } from '../shared/classes';
+import { capital, count, day, plural, sentence, shortTime } from '../shared/format';
+import { Icon } from '../shared/icons';
+import { refresh, type Updates, useData, useList } from '../shared/live';
+import { Failure, Item, items, loaded, type Loading, Section } from '../shared/parts';
+import { go } from '../shared/route';
+import { can, user } from '../shared/session';
+import { authorOf, Undo } from './changes';
+import { Chart } from './chart';
+import { amount } from './list';
+import { Page } from './page';
+
+type Report = Answer<'today'>;
+type Problem = Report['problems'][number];
+
+/** The button that helps with a problem. */
+interface Remedy {
+  label: string;
+  page: string;
+  /** The parameter of the page for the object of the problem. */
+  parameter?: string;
+  /** For pages that the help desk, which also sees Today, cannot open. */
+  scope?: string;
+}
+
+const UPDATES: Updates = { on: ['message', 'queue', 'actor', 'limit', 'certificate', 'backup'], every: 60_000 };
+
+const REMEDIES: Partial<Record<Problem['kind'], Remedy>> = {
+  held: { label: 'Show held mail', page: '/queue?show=held', scope: 'queue:read' },
+  waiting: { label: 'Show queue', page: '/queue', parameter: 'q', scope: 'queue:read' },
+  paused: { label: 'Show queue', page: '/queue', parameter: 'q', scope: 'queue:read' },
+  crash: { label: 'Show crash', page: '/supervision?show=crashes', parameter: 'id' },
+  parked: { label: 'Show actors', page: '/supervision?show=problems' },
+  scanner: { label: 'Show actors', page: '/supervision' },
+  certificate: { label: 'Show certificate', page: '/certificates', parameter: 'id' },
+  secret: { label: 'Show secret', page: '/secrets', parameter: 'id' },
+  disk: { label: 'Reclaim space', page: '/store' },
+  store: { label: 'Check the store', page: '/store' },
+  bucket: { label: 'Show store', page: '/store' },
+  encryption: { label: 'Show store', page: '/store' },
+  backup: { label: 'Back up', page: '/store' },
+  dns: { label: 'Show records', page: '/domains', parameter: 'id' },
+  pending_domain: { label: 'Verify domain', page: '/domains?show=pending' },
+  tenant: { label: 'Show limits', page: '/tenants', parameter: 'id', scope: 'tenants:read' },
+  mailbox: { label: 'Show account', page: '/accounts', parameter: 'id' },
+  notify: { label: 'Show receivers', page: '/alerts' },
+  webhook: { label: 'Show webhook', page: '/webhooks', parameter: 'id', scope: 'webhooks:read' },
+};
+
+function ProblemLine({ level, kind, what, why, object }: Problem) {
+  const remedy = REMEDIES[kind];
+  const query = remedy?.parameter ? { [remedy.parameter]: object } : {};
+
+  return (
+    <li>
+      <span class={level}>
+        <Icon name="alert" label={level} />
+      </span>
+      <div>
+        <h2>{capital(what)}</h2>
+        <p class="secondary">{why && sentence(why)}</p>
+      </div>
+      {remedy && can(remedy.scope) && (
+        <a class="button" href={withQuery(remedy.page, query)}>
+          {remedy.label}
+        </a>
+      )}
+    </li>
+  );
+}
+
+const Problems = ({ problems, more_problems: more }: Report) => (
+  <ul class="problems" aria-label="Problems">
+    {problems.map((problem) => (
+      <ProblemLine key={`${problem.kind} ${problem.tenant} ${problem.object}`} {...problem} />
+    ))}
+    {more > 0 && (
+      <li class="secondary">
+        <span />
+        And {count(more)} more of these kinds.
+      </li>
+    )}
+  </ul>
+);
+
+/** The server does not count it as a problem, because it expires by itself. */
+function Quarantine() {
+  const list = useList<'quarantine_list'>('/quarantine', { on: ['queue'] });
+  if (!list.data?.length) return <Failure error={list.error} />;
+
+  return (
+    <Section title="Quarantine">
+      <ul class="items">
+        <Item
+          title={`${amount(list, 'message is', 'messages are')} in quarantine`}
+          detail="What nobody releases is deleted when it expires."
+        >
+          <a class="button" href="/queue?show=quarantined">
+            Show quarantine
+          </a>
+        </Item>
+      </ul>
+    </Section>
+  );
+}
+
+/** Shown until there is an address besides the postmaster of a new server. */
+function FirstSteps() {
+  const { data } = useData<'domain_list'>('/domains?limit=20');
+  const domains = data?.items.filter((row) => row.domain !== user.hostname || row.addresses > 1);
+  if (!domains || domains.some(({ addresses }) => addresses > 0)) return null;
+
+  const domain = domains.at(0)?.domain;
+  return (
+    <Section title="First steps">
+      <ol class="items">
+        <Item title="1. Add your domain" detail="The part of your addresses after the @.">
+          {domain ? (
+            <Icon name="done" label="done" />
+          ) : (
+            <a class="button primary" href="/domains">
+              Add a domain
+            </a>
+          )}
+        </Item>
+        <Item
+          title="2. Publish its DNS records"
+          detail="They tell other servers where its mail goes, and that yours is genuine."
+        >
+          {domain && (
+            <a class="button" href={withQuery('/domains', { id: domain })}>
+              Show records
+            </a>
+          )}
+        </Item>
+        <Item title="3. Add an account" detail="A mail program then needs only its address and password.">
+          {domain && (
+            <a class="button primary" href="/accounts">
+              Add an account
+            </a>
+          )}
+        </Item>
+      </ol>
+    </Section>
+  );
+}
+
+function Find() {
+  const input = useRef<HTMLInputElement>(null);
+
+  function onSubmit(event: Event): void {
+    event.preventDefault();
+    go(withQuery('/messages', { q: input.current?.value.trim() }));
+  }
+
+  return (
+    <Section title="Find a message">
+      <form class="search large" role="search" onSubmit={onSubmit}>
+        <Icon name="find" />
+        <input
+          ref={input}
+          name="q"
+          type="search"
+          aria-label="Find a message"
+          placeholder="Address, subject or message id"
+        />
+        <kbd>/</kbd>
+      </form>
+    </Section>
+  );
+}
+
+function Hours({ hours, received, sent }: Report) {
+  const bars = Array.from({ length: 24 }, (_, hour) => ({
+    name: `${hour}:00 UTC`,
+    received: 0,
+    sent: 0,
+    ...hours.find((row) => row.hour === hour),
+  }));
+  return (
+    <Section title="Mail by hour">
+      <Chart
+        bars={bars}
+        ticks={['00:00 UTC', '06:00', '12:00', '18:00']}
+        label={`${count(received)} received and ${count(sent)} sent since midnight`}
+      />
+    </Section>
+  );
+}
+
+function Checks({ checks }: Report) {
+  const checkNow = (
+    <Action
+      label="Check now"
+      kind="bare"
+      scope="server:write"
+      run={() => request('POST', '/today/checks').then(refresh)}
+    />
+  );
+  return (
+    <Section title="Routine checks" action={checkNow}>
+      <table class="plain">
+        <tbody>
+          {checks.map(({ name, result, at, is_problem: isProblem }) => (
+            <tr>
+              <th scope="row">{name}</th>
+              <td class={classes(isProblem && 'warning')}>{capital(result)}</td>
+              <td class="muted number">{shortTime(at)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Section>
+  );
+}
+
+function Changes({ data, error }: Loading<Answer<'audit_list'>>) {
+  const line = (entry: Row<'audit_list'>) => (
+    <Item
+      key={entry.receipt}
+      title={capital(entry.what) + (entry.outcome === 'done' ? '' : ` (${entry.outcome})`)}
+      detail={`${shortTime(entry.at)} · ${authorOf(entry)}`}
+    >
+      <Undo entry={entry} kind="bare" />
+    </Item>
+  );
+  return (
+    <Section
+      title="Recent changes"
+      action={
+        <a class="button bare" href="/audit">
+          All changes
+        </a>
+      }
+    >
+      {items({ data: data?.items, error }, 'Nothing has been changed yet.', line)}
+    </Section>
+  );
+}
+
+export default function Today() {
+  const today = useData<'today'>('/today', UPDATES);
+  const changes = useData<'audit_list'>(can('audit:read') && '/audit?limit=4');
+
+  const { data } = today;
+  const summary =
+    data &&
+    `${day(data.at)}. Since midnight UTC: ${plural(data.received, 'message')} received and ${count(data.sent)} sent.`;
+
+  const show = (report: Report) => (
+    <>
+      {report.problems.length > 0 && <Problems {...report} />}
+      <div class="columns">
+        <div>
+          {can('queue:read') && can('trails:read') && <Quarantine />}
+          {can('domains:write') && <FirstSteps />}
+          {can('trails:read') && <Find />}
+          <Hours {...report} />
+        </div>
+        <div>
+          <Checks {...report} />
+          {can('audit:read') && <Changes data={changes.data} error={changes.error} />}
+        </div>
+      </div>
+    </>
+  );
+  return (
+    <Page kind="today" title={data?.summary ?? 'Today'} summary={summary} line="today">
+      <div class="content">{loaded(today, show)}</div>
+    </Page>
+  );
+}
