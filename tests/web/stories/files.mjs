@@ -1,0 +1,150 @@
+// Files and attachments, while a WebDAV client changes the same folders.
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { activate, PHONE } from '../browser.mjs';
+import { dav, foreignRequests, withFile } from '../dav.mjs';
+import { mailStory, USER } from '../webmail.mjs';
+
+const BRITISH = { locale: 'en-GB' };
+const HOME = `/dav/files/${USER}/`;
+
+const row = ({ page }, name) => page.getByRole('row').filter({ hasText: name }).first();
+const upload = ({ page }, name, text) => page.locator('main [type="file"]').setInputFiles({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
+
+async function choose(mail, name, action) {
+  await mail.click(`Actions for “${name}”`);
+  await mail.choose(action);
+}
+
+async function downloaded({ page }, start) {
+  const [download] = await Promise.all([page.waitForEvent('download'), start()]);
+  return readFile(await download.path(), 'latin1');
+}
+
+mailStory('files are uploaded, moved, renamed, published and deleted, and none is replaced without a question', async (mail, server) => {
+  const { page, dialog } = mail;
+  await dav(server, 'PUT', `${HOME}Budget.xlsx`, 'figures');
+  await mail.start('/files');
+
+  await mail.click('New folder');
+  await mail.submit({ Name: 'Boat & shed #1' });
+  await row(mail, 'Boat').waitFor();
+  const boat = `${HOME}${encodeURIComponent('Boat & shed #1')}/`;
+
+  // The page does not know of this file yet.
+  await dav(server, 'PUT', `${HOME}Plan.txt`, 'theirs');
+  await upload(mail, 'Plan.txt', 'mine');
+  await mail.see('“Plan.txt” exists already', dialog);
+  await mail.check();
+  await mail.submit();
+  await row(mail, 'Plan (2).txt').waitFor();
+  assert.equal(await dav(server, 'GET', `${HOME}Plan.txt`), 'theirs');
+  await upload(mail, 'Plan.txt', 'newer');
+  await mail.click('Dismiss');
+  await mail.submit({ 'What to do': 'Replace' });
+  await mail.see('1 file uploaded.');
+  assert.equal(await dav(server, 'GET', `${HOME}Plan.txt`), 'newer');
+
+  const dataTransfer = await page.evaluateHandle(() => {
+    const transfer = new DataTransfer();
+    transfer.items.add(new File(['oak'], 'Timber.txt'));
+    return transfer;
+  });
+  await mail.click('Dismiss');
+  await row(mail, 'Boat').dispatchEvent('drop', { dataTransfer });
+  await mail.see('1 file uploaded.');
+  assert.equal(await dav(server, 'GET', `${boat}Timber.txt`), 'oak');
+
+  mail.expectFailed(/412.*Plan/);
+  await choose(mail, 'Plan (2).txt', 'Rename');
+  await mail.submit({ Name: 'Plan.txt' });
+  await mail.see('A file or folder with this name exists already.', dialog);
+  await mail.submit({ Name: 'Draft.txt' });
+  await row(mail, 'Draft.txt').dragTo(row(mail, 'Boat'));
+  await mail.see('“Draft.txt” moved to “Boat & shed #1”.');
+  await mail.click('Undo');
+  await mail.see('Undone.');
+
+  for (const name of ['Draft.txt', 'Plan.txt']) await page.getByRole('checkbox', { name }).check();
+  await mail.check();
+  assert.match(await downloaded(mail, () => mail.click('Download')), /^PK.*Draft\.txtmine.*Plan\.txtnewer/s);
+  await mail.click('Move');
+  await mail.click('Boat & shed #1', dialog);
+  await mail.check();
+  await mail.click('Move here');
+  await mail.see('2 items moved');
+
+  await mail.follow('Boat & shed #1');
+  await activate(row(mail, 'Plan.txt').getByRole('button').first());
+  await mail.see('newer', dialog);
+  await mail.click('Close');
+
+  await choose(mail, 'Plan.txt', 'Public link');
+  await mail.click('Create link');
+  const link = await dialog.locator('code').textContent();
+  assert.equal(await (await fetch(link)).text(), 'newer');
+  await mail.check();
+  await mail.click('Remove link');
+  await mail.see('The link no longer works.');
+  assert.equal((await fetch(link)).status, 404);
+
+  await mail.click('Dismiss');
+  await page.getByRole('searchbox').fill('budg');
+  await choose(mail, 'Budget.xlsx', 'Delete');
+  await mail.submit();
+  await mail.see('Nothing matches');
+  await assert.rejects(dav(server, 'GET', `${HOME}Budget.xlsx`), /404/);
+}, BRITISH);
+
+mailStory('on a phone, an attachment is saved to Files, shared files are read, and hostile files run and load nothing', async (mail, server) => {
+  const { page, dialog } = mail;
+  const name = '<img src=x onerror=alert(1)> %2e%2e \u202efdp.svg';
+  await dav(server, 'PUT', HOME + encodeURIComponent(name), '<svg xmlns="http://www.w3.org/2000/svg" onload="alert(1)"><image href="https://evil.example/s"/></svg>', { headers: { 'Content-Type': 'image/svg+xml' } });
+  await dav(server, 'PUT', `${HOME}page.html`, '<script>alert(1)</script><img src="https://evil.example/h">', { headers: { 'Content-Type': 'text/html' } });
+  await mail.add([{ from: 'Lena Brandt <lena@architects.example>', subject: 'The plans', ...withFile('../../Ground floor.txt', 'Two doors.') }]);
+
+  const bob = { user: 'bob@localhost' };
+  await server.addAccount(bob.user);
+  await dav(server, 'PUT', `/dav/files/${bob.user}/Minutes.txt`, 'Agreed.', bob);
+  const acl = `<acl xmlns="DAV:"><ace><principal><href>/dav/principals/${USER}/</href></principal><grant><privilege><read/></privilege></grant></ace></acl>`;
+  await dav(server, 'ACL', `/dav/files/${bob.user}/`, acl, bob);
+
+  const foreign = await foreignRequests(mail);
+  page.on('dialog', (alert) => mail.errors.push(alert.message()));
+  await mail.start('/files');
+  await mail.check();
+  await activate(row(mail, '%2e%2e fdp.svg').getByRole('button').first());
+  await mail.see('No preview', dialog);
+  await mail.click('Next file');
+  await mail.see('<script>alert(1)</script>', dialog);
+  await mail.click('Close');
+
+  await mail.follow(bob.user);
+  await mail.click('Actions for “Minutes.txt”');
+  assert.deepEqual(await page.getByRole('menuitem').allTextContents(), ['Download']);
+  assert.equal(await downloaded(mail, () => mail.choose('Download')), 'Agreed.');
+  assert.equal(await page.getByRole('button', { name: 'Upload' }).count(), 0);
+
+  await mail.follow('Attachments');
+  await row(mail, 'Ground floor').waitFor();
+  await mail.check();
+  await activate(row(mail, 'Ground floor').getByRole('button').last());
+  await mail.choose('Save to Files');
+  await mail.click('New folder', dialog);
+  await dialog.getByRole('textbox').fill('House');
+  await mail.click('Create');
+  await dialog.getByRole('heading', { name: 'House' }).waitFor();
+  await mail.check();
+  await mail.click('Save here');
+  await mail.see('saved in “House”.');
+  assert.equal(await dav(server, 'GET', `${HOME}House/.._.._Ground floor.txt`), 'Two doors.');
+
+  await activate(row(mail, 'Ground floor').getByRole('button').last());
+  await mail.choose('Show the message');
+  await mail.pane.getByRole('heading', { name: 'The plans' }).waitFor();
+
+  await page.goto('/files?path=House');
+  await row(mail, 'Ground floor').waitFor();
+  await mail.check();
+  assert.deepEqual(foreign, []);
+}, { ...BRITISH, ...PHONE });
