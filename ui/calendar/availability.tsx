@@ -16,7 +16,7 @@ const SEARCHED_DAYS = 14;
 const WORK = { from: 8 * 60, to: 18 * 60 };
 const STEP_MINUTES = 30;
 
-type Person = Omit<Row<'event_busy'>, 'busy'> & { busy: Span[] };
+type Person = Omit<Row<'event_busy'>, 'busy'> & { busy: Span[]; own?: Span };
 
 /** The event as those have it who are invited already. */
 export interface Saved extends Span {
@@ -26,7 +26,7 @@ export interface Saved extends Span {
 const withTime = (day: string): string => addMinutes(day, 0);
 const overlaps = (a: Span, b: Span): boolean => a.start < b.end && b.start < a.end;
 
-/** An event is not in its own way. */
+/** An event is not in its own way. The server joins busy times, so what else is within its time is not known. */
 function withoutSaved(person: Row<'event_busy'>, saved?: Saved): Person {
   const busy = person.busy.map(clockSpan);
   if (!saved || ![user.address, ...saved.attendees].includes(person.attendee)) return { ...person, busy };
@@ -39,7 +39,7 @@ function withoutSaved(person: Row<'event_busy'>, saved?: Saved): Person {
           { start: own.end, end: span.end },
         ]
       : [span];
-  return { ...person, busy: busy.flatMap(rest).filter(({ start, end }) => start < end) };
+  return { ...person, own, busy: busy.flatMap(rest).filter(({ start, end }) => start < end) };
 }
 
 /** In the working hours of Monday to Friday. */
@@ -55,11 +55,12 @@ function nextFreeStart(people: Person[], { start, end }: Span): string | undefin
   }
 }
 
-function verdict({ known, busy }: Person, wanted: Span): { text: string; isBusy?: boolean } {
+function verdict({ known, busy, own }: Person, wanted: Span): { text: string; isBusy?: boolean } {
   if (!known) return { text: t('No calendar here') };
 
   const clash = busy.find((span) => overlaps(span, wanted));
-  return clash ? { text: t('Busy {hours}', { hours: hoursName(clash) }), isBusy: true } : { text: t('Free') };
+  if (clash) return { text: t('Busy {hours}', { hours: hoursName(clash) }), isBusy: true };
+  return { text: own && overlaps(own, wanted) ? t('In this event') : t('Free') };
 }
 
 /** The addresses, once they have not changed for a moment. */

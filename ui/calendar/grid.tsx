@@ -1,8 +1,18 @@
 // Day, week and month, drawn by EventCalendar. It gets only texts and nodes from us, never HTML.
+// It comes compiled against the internals of Svelte 5.57 and fails with 5.63, so package.json names the version of Svelte.
 import { type Calendar, createCalendar, DayGrid, destroyCalendar, Interaction, TimeGrid } from '@event-calendar/core';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { classes } from '../shared/classes';
-import { addMinutes, dayNumber, hourOf, localTime, longDayName, minutesBetween } from '../shared/days';
+import {
+  addDays,
+  addMinutes,
+  DAY_MINUTES,
+  dayNumber,
+  hourOf,
+  localTime,
+  longDayName,
+  minutesBetween,
+} from '../shared/days';
 import { shortWeekday } from '../shared/format';
 import { locale, t } from '../shared/language';
 import { isPhone, select, setParameters } from '../shared/route';
@@ -14,6 +24,9 @@ const LIBRARY_VIEWS = { day: 'timeGridDay', week: 'timeGridWeek', month: 'dayGri
 const SLOT_SECONDS = 1800;
 const SLOT_PIXELS = 27;
 const LONG_PRESS_MS = 400;
+/** From these lengths on, an event has room for a line with its time, and for one with its place. */
+const TWO_LINES_MINUTES = 45;
+const WITH_PLACE_MINUTES = 90;
 
 export interface GridProps {
   view: keyof typeof LIBRARY_VIEWS;
@@ -48,8 +61,8 @@ function dayButton(date: Date, hasWeekday: boolean): Calendar.Content {
   const day = dayOf(date);
   const button = element('button', 'day-button', element('span', 'day-number', dayNumber(day)));
   if (hasWeekday) button.prepend(element('span', '', shortWeekday(date)), ' ');
+  else button.ariaLabel = longDayName(day);
 
-  button.ariaLabel = longDayName(day);
   button.onclick = () => showDay(day);
   // The cell below would take it for the beginning of a new event.
   button.onpointerdown = (event) => event.stopPropagation();
@@ -60,8 +73,9 @@ function dayButton(date: Date, hasWeekday: boolean): Calendar.Content {
 function entryContent({ event, view }: Calendar.EventContentInfo, selected: string): Calendar.Content {
   const span = spanOf(event);
   const entry = event.extendedProps?.entry as Entry | undefined;
-  const isBrief = view.type === LIBRARY_VIEWS.month || minutesBetween(span.start, span.end) < 45;
-  const time = event.allDay ? '' : element('time', '', isBrief && entry ? hourOf(span.start) : hoursName(span), ' ');
+  const isBrief = view.type === LIBRARY_VIEWS.month || minutesBetween(span.start, span.end) < TWO_LINES_MINUTES;
+  const end = isBrief && entry ? '' : element('span', 'end', `–${hourOf(span.end)}`);
+  const time = event.allDay ? '' : element('time', '', hourOf(span.start), end, ' ');
   if (!entry) return { domNodes: [element('div', 'face', time)] };
 
   const face = element(
@@ -72,20 +86,23 @@ function entryContent({ event, view }: Calendar.EventContentInfo, selected: stri
   );
   const state = stateName(entry);
   if (state) face.append(element('span', 'visually-hidden', `, ${state}`));
-  if (entry.location && !isBrief && !event.allDay && minutesBetween(span.start, span.end) >= 90)
+  if (entry.location && !isBrief && !event.allDay && minutesBetween(span.start, span.end) >= WITH_PLACE_MINUTES)
     face.append(' ', element('bdi', 'place', entry.location));
   if (entry.kind === 'busy') return { domNodes: [face] };
 
   face.title = [entry.title, !event.allDay && hoursName(span), entry.location].filter(Boolean).join('\n');
   face.dataset.key = entry.key;
   face.ariaPressed = String(entry.key === selected);
-  face.onclick = () => select(targetOf(entry));
+  face.onclick = () => {
+    face.closest('dialog')?.close();
+    select(targetOf(entry));
+  };
   return { domNodes: [face] };
 }
 
 function libraryEvent(entry: Entry): Calendar.EventInput {
   const { key, kind, state, start, end, colour, isMovable = false } = entry;
-  const isWhole = isAllDay(entry) || minutesBetween(start, end) >= 24 * 60;
+  const isWhole = isAllDay(entry) || minutesBetween(start, end) >= DAY_MINUTES;
 
   return {
     id: key,
@@ -111,8 +128,7 @@ function optionsOf(current: () => GridProps): Calendar.Options {
   function clicked({ date, allDay, view }: Calendar.DateClickInfo): void {
     const isMonth = view.type === LIBRARY_VIEWS.month;
     if (isMonth && isPhone()) return showDay(dayOf(date));
-    if (allDay && !isMonth)
-      return current().onCreate({ start: dayOf(date), end: addMinutes(dayOf(date), 24 * 60).slice(0, 10) });
+    if (allDay && !isMonth) return current().onCreate({ start: dayOf(date), end: addDays(dayOf(date), 1) });
 
     // A click is less exact than a drag, so it means the half hour.
     const start = isMonth ? `${dayOf(date)}T09:00` : addMinutes(localTime(date), -(date.getMinutes() % 30));
@@ -132,6 +148,7 @@ function optionsOf(current: () => GridProps): Calendar.Options {
     allDayContent: '',
     dayCellFormat: (date) => dayButton(date, false),
     dayMaxEvents: true,
+    dayPopoverFormat: { weekday: 'short', day: 'numeric', month: 'short' },
     moreLinkContent: ({ num }) => t('{count, number} more', { count: num }),
     nowIndicator: true,
     scrollTime: '07:30',

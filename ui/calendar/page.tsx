@@ -91,7 +91,9 @@ function Waiting({ events }: { events: EventRow[] }) {
   return (
     count > 0 && (
       <button class="bare waiting" onClick={() => select(keyOf(waiting[0]))}>
-        {t('{count, plural, one {# invitation waits} other {# invitations wait}} for your answer.', { count })}
+        <span class="truncate">
+          {t('{count, plural, one {# invitation waits} other {# invitations wait}} for your answer.', { count })}
+        </span>
       </button>
     )
   );

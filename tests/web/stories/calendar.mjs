@@ -132,6 +132,7 @@ mailStory('events are made, moved and resized by dragging, and go back after Und
   await tab.see(`09:00–10:00 ${BOB}, Busy`);
   await tab.check();
 
+  await page.getByLabel('Meet with').blur();
   await tab.press('n');
   await shows(tab, '09:00–10:00 Standup');
   await tab.click('Wednesday, 5 March 2098');
