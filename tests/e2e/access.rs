@@ -1,6 +1,8 @@
-//! Tokens, roles, web sessions, second factors, and the log-in through an OpenID provider.
+//! Tokens, roles, web sessions, second factors, passkeys, and the log-in through an OpenID provider.
 
+mod image_proxy;
 mod oidc;
+pub(crate) mod passkeys;
 mod roles;
 mod sessions;
 mod tokens;

@@ -2,9 +2,13 @@
 
 import base64
 import contextlib
+import hashlib
 import hmac
+import json
+import secrets
 import smtplib
 import struct
+import subprocess
 import time
 import zlib
 
@@ -81,6 +85,33 @@ def second_factor(writer: Writer) -> None:
     request = {"secret": secret, "code": f"{number % 1_000_000:06}", "password": PASSWORD}
     codes = writer.json("PUT", f"{API}/session/totp", session, request)["recovery_codes"]
     writer.facts["second_factor"] = {"secret": secret, "recovery_code": codes[0]}
+
+
+def passkey(writer: Writer) -> None:
+    """Answers as a browser at http://localhost does, with a key of Ed25519."""
+
+    def encoded(data: bytes) -> str:
+        return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+    private = subprocess.check_output(["openssl", "genpkey", "-algorithm", "ed25519", "-outform", "DER"])
+    public = subprocess.check_output(["openssl", "pkey", "-inform", "DER", "-pubout", "-outform", "DER"], input=private)
+    identifier = secrets.token_bytes(16)
+
+    session = log_in(writer, ALICE) | {"host": "localhost"}
+    options = writer.json("POST", f"{API}/session/passkeys", session, {"password": PASSWORD})
+    client = {"type": "webauthn.create", "challenge": options["challenge"], "origin": "http://localhost"}
+    # The flags say that the user is present and verified, and that a credential follows.
+    data = hashlib.sha256(b"localhost").digest() + struct.pack(">BI16xH", 0x45, 0, len(identifier)) + identifier
+    response = {
+        "clientDataJSON": encoded(json.dumps(client).encode()),
+        "authenticatorData": encoded(data),
+        "publicKey": encoded(public),
+        "publicKeyAlgorithm": -8,
+    }
+
+    request = {"name": "phone", "password": PASSWORD, "credential": {"id": encoded(identifier), "response": response}}
+    writer.http("PUT", f"{API}/session/passkeys", session, request)
+    writer.facts["passkey"] = {"id": identifier.hex(), "seed": private[-32:].hex(), "user_handle": options["user"]["id"]}
 
 
 def dkim_keys(writer: Writer) -> None:

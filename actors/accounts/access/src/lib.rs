@@ -1,4 +1,4 @@
-//! Who may do what over HTTP: roles, tokens, web sessions and second factors.
+//! Who may do what over HTTP: roles, tokens, web sessions, second factors and passkeys.
 //!
 //! There is no actor. The directory has the records in memory, and the rights of a credential are worked out from its current
 //! snapshot at every use, so that a change applies to the next request.
@@ -11,6 +11,7 @@ mod credential;
 mod grants;
 pub mod invitation;
 pub mod link;
+pub mod passkeys;
 mod rights;
 pub mod roles;
 pub mod sessions;

@@ -183,7 +183,7 @@ async fn grant_of_group(context: &AdminContext, role: Option<&GroupRole>) -> Res
     grant(&context, name, role.domains.clone(), None).await
 }
 
-fn printable(name: &str) -> String {
+pub(crate) fn printable(name: &str) -> String {
     name.chars().filter(|it| !is_unfit(*it)).take(MAX_NAME).collect()
 }
 

@@ -22,7 +22,7 @@ use store::{
 };
 use subtle::ConstantTimeEq as _;
 
-use crate::{compare_and_swap, rights::Principal};
+use crate::{compare_and_swap, passkeys, rights::Principal};
 
 const STEP_SECONDS: u64 = 30;
 const RECOVERY_CODES: usize = 10;
@@ -194,7 +194,7 @@ pub async fn disable(
     Ok(Notes::default())
 }
 
-/// Remove the second factor of an account whose owner has lost it
+/// Remove the second factor and the passkeys of an account whose owner has lost a device
 #[derive(Deserialize, JsonSchema)]
 pub struct TotpReset {
     /// Address of the account
@@ -210,11 +210,28 @@ impl Operation for TotpReset {
         let principal = Principal::of(context, &call.caller).await?;
         let (owner, address) = (principal.owner(context, &self.address)?, self.address.shown());
         principal.check_rank(owner)?;
-        if !principal.snapshot.access.second_factors.contains(&owner.1) {
-            return Err(Problem::failed(format!("{address} has no second factor")));
-        }
-        let change = call.change(format!("remove the second factor of {address}"));
-        change.make(context, disable(context.clone(), owner)).await
+
+        let has_factor = principal.snapshot.access.second_factors.contains(&owner.1);
+        let has_passkeys = !passkeys::of_account(context, owner).await?.is_empty();
+        let what = match (has_factor, has_passkeys) {
+            (true, true) => "the second factor and the passkeys",
+            (true, false) => "the second factor",
+            (false, true) => "the passkeys",
+            (false, false) => {
+                return Err(Problem::failed(format!(
+                    "{address} has no second factor and no passkey"
+                )));
+            }
+        };
+
+        let at = context.clone();
+        let work = async move {
+            commit(&at, passkeys::removal(owner)).await?;
+            disable(at, owner).await
+        };
+        call.change(format!("remove {what} of {address}"))
+            .make(context, work)
+            .await
     }
 }
 

@@ -1,6 +1,9 @@
 //! After a break-in: all ways in which somebody who had the password keeps using an account, and their end.
 
-use access::invitation::{self, InvitationLink};
+use access::{
+    invitation::{self, InvitationLink},
+    passkeys,
+};
 use directory::{
     DirectorySnapshot,
     access::IndexedCredential,
@@ -88,6 +91,9 @@ async fn openings(
             .iter()
             .map(|it| ended("app password", it.name.clone())),
     );
+    for passkey in passkeys::of_account(context, (account.tenant, account.id)).await? {
+        found.push(ended("passkey", passkey.name));
+    }
     if snapshot.access.second_factors.contains(&account.id) {
         found.push(by_hand(
             "second factor",
@@ -222,7 +228,7 @@ fn access_allowed(context: &AdminContext, call: &Call, account: &FoundAccount) -
     }
 }
 
-/// After a break-in: end the password, sessions, tokens, app passwords, forwarding and script of an account, and hold its queued mail
+/// After a break-in: end the password, sessions, tokens, app passwords, passkeys, forwarding and script of an account, and hold its queued mail
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountSecure {
     /// Address of the account
@@ -338,6 +344,7 @@ async fn revocations(context: &AdminContext, found: &FoundAccount) -> Result<Vec
             name,
         })
     }));
+    commands.push(passkeys::removal((tenant, account)));
     commands.push(Command::SetPassword(SetPassword {
         tenant,
         account,

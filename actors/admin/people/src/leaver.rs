@@ -1,5 +1,6 @@
 //! `account leave`: all that is done when a person leaves.
 
+use access::passkeys;
 use directory::{accounts, argument, commit, current_snapshot, history::record_use, profiles, suspended};
 use managesieve_server::{forwarding, rules, vacation_html::replace_reply};
 use message::EmailAddress;
@@ -39,7 +40,7 @@ pub struct AccountLeave {
 impl Operation for AccountLeave {
     const SPEC: Spec = Spec::permanent(
         "account leave",
-        "account resume unlocks it, but brings back no groups",
+        "account resume unlocks it, but brings back no groups and no passkeys",
     );
     type Answer = Changed;
 
@@ -101,7 +102,7 @@ impl Operation for AccountLeave {
 }
 
 impl AccountLeave {
-    /// The commands for its rules and its profile, and notes on them.
+    /// The commands for its rules, its profile and its passkeys, and notes on them.
     async fn locking(
         &self,
         context: &AdminContext,
@@ -151,7 +152,10 @@ impl AccountLeave {
                 .map(argument),
         );
 
-        let mut commands = vec![profiles::command(profile)];
+        let mut commands = vec![
+            profiles::command(profile),
+            passkeys::removal((account.tenant, account.id)),
+        ];
         if set.new != set.old {
             commands.push(rules::command(context, set).await?);
         }

@@ -74,6 +74,7 @@ impl Logins {
             (None, "EXTERNAL") => "a certificate".to_owned(),
             (None, "OAUTHBEARER" | "XOAUTH2") => "a token of the OpenID provider".to_owned(),
             (None, "oidc") => "single sign-on".to_owned(),
+            (None, "passkey") => "a passkey".to_owned(),
             (None, _) => "the password".to_owned(),
         };
         if let Some(tenant) = self.directory.snapshot().tenant(account) {

@@ -315,6 +315,11 @@ impl DirectorySnapshot {
         Some(Decoys::new(key, counts, self.usual_iterations))
     }
 
+    /// A secret key for one purpose, which is the same on all nodes and after a restart.
+    pub fn derived_key(&self, purpose: &str) -> Option<[u8; 32]> {
+        Some(blake3::derive_key(purpose, &self.decoy_key.as_ref()?.key))
+    }
+
     /// The mailing list of an address, which may have a tag.
     pub fn list(&self, address: &EmailAddress) -> Option<KnownList> {
         let key = address.base().lookup_key();

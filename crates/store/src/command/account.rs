@@ -20,7 +20,7 @@ use super::{
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::{
-        access::{ACCESS_HISTORIES, ROLES, SECOND_FACTORS},
+        access::{ACCESS_HISTORIES, PASSKEYS, ROLES, SECOND_FACTORS},
         directory::{account, address, domain},
         mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
         people::{SENDER_RULES, deleted_account, profile},
@@ -192,8 +192,13 @@ impl DeleteAccount {
                 tx.delete(key);
             }
         }
-        if tx.exists(&profile(self.tenant, self.account))? {
-            tx.delete(profile(self.tenant, self.account));
+        for key in [
+            profile(self.tenant, self.account),
+            PASSKEYS.named(self.tenant, &id),
+        ] {
+            if tx.exists(&key)? {
+                tx.delete(key);
+            }
         }
 
         if retired.is_some() {

@@ -1,7 +1,7 @@
-//! Keys of roles, tokens, sessions and second factors.
+//! Keys of roles, tokens, sessions, second factors and passkeys.
 
 use super::{Key, Table, tables};
-use crate::record::access::{AccessHistory, Grant, SecondFactor, StoredCredential};
+use crate::record::access::{AccessHistory, Grant, Passkeys, SecondFactor, StoredCredential};
 
 tables! {
     /// Tokens and sessions, by id. Those of operators without an account belong to [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
@@ -10,6 +10,8 @@ tables! {
     ROLES: Table<String, Grant> = (Directory, b'R');
     /// Second factors, by the id of the account.
     SECOND_FACTORS: Table<String, SecondFactor> = (Directory, b'S');
+    /// Passkeys, by the id of the account.
+    PASSKEYS: Table<String, Passkeys> = (Directory, b'K');
     /// Who has used each account, by its id.
     ACCESS_HISTORIES: Table<String, AccessHistory> = (Directory, b'H');
 }

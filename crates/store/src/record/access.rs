@@ -1,4 +1,5 @@
-//! Roles, tokens, sessions, second factors and who has used an account. They are written with [`Save`](crate::command::Save).
+//! Roles, tokens, sessions, second factors, passkeys and who has used an account. They are written with
+//! [`Save`](crate::command::Save).
 
 use std::net::IpAddr;
 
@@ -147,6 +148,45 @@ pub struct SecondFactor {
     pub failures: u32,
     /// When a code was last tried.
     pub last_attempt: Timestamp,
+}
+
+/// The passkeys of an account.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Passkeys {
+    /// The oldest first.
+    pub keys: Vec<Passkey>,
+    /// The challenges that the account has answered lately.
+    pub spent: Vec<SpentChallenge>,
+}
+
+/// A credential of WebAuthn.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Passkey {
+    /// The id that the authenticator has given it.
+    pub id: Vec<u8>,
+    /// What its owner calls it.
+    pub name: String,
+    /// The only host at which it works.
+    pub host: String,
+    /// The number of its algorithm in COSE.
+    pub algorithm: i32,
+    /// A `SubjectPublicKeyInfo` in DER.
+    pub public_key: Vec<u8>,
+    /// The counter of its last signature; 0 if the authenticator does not count.
+    pub counter: u32,
+    /// When it was added.
+    pub created: Timestamp,
+    /// The last login with it.
+    pub last_used: Option<Timestamp>,
+}
+
+/// A challenge of WebAuthn that must not be used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpentChallenge {
+    /// Its random part.
+    pub nonce: [u8; 16],
+    /// From then on it is refused anyway.
+    pub expires: Timestamp,
 }
 
 /// Who has used an account, the latest first.

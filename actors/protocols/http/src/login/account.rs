@@ -40,17 +40,17 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 const QUIET_ZONE: i32 = 4;
 
 /// The body of a request.
-struct LoginForm(Value);
+pub(super) struct LoginForm(Value);
 
 impl LoginForm {
-    async fn read(request: &mut Request) -> Result<Self, Problem> {
+    pub(super) async fn read(request: &mut Request) -> Result<Self, Problem> {
         request.require_type(http::JSON)?;
         let body = serde_json::from_slice(&request.read(MAX_BODY).await?);
         body.map(Self)
             .map_err(|why| Problem::malformed(format!("the body is not JSON: {why}")))
     }
 
-    fn text(&self, name: &str) -> Result<&str, Problem> {
+    pub(super) fn text(&self, name: &str) -> Result<&str, Problem> {
         let text = self
             .0
             .get(name)
@@ -58,10 +58,21 @@ impl LoginForm {
             .filter(|text| !text.is_empty());
         text.ok_or_else(|| http::invalid(name, "is required, as a string"))
     }
+
+    pub(super) fn object(&self, name: &str) -> Result<&Value, Problem> {
+        let object = self.0.get(name).filter(|value| value.is_object());
+        object.ok_or_else(|| http::invalid(name, "is required, as an object"))
+    }
 }
 
 /// Reads the form of a client that has not logged in.
-async fn read_first_form(site: &Site, request: &mut Request) -> Result<LoginForm, Problem> {
+pub(super) async fn read_first_form(site: &Site, request: &mut Request) -> Result<LoginForm, Problem> {
+    check_first_request(site, request)?;
+    LoginForm::read(request).await
+}
+
+/// Checks where the request of a client that has not logged in comes from.
+pub(super) fn check_first_request(site: &Site, request: &Request) -> Result<(), Problem> {
     // Another site must not log the browser in to an account of its choice. Scripts send neither field.
     if ["origin", "sec-fetch-site"]
         .iter()
@@ -72,7 +83,7 @@ async fn read_first_form(site: &Site, request: &mut Request) -> Result<LoginForm
     if !request.is_secure && !is_console(site, request) {
         return Err(Problem::not_allowed("passwords are accepted only over HTTPS"));
     }
-    LoginForm::read(request).await
+    Ok(())
 }
 
 /// Sets the first password of an account, and answers with its address.
@@ -174,14 +185,14 @@ fn wrong_code(site: &Site, request: &Request, name: &str) -> Problem {
 }
 
 /// A request of a session about its own account. Changes are in the audit log like those of operations.
-struct OwnRequest {
-    owner: (TenantId, AccountId),
-    context: AdminContext,
-    call: Call,
+pub(super) struct OwnRequest {
+    pub(super) owner: (TenantId, AccountId),
+    pub(super) context: AdminContext,
+    pub(super) call: Call,
 }
 
 impl OwnRequest {
-    fn of(site: &Site, request: &Request) -> Result<Self, Problem> {
+    pub(super) fn of(site: &Site, request: &Request) -> Result<Self, Problem> {
         let credential = authenticate(site, request)?;
         let owner = credential.caller.account.filter(|_| credential.is_session());
         let owner = owner
@@ -202,7 +213,7 @@ impl OwnRequest {
     }
 
     /// The same with the password in a field of its body: a stolen session must not be enough.
-    async fn confirmed(
+    pub(super) async fn confirmed(
         site: &Site,
         request: &mut Request,
         field: &str,

@@ -1,0 +1,44 @@
+// Passkeys, with the virtual authenticator of Chromium.
+import assert from 'node:assert/strict';
+import { PASSWORD } from '../server.mjs';
+import { story } from '../story.mjs';
+
+const ALICE = 'alice@localhost';
+
+/** A device that has verified its user whenever it is asked. Returns a function that lists its passkeys. */
+async function addAuthenticator(page) {
+  const devtools = await page.context().newCDPSession(page);
+  await devtools.send('WebAuthn.enable');
+
+  const options = { protocol: 'ctap2', transport: 'internal', hasResidentKey: true, hasUserVerification: true, isUserVerified: true };
+  const { authenticatorId } = await devtools.send('WebAuthn.addVirtualAuthenticator', { options });
+  return async () => (await devtools.send('WebAuthn.getCredentials', { authenticatorId })).credentials;
+}
+
+story('a passkey logs in until it is removed', async (tab, server) => {
+  await server.addAccount(ALICE);
+  const passkeys = await addAuthenticator(tab.page);
+  // Browsers have no passkeys for an IP address.
+  await tab.page.goto(`http://localhost:${server.ports.web}/account`);
+  await tab.submit({ 'Email address': ALICE, Password: PASSWORD });
+
+  await tab.act('Add passkey', { Name: 'My laptop', 'Current password': PASSWORD });
+  await tab.see('My laptop');
+  await tab.see('never used');
+  assert.deepEqual((await passkeys()).map((it) => [it.rpId, it.isResidentCredential]), [['localhost', true]]);
+
+  await tab.click('Log out');
+  await tab.click('Log in with a passkey');
+  await tab.see(`You are logged in as ${ALICE}.`);
+  await tab.see('My laptop');
+  await tab.see('last used');
+  await tab.check();
+
+  await tab.act('Remove');
+  await tab.see('None. A passkey logs you in');
+
+  await tab.click('Log out');
+  tab.expectFailed(/401.*\/session\/passkey-login/);
+  await tab.click('Log in with a passkey');
+  await tab.see('the passkey is unknown');
+});
