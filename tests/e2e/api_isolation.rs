@@ -125,6 +125,7 @@ impl Described {
                 .map(|(_, word)| word.as_str())
                 .unwrap_or(match name.as_str() {
                     "url" => "https://hooks.example/",
+                    "host" => "imap.example",
                     "targets" | "to" => "somebody@remote.example",
                     "keep" => "30d",
                     "role" => "help-desk",

@@ -1,6 +1,7 @@
 //! Operations on the mailboxes of an account: list, check, export and import.
 //!
-//! Long ones end when their client goes away. There is no job that continues them: the same command does the rest.
+//! Long ones end when their client goes away, except that of `owner_import`. There is no job that continues them: the same command
+//! does the rest.
 //!
 //! `files` and `remote` (IMAP) add messages through `import`. `maildir` and `mbox` write one format each, and read the messages through
 //! `exporter`.
@@ -19,6 +20,7 @@ mod items;
 mod maildir;
 mod mbox;
 pub mod mirror;
+mod owner_import;
 mod progress;
 mod remote;
 mod report;
@@ -33,6 +35,7 @@ pub use self::{
     files::{Import, ImportMaildir, ImportMbox, InputWriter, send_files},
     inspect::{MailboxCheck, MailboxList},
     mirror::{MirrorCopy, MirrorFinish, MirrorList},
+    owner_import::MailImport,
     remote::ImportImap,
     restore::AccountRestore,
 };

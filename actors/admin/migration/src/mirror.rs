@@ -145,6 +145,7 @@ impl MirrorCopy {
             port: self.port,
             tls: self.tls,
             certificate: self.certificate.clone(),
+            checked: None,
             user: self.user.clone().unwrap_or_else(|| self.address.to_string()),
             master: self.master.clone(),
             password: facts.password.clone().map(Secret::new),

@@ -99,43 +99,51 @@ impl ImportImap {
             port: self.port,
             tls: self.tls,
             certificate: self.certificate.clone(),
+            checked: None,
             user: self.user(),
             master: None,
             password: self.password.as_deref().cloned(),
             password_from: self.password_from.as_deref().cloned(),
             is_token: self.token,
         };
-        let mut client = with_backoff(async || ImapClient::connect(&source).await).await?;
-        let mut folders =
-            with_backoff(async || folders::list(&mut client, &mut importer.report).await).await?;
-        for name in &self.exclude {
-            let place = folders.iter().position(|remote| remote.folder.name == *name);
-            folders.remove(place.ok_or_else(|| fatal(format!("--exclude: there is no folder {name}")))?);
-            importer.report.note(format!("{name} was excluded"));
-        }
-        let identity = match folders.iter().any(|folder| folder.is_virtual) {
-            _ if client.capabilities.has("X-GM-EXT-1") => " X-GM-MSGID X-GM-LABELS",
-            true => " ENVELOPE",
-            false => "",
-        };
-        let mut session = RemoteSession::new(client, Some(source));
-        let mut copier = FolderCopier {
-            importer,
-            user: self.user().to_lowercase(),
-            identity,
-            seen: HashSet::new(),
-        };
-        for folder in &folders {
-            match copier.copy(&mut session, folder).await {
-                Err(RemoteError::Refused(why) | RemoteError::Lost(why)) => {
-                    copier.importer.report.omit(&folder.folder.name, why)
-                }
-                copied => copied?,
-            }
-        }
-        session.log_out().await;
-        Ok(())
+        copy_account(source, &self.exclude, importer).await
     }
+}
+
+/// Copies all folders but the excluded ones.
+pub(crate) async fn copy_account(source: Source, excluded: &[String], importer: &mut Importer) -> Result<()> {
+    let mut client = with_backoff(async || ImapClient::connect(&source).await).await?;
+    let mut folders = with_backoff(async || folders::list(&mut client, &mut importer.report).await).await?;
+    for name in excluded {
+        let place = folders.iter().position(|remote| remote.folder.name == *name);
+        folders.remove(place.ok_or_else(|| fatal(format!("--exclude: there is no folder {name}")))?);
+        importer.report.note(format!("{name} was excluded"));
+    }
+
+    let identity = match folders.iter().any(|folder| folder.is_virtual) {
+        _ if client.capabilities.has("X-GM-EXT-1") => " X-GM-MSGID X-GM-LABELS",
+        true => " ENVELOPE",
+        false => "",
+    };
+    let user = source.user.to_lowercase();
+    let mut session = RemoteSession::new(client, Some(source));
+    let mut copier = FolderCopier {
+        importer,
+        user,
+        identity,
+        seen: HashSet::new(),
+    };
+
+    for folder in &folders {
+        match copier.copy(&mut session, folder).await {
+            Err(RemoteError::Refused(why) | RemoteError::Lost(why)) => {
+                copier.importer.report.omit(&folder.folder.name, why)
+            }
+            copied => copied?,
+        }
+    }
+    session.log_out().await;
+    Ok(())
 }
 
 async fn uids(client: &mut ImapClient) -> Result<Vec<u32>> {

@@ -55,6 +55,10 @@ impl WebhookTarget<'_> {
         if !self.url.has_tls && !self.is_private {
             return Err("the URL must begin with https://".to_owned());
         }
+        self.check_host()
+    }
+
+    fn check_host(&self) -> Result<(), String> {
         let last_label = self.url.host.trim_end_matches('.').rsplit('.').next();
         let is_local = last_label.is_some_and(|label| label.eq_ignore_ascii_case("localhost"));
         let address = self
@@ -101,9 +105,34 @@ impl WebhookTarget<'_> {
         client: &dyn WebAccess,
         request: Builder,
         body: Bytes,
-        (limit, time): (usize, Duration),
+        limits: (usize, Duration),
     ) -> Result<Response<Bytes>, String> {
         self.check()?;
+        self.send_guarded(client, request, body, limits).await
+    }
+
+    /// Reads a public file, with the limits of [`send`](Self::send). The request has no secret, so the URL may have http.
+    ///
+    /// # Errors
+    /// Why there is no response.
+    pub async fn download(
+        &self,
+        client: &dyn WebAccess,
+        accepted_types: &str,
+        limits: (usize, Duration),
+    ) -> Result<Response<Bytes>, String> {
+        self.check_host()?;
+        let request = Request::builder().header(header::ACCEPT, accepted_types);
+        self.send_guarded(client, request, Bytes::new(), limits).await
+    }
+
+    async fn send_guarded(
+        &self,
+        client: &dyn WebAccess,
+        request: Builder,
+        body: Bytes,
+        (limit, time): (usize, Duration),
+    ) -> Result<Response<Bytes>, String> {
         let WebhookUrl {
             has_tls,
             authority,
@@ -131,7 +160,11 @@ impl WebhookTarget<'_> {
             .map_err(|_| format!("no response within {time:?}"))?
     }
 
-    async fn resolve(&self, client: &dyn WebAccess) -> Result<Vec<IpAddr>, String> {
+    /// The addresses of the host. Connect only to these: its owner can give another answer to the next query.
+    ///
+    /// # Errors
+    /// When the DNS fails, or an address is not allowed.
+    pub async fn resolve(&self, client: &dyn WebAccess) -> Result<Vec<IpAddr>, String> {
         let (host, dns) = (self.url.host.as_str(), client.resolver());
         let addresses = match host.parse() {
             Ok(address) => vec![address],
@@ -152,7 +185,10 @@ impl WebhookTarget<'_> {
     }
 
     /// A client that also trusts `webhooks.ca_file`, if that is set and the URL has https.
-    fn own_authorities(&self) -> Result<Option<TlsClient>, String> {
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn own_authorities(&self) -> Result<Option<TlsClient>, String> {
         let Some(path) = self.config.webhooks.ca_file.as_ref().filter(|_| self.url.has_tls) else {
             return Ok(None);
         };

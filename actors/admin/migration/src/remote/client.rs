@@ -1,6 +1,6 @@
 //! A connection to another IMAP server, which is not trusted: everything that it sends is bounded in size and time.
 
-use std::{io, time::Duration};
+use std::{io, net::SocketAddr, time::Duration};
 
 use auth::Secret;
 use base64ct::{Base64, Encoding as _};
@@ -328,8 +328,17 @@ async fn open(source: &Source) -> Result<Socket> {
     let (host, is_implicit) = (source.host.as_str(), source.tls == ImportTls::Implicit);
     let port = source.port.unwrap_or(if is_implicit { 993 } else { 143 });
     let unreachable = |why| RemoteError::Lost(format!("cannot connect to port {port} of {host}: {why}"));
+    let addresses: Vec<_> = match &source.checked {
+        Some(server) => server
+            .addresses
+            .iter()
+            .map(|ip| SocketAddr::new(*ip, port))
+            .collect(),
+        None => lookup_host((host, port)).await.map_err(unreachable)?.collect(),
+    };
+
     let mut last = io::Error::other("it has no address");
-    for address in lookup_host((host, port)).await.map_err(unreachable)? {
+    for address in addresses {
         if source.tls == ImportTls::None && !address.ip().is_loopback() {
             return Err(fatal(
                 "--tls none is only for a server or a tunnel on this machine",
@@ -352,13 +361,16 @@ async fn secure(socket: Socket, source: &Source) -> Result<Socket> {
         .transpose();
     let pinned = pinned.map_err(|why| fatal(format!("cannot read --certificate: {why}")))?;
     let requirement = TlsRequirement::verified(name, pinned);
-    match TlsClient::new(public_roots())
-        .handshake(socket, &requirement)
-        .await
-    {
+    let client = match &source.checked {
+        Some(server) => server.tls.clone(),
+        None => TlsClient::new(public_roots()),
+    };
+
+    match client.handshake(socket, &requirement).await {
         Ok(secured) => Ok(Box::new(secured.stream)),
         Err(why @ TlsFailure::Handshake(_)) => Err(RemoteError::Lost(why.to_string())),
         Err(TlsFailure::TlsaMismatch) => Err(fatal("the server has another certificate than --certificate")),
+        Err(why) if source.checked.is_some() => Err(fatal(why)),
         Err(why) => Err(fatal(format!(
             "{why}; --certificate FILE accepts one that you know"
         ))),

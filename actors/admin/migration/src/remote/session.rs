@@ -1,9 +1,10 @@
 //! A session with another IMAP server, which continues on a new connection when one is lost.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use auth::Secret;
 use config::SecretReference;
+use net::TlsClient;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::sleep;
@@ -29,6 +30,13 @@ pub(crate) enum ImportTls {
     None,
 }
 
+/// A server that a user has named. Its name is not resolved again, so its owner cannot change the answer after the check.
+pub(crate) struct CheckedServer {
+    pub(crate) addresses: Vec<IpAddr>,
+    /// Has the authorities that are trusted for it.
+    pub(crate) tls: TlsClient,
+}
+
 /// A server, and how to log in there.
 pub(crate) struct Source {
     pub(crate) host: String,
@@ -36,6 +44,8 @@ pub(crate) struct Source {
     pub(crate) tls: ImportTls,
     /// The file with the only certificate that is accepted.
     pub(crate) certificate: Option<String>,
+    /// `None` if an operator has named the server, which may be anywhere.
+    pub(crate) checked: Option<CheckedServer>,
     pub(crate) user: String,
     /// The administrator to whom the password belongs, if it is not that of the user.
     pub(crate) master: Option<String>,
