@@ -206,7 +206,7 @@ pub async fn require_adoption_level(context: &AdminContext) -> Result<(), Proble
     require_level(context, ADOPTION_FORMAT_LEVEL).await
 }
 
-/// The [format level](Node::has_format_level) of preferences and search rules.
+/// The [format level](Node::has_format_level) of preferences, search rules and passkeys.
 pub const APP_FORMAT_LEVEL: u32 = 7;
 
 /// Like [`require_format_level`], for any level.
