@@ -50,6 +50,7 @@ fn allowed(folder: &str, name: &str) -> Option<&'static [&'static str]> {
         ("crates", "activesync" | "contact-csv") => Some(&["calendar", "message", "search"]),
         ("crates", "dav" | "jscalendar") => Some(&["calendar", "message"]),
         ("crates", "sender-auth") => Some(&["dkim", "message", "search", "xml-text"]),
+        ("crates", "search") => Some(&["document-text", "message"]),
         ("crates", "legacy") => Some(&["message", "store"]),
         ("crates", "spam-classifier" | "spam-signals" | "jmap" | "sieve" | "tnef") => {
             Some(&["message", "search"])

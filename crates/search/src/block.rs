@@ -20,11 +20,12 @@ const VERSION: u8 = 3;
 /// Messages in a block.
 const SLOTS: usize = 512;
 /// Header fields with a column of their own. Then come the columns of all other header text, of the names of files,
-/// and of the body.
+/// of attached documents, and of the body.
 const FIELDS: [&[u8]; 5] = [b"subject", b"from", b"to", b"cc", b"bcc"];
 const OTHER: usize = FIELDS.len();
 const FILE_NAMES: usize = OTHER + 1;
-const BODY: usize = FILE_NAMES + 1;
+const DOCUMENTS: usize = FILE_NAMES + 1;
+const BODY: usize = DOCUMENTS + 1;
 const COLUMNS: usize = BODY + 1;
 const SECTIONS: usize = 1 + 2 * COLUMNS;
 /// Octets of memory that a block may need while it is built, and that one message may add. A message that exceeds a limit is
@@ -193,6 +194,7 @@ impl Block {
         let parts = [
             (OTHER, &*text.part_headers),
             (FILE_NAMES, &*text.file_names),
+            (DOCUMENTS, &*text.documents),
             (BODY, &*text.body),
         ];
         for (column, text) in fields.chain(parts) {
@@ -240,7 +242,7 @@ fn column(field: &[u8]) -> usize {
 }
 
 /// The accents of decomposed letters and kana belong to words.
-fn is_separator(character: char) -> bool {
+pub(crate) fn is_separator(character: char) -> bool {
     !character.is_alphanumeric() && !matches!(character, '\u{300}'..='\u{36f}' | '\u{3099}' | '\u{309a}')
 }
 
@@ -322,7 +324,8 @@ impl<'r> StoredBlock<'r> {
     fn candidates(&self, key: &TextKey) -> Option<(SlotSet, bool)> {
         let columns = match &key.scope {
             Scope::Field(name) => column(name)..column(name) + 1,
-            Scope::FileName => FILE_NAMES..BODY,
+            Scope::FileName => FILE_NAMES..DOCUMENTS,
+            Scope::Documents => DOCUMENTS..BODY,
             Scope::Body => BODY..COLUMNS,
             Scope::Everywhere => 0..COLUMNS,
         };

@@ -2,6 +2,7 @@ use proptest::{collection::vec, prelude::*, sample::select};
 
 use crate::{
     block::StoredBlock,
+    documents::MAX_WORDS,
     text::{KEPT_OCTETS, MAX_TEXT_OCTETS},
     *,
 };
@@ -68,6 +69,52 @@ fn text_is_found_after_a_large_attachment_and_up_to_the_limit() {
     );
     let text = Text::read(|| message.as_bytes().chunks(100_000).map(Ok::<_, ()>)).unwrap();
     assert_eq!(text.body.trim(), "EARLY");
+}
+
+/// A message with a PDF file that shows these words, and with text after it.
+fn with_document(content_type: &str, words: &str, padding: usize) -> Text {
+    let message = format!(
+        "Content-Type: multipart/mixed; boundary=b\n\n--b\nContent-Type: {content_type}\n\n%PDF-1.4\n%{}\n\
+         1 0 obj<</Type/Page/Contents 2 0 R>>endobj 2 0 obj<<>>stream\nBT /F 9 Tf ({words}) Tj ET\nendstream\n\
+         --b\n\nregards\n--b--\n",
+        "x".repeat(padding),
+    );
+    Text::of(message.as_bytes())
+}
+
+#[test]
+fn attached_documents_are_searched_but_are_not_the_body() {
+    for content_type in ["application/pdf", "application/octet-stream; name=Scan.PDF"] {
+        let text = with_document(content_type, "Overdue invoice", MAX_TEXT_OCTETS);
+        assert_eq!(text.documents, "OVERDUE INVOICE");
+        assert_eq!(text.body.trim(), "REGARDS");
+
+        let mut block = Block::default();
+        block.add(document(1, 0), Some(&text));
+        let encoded = block.encode();
+        let stored = open(&encoded).unwrap();
+        for (scope, is_found) in [
+            (Scope::Documents, true),
+            (Scope::Everywhere, true),
+            (Scope::Body, false),
+            (Scope::FileName, false),
+        ] {
+            let keys = [TextKey::new(scope, "overdue")];
+            assert_eq!(text.contains(&keys[0]), is_found, "{keys:?}");
+            assert_eq!(
+                stored.search(&keys).unwrap().get(document(1, 0), 0),
+                Some(is_found)
+            );
+        }
+    }
+    assert_eq!(with_document("image/png", "Overdue", 0).documents, "");
+}
+
+#[test]
+fn documents_give_no_more_words_than_the_index_takes() {
+    let words: String = (0..2 * MAX_WORDS).map(|number| format!("{number} 0 ")).collect();
+    let text = with_document("application/pdf", &words, 0);
+    assert!(text.documents.ends_with(&format!(" {} 0 ", MAX_WORDS - 1)));
 }
 
 #[test]
@@ -138,6 +185,7 @@ fn key() -> impl Strategy<Value = TextKey> {
         Scope::Body,
         Scope::Everywhere,
         Scope::FileName,
+        Scope::Documents,
     ];
     (select(scopes), "[abseé日 .:]{0,4}").prop_map(|(scope, key)| TextKey::new(scope, &key))
 }

@@ -1,4 +1,4 @@
-//! The text of a message as a reader sees it: header fields and text parts, decoded. Other attachments are not searched.
+//! The text of a message as a reader sees it: header fields, text parts and attached documents, decoded.
 
 use std::{convert::Infallible, ops::Range};
 
@@ -9,7 +9,7 @@ use message::{
     structure::{ImapAddress, MAX_HEADER, MimePart, PartKind},
 };
 
-use crate::{decode, html};
+use crate::{decode, documents, html};
 
 /// Octets of headers and text parts that are searched in one message.
 pub(crate) const MAX_TEXT_OCTETS: usize = 4 << 20;
@@ -28,10 +28,12 @@ pub enum Scope {
     Field(Vec<u8>),
     /// In text parts, and in the headers of attached messages.
     Body,
-    /// In the body, and in the names and values of all header fields, also those of parts.
+    /// In the body, in attached documents, and in the names and values of all header fields, also those of parts.
     Everywhere,
     /// In the names of attached files.
     FileName,
+    /// In the text of attached PDF and office files.
+    Documents,
 }
 
 /// A string to search for.
@@ -59,6 +61,8 @@ pub struct Text {
     pub(crate) header: String,
     pub(crate) part_headers: String,
     pub(crate) file_names: String,
+    /// One line for all of them.
+    pub(crate) documents: String,
     pub(crate) body: String,
 }
 
@@ -98,6 +102,7 @@ impl Text {
         };
 
         let (mut text, mut previous) = (Self::default(), None);
+        let mut attached = Vec::new();
         for (part, [header, body]) in parts.iter().zip(pieces.as_chunks().0) {
             match previous.replace(&part.kind) {
                 None => add_fields(header, &mut text.header),
@@ -109,9 +114,15 @@ impl Text {
                 add_folded(&name, &mut text.file_names);
                 text.file_names.push('\n');
             }
-            add_folded(&displayed(part, body), &mut text.body);
+            if documents::is_document(part) {
+                attached.push((part, body.as_slice()));
+            } else {
+                add_folded(&displayed(part, body), &mut text.body);
+            }
             text.body.push('\n');
         }
+
+        text.documents = documents::folded_text(&attached);
         Ok(text)
     }
 
@@ -125,8 +136,15 @@ impl Text {
             }
             Scope::Body => is_in(&self.body),
             Scope::FileName => is_in(&self.file_names),
+            Scope::Documents => is_in(&self.documents),
             Scope::Everywhere => {
-                let texts = [&self.header, &self.part_headers, &self.file_names, &self.body];
+                let texts = [
+                    &self.header,
+                    &self.part_headers,
+                    &self.file_names,
+                    &self.documents,
+                    &self.body,
+                ];
                 texts.into_iter().any(|text| is_in(text))
             }
         }
@@ -145,22 +163,32 @@ impl Text {
 
 /// For each part, the searched octets of its header and those of its body.
 fn searched_ranges(parts: &[MimePart]) -> Vec<Range<usize>> {
-    let mut left = MAX_TEXT_OCTETS;
-    let mut range = |start: u64, end: u64, most: usize| {
-        let octets = (end.saturating_sub(start) as usize).min(most).min(left);
-        left -= octets;
+    let take = |left: &mut usize, start: u64, end: u64, most: usize| {
+        let octets = (end.saturating_sub(start) as usize).min(most).min(*left);
+        *left -= octets;
         start as usize..start as usize + octets
     };
+    // Documents have their own limit, so that a large one does not hide the text after it.
+    let mut text_left = MAX_TEXT_OCTETS;
+    let mut documents_left = documents::MAX_ENCODED_OCTETS;
+
     let ranges = parts.iter().flat_map(|part| {
-        // `message` is for the reports of delivery and disposition.
-        let is_text = part.kind == PartKind::Leaf && matches!(part.media.main(), "text" | "message");
-        let most = if is_text { MAX_TEXT_OCTETS } else { 0 };
-        [
-            range(part.header_start, part.body_start, MAX_HEADER),
-            range(part.body_start, part.body_end, most),
-        ]
+        let header = take(&mut text_left, part.header_start, part.body_start, MAX_HEADER);
+        let left = if is_text(part) {
+            &mut text_left
+        } else if documents::is_document(part) {
+            &mut documents_left
+        } else {
+            &mut 0
+        };
+        [header, take(left, part.body_start, part.body_end, usize::MAX)]
     });
     ranges.collect()
+}
+
+/// `message` is for the reports of delivery and disposition.
+pub(crate) fn is_text(part: &MimePart) -> bool {
+    part.kind == PartKind::Leaf && matches!(part.media.main(), "text" | "message")
 }
 
 /// Copies ranges out of a message.

@@ -46,6 +46,26 @@ impl Session {
 }
 
 #[tokio::test]
+async fn text_finds_the_words_of_a_pdf_file_without_a_cross_reference_table() -> Result<()> {
+    const FILE: &[u8] = b"Subject: Scan\r\nContent-Type: application/pdf\r\n\r\n%PDF-1.4\r\n\
+        1 0 obj<</Type/Page/Contents 2 0 R>>endobj\r\n\
+        2 0 obj<<>>stream\r\nBT /F 9 Tf [(Over) 20 (due) -300 (invoice)] TJ ET\r\nendstream\r\n";
+    let node = Node::new(&[]).await?;
+    let alice = Session::new(&node).await?;
+    let id = alice.import(FILE).await?["id"].take();
+
+    for (filter, expected) in [
+        (json!({"text": "scan \"overdue invoice\""}), json!([id])),
+        (json!({"text": "endstream"}), json!([])),
+        (json!({"body": "overdue"}), json!([])),
+    ] {
+        let found = alice.call("Email/query", json!({"filter": filter})).await?;
+        assert_eq!(found["ids"], expected, "{filter}");
+    }
+    node.stop().await
+}
+
+#[tokio::test]
 async fn irregular_text_is_shown_and_found() -> Result<()> {
     const FILE: &[u8] = b"\xef\xbb\xbfFrom: M\xfcller, J\xfcrgen <j@shop.example>\n\
         Subject: =?cp932?Q?=90=BF=8B?= =?cp932?Q?=81=8F=91?=\nContent-Type: multipart/mixed; boundary=b\n\n\

@@ -64,7 +64,7 @@ impl Matcher {
     pub(crate) fn new(mailbox: MailboxRef, criteria: Criteria) -> Self {
         let names = criteria.texts.iter().filter_map(|key| match &key.scope {
             Scope::Field(name) => Some(name.as_slice()),
-            Scope::Body | Scope::FileName | Scope::Everywhere => None,
+            Scope::Body | Scope::FileName | Scope::Documents | Scope::Everywhere => None,
         });
         Self {
             mailbox,

@@ -22,7 +22,7 @@ const MAX_TEXT_OCTETS: usize = 4096;
 const TESTS_PER_CHECK: usize = 4096;
 /// For longer threads, the results of thread conditions are cached during a search.
 const SHORT_THREAD: usize = 8;
-/// What the condition `text` searches besides the body and the names of files.
+/// What the condition `text` searches besides the body, the names of files and the text of documents.
 const TEXT_FIELDS: [&str; 5] = ["subject", "from", "to", "cc", "bcc"];
 
 /// A filter of emails.
@@ -145,7 +145,11 @@ impl EmailFilter {
             "hasAttachment" => value.as_bool().map(|_| EmailTest::HasAttachment),
             "text" => self.text(
                 text,
-                &[&TEXT_FIELDS.map(field)[..], &[Scope::FileName, Scope::Body]].concat(),
+                &[
+                    &TEXT_FIELDS.map(field)[..],
+                    &[Scope::FileName, Scope::Body, Scope::Documents],
+                ]
+                .concat(),
             ),
             "filename" => self.text(text, &[Scope::FileName]),
             "body" => self.text(text, &[Scope::Body]),

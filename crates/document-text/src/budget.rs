@@ -1,0 +1,22 @@
+//! An amount that is used up.
+
+use std::cell::Cell;
+
+pub(crate) struct Budget(Cell<usize>);
+
+impl Budget {
+    pub(crate) const fn new(amount: usize) -> Self {
+        Self(Cell::new(amount))
+    }
+
+    pub(crate) fn left(&self) -> usize {
+        self.0.get()
+    }
+
+    /// Whether there was enough. If not, nothing is left.
+    pub(crate) fn spend(&self, amount: usize) -> bool {
+        let left = self.0.get();
+        self.0.set(left.saturating_sub(amount));
+        amount <= left
+    }
+}

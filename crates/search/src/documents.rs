@@ -1,0 +1,61 @@
+//! The text of attached PDF and office files.
+
+use std::collections::HashSet;
+
+use document_text::Extractor;
+use message::structure::{MimePart, PartKind};
+
+use crate::{
+    block::is_separator,
+    decode,
+    text::{fold, is_text},
+};
+
+/// Octets of one message's documents that are read: what an [`Extractor`] takes, in base64 with line breaks.
+pub(crate) const MAX_ENCODED_OCTETS: usize = document_text::MAX_INPUT / 5 * 7;
+/// Different words of one message's documents. A table of numbers would exceed what the index takes of a message, and then
+/// each search would have to read it again.
+pub(crate) const MAX_WORDS: usize = 20_000;
+
+const EXTENSIONS: [&str; 7] = ["pdf", "docx", "xlsx", "pptx", "odt", "ods", "odp"];
+/// How the subtypes of their media types begin.
+const SUBTYPES: [&str; 4] = [
+    "pdf",
+    "x-pdf",
+    "vnd.openxmlformats-officedocument.",
+    "vnd.oasis.opendocument.",
+];
+
+/// Many clients call every file `application/octet-stream`, so the name counts too.
+pub(crate) fn is_document(part: &MimePart) -> bool {
+    if part.kind != PartKind::Leaf || is_text(part) {
+        return false;
+    }
+    if SUBTYPES.iter().any(|start| part.media.sub().starts_with(start)) {
+        return true;
+    }
+
+    let name = decode::file_name(part).unwrap_or_default();
+    let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+    EXTENSIONS
+        .iter()
+        .any(|known| known.eq_ignore_ascii_case(extension))
+}
+
+/// The [folded](fold) text of parts, each with its encoded body.
+pub(crate) fn folded_text(parts: &[(&MimePart, &[u8])]) -> String {
+    let mut extractor = Extractor::default();
+    for (part, encoded) in parts {
+        extractor.add(&decode::body(&part.encoding, encoded));
+    }
+    let mut text = fold(&extractor.finish());
+
+    let mut words = HashSet::new();
+    let pieces = text.split_inclusive(is_separator).take_while(|piece| {
+        words.insert(piece.trim_end_matches(is_separator));
+        words.len() <= MAX_WORDS
+    });
+    let length = pieces.map(str::len).sum();
+    text.truncate(length);
+    text
+}
