@@ -9,7 +9,7 @@ use http_listener::router::Router;
 use jmap_server::{Capability, Jmap, JmapContext};
 use mail_api::MailService;
 use net::WebClients;
-use pages::PagesContext;
+use pages::{ImageProxy, PagesContext};
 use provisioning::scim::ScimContext;
 use rest::{Api, RestContext, events::EventStreams};
 use runtime::admin::RunningServices;
@@ -21,6 +21,7 @@ pub(super) struct WebProtocols {
     activesync: ActiveSyncContext,
     jmap: JmapContext,
     rest: RestContext,
+    images: ImageProxy,
     pages: PagesContext,
 }
 
@@ -55,6 +56,7 @@ impl WebProtocols {
                 web: web.clone(),
             },
             rest: RestContext { api, events },
+            images: ImageProxy::new(web.clone()),
             pages: PagesContext {
                 ports: parts.ports.clone(),
             },
@@ -73,6 +75,7 @@ impl WebProtocols {
             .with(self.jmap.clone())
             .with(self.rest.clone())
             .with(scim)
+            .with(self.images.clone())
             .with(self.pages.clone())
     }
 

@@ -47,6 +47,9 @@ section! {
         /// Whether JMAP is offered. The webmail needs it.
         jmap: bool = true;
 
+        /// Whether this server fetches the remote images of mail for the webmail. With false, browsers load them directly.
+        image_proxy: bool = true;
+
         /// REST and JMAP requests a second with one token, session or password. Further ones get 429.
         token_rate: u32 = 10_000, 1..=1_000_000;
 

@@ -1,9 +1,11 @@
 //! What the web listener serves without a login: the files of the console and the webmail (`assets`, from `ui/`), settings
 //! for mail clients (`autoconfig`), what other servers ask for ([`discovery`]), and the links in mail of mailing lists (`lists`).
+//! Only [`ImageProxy`], which loads the remote images of mail, needs a session.
 
 mod assets;
 mod autoconfig;
 pub mod discovery;
+mod image_proxy;
 mod lists;
 
 use connection::listener::table::ListenerTable;
@@ -15,6 +17,8 @@ use http_listener::{
 };
 use hyper::Method;
 use operation_schema::Problem;
+
+pub use self::image_proxy::ImageProxy;
 
 /// What the pages need of the running server. It handles every path, so it is the last route.
 #[derive(Clone)]
