@@ -1,4 +1,4 @@
-//! Where the configuration comes from: a file, the environment, and the command line.
+//! Where the configuration comes from: a file, the saved settings, the environment, and the command line.
 
 use std::{
     env,
@@ -9,9 +9,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use config::{CONFIG_FILE, ConfigError, MAX_FILE, Profile, Source, Sourced};
+use config::{
+    CONFIG_FILE, ConfigError, MAX_FILE, Profile, SAVED_SETTINGS_FILE, SavedSettings, Source, Sourced,
+};
 
-use runtime::reload::{Loaded, Loader};
+use runtime::reload::{Loaded, Loader, saved};
 
 use crate::{
     certificate,
@@ -114,13 +116,34 @@ impl Sources {
         self.read_with_warnings().map(|(sourced, _)| sourced)
     }
 
-    /// The same, with a warning for each setting that has an old name.
+    /// The same, with a warning for each setting that has an old name or no effect.
     pub(crate) fn read_with_warnings(&self) -> Result<(Sourced, Vec<String>), ConfigErrors> {
-        let (sources, fallback, old) = self.all();
+        self.read_with(None)
+    }
+
+    /// The same, with the `proposed` settings instead of those that are saved.
+    fn read_with(&self, proposed: Option<&SavedSettings>) -> Result<(Sourced, Vec<String>), ConfigErrors> {
+        let (mut sources, fallback, old) = self.all();
+        let mut errors = old.errors;
+        let mut warnings = old.warnings;
+
+        let path = config::data_directory(&sources, fallback).join(SAVED_SETTINGS_FILE);
+        let saved = match proposed {
+            Some(proposed) => proposed.clone(),
+            None => read_saved(&path, &mut errors, &mut warnings),
+        };
+
+        let file = sources.first().filter(|source| source.is_file());
+        if let Some(file) = file {
+            warnings.extend(saved.warnings(file));
+        }
+        let after_file = usize::from(file.is_some());
+        sources.insert(after_file, saved.source(&path.display().to_string()));
+
         match config::parse_sourced(&sources, fallback) {
-            Ok(sourced) if old.errors.is_empty() => Ok((sourced, old.warnings)),
-            Ok(_) => Err(ConfigErrors(old.errors)),
-            Err(errors) => Err(ConfigErrors([old.errors, errors].concat())),
+            Ok(sourced) if errors.is_empty() => Ok((sourced, warnings)),
+            Ok(_) => Err(ConfigErrors(errors)),
+            Err(more) => Err(ConfigErrors([errors, more].concat())),
         }
     }
 
@@ -129,7 +152,11 @@ impl Sources {
     /// # Errors
     /// As [`Self::read`].
     pub fn initial(&self) -> Result<Loaded, ConfigErrors> {
-        let (sourced, warnings) = self.read_with_warnings()?;
+        self.initial_with(None)
+    }
+
+    fn initial_with(&self, proposed: Option<&SavedSettings>) -> Result<Loaded, ConfigErrors> {
+        let (sourced, warnings) = self.read_with(proposed)?;
         Ok(Loaded {
             contents: certificate::contents(&sourced.config),
             sourced,
@@ -144,7 +171,8 @@ impl Sources {
         config::data_directory(&sources, fallback)
     }
 
-    /// All sources, the profile if none of them sets it, and what became of old settings. Later sources override earlier ones.
+    /// All sources but the saved settings, the profile if none of them sets it, and what became of old settings.
+    /// Later sources override earlier ones.
     fn all(&self) -> (Vec<Source>, Profile, Translated) {
         let text = |value: &OsString| value.to_string_lossy().into_owned();
         let mut variables: Vec<(String, String)> = env::vars_os()
@@ -212,14 +240,43 @@ impl From<Overrides> for Sources {
 
 impl Loader for Sources {
     fn load(&self) -> Result<Loaded, Vec<String>> {
-        let lines = |why: String| why.lines().map(str::to_owned).collect::<Vec<_>>();
-        let mut loaded = self.initial().map_err(|errors| lines(errors.to_string()))?;
-        let config = &loaded.sourced.config;
-        let checked = certificate::read_secrets(config).and_then(|()| certificate::check(config));
-        let warnings = checked.map_err(|why| lines(format!("{why:#}")))?;
-        loaded.warnings.extend(warnings);
-        Ok(loaded)
+        check_files(self.initial())
     }
+
+    fn load_with(&self, saved: &SavedSettings) -> Result<Loaded, Vec<String>> {
+        check_files(self.initial_with(Some(saved)))
+    }
+}
+
+/// Checks the certificates that a configuration names.
+fn check_files(read: Result<Loaded, ConfigErrors>) -> Result<Loaded, Vec<String>> {
+    let lines = |why: String| why.lines().map(str::to_owned).collect::<Vec<_>>();
+    let mut loaded = read.map_err(|errors| lines(errors.to_string()))?;
+
+    let config = &loaded.sourced.config;
+    let checked = certificate::read_secrets(config).and_then(|()| certificate::check(config));
+    let warnings = checked.map_err(|why| lines(format!("{why:#}")))?;
+    loaded.warnings.extend(warnings);
+    Ok(loaded)
+}
+
+fn read_saved(path: &Path, errors: &mut Vec<ConfigError>, warnings: &mut Vec<String>) -> SavedSettings {
+    // A user who may not enter the data directory cannot run the server, but may check its configuration file.
+    if path
+        .try_exists()
+        .is_err_and(|why| why.kind() == io::ErrorKind::PermissionDenied)
+    {
+        warnings.push(format!(
+            "{}: permission denied; what `setting set` has saved is left out",
+            path.display()
+        ));
+        return SavedSettings::default();
+    }
+
+    saved::read(path).unwrap_or_else(|found| {
+        errors.extend(found);
+        SavedSettings::default()
+    })
 }
 
 /// Reads a file, which may also be a pipe.

@@ -22,6 +22,7 @@
 //! The definitions are in `sections`, the types of their values in `values`. `read` applies each `source` to a `draft` that
 //! starts from a `profile`, and `check` compares the settings with each other. `sample` writes `angarium.toml` from the same
 //! definitions; `difference` compares two configurations for a reload, and `shared` combines those of a node and its cluster.
+//! `usual` lists the settings that a command can change, and `saved` keeps their values.
 
 mod check;
 mod config;
@@ -30,12 +31,14 @@ mod draft;
 mod profile;
 mod read;
 mod sample;
+mod saved;
 mod section;
 mod sections;
 mod setting;
 mod shared;
 mod source;
 pub mod text;
+mod usual;
 mod values;
 
 pub use config::Config;
@@ -44,6 +47,7 @@ pub use draft::ConfigError;
 pub use profile::Profile;
 pub use read::{data_directory, parse, parse_sourced};
 pub use sample::{SAMPLE, sample};
+pub use saved::{SAVED_SETTINGS_FILE, SavedSettings};
 pub use section::SettingScope;
 pub use sections::alerts::{ALERT_RULES, AlertReceiver, AlertsConfig, ReceiverKind};
 pub use sections::auth::{AuthConfig, OAuthConfig};
@@ -71,6 +75,7 @@ pub use sections::web::{AcmeChallenge, AcmeConfig, MtaStsMode, WebConfig};
 pub use sections::webhooks::WebhooksConfig;
 pub use setting::InvalidSetting;
 pub use source::{CONFIG_FILE, MAX_FILE, SettingOrigin, Source, environment};
+pub use usual::{SettingKind, USUAL_SETTINGS, UsualSetting};
 pub use values::byte_size::ByteSize;
 pub use values::duration::{parse_duration, print_duration};
 pub use values::endpoint::{Endpoint, Host};

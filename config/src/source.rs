@@ -41,6 +41,8 @@ pub enum SettingOrigin {
     Profile(Profile),
     /// A file, with line and column.
     File(Arc<str>, Option<(usize, usize)>),
+    /// The file in which `setting set` saves its values.
+    Saved(Arc<str>),
     /// An environment variable.
     Environment(Arc<str>),
     /// An option of the command line.
@@ -56,6 +58,7 @@ impl SettingOrigin {
             Self::Default => "default",
             Self::Profile(_) => "profile",
             Self::File(..) => "file",
+            Self::Saved(_) => "saved",
             Self::Environment(_) => "environment",
             Self::CommandLine(_) => "command line",
             Self::Cluster => "cluster",
@@ -69,7 +72,10 @@ impl fmt::Display for SettingOrigin {
             Self::Default | Self::Cluster => f.write_str(self.word()),
             Self::Profile(profile) => write!(f, "profile {profile}"),
             Self::File(name, Some((line, column))) => write!(f, "{name}:{line}:{column}"),
-            Self::File(name, None) | Self::Environment(name) | Self::CommandLine(name) => f.write_str(name),
+            Self::File(name, None)
+            | Self::Saved(name)
+            | Self::Environment(name)
+            | Self::CommandLine(name) => f.write_str(name),
         }
     }
 }
@@ -135,6 +141,11 @@ impl Source {
     /// An option of the command line that stands for a setting.
     pub fn option(option: &str, key: &str, value: &str) -> Self {
         Self::setting(SettingOrigin::CommandLine(option.into()), key, value)
+    }
+
+    /// Whether it is a configuration file.
+    pub const fn is_file(&self) -> bool {
+        matches!(self.origin, SettingOrigin::File(..))
     }
 
     /// One setting. The key `host` stands for the addresses of the listener `mx`, and `port` for its port.

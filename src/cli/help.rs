@@ -26,7 +26,7 @@ pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
 const TASKS: [(&str, &str); 11] = [
     (
         "Run a server",
-        "setup adopt serve status today check reload web certificate",
+        "setup adopt serve status today check reload setting web certificate",
     ),
     (
         "Accounts and addresses",

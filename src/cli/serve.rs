@@ -67,7 +67,7 @@ impl Serve {
         let descriptors = limits::raise_descriptors();
         tracing::info!(target: "angarium", descriptors, profile = %config.server.profile, "starting");
         for warning in &loaded.warnings {
-            tracing::warn!(target: "angarium", warning, "the configuration has an old setting");
+            tracing::warn!(target: "angarium", warning, "the configuration has a setting that needs attention");
         }
 
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;

@@ -60,6 +60,22 @@ fn renew(node: &TestMember) -> Result<(PathBuf, String)> {
 }
 
 #[tokio::test]
+async fn a_command_cannot_change_a_setting_on_one_node() -> Result<()> {
+    let cluster = start(&["one"], &size(3)).await?;
+    let node = &cluster.nodes[0];
+
+    let mut shell = testkit::Shell::connect(&node.program.home.socket()).await?;
+    shell
+        .refused(
+            "setting set smtp.max_message_size 4MiB",
+            "configuration file of every node",
+        )
+        .await?;
+    assert!(!node.program.home.data().join("settings.toml").exists());
+    offers_size(node, 3).await
+}
+
+#[tokio::test]
 async fn a_reload_on_any_node_reaches_all_also_after_a_restart() -> Result<()> {
     let mut cluster = start(&["one", "two", "three"], &size(3)).await?;
     offers_size(&cluster.nodes[2], 3).await?;

@@ -58,6 +58,10 @@ impl Loader for HomeLoader {
     fn load(&self) -> Result<Loaded, Vec<String>> {
         self.0.sources().load()
     }
+
+    fn load_with(&self, saved: &config::SavedSettings) -> Result<Loaded, Vec<String>> {
+        self.0.sources().load_with(saved)
+    }
 }
 
 impl Node {

@@ -2,10 +2,12 @@
 
 pub mod operation;
 pub mod reloader;
+pub mod saved;
+pub mod settings;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use config::{Config, Difference, Explained, Sourced, difference};
+use config::{Config, Difference, Explained, SavedSettings, Sourced, difference};
 use message::{id::ReceiptId, time::Timestamp};
 
 /// Where configurations come from: files, environment and command line, as the program reads them.
@@ -15,6 +17,14 @@ pub trait Loader: Send + Sync + 'static {
     /// # Errors
     /// Every error, also those in files that the configuration names.
     fn load(&self) -> Result<Loaded, Vec<String>>;
+
+    /// The same with these settings instead of those that are saved. Blocks.
+    ///
+    /// # Errors
+    /// As [`Self::load`], and when the saved settings are not among its sources.
+    fn load_with(&self, _saved: &SavedSettings) -> Result<Loaded, Vec<String>> {
+        Err(vec!["this server does not use saved settings".to_owned()])
+    }
 
     /// Called when everything that a loaded configuration needs is prepared, just before the switch. A cluster stores its shared
     /// settings here. Blocks.

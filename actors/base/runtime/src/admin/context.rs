@@ -8,7 +8,7 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use config::{Config, Explained};
+use config::{Config, Explained, SettingOrigin};
 use futures_util::future::BoxFuture;
 use message::{id::TenantId, time::Timestamp};
 use operation_schema::Problem;
@@ -107,6 +107,13 @@ impl AdminContext {
         let value = explained.iter().find(|value| value.key == key)?;
         let shown = value.value.as_deref().unwrap_or("none");
         Some(format!("{key} = {shown} ({})", value.origin))
+    }
+
+    /// Where the value of a setting comes from.
+    pub fn source_of(&self, key: &str) -> SettingOrigin {
+        let explained = self.explained.load();
+        let value = explained.iter().find(|value| value.key == key);
+        value.map_or(SettingOrigin::Default, |value| value.origin.clone())
     }
 
     /// Sets the supervision tree, once it is up.

@@ -20,7 +20,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{ConfigChanges, ConfigSubscriber, Loaded, Loader, ReloadOutcome, Reloaded};
+use super::{
+    ConfigChanges, ConfigSubscriber, Loaded, Loader, ReloadOutcome, Reloaded,
+    saved::{CheckedEdit, EditEffect, SettingEdit, refusal},
+};
 use crate::admin::AdminContext;
 
 /// How long a caller may wait: for reloads before its own, and for slow sources.
@@ -49,6 +52,15 @@ pub enum Msg {
         /// Where the changes go, or the reason why the old configuration stays.
         reply: Reply<Result<ConfigChanges, ReloadOutcome>>,
     },
+    /// Change one saved setting. The caller writes the audit log.
+    Edit {
+        /// The setting and its value.
+        edit: SettingEdit,
+        /// Whether it is only to be checked.
+        is_plan: bool,
+        /// Where its effect goes, or the reason why the old value stays.
+        reply: Reply<Result<EditEffect, Problem>>,
+    },
 }
 
 /// A request for a reload.
@@ -75,6 +87,21 @@ pub async fn request(reloader: &Address<Msg>, request: ReloadRequest) -> Result<
         Err(CallError::Unavailable) => Err(Problem::failed("the reloader is not running; try again")),
         Err(CallError::Unknown) => Err(Problem::failed(
             "the reload did not finish in time; the audit log shows its outcome",
+        )),
+    }
+}
+
+/// Changes a saved setting and waits until it is in use, or only checks the change.
+///
+/// # Errors
+/// Why the old value stays, or that the outcome is unknown.
+pub async fn edit(reloader: &Address<Msg>, edit: SettingEdit, is_plan: bool) -> Result<EditEffect, Problem> {
+    let message = |reply| Msg::Edit { edit, is_plan, reply };
+    match reloader.call(CALL_LIMIT, message).await {
+        Ok(edited) => edited,
+        Err(CallError::Unavailable) => Err(Problem::failed("the reloader is not running; try again")),
+        Err(CallError::Unknown) => Err(Problem::failed(
+            "the reloader did not answer; `setting list` shows the value in use",
         )),
     }
 }
@@ -137,6 +164,7 @@ impl Actor for Reloader {
         match msg {
             Msg::Reload { request, reply } => state.reload(request, reply).await,
             Msg::Follow { loader, reply } => reply.send(state.follow(loader).await),
+            Msg::Edit { edit, is_plan, reply } => state.edit(edit, is_plan, reply).await,
         }
         Ok(())
     }
@@ -154,6 +182,44 @@ impl State {
         let mut changes = ConfigChanges::default();
         let switched = args.reload(began, false, &mut changes).await;
         switched.map(|_| changes)
+    }
+
+    /// Checks an edit, switches to it, and starts the task that replies.
+    async fn edit(&mut self, edit: SettingEdit, is_plan: bool, reply: Reply<Result<EditEffect, Problem>>) {
+        let began = Instant::now();
+        let checked = match self.args.check(edit).await {
+            Ok(checked) => checked,
+            Err(why) => return reply.send(Err(why)),
+        };
+        let effect = checked.effect.clone();
+        if is_plan {
+            return reply.send(Ok(effect));
+        }
+
+        let args = Args {
+            loader: Arc::new(checked),
+            ..self.args.clone()
+        };
+        let mut changes = ConfigChanges::default();
+        let configured = match args.reload(began, false, &mut changes).await {
+            Ok(configured) => configured,
+            Err(outcome) => return reply.send(Err(refusal(outcome.errors()))),
+        };
+        for line in changes.lines() {
+            tracing::info!(target: "angarium::reload", "{line}");
+        }
+
+        self.reply_later(async move {
+            wait_for_actors(configured).await;
+            reply.send(Ok(effect));
+        });
+    }
+
+    fn reply_later(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        // A task that has ended stays in the set until it is joined.
+        while self.replies.try_join_next().is_some() {}
+
+        self.replies.spawn(boxed(task));
     }
 
     /// Reloads, and starts the task that logs the result and replies.
@@ -176,14 +242,9 @@ impl State {
             }
         };
 
-        // A task that has ended stays in the set until it is joined.
-        while self.replies.try_join_next().is_some() {}
-
-        self.replies.spawn(boxed(async move {
-            if let Some(configured) = configured
-                && timeout(CONFIGURE_LIMIT, configured).await.is_err()
-            {
-                tracing::warn!(target: "angarium::reload", "some actors are busy and take the new settings later");
+        self.reply_later(async move {
+            if let Some(configured) = configured {
+                wait_for_actors(configured).await;
             }
 
             reloaded.took = began.elapsed();
@@ -193,7 +254,13 @@ impl State {
             }
             count(&reloaded);
             reply.send(reloaded);
-        }));
+        });
+    }
+}
+
+async fn wait_for_actors(configured: impl Future<Output = ()>) {
+    if timeout(CONFIGURE_LIMIT, configured).await.is_err() {
+        tracing::warn!(target: "angarium::reload", "some actors are busy and take the new settings later");
     }
 }
 
@@ -222,6 +289,15 @@ impl Args {
         let loader = Arc::clone(&self.loader);
         let loaded = self.context.reads.run(move || loader.load()).await;
         loaded.unwrap_or_else(|why| Err(vec![why.to_string()]))
+    }
+
+    async fn check(&self, edit: SettingEdit) -> Result<CheckedEdit, Problem> {
+        let args = self.clone();
+        let checked = self.context.reads.run(move || {
+            let in_use = args.in_use().loaded.sourced.clone();
+            edit.check(&*args.loader, &in_use)
+        });
+        checked.await.unwrap_or_else(|why| Err(refusal(&[why])))
     }
 
     /// Prepares everything that may fail, then switches. Once begun this is finished, whatever happens to the reloader. What is
