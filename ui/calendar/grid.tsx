@@ -160,6 +160,8 @@ function optionsOf(current: () => GridProps): Calendar.Options {
     longPressDelay: LONG_PRESS_MS,
     selectable: true,
     eventContent: (info) => entryContent(info, current().selected),
+    // `eventContent` writes the times. The library would spend a tenth of a page turn on its own.
+    eventTimeFormat: () => '',
     eventDrop: moved,
     eventResize: moved,
     dateClick: clicked,
@@ -180,6 +182,7 @@ export function Grid(props: GridProps) {
   const { view, day, entries, selected } = props;
   const box = useRef<HTMLDivElement>(null);
   const calendar = useRef<Calendar | null>(null);
+  const scrolled = useRef<number | null>(null);
   const latest = useRef(props);
   latest.current = props;
 
@@ -215,9 +218,8 @@ export function Grid(props: GridProps) {
 
   useLayoutEffect(() => {
     // The library scrolls to this time whenever the days change.
-    const hours = box.current?.querySelector('.ec-time-grid .ec-main');
-    if (hours?.scrollTop)
-      calendar.current?.setOption('scrollTime', Math.round((hours.scrollTop / SLOT_PIXELS + 0.5) * SLOT_SECONDS));
+    if (scrolled.current !== null)
+      calendar.current?.setOption('scrollTime', Math.round((scrolled.current / SLOT_PIXELS + 0.5) * SLOT_SECONDS));
 
     calendar.current
       ?.setOption('view', LIBRARY_VIEWS[view])
@@ -237,5 +239,10 @@ export function Grid(props: GridProps) {
     return () => void requestAnimationFrame(() => focusEntry(selected));
   }, [selected]);
 
-  return <div class="calendar-grid" ref={box} />;
+  // Reading the position when the page is turned would cost a layout.
+  function onScroll({ target }: Event): void {
+    if (target instanceof Element && target.matches('.ec-time-grid .ec-main')) scrolled.current = target.scrollTop;
+  }
+
+  return <div class="calendar-grid" ref={box} onScrollCapture={onScroll} />;
 }

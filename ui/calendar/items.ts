@@ -40,7 +40,7 @@ export const nameOf = (collection: Collection): string =>
 /** Whoever shares a calendar chooses this text, and it goes into a style, so only a plain colour passes. */
 export function colourOf(collection?: Collection): string {
   const colour = collection?.colour ?? '';
-  return /^#?\w+$/.test(colour) && CSS.supports('color', colour) ? colour : 'var(--accent)';
+  return /^(#[\da-f]{3,8}|[a-z]+)$/i.test(colour) ? colour : 'var(--accent)';
 }
 
 export const titleOf = ({ title }: { title?: string }): string => title || t('No title');

@@ -128,14 +128,10 @@ export default function CalendarPage() {
   const isLoaded = Boolean(period.data && collections.data);
 
   const calendars = collections.data ?? [];
-  const events = (isLoaded ? (period.data ?? []) : []).filter(({ collection }) => !hidden.includes(collection));
+  const shown = new Map(calendars.filter(({ id }) => !hidden.includes(id)).map((calendar) => [calendar.id, calendar]));
+  const events = (period.data ?? []).filter(({ collection }) => shown.has(collection));
   const entries = [
-    ...events.map((event) =>
-      eventEntry(
-        event,
-        calendars.find(({ id }) => id === event.collection),
-      ),
-    ),
+    ...events.map((event) => eventEntry(event, shown.get(event.collection))),
     ...taskEntries(tasks.data ?? [], span),
   ];
 

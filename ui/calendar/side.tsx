@@ -6,7 +6,6 @@ import { AddressField } from '../mail/compose/addresses';
 import type { Row } from '../shared/api';
 import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
-import { redraw } from '../shared/redraw';
 import { select, setParameters } from '../shared/route';
 import { showError } from '../shared/toast';
 import { COLLECTIONS } from './collections';
@@ -93,9 +92,11 @@ export function Colleagues({ addresses, times }: { addresses: string[]; times: R
 
 /** A browser asks for the permission only after a click. */
 export function ReminderPermission() {
-  if (!('Notification' in window) || Notification.permission !== 'default') return null;
+  const [permission, setPermission] = useState(() => 'Notification' in window && Notification.permission);
+  if (permission !== 'default') return null;
+
   return (
-    <button class="bare permission" onClick={() => Notification.requestPermission().then(redraw, showError)}>
+    <button class="bare permission" onClick={() => Notification.requestPermission().then(setPermission, showError)}>
       {t('Show reminders as notifications')}
     </button>
   );
