@@ -68,7 +68,7 @@ function AllAccounts() {
     { name: 'Name', cell: (row) => row.name },
     {
       name: 'State',
-      width: 116,
+      width: 132,
       isEssential: true,
       cell: (row) => (row.suspended ? badge('Suspended', 'warning') : 'Active'),
     },

@@ -2,6 +2,7 @@
 import { previewOf } from '../account/mail';
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row, statusOf, withQuery } from '../shared/api';
+import { ask } from '../shared/dialog';
 import { capital, count, dateTime, quoted, sentence, shortTime, size } from '../shared/format';
 import { type Updates, useData, useList } from '../shared/live';
 import { badge, Choice, Empty, facts, loaded, Notice, Panel, Search, Section } from '../shared/parts';
@@ -9,6 +10,7 @@ import { parameter } from '../shared/route';
 import { can } from '../shared/session';
 import type { Columns } from '../shared/table';
 import { amount, ListPage, type Selected, tenantColumn } from './list';
+import { readWithToken } from './mail-access';
 import { QueueActions } from './queue-actions';
 
 type Queued = Answer<'queue_show'>;
@@ -165,22 +167,31 @@ function Recipients() {
   );
 }
 
-const Preview = ({ id }: Selected) => loaded(useData<'quarantine_show'>(path`/quarantine/${id}`), previewOf);
+async function preview(id: string): Promise<void> {
+  const answer = await readWithToken(path`/quarantine/${id}`, { name: 'quarantine preview', scope: ['mail:read'] });
+  const message = JSON.parse(await answer.text()) as Answer<'quarantine_show'>;
+  ask({
+    title: 'Message in quarantine',
+    text: 'The audit log records that you have read it.',
+    body: previewOf(message),
+  });
+}
 
-/** The text needs the right to read mail. */
 const QuarantineDetails = ({ id, row }: Selected<Row<'quarantine_list'>>) => (
   <Panel title="Message in quarantine">
     {row ? (
       <>
         <div class="buttons">
           <QueueActions message={id} isHeld mayBounce={false} />
+          <Action scope="tokens:write" label="Preview" run={() => preview(id)} />
         </div>
-        {can('mail:read', 'tenant') ? (
-          <Preview id={id} />
-        ) : (
-          facts({ From: row.from, Subject: row.subject, 'Held because': sentence(row.why) })
-        )}
-        {facts({ To: row.to.join(', '), Arrived: dateTime(row.arrived) })}
+        {facts({
+          From: row.from,
+          Subject: row.subject,
+          'Held because': sentence(row.why),
+          To: row.to.join(', '),
+          Arrived: dateTime(row.arrived),
+        })}
       </>
     ) : (
       <Notice>It is no longer in quarantine.</Notice>

@@ -1,15 +1,16 @@
 // Personal data: exports, erasures, retention, legal holds and the archive.
 import { useState } from 'preact/hooks';
 import { Action, type ActionProps, change, REASON } from '../shared/action';
-import { type Answer, API, path, problemOf, request, type Row, withQuery } from '../shared/api';
+import { type Answer, path, type Row, withQuery } from '../shared/api';
 import { ask } from '../shared/dialog';
 import type { Field, Texts } from '../shared/form';
 import { capital, dateTime, day, plural, sentence } from '../shared/format';
-import { refresh, useData, useList } from '../shared/live';
+import { useData, useList } from '../shared/live';
 import { badge, facts, Item, items, loaded, saveAs, Section } from '../shared/parts';
 import { can, user } from '../shared/session';
 import { ArchiveSearch } from './archive';
 import { authorOf } from './changes';
+import { readWithToken } from './mail-access';
 import { Page, paragraphs } from './page';
 import { isOperator } from './roles';
 
@@ -30,20 +31,10 @@ const KEEP: Field = { name: 'keep', label: 'Keep for', attributes: { placeholder
 
 const Edit = (props: ActionProps) => <Action scope="archive:write" {...props} />;
 
-/** A session cannot read the mail of others, so this uses a token for one download. */
 async function download(at: string, { account, reason }: Texts): Promise<void> {
-  const wanted = { name: 'export', account, scope: ['mail:read', 'accounts:read'], expires: '1h' };
-  const { id, token } = await request<Required<Answer<'token_add'>>>('POST', `${at}/tokens`, wanted);
-
-  try {
-    const address = withQuery(API + path`/accounts/${account}/export.zip`, { reason });
-    const response = await fetch(address, { headers: { Authorization: `Bearer ${token}` }, credentials: 'omit' });
-    if (!response.ok) throw await problemOf(response);
-    saveAs(await response.blob(), `${account}.zip`);
-  } finally {
-    await request('DELETE', at + path`/tokens/${id}`);
-    refresh();
-  }
+  const address = withQuery(path`/accounts/${account}/export.zip`, { reason });
+  const archive = await readWithToken(address, { name: 'export', account, scope: ['mail:read', 'accounts:read'] }, at);
+  saveAs(archive, `${account}.zip`);
 }
 
 function Exports({ at }: OfTenant) {

@@ -19,7 +19,7 @@ const LIST_UPDATES = { ...UPDATES, every: 10_000 };
 
 const COLUMNS: Columns<Row<'tenant_list'>> = [
   { name: 'Tenant', cell: (row) => row.tenant },
-  { name: 'State', width: 116, isEssential: true, cell: (row) => badge(capital(row.status), LEVELS[row.status]) },
+  { name: 'State', width: 132, isEssential: true, cell: (row) => badge(capital(row.status), LEVELS[row.status]) },
   { name: 'Tier', width: 120, cell: (row) => row.tier && capital(row.tier) },
   { name: 'Accounts', width: 170, isNumber: true, cell: (row) => used(row, 'accounts') },
   { name: 'Storage', width: 230, isNumber: true, cell: (row) => used(row, 'size') },

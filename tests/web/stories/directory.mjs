@@ -65,6 +65,10 @@ story('manage an account and an alias, and undo changes', async (tab, server) =>
   await tab.visit('Aliases');
   await tab.act('Add alias', { Alias: 'sales@localhost', 'Goes to': 'postmaster@localhost, bob@example.net' });
   await tab.select('bob@example.net');
+  await tab.act('Change', { 'Goes to': 'postmaster@localhost, bbo@localhost' });
+  await tab.see('bbo@localhost is not an account or alias');
+  await tab.see('bbo@localhost', tab.fact('Goes to'));
+  await tab.check();
   // The toast must not time out.
   await tab.page.evaluate(() => void (globalThis.setInterval = () => 0));
   await tab.act('Delete');

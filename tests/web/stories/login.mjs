@@ -58,6 +58,18 @@ story('an owner changes the password, sets up a second factor, and logs in with 
   await tab.see('Your session has ended.');
 });
 
+story('the links to the app and to the API load their own pages', async (tab, server) => {
+  await server.addAccount('alice@localhost', 'operator');
+  await tab.logIn('alice@localhost');
+  for (const [name, path] of [['API', '/api/v1/docs'], ['Your mail and calendar', '/mail']]) {
+    await tab.page.goto('/');
+    const loading = tab.page.waitForRequest((request) => request.isNavigationRequest());
+    await tab.follow(name);
+    assert.equal(new URL((await loading).url()).pathname, path);
+    await tab.page.waitForURL(`**${path}**`);
+  }
+});
+
 story('single sign-on is offered, and its failure is explained', async (tab) => {
   await tab.page.goto('/');
   await tab.page.getByRole('link', { name: 'Log in with single sign-on' }).click();
@@ -82,7 +94,7 @@ for (const [role, pages] of Object.entries(PAGES)) {
     await server.addAccount('bob@acme.example');
     await server.send({ to: 'postmaster@localhost', subject: 'Of another tenant' });
     await tab.logIn('staff@acme.example');
-    assert.deepEqual(await tab.pages(), [...pages, 'Calendar', 'Contacts', 'Tasks', 'Mail rules', 'Devices', 'API']);
+    assert.deepEqual(await tab.pages(), [...pages, 'API']);
     for (const name of pages) {
       await tab.visit(name);
       if (name === 'Accounts' || name === 'Domains') await tab.select('acme.example');

@@ -17,6 +17,11 @@ story('an administrator imports people, makes a group, and handles a leaver, a b
   await tab.click('Done');
   await tab.see('Bob Müller');
 
+  await tab.act('Add account', { Address: 'carol@localhost', 'Full name': 'Carol Diaz', 'Let them choose': true });
+  assert.match(await tab.secret(), /#invitation=/);
+  await tab.see('Carol Diaz', tab.fact('Name'));
+  await tab.check();
+
   await tab.visit('Groups');
   await tab.act('Add group', { Address: DESK, Members: ALICE, 'A shared mailbox': true });
   await tab.act('Add members', { Members: BOB });

@@ -47,10 +47,11 @@ story('the palette goes to pages, and shows a change before it makes it', async 
   const suspended = async () => (await server.get('/accounts/postmaster@localhost')).suspended;
   await tab.logIn();
   // No key is lost, however slow the network is.
-  await tab.page.route('**/palette.js', () => {});
+  await tab.page.route('**/*.js', () => {});
   await keyboard.press('Control+k');
   await keyboard.type('acc sus');
   assert.equal(await tab.dialog.getByRole('combobox').inputValue(), 'acc sus');
+  await tab.page.unroute('**/*.js');
   await tab.see('account suspend', tab.dialog);
   await tab.check();
   await keyboard.type('\npostmaster@localhost\n');
@@ -59,7 +60,9 @@ story('the palette goes to pages, and shows a change before it makes it', async 
   await keyboard.press('Enter');
   await tab.see('done: suspend', tab.dialog);
   await tab.check();
-  await tab.dialog.getByRole('combobox').fill('accounts');
+  await tab.dialog.getByRole('combobox').fill('import');
+  await tab.see('account import', tab.dialog);
+  await tab.see('Accounts', tab.dialog.getByRole('option', { selected: true }));
   await keyboard.press('Enter');
   await tab.see('Suspended', tab.row('postmaster@'));
 });

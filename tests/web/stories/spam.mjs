@@ -45,11 +45,19 @@ story('mail in quarantine is previewed as text, and released by its recipient or
   await until(async () => (await server.shell('mail', 'list', USER)).items.length === 1);
 
   await tab.logIn();
-  await page.goto('/queue?show=quarantined');
+  await tab.see('1 message is in quarantine');
+  await tab.see('None has been made');
+  await tab.check();
+  await tab.follow('Show quarantine');
   await tab.select('Second');
   await tab.see('service@bank.example', tab.panel);
   assert.equal(await tab.panel.getByRole('button', { name: /Bounce/ }).count(), 0);
   await tab.check();
+  await tab.click('Preview', tab.panel);
+  await tab.see('Log in at https[:]//thief[.]example/', tab.dialog);
+  await tab.check();
+  await tab.click('Done');
+  assert(!(await server.get('/tokens')).items.some(({ name }) => name === 'quarantine preview'));
   await tab.click('Release', tab.panel);
   await tab.see('No mail is in quarantine');
 }, CHECKED);
