@@ -24,6 +24,7 @@ const LIBRARY_VIEWS = { day: 'timeGridDay', week: 'timeGridWeek', month: 'dayGri
 const SLOT_SECONDS = 1800;
 const SLOT_PIXELS = 27;
 const LONG_PRESS_MS = 400;
+const CLICK_PIXELS = 16;
 /** From these lengths on, an event has room for a line with its time, and for one with its place. */
 const TWO_LINES_MINUTES = 45;
 const WITH_PLACE_MINUTES = 90;
@@ -119,13 +120,20 @@ function libraryEvent(entry: Entry): Calendar.EventInput {
   };
 }
 
+/** Where the pointer went down last. */
+let pressedAt = { x: 0, y: 0 };
+
 function optionsOf(current: () => GridProps): Calendar.Options {
   const moved = ({ event, oldEvent }: { event: Calendar.Event; oldEvent: Calendar.Event }): void => {
     const span = spanOf(event);
     if (JSON.stringify(span) !== JSON.stringify(spanOf(oldEvent))) current().onMove(String(event.id), span);
   };
 
-  function clicked({ date, allDay, view }: Calendar.DateClickInfo): void {
+  function clicked({ date, allDay, view, jsEvent }: Calendar.DateClickInfo): void {
+    // The library takes the end of a swipe for a click.
+    const { clientX, clientY } = jsEvent as PointerEvent;
+    if (Math.hypot(clientX - pressedAt.x, clientY - pressedAt.y) > CLICK_PIXELS) return;
+
     const isMonth = view.type === LIBRARY_VIEWS.month;
     if (isMonth && isPhone()) return showDay(dayOf(date));
     if (allDay && !isMonth) return current().onCreate({ start: dayOf(date), end: addDays(dayOf(date), 1) });
@@ -244,5 +252,12 @@ export function Grid(props: GridProps) {
     if (target instanceof Element && target.matches('.ec-time-grid .ec-main')) scrolled.current = target.scrollTop;
   }
 
-  return <div class="calendar-grid" ref={box} onScrollCapture={onScroll} />;
+  return (
+    <div
+      class="calendar-grid"
+      ref={box}
+      onScrollCapture={onScroll}
+      onPointerDownCapture={({ clientX, clientY }) => (pressedAt = { x: clientX, y: clientY })}
+    />
+  );
 }

@@ -261,6 +261,14 @@ mailStory('tasks and the calendar work on a phone', async (tab, server) => {
     await tab.check();
   }
 
+  // A swipe turns the page, and is no tap on a day.
+  const protocol = await page.context().newCDPSession(page);
+  const timestamp = Date.now() / 1000;
+  const touch = (type, ...touchPoints) => protocol.send('Input.dispatchTouchEvent', { type, touchPoints, timestamp });
+  await Promise.all([touch('touchStart', { x: 120, y: 400 }), touch('touchMove', { x: 300, y: 404 }), touch('touchEnd')]);
+  await page.getByRole('heading', { name: 'February 2098', level: 1 }).waitFor();
+  await tab.click('Later');
+
   await tab.click('Tasks');
   await page.getByLabel('New task').fill('Oil the bench');
   await tab.press('Enter');
