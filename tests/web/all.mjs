@@ -1,13 +1,16 @@
 // All browser tests; see ui/README.md.
-import './stories/view.mjs';
 import './stories/login.mjs';
+import './stories/passkeys.mjs';
 import './stories/directory.mjs';
 import './stories/people.mjs';
 import './stories/mail.mjs';
 import './stories/rules.mjs';
 import './stories/account.mjs';
 import './stories/calendar.mjs';
+import './stories/contacts.mjs';
+import './stories/files.mjs';
 import './stories/server.mjs';
+import './stories/configuration.mjs';
 import './stories/retention.mjs';
 import './stories/pages.mjs';
 import './stories/webmail-day.mjs';

@@ -25,7 +25,7 @@ export class Tab {
 
   static async open(browser, server, options = {}) {
     const tab = new Tab();
-    const page = await browser.newPage({ baseURL: server.origin, viewport: { width: 1360, height: 850 }, reducedMotion: 'reduce', ...options });
+    const page = await browser.newPage({ baseURL: server.origin, viewport: { width: 1360, height: 850 }, reducedMotion: 'reduce', locale: 'en-GB', ...options });
     page.setDefaultTimeout(PATIENCE_MS);
     page.on('pageerror', (error) => tab.errors.push(error.stack));
     page.on('console', (message) => {

@@ -103,11 +103,11 @@ export function webmail(tab, user = USER) {
     async start(path = '/mail') {
       await page.goto(path);
       await tab.submit({ 'Email address': user, Password: PASSWORD });
-      await page.locator('.mail').waitFor();
+      await page.locator('.app').waitFor();
       await tab.loaded();
     },
     async loaded() {
-      await page.locator('.mail:not([hidden]), .login').first().waitFor();
+      await page.locator('.app:not([hidden]), .login').first().waitFor();
       await page.locator('[aria-busy="true"]').first().waitFor({ state: 'detached' });
     },
     deliver: ({ text = 'Hello.', ...message }) => server.send({ to: user, rest: `\r\n${text}`, ...message }),

@@ -1,4 +1,4 @@
-//! The console, the webmail, the account page, and the files that they load. `build.rs` has compressed them into the program.
+//! The app, the console, the account page, and the files that they load. `build.rs` has compressed them into the program.
 
 mod frame;
 
@@ -16,6 +16,8 @@ use hyper::{
 };
 use operation_schema::Problem;
 
+use self::frame::Frame;
+
 include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// The prefix of files that are read from `web.assets`.
@@ -26,8 +28,13 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
     img-src 'self' blob: data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
 
-/// The service worker of the webmail.
-const WORKER: &str = "mail/worker.js";
+/// The service worker of the app.
+const WORKER: &str = "worker.js";
+
+/// The first segments of the app's paths. `ui/shared/app-pages.ts` has the same.
+const APP_PAGES: [&str; 8] = [
+    "mail", "calendar", "tasks", "contacts", "files", "settings", "rules", "devices",
+];
 
 /// Answers with a page or a file, or that there is none.
 pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, Problem> {
@@ -36,10 +43,10 @@ pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, 
     let name = match path.strip_prefix(prefix).and_then(|rest| rest.strip_prefix('/')) {
         Some(name) if is_file_name(name) => name,
         _ if path == "/api/v1/docs" => "api.html",
-        _ if path == "/mail" || path.starts_with("/mail/") => "mail.html",
+        _ if path.split('/').nth(1).is_some_and(|first| APP_PAGES.contains(&first)) => "app.html",
         _ if path == "/account" || path.starts_with("/account/") => "account.html",
         _ if !is_console_page(path) => return Err(not_found()),
-        _ if Network::any_contains(&settings.console, request.peer.ip()) => "admin.html",
+        _ if Network::any_contains(&settings.console, request.peer.ip()) => "console.html",
         _ if path == "/" => {
             let mut response = http::empty(StatusCode::SEE_OTHER);
             http::set(&mut response, LOCATION, "/mail");
@@ -52,15 +59,20 @@ pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, 
         }
     };
     let directory = settings.assets.as_deref();
-    let mut response = match frame::image_sources(name) {
-        Some(images) => frame::document(file(directory, frame::SCRIPT, false).await?, images)
+    if directory.is_none() && FILES.is_empty() {
+        return Err(Problem::not_found("this program was built without pages"));
+    }
+
+    let mut response = match Frame::named(name) {
+        Some(frame) => frame
+            .document(file(directory, frame.script, false).await?)
             .await
             .ok_or_else(not_found)?,
         None => file(directory, name, accepts_gzip(request)).await?,
     };
     if name == WORKER {
         let scope = HeaderName::from_static("service-worker-allowed");
-        http::set(&mut response, scope, "/mail");
+        http::set(&mut response, scope, "/");
     }
     if name.ends_with(".html") || name == WORKER {
         http::set(&mut response, CONTENT_SECURITY_POLICY, &policy(name));
@@ -74,11 +86,13 @@ pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, 
     Ok(response)
 }
 
-/// The only policy of Trusted Types is that of the webmail for the address of its service worker.
+/// Only the app has policies of Trusted Types: for the address of its service worker, and for the constant templates of the
+/// calendar's library.
 fn policy(name: &str) -> String {
     let rest = match name {
-        "mail.html" => {
-            "worker-src 'self'; manifest-src 'self'; frame-src 'self' blob:; media-src blob:; trusted-types worker"
+        "app.html" => {
+            "worker-src 'self'; manifest-src 'self'; frame-src 'self' blob:; media-src blob:; \
+             trusted-types worker svelte-trusted-html"
         }
         _ => "trusted-types 'none'",
     };
@@ -150,6 +164,7 @@ fn media_type(name: &str) -> &'static str {
         Some("js" | "mjs") => "text/javascript; charset=utf-8",
         Some("css") => "text/css; charset=utf-8",
         Some("webmanifest") => "application/manifest+json",
+        Some("json") => "application/json",
         Some("svg") => "image/svg+xml",
         _ => "text/plain; charset=utf-8",
     }

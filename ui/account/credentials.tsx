@@ -1,0 +1,114 @@
+// What opens an account besides its password. Administrators see it in the account's panel, the owner in the settings.
+import { Action, change } from '../shared/action';
+import { path } from '../shared/api';
+import { showSecret } from '../shared/dialog';
+import type { Field, Texts } from '../shared/form';
+import { day, shortTime } from '../shared/format';
+import { t } from '../shared/language';
+import { useList } from '../shared/live';
+import { Item, items, Section } from '../shared/parts';
+
+export const NEW_PASSWORD: Field = {
+  name: 'password',
+  label: t('New password'),
+  type: 'password',
+  attributes: { autocomplete: 'new-password' },
+};
+
+const days = (count: number): string => t('{count, plural, one {# day} other {# days}}', { count });
+
+export const EXPIRY: Field = {
+  name: 'expires',
+  label: t('Valid for'),
+  isOptional: true,
+  options: [
+    ['', t('No end')],
+    ['1d', t('A day')],
+    ['30d', days(30)],
+    ['90d', days(90)],
+    ['365d', t('A year')],
+  ],
+};
+
+const APP_PASSWORD: Field[] = [
+  { name: 'name', label: t('Name'), hint: t('The device or program, such as “phone”.') },
+  {
+    name: 'protocol',
+    label: t('Only for'),
+    type: 'several',
+    hint: t('For all unless some are chosen.'),
+    options: [
+      ['imap', 'IMAP'],
+      ['smtp', 'SMTP'],
+      ['pop3', 'POP3'],
+      ['dav', 'CalDAV, CardDAV'],
+      ['activesync', 'ActiveSync'],
+    ],
+  },
+  EXPIRY,
+];
+
+const validity = (expires?: string | null): string =>
+  expires ? t('until {time}', { time: day(expires) }) : t('does not expire');
+
+/** The scope is that for adding one. */
+export function AppPasswords({ address, scope = 'passwords:write' }: { address: string; scope?: string }) {
+  const at = path`/accounts/${address}/app-passwords`;
+  const list = useList<'account_app_password_list'>(at);
+
+  async function add(values: Texts): Promise<void> {
+    const answer = await change<'account_app_password_add'>('POST', at, values);
+    showSecret(t('New app password'), t('Enter it in the mail program in place of the password.'), answer.app_password);
+  }
+
+  return (
+    <Section
+      title={t('App passwords')}
+      action={
+        <Action
+          scope={scope}
+          kind="bare"
+          label={t('Add app password')}
+          title={t('Add app password')}
+          fields={APP_PASSWORD}
+          run={add}
+        />
+      }
+    >
+      {items(
+        list,
+        t('None. With a password of its own, a lost device can be locked out alone.'),
+        ({ name, protocols, expires }) => (
+          <Item
+            key={name}
+            title={name}
+            detail={`${protocols?.join(', ').toUpperCase() ?? t('All protocols')} · ${validity(expires)}`}
+          >
+            <Action
+              scope="passwords:write"
+              kind="bare danger"
+              label={t('Remove')}
+              title={t('Remove “{name}”?', { name })}
+              text={t('Programs that use it can no longer log in.')}
+              run={(values) => change('DELETE', at + path`/${name}`, values)}
+            />
+          </Item>
+        ),
+      )}
+    </Section>
+  );
+}
+
+export function MailAccess({ address }: { address: string }) {
+  const list = useList<'account_mail_access'>(path`/accounts/${address}/mail-access`);
+  return (
+    <Section title={t('Programs with access to the mail')}>
+      {items(list, t('None.'), ({ name, made_by: maker, scopes, expires, last_used: used }) => (
+        <Item
+          title={t('{name}, made by {maker}', { name, maker })}
+          detail={`${scopes.join(', ')} · ${validity(expires)} · ${used ? t('last used {time}', { time: shortTime(used) }) : t('never used')}`}
+        />
+      ))}
+    </Section>
+  );
+}

@@ -1,0 +1,52 @@
+// The page of an invitation, on which a person chooses the password.
+import { useLayoutEffect } from 'preact/hooks';
+import { invalid, request } from '../shared/api';
+import { Brand, brandName } from '../shared/brand';
+import { type Field, Form, type Texts } from '../shared/form';
+import { t } from '../shared/language';
+import type { LoginAnswer } from '../shared/login';
+import { setUser } from '../shared/session';
+
+const attributes = { autocomplete: 'new-password' };
+const FIELDS: Field[] = [
+  {
+    name: 'password',
+    label: t('Password'),
+    type: 'password',
+    attributes,
+    hint: t('Several words that you use nowhere else make a good one.'),
+  },
+  { name: 'again', label: t('The same again'), type: 'password', attributes },
+];
+
+export const invitationCode = (): string | null => new URLSearchParams(location.hash.slice(1)).get('invitation');
+
+async function accept({ password, again }: Texts): Promise<void> {
+  if (password !== again) throw invalid('again', t('The two passwords differ.'));
+
+  const { address } = await request<{ address: string }>('POST', '/session/invitation', {
+    invitation: invitationCode(),
+    password,
+  });
+  history.replaceState(null, '', location.pathname);
+
+  // With a second factor, the usual login follows.
+  const answer = await request<LoginAnswer>('POST', '/session', { address, password });
+  setUser('code_required' in answer ? null : answer);
+}
+
+export function Invitation() {
+  useLayoutEffect(() => {
+    document.title = `${t('Choose your password')} · ${brandName()}`;
+  }, []);
+
+  return (
+    <main class="login">
+      <Brand />
+      <div class="card">
+        <h1>{t('Choose your password')}</h1>
+        <Form fields={FIELDS} action={t('Save and log in')} submit={accept} />
+      </div>
+    </main>
+  );
+}

@@ -1,0 +1,103 @@
+// The page of one's own account. The settings of the app have the same, but this also works for those who may not use JMAP.
+import { render } from 'preact';
+import { useLayoutEffect } from 'preact/hooks';
+import { Action } from '../shared/action';
+import { asError } from '../shared/api';
+import { Brand, brandName, readBranding } from '../shared/brand';
+import { ask, Dialog } from '../shared/dialog';
+import { t } from '../shared/language';
+import UserLogin, { ENDED } from '../shared/login';
+import { Failure, Section } from '../shared/parts';
+import { useRedraw } from '../shared/redraw';
+import { hasEnded, isLoggedIn, logOut, ofUser, readUser, setUser, user } from '../shared/session';
+import { showError, Toast, toast } from '../shared/toast';
+import { MailAccess } from './credentials';
+import { DeviceList } from './devices';
+import { Invitation, invitationCode } from './invitation';
+import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from './mail';
+import { History, LogIn, Sessions } from './security';
+
+function Account({ address }: { address: string }) {
+  useLayoutEffect(() => {
+    document.title = `${t('Your account')} · ${brandName()}`;
+
+    // The next user of this tab must not see them.
+    return () => {
+      ask(null);
+      toast(null);
+    };
+  }, []);
+
+  return (
+    <main class="account">
+      <div>
+        <h1>{t('Your account')}</h1>
+        <p class="secondary">{t('You are logged in as {address}.', { address })}</p>
+      </div>
+      <Quarantine />
+      <LogIn />
+      <Sessions />
+      <Section title={t('Phones')}>
+        <DeviceList address={address} />
+      </Section>
+      <Forwarding />
+      <Senders at={ofUser('/senders')} />
+      <DeletedMail />
+      <Exports />
+      <History />
+      <MailAccess address={address} />
+    </main>
+  );
+}
+
+function Page() {
+  if (invitationCode()) return <Invitation />;
+  if (!isLoggedIn()) return <UserLogin page="account" notice={hasEnded && ENDED} onLogIn={setUser} />;
+
+  return (
+    <>
+      <header class="account-bar">
+        <Brand />
+        <a class="button" href="/mail">
+          {t('Back to mail')}
+        </a>
+        <Action label={t('Log out')} run={logOut} />
+      </header>
+      {user.address ? (
+        <Account address={user.address} />
+      ) : (
+        <main class="account">
+          <h1>{t('Your account')}</h1>
+          <p>{t('This session came from a link or an identity provider, so it has no account.')}</p>
+        </main>
+      )}
+      <Dialog />
+    </>
+  );
+}
+
+function Root() {
+  useRedraw();
+  return (
+    <>
+      <Page />
+      <Toast />
+    </>
+  );
+}
+
+addEventListener('unauthorized', () => {
+  if (isLoggedIn()) readUser().catch(showError);
+});
+
+Promise.all([readUser(), readBranding().catch(showError)]).then(
+  () => render(<Root />, document.body),
+  (error: unknown) =>
+    render(
+      <main class="login">
+        <h1>{t('This page cannot start')}</h1>
+        <Failure error={asError(error)} />
+      </main>,
+      document.body,
+    ),
+);

@@ -1,0 +1,226 @@
+// What opens an account: its password, second factor, passkeys and sessions. The app, the account page and the console show these.
+import { Action, change } from '../shared/action';
+import { invalid, path, request, type Row } from '../shared/api';
+import { ask, showSecret } from '../shared/dialog';
+import type { Field, Texts } from '../shared/form';
+import { capital, day, shortTime } from '../shared/format';
+import { t } from '../shared/language';
+import { refresh, useJson, useList } from '../shared/live';
+import { Copyable, Item, items, Section } from '../shared/parts';
+import { addPasskey, hasPasskeys } from '../shared/passkeys';
+import { type Modules, QrCode } from '../shared/qr';
+import { ofUser, renewSession, user } from '../shared/session';
+import { toast } from '../shared/toast';
+import { AppPasswords, NEW_PASSWORD } from './credentials';
+
+interface Passkey {
+  id: string;
+  name: string;
+  created: string;
+  last_used: string | null;
+}
+
+const PASSWORD: Field = {
+  name: 'password',
+  label: t('Current password'),
+  type: 'password',
+  attributes: { autocomplete: 'current-password' },
+};
+const CODE: Field = { name: 'code', label: t('Code'), attributes: { autocomplete: 'one-time-code' } };
+const PASSWORDS: Field[] = [
+  { ...PASSWORD, name: 'old_password' },
+  NEW_PASSWORD,
+  { ...NEW_PASSWORD, name: 'repeated', label: t('Repeat it') },
+];
+
+/** In this order, because browsers also name their ancestors. */
+const BROWSERS = { Firefox: 'Firefox', Edg: 'Edge', Chrome: 'Chrome', Safari: 'Safari' };
+
+const mailProgram = (protocol: string): string => t('Mail program ({protocol})', { protocol });
+const PROTOCOLS: Record<string, string> = {
+  imap: mailProgram('IMAP'),
+  pop3: mailProgram('POP3'),
+  smtp: mailProgram('SMTP'),
+  jmap: mailProgram('JMAP'),
+  web: t('Browser'),
+  managesieve: t('Rule editor (ManageSieve)'),
+  dav: t('Calendar or contacts (DAV)'),
+  activesync: t('Phone (ActiveSync)'),
+};
+
+const browserOf = (client: string): string =>
+  Object.entries(BROWSERS).find(([token]) => client.includes(`${token}/`))?.[1] ?? (client || t('Unknown program'));
+
+async function changePassword({ repeated, ...values }: Texts): Promise<void> {
+  if (repeated !== values.password) throw invalid('repeated', t('The two passwords differ.'));
+
+  await renewSession(request('PUT', '/session/password', values));
+  toast({ text: t('Your password was changed.') });
+}
+
+async function turnOn(): Promise<void> {
+  const { secret, qr } = await request<{ secret: string; qr: Modules }>('POST', '/session/totp');
+
+  async function submit(values: Texts): Promise<void> {
+    const answer = await renewSession(
+      request<{ recovery_codes: string[] }>('PUT', '/session/totp', { secret, ...values }),
+    );
+    showSecret(
+      t('Recovery codes'),
+      t('If you lose your device, each code of this list logs you in once.'),
+      answer.recovery_codes.join('\n'),
+    );
+  }
+
+  ask({
+    title: t('Set up a second factor'),
+    text: t('Scan this with an authenticator app, or enter the key there. Then type the code that it shows.'),
+    body: (
+      <>
+        <QrCode {...qr} label={t('QR code')} />
+        <Copyable text={secret} what={t('secret')} />
+      </>
+    ),
+    fields: [CODE, PASSWORD],
+    action: t('Turn on'),
+    submit,
+  });
+}
+
+async function turnOff(values: Texts): Promise<void> {
+  await renewSession(request('DELETE', '/session/totp', values));
+  toast({ text: t('The second factor was turned off.') });
+}
+
+const lastUse = (at?: string | null): string => (at ? t('last used {time}', { time: shortTime(at) }) : t('never used'));
+
+function Passkeys() {
+  const { data, error } = useJson<{ items: Passkey[] }>('/session/passkeys');
+  const done = (text: string) => () => {
+    refresh();
+    toast({ text });
+  };
+
+  const add = hasPasskeys() && (
+    <Action
+      kind="bare"
+      label={t('Add passkey')}
+      title={t('Add passkey')}
+      fields={[{ name: 'name', label: t('Name'), value: browserOf(navigator.userAgent) }, PASSWORD]}
+      run={(values) => addPasskey(values).then(done(t('Passkey added.')))}
+    />
+  );
+  return (
+    <Section title={t('Passkeys')} action={add}>
+      {items(
+        { data: data?.items, error },
+        t('None. A passkey logs you in with your fingerprint, face or PIN. It needs HTTPS.'),
+        ({ id, name, last_used }) => (
+          <Item key={id} title={name} detail={lastUse(last_used)}>
+            <Action
+              kind="bare danger"
+              label={t('Remove')}
+              title={t('Remove “{name}”?', { name })}
+              fields={[]}
+              run={() => request('DELETE', '/session/passkeys', { id }).then(done(t('Passkey removed.')))}
+            />
+          </Item>
+        ),
+      )}
+    </Section>
+  );
+}
+
+export const LogIn = () => (
+  <>
+    <Section title={t('Log-in')}>
+      <ul class="items">
+        <Item title={t('Password')} detail={t('Changing it ends your other sessions.')}>
+          <Action label={t('Change password')} title={t('Change password')} fields={PASSWORDS} run={changePassword} />
+        </Item>
+        <Item
+          title={t('Second factor')}
+          detail={
+            user.totp ? t('On: logging in here needs a code from your app.') : t('Off: your password alone logs in.')
+          }
+        >
+          {user.totp ? (
+            <Action
+              kind="danger"
+              label={t('Turn off')}
+              title={t('Turn off the second factor?')}
+              fields={[CODE, PASSWORD]}
+              run={turnOff}
+            />
+          ) : (
+            <Action kind="primary" label={`${t('Set up')}…`} run={turnOn} />
+          )}
+        </Item>
+      </ul>
+    </Section>
+    <Passkeys />
+    <AppPasswords address={user.address ?? ''} />
+  </>
+);
+
+/** With `roles`, the names of these, administrators see the sessions of others too. */
+export function Sessions({ roles }: { roles?: Record<string, string> }) {
+  const list = useList<'session_list'>('/sessions');
+
+  const line = (it: Row<'session_list'>) => (
+    <Item
+      key={it.id}
+      title={roles ? it.name : browserOf(it.client)}
+      detail={[roles?.[it.role], roles && browserOf(it.client), it.peer, lastUse(it.last_used ?? it.created)]
+        .filter(Boolean)
+        .join(' · ')}
+    >
+      {it.current ? (
+        <span class="muted">{t('This session')}</span>
+      ) : (
+        <Action scope="tokens:write" label={t('End session')} run={() => change('DELETE', path`/sessions/${it.id}`)} />
+      )}
+    </Item>
+  );
+  return (
+    <Section title={t('Web sessions')}>
+      {items(list, t('None.'), (it) => (roles || it.name === user.name) && line(it))}
+    </Section>
+  );
+}
+
+export function History() {
+  const list = useList<'account_history'>(ofUser('/history'));
+
+  const line = ({ by, what, peer, first, last }: Row<'account_history'>) => (
+    <Item
+      title={
+        by ? (
+          <>
+            <b>{by}</b> {what}
+          </>
+        ) : (
+          capital(what.replace(/^\w+/, (word) => PROTOCOLS[word] ?? word))
+        )
+      }
+      detail={[
+        by ? t('An administrator or a token') : peer,
+        day(first) !== day(last) && t('since {day}', { day: day(first) }),
+      ]
+        .filter(Boolean)
+        .join(' · ')}
+    >
+      <span class="muted">{shortTime(last)}</span>
+    </Item>
+  );
+  return (
+    <Section title={t('Who had access')}>
+      <p class="secondary">
+        {t(
+          'If you do not recognise a log-in, change your password and remove the app passwords and passkeys that you do not need.',
+        )}
+      </p>
+      {items(list, t('Nobody in the last 90 days.'), line)}
+    </Section>
+  );
+}

@@ -1,0 +1,104 @@
+// Starts the service worker, and tells it of new mail: from this tab while it is open, and else by Web Push (RFC 8620 §7.2).
+import { call, session, set } from '../jmap/client';
+import { onChange } from '../jmap/push';
+import { language, t } from '../shared/language';
+import { toast } from '../shared/toast';
+
+declare const trustedTypes:
+  | {
+      createPolicy: (
+        name: string,
+        rules: { createScriptURL: () => string },
+      ) => { createScriptURL: (text: string) => string };
+    }
+  | undefined;
+
+const WORKER = new URL('worker.js', import.meta.url).href;
+
+/** The id of this browser, while notifications are on. */
+const KEY = 'notifications';
+
+export const isNotifying = (): boolean =>
+  localStorage.getItem(KEY) !== null && globalThis.Notification?.permission === 'granted';
+
+/** It makes nothing but the address of the worker. */
+const policy =
+  typeof trustedTypes === 'undefined' ? null : trustedTypes.createPolicy('worker', { createScriptURL: () => WORKER });
+
+const tellWorker = async (message: unknown): Promise<void> =>
+  (await navigator.serviceWorker.ready).active?.postMessage(message);
+
+/** Browsers have service workers only with HTTPS and on loopback. */
+export async function startWorker(): Promise<void> {
+  if (!navigator.serviceWorker) return;
+
+  // The worker of version 1.0 had this scope, and would keep the pages below it.
+  const earlier = await navigator.serviceWorker.getRegistration('/mail');
+  if (earlier?.scope.endsWith('/mail')) await earlier.unregister();
+
+  await navigator.serviceWorker.register(policy?.createScriptURL('') ?? WORKER, { scope: '/' });
+  onChange('EmailDelivery', () => isNotifying() && tellWorker('announce'));
+  if (language !== 'en') await tellWorker({ language });
+
+  // Where Web Push does not work, the user was told when turning notifications on.
+  if (isNotifying()) subscribe().catch(() => {});
+}
+
+/** A subscription ends with its session or after some days, so each page renews it. */
+async function subscribe(): Promise<unknown> {
+  const { pushManager } = await navigator.serviceWorker.ready;
+  const deviceClientId = localStorage.getItem(KEY);
+  const current = await pushManager.getSubscription();
+  const { list } = await call('PushSubscription/get', {
+    ids: null,
+    properties: ['deviceClientId', 'verificationCode'],
+  });
+
+  const known = list.filter((subscription) => subscription.deviceClientId === deviceClientId);
+  if (current && known[0]?.verificationCode)
+    return set('PushSubscription', { update: { [known[0].id]: { expires: null } } });
+
+  await current?.unsubscribe();
+  const { applicationServerKey } = session.capabilities['urn:ietf:params:jmap:webpush-vapid'];
+  const { endpoint: url, keys } = (
+    await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey })
+  ).toJSON();
+  return set('PushSubscription', {
+    create: { subscription: { deviceClientId, url, keys, types: ['EmailDelivery'] } },
+    destroy: known.map(({ id }) => id),
+  });
+}
+
+/** The server removes a subscription that the push service no longer knows. */
+export async function unsubscribe(): Promise<void> {
+  const registration = await navigator.serviceWorker?.getRegistration();
+  await (await registration?.pushManager?.getSubscription())?.unsubscribe();
+  (await registration?.getNotifications?.())?.forEach((notification) => notification.close());
+}
+
+export async function setNotifying(isOn: boolean): Promise<void> {
+  if (!isOn) {
+    localStorage.removeItem(KEY);
+    toast({ text: t('Notifications are off.') });
+    return unsubscribe();
+  }
+
+  if (!navigator.serviceWorker || !globalThis.Notification) {
+    throw new Error(
+      t(
+        'This browser shows no notifications for this page. They need HTTPS, and on an iPhone the page must be on the home screen.',
+      ),
+    );
+  }
+  if ((await Notification.requestPermission()) !== 'granted')
+    throw new Error(t('The browser blocks notifications. Allow them in its settings for this site.'));
+
+  localStorage.setItem(KEY, crypto.randomUUID());
+  await tellWorker('begin');
+  toast({ text: t('Notifications are on.') });
+  await subscribe().catch(() =>
+    toast({
+      text: t('Notifications are on while this page is open. The push service of the browser is not available.'),
+    }),
+  );
+}

@@ -1,0 +1,105 @@
+// The user's choices. They are on the server, so they follow the user; the browser has a copy for the first screen.
+import { call, isTemporary, pointer, set } from '../jmap/client';
+import type { Patch } from '../jmap/types';
+import { setHourCycle } from '../shared/format';
+import { type Locale, rememberLocale } from '../shared/language';
+import { redraw } from '../shared/redraw';
+
+export interface Label {
+  name: string;
+  colour: string;
+}
+
+export interface Preferences extends Locale {
+  hourCycle?: 'h12' | 'h23' | null;
+  /** 0 is Sunday. */
+  firstDay?: number | null;
+  theme?: 'light' | 'dark' | null;
+  density?: 'compact' | null;
+  readingPane?: 'none' | null;
+  plainText?: boolean | null;
+  remoteImages?: 'always' | null;
+  /** Proven senders whose images are always loaded. */
+  imageSenders?: string[] | null;
+  /** By their keyword in IMAP and JMAP. */
+  labels?: Record<string, Label> | null;
+  /** Saved searches by their name. */
+  searches?: Record<string, string> | null;
+}
+
+declare module '../jmap/types' {
+  interface Results {
+    'Preferences/get': GetResult<Preferences>;
+  }
+}
+
+const KEY = 'preferences';
+
+/** Version 1.0 kept these in the browser, each under "preference NAME". */
+const ONCE_LOCAL = ['plainText', 'imageSenders'] as const;
+
+const darkSystem = matchMedia('(prefers-color-scheme: dark)');
+
+export let preferences = JSON.parse(localStorage.getItem(KEY) ?? '{}') as Preferences;
+
+export const isDark = (): boolean => (preferences.theme ? preferences.theme === 'dark' : darkSystem.matches);
+
+export function applyPreferences(): void {
+  document.documentElement.style.colorScheme = preferences.theme ?? '';
+  setHourCycle(preferences.hourCycle ?? null);
+  redraw();
+}
+
+darkSystem.addEventListener('change', redraw);
+
+/** Returns whether another language or region was chosen, which takes a reload. */
+export async function loadPreferences(): Promise<boolean> {
+  [preferences] = (await call('Preferences/get', { ids: null }, { isBackground: true })).list;
+  localStorage.setItem(KEY, JSON.stringify(preferences));
+  applyPreferences();
+  return rememberLocale(preferences);
+}
+
+async function patch(singleton: Patch): Promise<void> {
+  await set('Preferences', { update: { singleton } });
+  if (await loadPreferences()) location.reload();
+}
+
+/** Shows the change at once, and takes it back if the server does not store it. */
+export async function setPreferences(changes: Preferences): Promise<void> {
+  const before = preferences;
+  preferences = { ...before, ...changes };
+  applyPreferences();
+
+  try {
+    await patch({ ...changes });
+  } catch (error) {
+    preferences = before;
+    applyPreferences();
+    throw error;
+  }
+}
+
+/** Sets or removes one label or search, and leaves those that another device has added meanwhile. */
+export function setEntry<Name extends 'labels' | 'searches'>(
+  name: Name,
+  key: string,
+  value: NonNullable<Preferences[Name]>[string] | null,
+): Promise<void> {
+  return patch(preferences[name] ? { [`${name}/${pointer(key)}`]: value } : { [name]: { [key]: value } });
+}
+
+/** Moves the choices of an earlier version to the server. Offline they wait for the next start. */
+export async function adoptLocalPreferences(): Promise<void> {
+  for (const name of ONCE_LOCAL) {
+    const value = localStorage.getItem(`preference ${name}`);
+    if (value === null) continue;
+
+    try {
+      if (preferences[name] == null) await patch({ [name]: JSON.parse(value) });
+      localStorage.removeItem(`preference ${name}`);
+    } catch (error) {
+      if (!isTemporary(error)) throw error;
+    }
+  }
+}

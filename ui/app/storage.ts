@@ -1,0 +1,93 @@
+// What the browser keeps for the user, in IndexedDB: values such as drafts and waiting actions, and copies for reading offline.
+// It is not encrypted: offline, the key would have to be stored next to it.
+import { isTemporary } from '../jmap/client';
+
+const NAME = 'mail';
+const MAX_COPIES = 1000;
+const TRIM_EVERY = 50;
+
+type Table = 'values' | 'copies';
+
+let database: Promise<IDBDatabase> | undefined;
+let isWiped = false;
+let written = 0;
+
+const openDatabase = (): Promise<IDBDatabase> =>
+  new Promise((resolve, reject) => {
+    const request = indexedDB.open(NAME);
+    request.onupgradeneeded = () => {
+      request.result.createObjectStore('values');
+      request.result.createObjectStore('copies').createIndex('at', 'at');
+    };
+    request.onsuccess = () => {
+      request.result.onclose = () => (database = undefined);
+      resolve(request.result);
+    };
+    request.onerror = () => reject(request.error);
+  });
+
+/** The result of the request, once its transaction is complete. */
+async function transact<T>(
+  name: Table,
+  mode: IDBTransactionMode,
+  use: (table: IDBObjectStore) => IDBRequest,
+): Promise<T | undefined> {
+  if (isWiped) return undefined;
+
+  const transaction = (await (database ??= openDatabase())).transaction(name, mode);
+  const request = use(transaction.objectStore(name));
+  return new Promise((resolve, reject) => {
+    transaction.oncomplete = () => resolve(request.result);
+    transaction.onabort = () => reject(transaction.error);
+  });
+}
+
+/** A browser that allows no storage has nothing stored. */
+const read = <T>(name: Table, use: (table: IDBObjectStore) => IDBRequest): Promise<T | undefined> =>
+  transact<T>(name, 'readonly', use).catch(() => undefined);
+
+const below =
+  (prefix: string) =>
+  (table: IDBObjectStore): IDBRequest =>
+    table.getAll(IDBKeyRange.bound(prefix, `${prefix}\uffff`));
+
+export const stored = <T>(key: string): Promise<T | undefined> => read('values', (table) => table.get(key));
+
+/** The values whose keys begin with a prefix, in the order of the keys. */
+export const storedBelow = async <T>(prefix: string): Promise<T[]> => (await read<T[]>('values', below(prefix))) ?? [];
+
+/** `undefined` removes the value. */
+export const store = (key: string, value: unknown): Promise<unknown> =>
+  transact('values', 'readwrite', (table) => (value === undefined ? table.delete(key) : table.put(value, key)));
+
+export const readCopy = async <T>(key: string): Promise<T | undefined> =>
+  (await read<{ value: T }>('copies', (table) => table.get(key)))?.value;
+
+export const readCopies = async <T>(prefix: string): Promise<T[]> =>
+  (await read<{ value: T }[]>('copies', below(prefix)))?.map(({ value }) => value) ?? [];
+
+/** The copy, in place of an answer that did not come. Without one the error stands. */
+export async function copyInstead<T>(key: string, error: unknown): Promise<T> {
+  const copy = isTemporary(error) && (await readCopy<T>(key));
+  if (!copy) throw error;
+  return copy;
+}
+
+/** The oldest copies make room. If the disk is full there is no copy, and the page says so when it needs it. */
+export function keepCopy(key: string, value: unknown): void {
+  transact('copies', 'readwrite', (table) => {
+    if (written++ % TRIM_EVERY === 0) {
+      const keys = table.index('at').getAllKeys();
+      keys.onsuccess = () => keys.result.slice(0, TRIM_EVERY - MAX_COPIES).forEach((old) => table.delete(old));
+    }
+    return table.put({ value, at: Date.now() }, key);
+  }).catch(() => {});
+}
+
+/** Removes everything, and stores nothing more until the page is loaded again. */
+export async function wipe(): Promise<void> {
+  const cleared = (['values', 'copies'] as const).map((name) => transact(name, 'readwrite', (table) => table.clear()));
+  isWiped = true;
+  await Promise.allSettled(cleared);
+  localStorage.clear();
+}

@@ -1,0 +1,167 @@
+// The fields of a draft, and the Email that they make.
+import { isTag } from 'domhandler';
+import { preferences } from '../../app/preferences';
+import type { Address, Identity } from '../../jmap/types';
+import { randomId } from '../../shared/lists';
+import { distinct, parseAddresses } from '../address';
+import { escape, fromText, isSignature, parse, serialize, toText } from './markup';
+
+export interface Attachment {
+  key: string;
+  name: string;
+  type: string;
+  size: number;
+  blobId?: string;
+  /** With it, it is an image in the text. */
+  cid?: string;
+}
+
+export const RECIPIENTS = ['to', 'cc', 'bcc'] as const;
+export type Recipient = (typeof RECIPIENTS)[number];
+
+/** The browser keeps them as JSON, also from one version to the next. */
+export interface Fields extends Record<Recipient, Address[]> {
+  identity: Identity;
+  messageId: string;
+  /** What is in the fields for addresses, but not yet a chip. */
+  typed: Record<Recipient, string>;
+  subject: string;
+  html: string;
+  /** The original as cleaned HTML. It is never parsed into the page. */
+  quote: string;
+  /** Whether the original is in the editor. */
+  isQuoteShown?: boolean;
+  isPlain: boolean;
+  isTemplate: boolean;
+  wantsReceipt?: boolean;
+  attachments: Attachment[];
+  inReplyTo: string[] | null;
+  references: string[] | null;
+  /** The conversation under which it is shown. */
+  threadId: string | null;
+  /** What gets a keyword when this is sent. */
+  original: { accountId: string; id: string; keyword: string; hadKeyword: boolean } | null;
+  /** Those whom "Reply to all" adds. */
+  others: { to: Address[]; cc: Address[] };
+}
+
+/** In a stored draft, what follows is the quoted original. */
+export const QUOTE = '<div class="angarium-quote">';
+export const EMPTY_LINE = '<div><br></div>';
+
+const MENTION =
+  /\b(attach(ed|ing|ments?)|enclosed|anbei|im anhang|ci-joint|pièces? jointes?|adjunt[oa]s?)\b|添付|مرفق/i;
+
+export const newMessageId = (identity: Identity): string => `${randomId()}@${identity.email.split('@').pop()}`;
+
+function signatureOf({ htmlSignature, textSignature }: Identity, isPlain: boolean): string {
+  const content =
+    htmlSignature && !(isPlain && textSignature)
+      ? serialize(parse(htmlSignature))
+      : textSignature && fromText(textSignature.replace(/^-- \r?\n/, ''));
+  return content ? `<div class="signature"><div>--\xa0</div>${content}</div>` : '';
+}
+
+/** Replaces the signature of one identity with that of another, unless the user has written in it. */
+export function withSignature({ html, identity, isPlain }: Fields, next: Identity): string {
+  const nodes = parse(html);
+  const old = nodes.find(isSignature);
+  const signature = signatureOf(next, isPlain);
+
+  if (!old) return html + (signature && EMPTY_LINE + signature);
+  if (toText(serialize(old)) !== toText(signatureOf(identity, isPlain))) return html;
+  return nodes.map((node) => (node === old ? signature : serialize(node))).join('');
+}
+
+export function blank(identity: Identity): Fields {
+  const isPlain = Boolean(preferences.plainText);
+  const signature = signatureOf(identity, isPlain);
+  return {
+    identity,
+    messageId: newMessageId(identity),
+    to: [],
+    cc: [],
+    bcc: [],
+    typed: { to: '', cc: '', bcc: '' },
+    subject: '',
+    html: EMPTY_LINE + (signature && EMPTY_LINE + signature),
+    quote: '',
+    isPlain,
+    isTemplate: false,
+    attachments: [],
+    inReplyTo: null,
+    references: null,
+    threadId: null,
+    original: null,
+    others: { to: [], cc: [] },
+  };
+}
+
+const isShown = (cid: string, html: string): boolean =>
+  [escape(cid), encodeURIComponent(cid)].some((form) => html.includes(`cid:${form}`));
+
+/** Without the images that were deleted from the text. */
+export const attachmentsInUse = ({ attachments, html, quote }: Fields): Attachment[] =>
+  attachments.filter(({ cid }) => !cid || isShown(cid, html) || isShown(cid, quote));
+
+const plain = (html: string): string => html && fromText(toText(html));
+
+/** The changes that put the original into the editor. */
+export const withQuoteShown = ({ quote, isPlain }: Fields): Partial<Fields> => ({
+  isQuoteShown: true,
+  quote: isPlain ? plain(quote).replace(' class="signature"', '') : quote,
+});
+
+/** The images of the text become attachments. */
+export function asPlainText(fields: Fields): Partial<Fields> {
+  const attachments = attachmentsInUse(fields);
+  for (const attachment of attachments) {
+    if (attachment.cid && isShown(attachment.cid, fields.html)) attachment.cid = undefined;
+  }
+  return {
+    isPlain: true,
+    html: plain(fields.html),
+    attachments,
+    ...(fields.isQuoteShown && withQuoteShown({ ...fields, isPlain: true })),
+  };
+}
+
+/** The recipients of a field, with what is still being typed. */
+export const recipients = (fields: Fields, name: Recipient): Address[] =>
+  distinct([...fields[name], ...parseAddresses(fields.typed[name])]);
+
+/** Whether the user's own words mention an attachment. */
+export function mentionsAttachment({ html }: Fields): boolean {
+  const own = parse(html).filter((node) => !isSignature(node) && !(isTag(node) && node.name === 'blockquote'));
+  return MENTION.test(toText(serialize(own)));
+}
+
+/** For Email/set. RFC 8621 §4.6 */
+export function toEmail(fields: Fields, attachments: Attachment[]): object {
+  const { identity, isPlain, quote } = fields;
+  const html = fields.html + (quote && `${QUOTE}${EMPTY_LINE}${quote}</div>`);
+  const from = [{ name: identity.name || null, email: identity.email }];
+  const addresses = (list: Address[]): Address[] | null => (list.length ? distinct(list) : null);
+
+  return {
+    from,
+    replyTo: addresses(identity.replyTo ?? []),
+    to: addresses(recipients(fields, 'to')),
+    cc: addresses(recipients(fields, 'cc')),
+    bcc: addresses([...recipients(fields, 'bcc'), ...(identity.bcc ?? [])]),
+    subject: fields.subject,
+    messageId: [fields.messageId],
+    inReplyTo: fields.inReplyTo,
+    references: fields.references,
+    ...(fields.wantsReceipt && { 'header:Disposition-Notification-To:asAddresses': from }),
+    textBody: [{ partId: 'text', type: 'text/plain' }],
+    ...(!isPlain && { htmlBody: [{ partId: 'html', type: 'text/html' }] }),
+    bodyValues: { text: { value: `${toText(html)}\n` }, ...(!isPlain && { html: { value: html } }) },
+    attachments: attachments.map(({ blobId, name, type, cid }) => ({
+      blobId,
+      name,
+      type,
+      ...(cid && !isPlain ? { cid, disposition: 'inline' } : { disposition: 'attachment' }),
+    })),
+  };
+}

@@ -1,0 +1,205 @@
+// What the fields of a draft are at first: for a link, a reply, a forward or a stored draft.
+import { isTag } from 'domhandler';
+import type { Address, BodyPart, Content, Email, Identity } from '../../jmap/types';
+import { dateTime } from '../../shared/format';
+import { t } from '../../shared/language';
+import { randomId } from '../../shared/lists';
+import { distinct, inFull, parseAddresses } from '../address';
+import { listAddress, otherParts, textParts } from '../content';
+import { unflowed } from '../lines';
+import type { AnswerMode } from '../write';
+import { type Attachment, blank, EMPTY_LINE, type Fields, QUOTE, RECIPIENTS, withQuoteShown } from './fields';
+import { fromText, isSignature, parse, QUOTE_START, serialize } from './markup';
+import { quotable } from './quoting';
+
+export type Whole = Email & Content;
+
+/** Of a long conversation, References has the first message and so many of the last. */
+const MAX_REFERENCES = 20;
+
+/** RFC 6068. Other header fields are ignored, above all "attach". */
+export function fromMailto(address: string, identity: Identity): Fields {
+  const [, path = '', query] = address.match(/^(?:mailto:)?([^?]*)\??(.*)/is) ?? [];
+
+  // A plus sign is not a space here.
+  const parameters = [...new URLSearchParams(`to=${path.replaceAll('&', '%26')}&${query}`.replaceAll('+', '%2B'))];
+  const value = (name: string): string =>
+    parameters
+      .filter(([key]) => key.toLowerCase() === name)
+      .map(([, text]) => text)
+      .join(',');
+
+  const fields = blank(identity);
+  for (const name of RECIPIENTS) fields[name] = distinct(parseAddresses(value(name)));
+  return {
+    ...fields,
+    subject: value('subject').replace(/\s/g, ' '),
+    html: fields.html.replace(EMPTY_LINE, () => fromText(value('body'))),
+  };
+}
+
+/** The identity for the first of the addresses that has one, also with a "+tag". */
+function identityFor(identities: Identity[], addresses: Address[] | null): Identity | undefined {
+  const find = (address: string): Identity | undefined =>
+    identities.find(({ email }) => email.toLowerCase() === address);
+  return addresses
+    ?.map(({ email }) => find(email.toLowerCase()) ?? find(email.toLowerCase().replace(/\+[^@]*/, '')))
+    .find(Boolean);
+}
+
+/** The topmost Delivered-To is ours and names the account, so an address that was forwarded from, or an alias, comes before it. */
+function addressedTo(email: Content): Address[] {
+  const mailboxes = email['header:Delivered-To:asText:all'];
+  const delivered = [...mailboxes.slice(1), ...email['header:X-Original-To:asText:all'], ...mailboxes].flatMap(
+    parseAddresses,
+  );
+  return [...(email.to ?? []), ...(email.cc ?? []), ...delivered];
+}
+
+/** The whole text of a message as cleaned HTML. */
+const bodyOf = (email: Content): string =>
+  textParts(email)
+    .map((part) => (part.type === 'text/html' ? quotable(part.value) : fromText(unflowed(part))))
+    .join('');
+
+const quotedBody = (email: Content): string => bodyOf(email).replaceAll(' class="signature"', '');
+
+function attachmentsOf(email: Content): Attachment[] {
+  const { embedded, files } = otherParts(email);
+  const attachment = ({ name, type, size, blobId }: BodyPart, cid?: string): Attachment => ({
+    key: randomId(),
+    name: name ?? 'attachment',
+    type,
+    size,
+    blobId,
+    cid,
+  });
+  return [...embedded.map((part) => attachment(part, part.cid ?? undefined)), ...files.map((part) => attachment(part))];
+}
+
+/** RFC 5322 §3.6.4 */
+function referencesFor({ references, inReplyTo, messageId }: Content): string[] | null {
+  const all = [...(references ?? (inReplyTo?.length === 1 ? inReplyTo : [])), ...(messageId ?? [])];
+  return all.length ? all.filter((_, index) => !index || index >= all.length - MAX_REFERENCES) : null;
+}
+
+function forwarding(fields: Fields, email: Whole, asAttachment: boolean): Fields {
+  const original = email.subject ?? '';
+  const subject = /^fwd?:/i.test(original) ? original : `Fwd: ${original}`;
+
+  if (asAttachment) {
+    const name = `${
+      original
+        .replace(/[\\/:*?"<>|]/g, '')
+        .trim()
+        .slice(0, 80) || 'message'
+    }.eml`;
+    return {
+      ...fields,
+      subject,
+      attachments: [{ key: randomId(), name, type: 'message/rfc822', size: email.size, blobId: email.blobId }],
+    };
+  }
+
+  const header = {
+    [t('From')]: inFull(email.from),
+    [t('Date')]: dateTime(email.sentAt ?? email.receivedAt),
+    [t('Subject')]: original,
+    [t('To')]: inFull(email.to),
+    [t('Cc')]: inFull(email.cc),
+  };
+  const lines = Object.entries(header)
+    .filter(([, value]) => value)
+    .map(([name, value]) => `${name}: ${value}\n`);
+  const quoted = {
+    ...fields,
+    subject,
+    quote: fromText(`----- ${t('Forwarded message')} -----\n${lines.join('')}`) + quotedBody(email),
+    attachments: attachmentsOf(email),
+  };
+  return { ...quoted, ...withQuoteShown(quoted) };
+}
+
+function recipientsFor(mode: AnswerMode, email: Whole, identities: Identity[]): Partial<Fields> {
+  const to = email.to ?? [];
+  const list = listAddress(email);
+  if (mode === 'replyList' && list) return { to: parseAddresses(list) };
+
+  // A reply to one's own message goes to its recipients.
+  const preferred = identityFor(identities, email.from) ? to : email.replyTo;
+  const first = distinct(preferred?.length ? preferred : (email.from ?? []));
+
+  const isOther = (address: Address): boolean => !identityFor(identities, [address]);
+  const others = {
+    to: distinct(to, first).filter(isOther),
+    cc: distinct(email.cc ?? [], [...first, ...to]).filter(isOther),
+  };
+  return mode === 'replyAll' ? { to: [...first, ...others.to], cc: others.cc } : { to: first, others };
+}
+
+export function answering(mode: AnswerMode, email: Whole, accountId: string, identities: Identity[]): Fields {
+  const isReply = mode.startsWith('reply');
+  const keyword = isReply ? '$answered' : '$forwarded';
+  const fields: Fields = {
+    ...blank(identityFor(identities, email.from) ?? identityFor(identities, addressedTo(email)) ?? identities[0]),
+    threadId: email.threadId,
+    references: referencesFor(email),
+    original: { accountId, id: email.id, keyword, hadKeyword: Boolean(email.keywords[keyword]) },
+  };
+  if (!isReply) return forwarding(fields, email, mode === 'attach');
+
+  const attribution = t('On {date}, {sender} wrote:', {
+    date: dateTime(email.sentAt ?? email.receivedAt),
+    sender: inFull(email.from),
+  });
+  return {
+    ...fields,
+    ...recipientsFor(mode, email, identities),
+    subject: `Re: ${(email.subject ?? '').replace(/^((re|aw|sv):\s*)+/i, '')}`,
+    inReplyTo: email.messageId,
+    quote: `${fromText(attribution)}${QUOTE_START}${quotedBody(email)}</blockquote>`,
+    attachments: attachmentsOf(email).filter(({ cid }) => cid && !fields.isPlain),
+  };
+}
+
+/** Without the elements that only enclose all the rest, because a signature is found only at the top level. */
+function unwrapped(html: string): string {
+  let nodes = parse(html);
+  for (
+    let [only] = nodes;
+    nodes.length === 1 &&
+    isTag(only) &&
+    only.name === 'div' &&
+    !only.attribs.dir &&
+    !only.attribs.style &&
+    !isSignature(only);
+    [only] = nodes
+  ) {
+    if (!only.children.some((child) => isTag(child) && child.name === 'div')) break;
+    nodes = only.children;
+  }
+  return serialize(nodes);
+}
+
+/** The fields of a stored message, with a new Message-ID: if it is also open elsewhere, neither version replaces the other. */
+export function fromStored(email: Content, identities: Identity[]): Fields {
+  const parts = textParts(email);
+  const isOurs = parts.length === 1 && parts[0].type === 'text/html';
+  const [, own, quote] =
+    (isOurs && parts[0].value.match(new RegExp(`^([^]*?)${QUOTE}${EMPTY_LINE}([^]*)</div>`))) || [];
+
+  return {
+    ...blank(identityFor(identities, email.from) ?? identities[0]),
+    to: email.to ?? [],
+    cc: email.cc ?? [],
+    bcc: email.bcc ?? [],
+    subject: email.subject ?? '',
+    isPlain: !parts.some(({ type }) => type === 'text/html'),
+    wantsReceipt: Boolean(email['header:Disposition-Notification-To:asAddresses']?.length),
+    html: unwrapped(own === undefined ? bodyOf(email) : quotable(own)),
+    quote: quote ? quotable(quote) : '',
+    // The user may have written between its lines.
+    isQuoteShown: true,
+    attachments: attachmentsOf(email),
+  };
+}

@@ -1,0 +1,132 @@
+// The folders of the accounts.
+import { copyInstead, keepCopy } from '../app/storage';
+import { call, type Options, set } from '../jmap/client';
+import type { Email, Mailbox } from '../jmap/types';
+import type { IconName } from '../shared/icons';
+import { t } from '../shared/language';
+import { redraw } from '../shared/redraw';
+import { account, type Account, changes, type Folder } from './state';
+
+/** In the order of the list. A folder that has its role's usual name is shown with the label. */
+const ROLES: { role: string; name: string; label: string; icon: IconName }[] = [
+  { role: 'inbox', name: 'INBOX', label: t('Inbox'), icon: 'inbox' },
+  { role: 'snoozed', name: 'Snoozed', label: t('Snoozed'), icon: 'clock' },
+  { role: 'drafts', name: 'Drafts', label: t('Drafts'), icon: 'drafts' },
+  { role: 'scheduled', name: 'Scheduled', label: t('Scheduled'), icon: 'calendar' },
+  { role: 'sent', name: 'Sent', label: t('Sent|folder'), icon: 'sent' },
+  { role: 'archive', name: 'Archive', label: t('Archive|folder'), icon: 'archive' },
+  { role: 'junk', name: 'Junk', label: t('Junk'), icon: 'junk' },
+  { role: 'trash', name: 'Trash', label: t('Trash'), icon: 'trash' },
+];
+
+export const TEMPLATES = 'Templates';
+
+const usual = ({ role }: Mailbox) => ROLES.find((known) => known.role === role);
+
+export const iconOf = (mailbox: Mailbox): IconName => usual(mailbox)?.icon ?? 'folder';
+
+export const hasRole = (mailbox: Mailbox | undefined, ...roles: string[]): boolean =>
+  roles.includes(mailbox?.role ?? '');
+
+/** The server decides what is in Snoozed and Scheduled. */
+export const takesMail = (mailbox: Mailbox): boolean =>
+  mailbox.myRights.mayAddItems && !hasRole(mailbox, 'snoozed', 'scheduled');
+
+function labelOf(mailbox: Mailbox): string {
+  const known = usual(mailbox);
+  if (known && (known.name === mailbox.name || known.role === 'inbox')) return known.label;
+  return mailbox.name === TEMPLATES ? t('Templates') : mailbox.name;
+}
+
+function inTreeOrder(list: Mailbox[]): Folder[] {
+  const rank = (mailbox: Mailbox): number =>
+    usual(mailbox) ? ROLES.findIndex(({ role }) => role === mailbox.role) : ROLES.length;
+  const compare = (a: Mailbox, b: Mailbox): number =>
+    rank(a) - rank(b) || a.sortOrder - b.sortOrder || a.name.localeCompare(b.name);
+
+  // The folder above a shared one may not be shared.
+  const ids = new Set<string | null>(list.map(({ id }) => id));
+  const children = Map.groupBy(list, ({ parentId }) => (ids.has(parentId) ? parentId : null));
+
+  const below = (parent?: Folder): Folder[] =>
+    (children.get(parent?.id ?? null) ?? []).sort(compare).flatMap((mailbox) => {
+      const label = labelOf(mailbox);
+      const folder: Folder = parent
+        ? {
+            ...mailbox,
+            label,
+            depth: parent.depth + 1,
+            path: `${parent.path}/${mailbox.name}`,
+            shownPath: `${parent.shownPath}/${label}`,
+          }
+        : { ...mailbox, label, depth: 0, path: mailbox.name, shownPath: label };
+      return [folder, ...below(folder)];
+    });
+  return below();
+}
+
+export async function loadMailboxes(of: Account, options?: Options): Promise<void> {
+  const key = `mailboxes ${of.id}`;
+  const askedAt = performance.now();
+  const { list } = await call('Mailbox/get', { accountId: of.id, ids: null }, options).catch((error: unknown) => {
+    if (of.mailboxes.size) throw error;
+    return copyInstead<{ list: Mailbox[] }>(key, error);
+  });
+
+  // The figures on the page have the changes that the answer may not have seen.
+  const isBehind = changes.some(({ doneAt = Infinity }) => doneAt > askedAt);
+  of.mailboxes = new Map(
+    inTreeOrder(list).map((folder) => {
+      const { unreadEmails, totalEmails } = (isBehind && of.mailboxes.get(folder.id)) || folder;
+      return [folder.id, { ...folder, unreadEmails, totalEmails }];
+    }),
+  );
+
+  keepCopy(key, { list });
+  redraw();
+}
+
+export const folders = (of = account): Folder[] => [...of.mailboxes.values()];
+
+export const byRole = (role: string, of = account): Folder | undefined =>
+  folders(of).find((mailbox) => mailbox.role === role);
+
+export const isIn = ({ mailboxIds }: Pick<Email, 'mailboxIds'>, mailbox?: Mailbox): boolean =>
+  Boolean(mailbox && mailboxIds[mailbox.id]);
+
+/** The mailbox with a role, or else with a name. It is created if there is none. */
+export async function ensureMailbox(role: string | null, name: string, of = account): Promise<Folder> {
+  const find = (): Folder | undefined =>
+    (role ? byRole(role, of) : undefined) ?? folders(of).find(({ path }) => path === name);
+  const known = find();
+  if (known) return known;
+
+  const { notCreated } = await call('Mailbox/set', {
+    accountId: of.id,
+    create: { mailbox: { name, role, isSubscribed: true } },
+  });
+  await loadMailboxes(of);
+
+  const made = find();
+  if (!made)
+    throw new Error(
+      t('There is no folder {name}, and it cannot be created: {reason}', {
+        name,
+        reason: notCreated?.mailbox.description ?? notCreated?.mailbox.type ?? '',
+      }),
+    );
+  return made;
+}
+
+export async function createFolder(
+  name: string,
+  parentId: string | null = null,
+  of = account,
+): Promise<Folder | undefined> {
+  const { created } = await set('Mailbox', {
+    accountId: of.id,
+    create: { folder: { name, parentId, isSubscribed: true } },
+  });
+  await loadMailboxes(of);
+  return of.mailboxes.get(created.folder.id);
+}

@@ -1,0 +1,181 @@
+// One message of a conversation: who wrote it, what can be done with it, and its content.
+import { useState } from 'preact/hooks';
+import { MenuButton, type MenuItem, Tool } from '../../app/menu';
+import type { Email } from '../../jmap/types';
+import { classes } from '../../shared/classes';
+import { dateTime, shortTime, withoutControls } from '../../shared/format';
+import { Icon } from '../../shared/icons';
+import { t } from '../../shared/language';
+import type { Maybe } from '../../shared/lists';
+import { loaded, saveAs } from '../../shared/parts';
+import { setKeyword, trash } from '../actions';
+import { distinct, nameOf } from '../address';
+import { contentOf, loadContent } from '../bodies';
+import { listAddress, textParts } from '../content';
+import { byRole, isIn } from '../mailboxes';
+import { account, isOwnAddress, may, own } from '../state';
+import { type Mode, Unsent, write } from '../write';
+import { BodyWithFiles } from './attachments';
+import { Delivery } from './delivery';
+import { addressOfPart, isJunk, isTrusted, provenSender, trustSender } from './images';
+import { Invitation } from './invitation';
+import { JunkReasons, Snoozed, Unsubscribe, Warnings } from './notices';
+import { FirstMessage, type Opened, Proof, Recipients, showPerson } from './origin';
+import { Preview, type ShownFile } from './preview';
+import { ReceiptRequest } from './receipt';
+
+/** The line above a quote, at the end of a preview, in the languages of the app. */
+const ATTRIBUTION = /\s(On|Am|Le|El) [^.?!]*\d.{0,120}?(wrote|schrieb [^:]{1,80}|a écrit ?|escribió):.*$/s;
+
+interface MessageProps {
+  email: Email;
+  isExpanded: boolean;
+  setExpanded: (isExpanded: boolean) => void;
+  print: () => unknown;
+  /** If the conversation has other messages. */
+  printAll?: () => unknown;
+}
+
+function Content({ isFixedWidth, ...opened }: Opened & { isFixedWidth: boolean }) {
+  const { email, content } = opened;
+  const isSent = account === own && isIn(email, byRole('sent'));
+  return (
+    <>
+      <div class="origin">
+        <Recipients {...opened} />
+        <FirstMessage {...opened} />
+        <Unsubscribe {...opened} />
+      </div>
+      {!isSent && <Proof content={content} />}
+      <Unsent email={email} accountId={account.id} />
+      <Snoozed email={email} />
+      {isJunk(email) ? <JunkReasons email={email} /> : <Warnings content={content} />}
+      <ReceiptRequest {...opened} />
+      <Invitation {...opened} />
+      <BodyWithFiles {...opened} isFixedWidth={isFixedWidth} />
+      {isSent && <Delivery email={email} />}
+    </>
+  );
+}
+
+function sourceOf({ blobId, size, subject }: Email): ShownFile {
+  const address = addressOfPart({ blobId, name: `${subject?.slice(0, 80) || 'message'}.eml`, type: 'message/rfc822' });
+  return { name: t('Source'), type: 'text/plain', size, address };
+}
+
+async function makeEvent(email: Email): Promise<void> {
+  const [{ newEvent }, { from, to, cc }] = await Promise.all([import('../../calendar/editor'), loadContent(email)]);
+  const people = distinct([...(from ?? []), ...(to ?? []), ...(cc ?? [])]).filter((address) => !isOwnAddress(address));
+
+  // Who is in the message is only named: the user decides who is invited.
+  await newEvent({
+    title: email.subject ?? '',
+    description: `${people.map((address) => address.email).join(', ')}\n\n${email.preview}`.trim(),
+  });
+}
+
+const compose = (email: Email, mode: Mode) => () => write({ mode, email, accountId: account.id });
+
+function answerItems(email: Email): Maybe<MenuItem>[] {
+  const content = contentOf(email).data;
+  return [
+    { label: t('Reply to all'), hint: 'a', run: compose(email, 'replyAll') },
+    content && listAddress(content) && { label: t('Reply to the list'), run: compose(email, 'replyList') },
+    { label: t('Forward'), hint: 'f', run: compose(email, 'forward') },
+    { label: t('Forward as attachment'), run: compose(email, 'attach') },
+    { label: t('Edit as new message'), run: compose(email, 'copy') },
+    { label: `${t('Make an event')}…`, run: () => makeEvent(email) },
+  ];
+}
+
+function senderItems(email: Email): Maybe<MenuItem>[] {
+  const content = contentOf(email).data;
+  const from = email.from?.find((address) => !isOwnAddress(address));
+  const isOwn = account === own;
+  const rules = () => import('../rules');
+
+  return [
+    from && {
+      label: t('Save sender as contact'),
+      run: async () => (await import('../../contacts/save')).saveContact(from),
+    },
+    from &&
+      isOwn && {
+        label: `${t('Always into a folder')}…`,
+        run: async () => (await rules()).askSimpleRule({ field: 'from', value: from.email }),
+      },
+    from && isOwn && { label: t('Block sender'), run: async () => (await rules()).block(email, from.email) },
+    isOwn && { label: t('Mute conversation'), run: async () => (await rules()).mute(email) },
+    content &&
+      isTrusted(email, content) && {
+        label: t('Stop loading images from this sender'),
+        run: () => trustSender(provenSender(email, content), false),
+      },
+  ];
+}
+
+export function Message({ email, isExpanded, setExpanded, print, printAll }: MessageProps) {
+  const [showsSource, setShowsSource] = useState(false);
+  const [isFixedWidth, setFixedWidth] = useState(false);
+  const from = email.from?.[0];
+  const isDraft = email.keywords.$draft;
+
+  function items(): Maybe<MenuItem>[] {
+    const content = contentOf(email).data;
+    const hasPlainText = content && textParts(content).some(({ type }) => type === 'text/plain');
+    return [
+      ...answerItems(email),
+      ...senderItems(email),
+      printAll &&
+        may(email, 'maySetSeen') && {
+          label: t('Mark this message as unread'),
+          run: () => setKeyword([email], '$seen', false, t('Marked as unread.')),
+        },
+      printAll && may(email, 'mayRemoveItems') && { label: t('Delete this message'), run: () => trash([email]) },
+      hasPlainText && {
+        label: isFixedWidth ? t('Show in the usual font') : t('Show in a fixed-width font'),
+        run: () => setFixedWidth(!isFixedWidth),
+      },
+      { label: printAll ? t('Print this message') : t('Print'), run: print },
+      printAll && { label: t('Print conversation'), run: printAll },
+      { label: t('Show source'), run: () => setShowsSource(true) },
+      { label: t('Download'), run: () => saveAs(sourceOf(email).address) },
+    ];
+  }
+
+  return (
+    <article data-id={email.id} class={classes(isExpanded && 'expanded')}>
+      <header>
+        <button class="summary" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+          <b class="truncate" dir="auto">
+            {isOwnAddress(from) && !isExpanded ? t('Me') : nameOf(from)}
+          </b>
+          <span class="secondary truncate">
+            {isDraft && <span class="warning">{t('Draft')} </span>}
+            {isExpanded ? (
+              from?.name && withoutControls(from.email)
+            ) : (
+              <bdi>{email.preview.replace(ATTRIBUTION, '')}</bdi>
+            )}
+          </span>
+          {email.hasAttachment && !isExpanded && <Icon name="file" label={t('Has attachments')} />}
+          <time class="secondary" datetime={email.receivedAt} title={dateTime(email.receivedAt)}>
+            {shortTime(email.receivedAt)}
+          </time>
+        </button>
+        {isExpanded && !isDraft && (
+          <>
+            {from && (
+              <Tool icon="person" label={t('About {name}', { name: nameOf(from) })} onClick={() => showPerson(from)} />
+            )}
+            <Tool icon="reply" label={t('Reply')} shortcut="r" onClick={compose(email, 'reply')} />
+            <MenuButton label={t('More for this message')} items={items} />
+          </>
+        )}
+      </header>
+      {isExpanded &&
+        loaded(contentOf(email), (content) => <Content email={email} content={content} isFixedWidth={isFixedWidth} />)}
+      {showsSource && <Preview files={[sourceOf(email)]} first={0} onClose={() => setShowsSource(false)} />}
+    </article>
+  );
+}

@@ -1,0 +1,218 @@
+// The accounts, with what is known of their threads and emails.
+import {
+  call,
+  type Call,
+  isRefusal,
+  limit,
+  MAIL,
+  type Options,
+  ownAccountId,
+  ref,
+  request,
+  session,
+} from '../jmap/client';
+import { announce } from '../jmap/push';
+import type { Email, Flags, GetResult, Mailbox, Right, Thread } from '../jmap/types';
+import { chunks } from '../shared/lists';
+import { place } from './place';
+
+export interface Folder extends Mailbox {
+  /** Its name in the user's language. */
+  label: string;
+  depth: number;
+  /** With the names of the folders above it, as on the server and as shown. */
+  path: string;
+  shownPath: string;
+}
+
+export interface Account {
+  id: string;
+  name: string;
+  /** In the order of their tree. */
+  mailboxes: Map<string, Folder>;
+  emails: Map<string, Email>;
+  threads: Map<string, string[]>;
+}
+
+/** `mailboxIds` as a whole, and single keywords as "keywords/NAME". */
+export type EmailPatch = { mailboxIds?: Flags } & Partial<Record<`keywords/${string}`, boolean | null>>;
+
+export interface Change {
+  key: string;
+  accountId: string;
+  ids: string[];
+  patch: EmailPatch;
+  /** With it the emails are snoozed. */
+  until?: string;
+  doneAt?: number;
+}
+
+export const CHANGING = ['threadId', 'mailboxIds', 'keywords'];
+export const SUMMARY = [
+  ...CHANGING,
+  'blobId',
+  'from',
+  'to',
+  'subject',
+  'receivedAt',
+  'size',
+  'preview',
+  'hasAttachment',
+];
+
+const MAX_EMAILS = 10_000;
+
+export let accounts: Account[] = [];
+export let own: Account;
+
+/** The one that is shown. */
+export let account: Account;
+
+/** Changes that the server has not confirmed, or only just. They are applied to all that is read. */
+export const changes: Change[] = [];
+
+export const chooseAccount = (): Account => (account = accounts.find(({ id }) => id === place().accountId) ?? own);
+
+export function adoptAccounts(): void {
+  const withMail = Object.entries(session.accounts).filter(([, { accountCapabilities }]) => accountCapabilities[MAIL]);
+  accounts = withMail.map(
+    ([id, { name }]) =>
+      accounts.find((known) => known.id === id) ?? {
+        id,
+        name,
+        mailboxes: new Map(),
+        emails: new Map(),
+        threads: new Map(),
+      },
+  );
+  own = accounts.find(({ id }) => id === ownAccountId()) ?? accounts[0];
+  chooseAccount();
+}
+
+export const isOwnAddress = (address?: { email: string }): boolean =>
+  address?.email.toLowerCase() === own.name.toLowerCase();
+
+/** Reads the folders and lists again. */
+export const sync = (): void => announce(['Mailbox', 'Email']);
+
+/** Removes the entries that were set first. */
+export function trim(map: Map<string, unknown>, size: number): void {
+  if (map.size > size) [...map.keys()].slice(0, -size).forEach((key) => map.delete(key));
+}
+
+/** The keyword that a path of a patch names. */
+export const keywordOf = (path: string): string =>
+  path.slice('keywords/'.length).replaceAll('~1', '/').replaceAll('~0', '~');
+
+function countIn(of: Account, email: Email, sign: 1 | -1): void {
+  for (const mailbox of Object.keys(email.mailboxIds).flatMap((id) => of.mailboxes.get(id) ?? [])) {
+    mailbox.totalEmails += sign;
+    if (!email.keywords.$seen && !email.keywords.$draft) mailbox.unreadEmails += sign;
+  }
+}
+
+/** Makes a change to the known emails, and if it `isCounted` to the figures of their folders. */
+export function apply({ accountId, ids, patch }: Omit<Change, 'key'>, isCounted = false): void {
+  const of = accounts.find(({ id }) => id === accountId);
+  if (!of) return;
+
+  const { mailboxIds, ...keywords } = patch;
+  for (const email of ids.flatMap((id) => of.emails.get(id) ?? [])) {
+    if (isCounted) countIn(of, email, -1);
+
+    email.mailboxIds = mailboxIds ?? email.mailboxIds;
+    for (const [path, isOn] of Object.entries(keywords)) {
+      if (isOn) email.keywords[keywordOf(path)] = true;
+      else delete email.keywords[keywordOf(path)];
+    }
+
+    if (isCounted) countIn(of, email, 1);
+  }
+}
+
+/** Takes in what the server has answered, and reads the summaries that are missing. The answer may not have seen changes that were confirmed after it was asked for. */
+async function absorb(
+  of: Account,
+  threads: Thread[],
+  emails: Email[],
+  askedAt: number,
+  options?: Options,
+): Promise<void> {
+  const fresh = emails.filter((email) => email.receivedAt || of.emails.has(email.id));
+  const complete = new Set(fresh.map(({ id }) => id));
+  const missing = threads.flatMap(({ emailIds }) => emailIds).filter((id) => !complete.has(id));
+  for (const ids of chunks(missing, limit('maxObjectsInGet'))) {
+    fresh.push(...(await call('Email/get', { accountId: of.id, ids, properties: SUMMARY }, options)).list);
+  }
+
+  // Deleting first makes them the newest entries.
+  for (const email of fresh) {
+    const known = Object.assign(of.emails.get(email.id) ?? {}, email);
+    of.emails.delete(email.id);
+    of.emails.set(email.id, known);
+  }
+  for (const { id, emailIds } of threads) {
+    of.threads.delete(id);
+    of.threads.set(id, emailIds);
+  }
+  for (const map of [of.emails, of.threads]) trim(map, Math.max(MAX_EMAILS, fresh.length));
+
+  for (const change of changes) {
+    if ((change.doneAt ?? Infinity) > askedAt) apply(change);
+  }
+}
+
+/** The emails of a thread, oldest first. */
+export const emailsOf = (of: Account, threadId: string): Email[] =>
+  of.threads.get(threadId)?.flatMap((id) => of.emails.get(id) ?? []) ?? [];
+
+/** Threads with their emails, to be kept as a copy. */
+export const copyOf = (of: Account, ids: string[]): Email[][] =>
+  ids.map((id) => emailsOf(of, id)).filter((emails) => emails.length);
+
+/** What is known is newer than a copy. */
+export function absorbCopy(of: Account, copy: Email[][]): Promise<void> {
+  const unknown = copy.filter(([{ threadId }]) => !emailsOf(of, threadId).length);
+  const threads = unknown.map((emails) => ({ id: emails[0].threadId, emailIds: emails.map(({ id }) => id) }));
+  return absorb(of, threads, unknown.flat(), 0);
+}
+
+/** Makes calls that end with Thread/get, and takes in the threads with their emails. If these are too many for one call, `absorb` reads them. */
+export async function requestThreads(
+  of: Account,
+  calls: Call[],
+  properties: string[],
+  options?: Options,
+): Promise<unknown[]> {
+  const askedAt = performance.now();
+  const last = calls.length - 1;
+  const all: Call[] = [...calls, ['Email/get', { '#ids': ref(last, 'Thread/get', '/list/*/emailIds'), properties }]];
+
+  const results = await request(
+    all.map(([name, args]): Call => [name, { ...args, accountId: of.id }]),
+    options,
+  ).catch((error: unknown) => {
+    if (!isRefusal(error, 'requestTooLarge') || !error.results[last]) throw error;
+    return error.results;
+  });
+
+  const [threads, emails] = results.slice(last) as [GetResult<Thread>, GetResult<Email>?];
+  threads.notFound?.forEach((id) => of.threads.set(id, []));
+  await absorb(of, threads.list, emails?.list ?? [], askedAt, options);
+  return results;
+}
+
+export async function loadThreads(of: Account, threadIds: string[], options?: Options): Promise<void> {
+  for (const ids of chunks(threadIds, 200)) {
+    await requestThreads(
+      of,
+      [['Thread/get', { ids }]],
+      ids.every((id) => of.threads.has(id)) ? CHANGING : SUMMARY,
+      options,
+    );
+  }
+}
+
+/** Whether the user has a right in all mailboxes of an email. */
+export const may = ({ mailboxIds }: Email, right: Right): boolean =>
+  Object.keys(mailboxIds).every((id) => account.mailboxes.get(id)?.myRights[right]);

@@ -1,0 +1,44 @@
+// The choice of a time for snoozing and for sending later.
+import { type Anchor, openMenu } from '../app/menu';
+import { invalid } from '../shared/api';
+import { localTime } from '../shared/days';
+import { ask } from '../shared/dialog';
+import type { Texts } from '../shared/form';
+import { timeText } from '../shared/format';
+import { t } from '../shared/language';
+
+const MORNING = 8;
+const EVENING = 18;
+
+export function chooseTime(anchor: Anchor, title: string, run: (date: Date) => unknown, maxSeconds = Infinity): void {
+  const now = new Date();
+  const last = now.getTime() + 1000 * maxSeconds;
+  const at = (days: number, hour: number): Date =>
+    new Date(now.getFullYear(), now.getMonth(), now.getDate() + days, hour);
+
+  const presets: [string, Date | false][] = [
+    [t('In an hour'), new Date(now.getTime() + 3_600_000)],
+    [t('Later today'), now.getHours() < EVENING - 3 && at(0, now.getHours() + 3)],
+    [t('This evening'), now.getHours() < EVENING && at(0, EVENING)],
+    [t('Tomorrow'), at(1, MORNING)],
+    [t('This weekend'), now.getDay() > 0 && now.getDay() < 5 && at(6 - now.getDay(), MORNING)],
+    [t('Next week'), at(8 - now.getDay(), MORNING)],
+  ];
+
+  function submit({ time }: Texts): unknown {
+    const date = new Date(time);
+    if (date.getTime() > last) throw invalid('time', t('Choose a time before {time}.', { time: timeText(last) }));
+    if (!(date > new Date())) throw invalid('time', t('Choose a time in the future.'));
+    return run(date);
+  }
+
+  const fields = [
+    { name: 'time', label: t('Date and time'), type: 'datetime-local', value: localTime(at(1, MORNING)) },
+  ];
+  openMenu(anchor, title, [
+    ...presets.map(
+      ([label, date]) => date && date.getTime() <= last && { label, hint: timeText(date), run: () => run(date) },
+    ),
+    { label: `${t('Choose a time')}…`, run: () => ask({ title, action: title, submit, fields }) },
+  ]);
+}

@@ -1,0 +1,193 @@
+// Language, appearance, and how mail is read and written.
+import { isNotifying, setNotifying } from '../app/notifications';
+import { type Preferences, preferences, setPreferences } from '../app/preferences';
+import { hasProxy, trustSender } from '../mail/reader/images';
+import { addDays, weekday } from '../shared/days';
+import { dateTime } from '../shared/format';
+import { language, languages, locale, t } from '../shared/language';
+import { Item, Section } from '../shared/parts';
+import { attempt } from '../shared/toast';
+
+/** Regions whose formats people may want with a language that is not the region's. */
+const REGIONS = [
+  'AE',
+  'AR',
+  'AT',
+  'AU',
+  'BE',
+  'CA',
+  'CH',
+  'DE',
+  'EG',
+  'ES',
+  'FR',
+  'GB',
+  'IE',
+  'IN',
+  'JP',
+  'MA',
+  'MX',
+  'NL',
+  'NZ',
+  'SA',
+  'SE',
+  'US',
+  'ZA',
+];
+
+/** A Sunday. */
+const FIRST_WEEKDAY = '2023-01-01';
+
+interface ChoiceProps<Name extends keyof Preferences> {
+  name: Name;
+  label: string;
+  detail?: string | false;
+  /** Null is the default. */
+  options: [Preferences[Name], string][];
+}
+
+function Preference<Name extends keyof Preferences>({ name, label, detail, options }: ChoiceProps<Name>) {
+  const current = Math.max(
+    options.findIndex(([value]) => value === (preferences[name] ?? null)),
+    0,
+  );
+  return (
+    <Item title={<label for={`preference-${name}`}>{label}</label>} detail={detail}>
+      <select
+        id={`preference-${name}`}
+        value={current}
+        onChange={({ currentTarget: { selectedIndex } }) =>
+          attempt(() => setPreferences({ [name]: options[selectedIndex][0] }))
+        }
+      >
+        {options.map(([, text], index) => (
+          <option value={index}>{text}</option>
+        ))}
+      </select>
+    </Item>
+  );
+}
+
+function Formats() {
+  const names = new Intl.DisplayNames(locale, { type: 'region' });
+  const regions = REGIONS.map((code): [string, string] => [code, names.of(code) ?? code]).sort((a, b) =>
+    a[1].localeCompare(b[1], locale),
+  );
+  const days = [1, 6, 0].map((day): [number, string] => [day, weekday(addDays(FIRST_WEEKDAY, day))]);
+
+  return (
+    <Section title={t('Language and formats')}>
+      <ul class="items">
+        <Preference
+          name="language"
+          label={t('Language')}
+          options={[[null, t('As the browser')], ...Object.entries(languages)]}
+          detail={
+            language !== 'en' &&
+            t('The translation was made by a language model. Messages of the server are in English.')
+          }
+        />
+        <Preference
+          name="region"
+          label={t('Dates and numbers')}
+          detail={dateTime(Date.now())}
+          options={[[null, t('As the browser')], ...regions]}
+        />
+        <Preference
+          name="hourCycle"
+          label={t('Clock')}
+          options={[
+            [null, t('As the region')],
+            ['h23', t('24 hours')],
+            ['h12', t('12 hours')],
+          ]}
+        />
+        <Preference
+          name="firstDay"
+          label={t('First day of the week')}
+          options={[[null, t('As the region')], ...days]}
+        />
+      </ul>
+    </Section>
+  );
+}
+
+const Appearance = () => (
+  <Section title={t('Appearance')}>
+    <ul class="items">
+      <Preference
+        name="theme"
+        label={t('Theme')}
+        options={[
+          [null, t('As the device')],
+          ['light', t('Light theme')],
+          ['dark', t('Dark theme')],
+        ]}
+      />
+      <Preference
+        name="density"
+        label={t('List of mail')}
+        options={[
+          [null, t('With a preview')],
+          ['compact', t('Compact')],
+        ]}
+      />
+      <Preference
+        name="readingPane"
+        label={t('Open conversations')}
+        options={[
+          [null, t('Beside the list')],
+          ['none', t('In place of the list')],
+        ]}
+      />
+    </ul>
+  </Section>
+);
+
+const Reading = () => (
+  <Section title={t('Reading and writing')}>
+    <ul class="items">
+      <Preference
+        name="plainText"
+        label={t('New messages')}
+        options={[
+          [null, t('Formatted text')],
+          [true, t('Plain text')],
+        ]}
+      />
+      <Item title={t('Notifications')} detail={t('For new mail and reminders, on this device.')}>
+        <button onClick={() => attempt(() => setNotifying(!isNotifying()))}>
+          {isNotifying() ? t('Turn off') : t('Turn on')}
+        </button>
+      </Item>
+      <Preference
+        name="remoteImages"
+        label={t('Remote images')}
+        options={[
+          [null, t('Load on request')],
+          ['always', t('Always load, except in Junk')],
+        ]}
+        detail={
+          hasProxy()
+            ? t('This server fetches them, so senders learn that you read a message, but not where you are.')
+            : t('Senders learn that you read a message, and your IP address.')
+        }
+      />
+      {preferences.imageSenders?.map((sender) => (
+        <Item key={sender} title={sender} detail={t('Images are always loaded')}>
+          <button class="bare" onClick={() => attempt(() => trustSender(sender, false))}>
+            {t('Ask again')}
+          </button>
+        </Item>
+      ))}
+    </ul>
+  </Section>
+);
+
+export const General = () => (
+  <>
+    <Formats />
+    <Appearance />
+    <Reading />
+  </>
+);

@@ -1,0 +1,109 @@
+// Bringing mail, calendars and contacts from another provider.
+import { useMemo } from 'preact/hooks';
+import { importServer } from '../calendar/collections';
+import { folders } from '../mail/mailboxes';
+import { own } from '../mail/state';
+import { report } from '../shared/api';
+import { ask } from '../shared/dialog';
+import type { Field, Texts } from '../shared/form';
+import { count, sentence } from '../shared/format';
+import { t } from '../shared/language';
+import { facts, Item, Section } from '../shared/parts';
+import { useRedraw } from '../shared/redraw';
+import { ofUser } from '../shared/session';
+
+/** The IMAP servers of large providers, by the domain of an address. */
+const SERVERS: Record<string, string> = {
+  'gmail.com': 'imap.gmail.com',
+  'googlemail.com': 'imap.gmail.com',
+  'icloud.com': 'imap.mail.me.com',
+  'me.com': 'imap.mail.me.com',
+  'yahoo.com': 'imap.mail.yahoo.com',
+  'fastmail.com': 'imap.fastmail.com',
+  'gmx.de': 'imap.gmx.net',
+  'gmx.net': 'imap.gmx.net',
+  'posteo.de': 'posteo.de',
+};
+
+function serverOf(address: string): string {
+  const domain = address.split('@')[1]?.toLowerCase();
+  if (!domain) return '';
+  return Object.hasOwn(SERVERS, domain) ? SERVERS[domain] : `imap.${domain}`;
+}
+
+const FIELDS: Field[] = [
+  {
+    name: 'user',
+    label: t('Address or user name there'),
+    also: (value, { user = '', host = '' }) =>
+      host === serverOf(String(user)) ? { host: serverOf(String(value)) } : {},
+  },
+  {
+    name: 'password',
+    label: t('Password'),
+    type: 'password',
+    hint: t('It is not stored. Gmail, iCloud and others need an app password.'),
+  },
+  { name: 'host', label: t('IMAP server'), isHalf: true },
+  {
+    name: 'port',
+    label: t('Port'),
+    options: [
+      ['993', '993 (TLS)'],
+      ['143', '143 (STARTTLS)'],
+    ],
+    isHalf: true,
+  },
+];
+
+/** The import answers only at its end; until then the folders show how far it is. */
+function Progress() {
+  useRedraw();
+  const total = folders(own).reduce((sum, { totalEmails }) => sum + totalEmails, 0);
+  const first = useMemo(() => total, []);
+  return (
+    <p role="status" class="secondary">
+      {total > first && t('{count, number} imported so far…', { count: total - first })}
+    </p>
+  );
+}
+
+async function importMail({ port, ...values }: Texts): Promise<void> {
+  const answer = await report<'mail_import'>(ofUser('/imap-import'), { ...values, port: Number(port) });
+  ask({
+    title: answer.failed ? t('Import incomplete') : t('Import finished'),
+    body: (
+      <>
+        {facts({
+          [t('Imported')]: count(answer.copied),
+          [t('Already there')]: count(answer.mailboxes.reduce((sum, { already_there }) => sum + already_there, 0)),
+        })}
+        <ul class="items">
+          {[...answer.not_copied, ...answer.notes].map((line) => (
+            <li>{sentence(line)}</li>
+          ))}
+        </ul>
+      </>
+    ),
+  });
+}
+
+function askImport(): void {
+  const text = t(
+    'Copies all folders, and changes nothing there. It goes on if you close this page, and you can repeat it to fetch what has arrived since.',
+  );
+  ask({ title: t('Import mail'), text, body: <Progress />, fields: FIELDS, action: t('Import'), submit: importMail });
+}
+
+export const Import = () => (
+  <Section title={t('Import from your old provider')}>
+    <ul class="items">
+      <Item title={t('Mail')} detail="IMAP">
+        <button onClick={askImport}>{t('Import mail')}…</button>
+      </Item>
+      <Item title={t('Calendars and contacts')} detail="CalDAV, CardDAV">
+        <button onClick={importServer}>{t('Import from a server')}…</button>
+      </Item>
+    </ul>
+  </Section>
+);

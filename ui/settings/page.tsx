@@ -1,0 +1,107 @@
+// The settings, in sections.
+import type { FunctionComponent } from 'preact';
+import { MailAccess } from '../account/credentials';
+import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from '../account/mail';
+import { History, LogIn, Sessions } from '../account/security';
+import { logOut } from '../app/log-out';
+import { Icon, type IconName } from '../shared/icons';
+import { t } from '../shared/language';
+import { ofUser, user } from '../shared/session';
+import { attempt } from '../shared/toast';
+import { Devices } from './devices';
+import { General } from './general';
+import { Identities } from './identities';
+import { Import } from './import';
+import { LabelSettings, SavedSearches } from './labels';
+import { Rules } from './rules';
+import { Scripts } from './scripts';
+import { Sharing } from './sharing';
+import { Vacation } from './vacation';
+
+/** The id is the second segment of the path. */
+const SECTIONS: { id: string; name: string; icon: IconName; View: FunctionComponent }[] = [
+  { id: 'general', name: t('General'), icon: 'settings', View: General },
+  {
+    id: 'mail',
+    name: t('Mail'),
+    icon: 'unread',
+    View: () => (
+      <>
+        <Identities />
+        <Vacation />
+        <LabelSettings />
+        <SavedSearches />
+        <Sharing />
+      </>
+    ),
+  },
+  {
+    id: 'rules',
+    name: t('Rules'),
+    icon: 'funnel',
+    View: () => (
+      <>
+        <Quarantine />
+        <Rules />
+        <Forwarding />
+        <Senders at={ofUser('/senders')} />
+        <Scripts />
+      </>
+    ),
+  },
+  {
+    id: 'security',
+    name: t('Security'),
+    icon: 'lock',
+    View: () => (
+      <>
+        <LogIn />
+        <Sessions />
+        <History />
+        <MailAccess address={user.address ?? ''} />
+      </>
+    ),
+  },
+  { id: 'devices', name: t('Devices'), icon: 'phone', View: Devices },
+  {
+    id: 'data',
+    name: t('Import and export'),
+    icon: 'download',
+    View: () => (
+      <>
+        <Import />
+        <Exports />
+        <DeletedMail />
+      </>
+    ),
+  },
+];
+
+export default function Settings() {
+  const current = SECTIONS.find(({ id }) => id === location.pathname.split('/')[2]) ?? SECTIONS[0];
+
+  return (
+    <main class="view settings">
+      <header>
+        <div>
+          <h1>{t('Settings')}</h1>
+          <p class="secondary truncate">{user.address}</p>
+        </div>
+        <button onClick={() => attempt(logOut)}>{t('Log out')}</button>
+      </header>
+      <div class="split">
+        <nav class="side" aria-label={t('Settings')}>
+          {SECTIONS.map(({ id, name, icon }) => (
+            <a href={`/settings/${id}`} aria-current={id === current.id ? 'page' : undefined}>
+              <Icon name={icon} />
+              {name}
+            </a>
+          ))}
+        </nav>
+        <div key={current.id} class="sections">
+          <current.View />
+        </div>
+      </div>
+    </main>
+  );
+}

@@ -1,0 +1,97 @@
+// Requests to the REST API. The types of its answers come from its own description (see README.md).
+import type { operations } from '../generated/openapi';
+import { t } from './language';
+
+export const API = '/api/v1';
+
+export type Operation = keyof operations;
+
+type Responses<K extends Operation> = operations[K]['responses'];
+type JsonOf<R> = R extends { content: { 'application/json': infer Body } } ? Body : never;
+
+export type Answer<K extends Operation> = JsonOf<Responses<K>[keyof Responses<K> & (200 | 201)]>;
+
+/** An item of a list. */
+export type Row<K extends Operation> = Answer<K> extends { items: (infer Item)[] } ? Item : never;
+
+export interface ProblemDetails {
+  /** 0 if the server did not answer. */
+  status: number;
+  detail: string;
+  /** The field of the form that is wrong. */
+  field?: string;
+  /** The report of a check or an import. */
+  answer?: unknown;
+}
+
+/** An error of the API. RFC 9457 */
+export class Problem extends Error {
+  status: number;
+  field?: string;
+  answer?: unknown;
+
+  constructor({ status, detail, field, answer }: ProblemDetails) {
+    super(detail);
+    this.status = status;
+    this.field = field;
+    this.answer = answer;
+  }
+}
+
+/** What a form refuses by itself. */
+export const invalid = (field: string, detail: string): Problem => new Problem({ status: 400, detail, field });
+
+export const unreachable = (): Problem => new Problem({ status: 0, detail: t('The server cannot be reached.') });
+
+export const failedWith = (status: number): Problem =>
+  new Problem({ status, detail: t('The server answered with status {status}.', { status }) });
+
+export const statusOf = (error: unknown): number | undefined => (error instanceof Problem ? error.status : undefined);
+
+export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
+
+/** A path in which each value is one segment. Browsers resolve "." and ".." even if they are encoded, so these become names that do not exist. */
+export const path = (strings: TemplateStringsArray, ...values: (string | number)[]): string =>
+  String.raw(strings, ...values.map((value) => encodeURIComponent(value).replace(/^\.\.?$/, '...')));
+
+/** Adds the parameters that have a value. */
+export function withQuery(
+  address: string,
+  parameters: Record<string, string | number | boolean | null | undefined>,
+): string {
+  const pairs = Object.entries(parameters).flatMap(([name, value]) =>
+    value ? `${name}=${encodeURIComponent(value)}` : [],
+  );
+  if (!pairs.length) return address;
+  return `${address}${address.includes('?') ? '&' : '?'}${pairs.join('&')}`;
+}
+
+/** The problem that a response with an error describes. That of a proxy is not JSON. */
+export async function problemOf(response: Response): Promise<Problem> {
+  if (response.status === 401) dispatchEvent(new Event('unauthorized'));
+  const details = (await response.json().catch(() => null)) as ProblemDetails | null;
+  return details?.detail ? new Problem(details) : failedWith(response.status);
+}
+
+/** The answer as JSON. A file is sent as it is. Throws a `Problem`; after a 401 the window also gets the event `unauthorized`. */
+export async function request<T = unknown>(method: string, address: string, body: object = {}): Promise<T> {
+  const isFile = body instanceof Blob;
+  const headers = { 'Content-Type': isFile ? 'application/octet-stream' : 'application/json' };
+  const options = method === 'GET' ? {} : { method, headers, body: isFile ? body : JSON.stringify(body) };
+
+  const response = await fetch(API + address, options).catch(() => Promise.reject(unreachable()));
+  if (!response.ok) throw await problemOf(response);
+  return (response.status === 204 ? null : await response.json()) as T;
+}
+
+export const get = <K extends Operation>(address: string): Promise<Answer<K>> => request('GET', address);
+
+/** The report of an import or a synchronisation, also if it has problems. */
+export async function report<K extends Operation>(address: string, body: object): Promise<Required<Answer<K>>> {
+  try {
+    return await request('POST', address, body);
+  } catch (error) {
+    if (error instanceof Problem && error.answer) return error.answer as Required<Answer<K>>;
+    throw error;
+  }
+}

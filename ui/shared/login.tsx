@@ -1,0 +1,114 @@
+// Login with a password and perhaps a second factor, with a passkey, or through the identity provider.
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { API, asError, request } from './api';
+import { Brand, brandName } from './brand';
+import { type Field, Form, type Texts } from './form';
+import { t } from './language';
+import { useJson } from './live';
+import { Failure, Notice, type Parent } from './parts';
+import { hasPasskeys, logInWithPasskey } from './passkeys';
+import { parameter } from './route';
+import type { User } from './session';
+
+export const ENDED = t('Your session has ended. Log in to continue.');
+
+export interface LoginMethods {
+  oidc: boolean;
+  oidc_for_accounts: boolean;
+}
+
+export type LoginAnswer = User | { code_required: true };
+
+const CREDENTIALS: Field[] = [
+  {
+    name: 'address',
+    label: t('Email address'),
+    attributes: { autocomplete: 'username', inputmode: 'email', dir: 'ltr' },
+  },
+  { name: 'password', label: t('Password'), type: 'password', attributes: { autocomplete: 'current-password' } },
+];
+const CODE: Field[] = [
+  {
+    name: 'code',
+    label: t('Code'),
+    hint: t('The six digits from your authenticator app, or a recovery code.'),
+    attributes: { autocomplete: 'one-time-code' },
+  },
+];
+
+interface LoginProps extends Parent {
+  notice?: string | false;
+  footer?: ComponentChildren;
+  onLogIn: (user: User) => unknown;
+}
+
+function PasskeyButton({ onLogIn }: Pick<LoginProps, 'onLogIn'>) {
+  const [error, setError] = useState<Error | null>(null);
+  const logIn = (): Promise<unknown> =>
+    logInWithPasskey()
+      .then(onLogIn)
+      .catch((cause: unknown) => setError(asError(cause)));
+  return (
+    <>
+      <Failure error={error} />
+      <button onClick={logIn}>{t('Log in with a passkey')}</button>
+    </>
+  );
+}
+
+/** The children are other ways to log in. */
+export function Login({ notice, footer, onLogIn, children }: LoginProps) {
+  const [credentials, setCredentials] = useState<Texts | null>(null);
+  useLayoutEffect(() => {
+    document.title = `${t('Log in')} · ${brandName()}`;
+    document.querySelector<HTMLElement>('.login input')?.focus();
+  }, [credentials]);
+
+  async function submit(values: Texts): Promise<void> {
+    const answer = await request<LoginAnswer>('POST', '/session', { ...credentials, ...values });
+    if ('code_required' in answer) setCredentials(values);
+    else await onLogIn(answer);
+  }
+
+  return (
+    <main class="login">
+      <Brand />
+      <div class="card">
+        <h1>{credentials ? t('Enter your code') : t('Log in')}</h1>
+        {notice && !credentials && <Notice level="warning">{notice}</Notice>}
+        <Form fields={credentials ? CODE : CREDENTIALS} action={t('Log in')} submit={submit}>
+          {credentials && (
+            <button type="button" onClick={() => setCredentials(null)}>
+              {t('Back')}
+            </button>
+          )}
+        </Form>
+        {!credentials && hasPasskeys() && <PasskeyButton onLogIn={onLogIn} />}
+        {!credentials && children}
+      </div>
+      {footer && <p class="secondary">{footer}</p>}
+    </main>
+  );
+}
+
+/** The login of users, who may also have the identity provider. */
+export default function UserLogin({ page, ...props }: LoginProps & { page: 'mail' | 'account' }) {
+  const methods = useJson<LoginMethods>('/session/methods');
+  return (
+    <Login {...props}>
+      {methods.data?.oidc_for_accounts && (
+        <>
+          {parameter('login') === 'failed' && (
+            <Notice level="warning">
+              {t('The login through your identity provider failed, or you have no account here.')}
+            </Notice>
+          )}
+          <a class="button" href={`${API}/session/oidc?page=${page}`}>
+            {t('Log in with single sign-on')}
+          </a>
+        </>
+      )}
+    </Login>
+  );
+}

@@ -1,0 +1,87 @@
+// Who is logged in, and what they may do. Hiding a button is a courtesy: the server checks every request.
+import { path, request } from './api';
+import { redraw } from './redraw';
+
+export interface User {
+  id: string;
+  name: string;
+  /** Null after a login with a link or an identity provider. */
+  address: string | null;
+  role: string;
+  scopes: string[];
+  tenant: string | null;
+  domains: string[];
+  hostname: string;
+  totp: boolean;
+}
+
+const LEVELS = ['account', 'domain', 'tenant', 'server'] as const;
+export type Level = (typeof LEVELS)[number];
+
+const NOBODY: User = {
+  id: '',
+  name: '',
+  address: null,
+  role: '',
+  scopes: [],
+  tenant: null,
+  domains: [],
+  hostname: '',
+  totp: false,
+};
+
+export let user = NOBODY;
+
+/** Whether a session has ended while this page was open. */
+export let hasEnded = false;
+
+export const isLoggedIn = (): boolean => user !== NOBODY;
+
+export function setUser(next: User | null): void {
+  hasEnded = !next && (hasEnded || isLoggedIn());
+  user = next ?? NOBODY;
+  redraw();
+}
+
+/** The last request that may have replaced the cookie. */
+let renewal: Promise<unknown> = Promise.resolve();
+
+export const whenRenewed = (): Promise<unknown> => renewal;
+
+export async function readUser(): Promise<void> {
+  const awaited = renewal;
+  await awaited;
+
+  const current = await request<User | null>('GET', '/session?optional=true');
+  if (renewal === awaited) setUser(current);
+}
+
+/** Awaits a request that replaces the session. The old one ends before the new cookie arrives, which must not look like a logout. */
+export async function renewSession<T>(change: Promise<T>): Promise<T> {
+  renewal = Promise.allSettled([change]);
+  const answer = await change;
+  await readUser();
+  return answer;
+}
+
+export async function logOut(): Promise<void> {
+  const ended = request('DELETE', '/session');
+
+  // The page is about to be loaded again, and should not report the end of the session before that.
+  renewal = new Promise((resolve) => void ended.catch(resolve));
+  await ended;
+  location.assign('/');
+}
+
+function reach(): Level {
+  if (user.role === 'operator') return 'server';
+  if (user.role === 'owner') return 'account';
+  return user.domains.length ? 'domain' : 'tenant';
+}
+
+/** Whether the user has a scope, for at least so much of the server. */
+export const can = (scope?: string, level: Level = 'account'): boolean =>
+  (!scope || user.scopes.includes(scope)) && LEVELS.indexOf(reach()) >= LEVELS.indexOf(level);
+
+/** A path of the API in the user's own account. */
+export const ofUser = (rest = ''): string => path`/accounts/${user.address ?? ''}` + rest;

@@ -1,0 +1,79 @@
+// The service worker: it keeps the app and its files for use without a network, and shows notifications. It never stores mail.
+// Its address changes with the files, so each version has a worker and a cache of its own.
+import { APP_PAGES } from '../shared/app-pages';
+import { announce, jmap, NOTES, tabs } from './new-mail';
+
+declare const self: ServiceWorkerGlobalScope;
+
+/** What the app can load, from the build. */
+declare const FILES: string[];
+
+const ASSETS = new URL('.', location.href).href;
+const PAGE = '/mail';
+const PAGE_MS = 5000;
+
+async function install(): Promise<void> {
+  const cache = await caches.open(ASSETS);
+  await cache.addAll([PAGE, ...FILES.map((name) => ASSETS + name)]);
+  await self.skipWaiting();
+}
+
+async function activate(): Promise<void> {
+  for (const name of await caches.keys()) {
+    if (name !== ASSETS && name !== NOTES) await caches.delete(name);
+  }
+  await self.clients.claim();
+}
+
+/** The answer of the server, or the copy if that does not come soon. */
+async function answerOrCopy(request: Request, copy: string): Promise<Response> {
+  const answer = fetch(request);
+  const first = await Promise.race([
+    answer.catch(() => null),
+    new Promise<null>((resolve) => setTimeout(resolve, PAGE_MS, null)),
+  ]);
+  if (first && first.status < 404) return first;
+  return (await caches.match(copy, { ignoreVary: true })) ?? answer;
+}
+
+/** Of the catalogues, only that of the user's language is kept. */
+async function keepLanguage(language: string): Promise<void> {
+  await (await caches.open(ASSETS)).add(`${ASSETS}languages/${language}.json`);
+}
+
+async function openNotification(notification: Notification): Promise<void> {
+  notification.close();
+
+  const [tab] = await tabs();
+  tab?.postMessage(notification.data);
+  await (tab ? tab.focus() : self.clients.openWindow(notification.data));
+}
+
+self.oninstall = (event) => event.waitUntil(install());
+self.onactivate = (event) => event.waitUntil(activate());
+self.onnotificationclick = (event) => event.waitUntil(openNotification(event.notification));
+
+self.onfetch = (event) => {
+  const { request } = event;
+  const { pathname } = new URL(request.url);
+
+  if (request.url.startsWith(ASSETS)) event.respondWith(answerOrCopy(request, request.url));
+  else if (request.mode === 'navigate' && APP_PAGES.test(pathname) && !pathname.includes('.'))
+    event.respondWith(answerOrCopy(request, PAGE));
+};
+
+self.onmessage = (event) => {
+  const message = event.data as 'begin' | 'announce' | { language: string };
+  event.waitUntil(
+    typeof message === 'object' ? keepLanguage(message.language) : announce({ isSilent: message === 'begin' }),
+  );
+};
+
+self.onpush = (event) => {
+  const { pushSubscriptionId: id, verificationCode } = (event.data?.json() ?? {}) as Record<string, string>;
+  event.waitUntil(
+    id
+      ? jmap(() => [['PushSubscription/set', { update: { [id]: { verificationCode } } }]])
+      : announce({ isSilent: false }),
+  );
+};

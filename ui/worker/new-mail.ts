@@ -1,0 +1,98 @@
+// Finds the mail that is new, and shows a notification for it.
+import type { Email, Session } from '../jmap/types';
+import { APP_PAGES } from '../shared/app-pages';
+
+declare const self: ServiceWorkerGlobalScope;
+
+/** The cache, and its entry that says which mail is not new. */
+export const NOTES = 'notes';
+const ANNOUNCED = '/mail/announced';
+
+const MAIL = 'urn:ietf:params:jmap:mail';
+const MAX_NOTIFICATIONS = 3;
+
+export const tabs = async (): Promise<WindowClient[]> =>
+  (await self.clients.matchAll({ type: 'window' })).filter(({ url }) => APP_PAGES.test(new URL(url).pathname));
+
+async function send<T>(address: string, options?: RequestInit): Promise<T | null> {
+  const headers = { 'Content-Type': 'application/json', 'X-Background': '1' };
+  const response = await fetch(address, { headers, ...options }).catch(() => null);
+  return response?.ok ? response.json() : null;
+}
+
+/** The results of method calls; none if the session has ended or the server is away. */
+export async function jmap<T>(callsFor: (accountId: string) => [string, object][]): Promise<T[]> {
+  const session = await send<Session>('/jmap/session');
+  if (!session) return [];
+
+  const methodCalls = callsFor(session.primaryAccounts[MAIL]).map((call, index) => [...call, String(index)]);
+  const body = JSON.stringify({ using: ['urn:ietf:params:jmap:core', MAIL], methodCalls });
+  const answer = await send<{ methodResponses: [string, T][] }>(new URL(session.apiUrl, location.href).pathname, {
+    method: 'POST',
+    body,
+  });
+  return answer?.methodResponses.map(([, result]) => result) ?? [];
+}
+
+async function newestInInbox(): Promise<Email[] | undefined> {
+  const [mailboxes] = await jmap<{ ids: string[] }>((accountId) => [
+    ['Mailbox/query', { accountId, filter: { role: 'inbox' } }],
+  ]);
+  if (!mailboxes) return undefined;
+
+  const [, emails] = await jmap<{ list?: Email[] }>((accountId) => [
+    [
+      'Email/query',
+      {
+        accountId,
+        filter: { inMailbox: mailboxes.ids[0] },
+        sort: [{ property: 'receivedAt', isAscending: false }],
+        limit: 20,
+      },
+    ],
+    [
+      'Email/get',
+      {
+        accountId,
+        '#ids': { resultOf: '0', name: 'Email/query', path: '/ids' },
+        properties: ['threadId', 'from', 'subject', 'receivedAt', 'keywords'],
+      },
+    ],
+  ]);
+  return emails?.list;
+}
+
+/** The unread mail that has come into the inbox since the last call. */
+async function takeNewMail(): Promise<Email[]> {
+  const emails = await newestInInbox();
+  if (!emails) return [];
+
+  const notes = await caches.open(NOTES);
+  const known: { ids: string[]; at: string } = (await (await notes.match(ANNOUNCED))?.json()) ?? { ids: [], at: '' };
+  const times = emails.map(({ receivedAt }) => receivedAt).filter((at) => Date.parse(at) < Date.now() + 3_600_000);
+  await notes.put(
+    ANNOUNCED,
+    Response.json({ ids: emails.map(({ id }) => id), at: [known.at, ...times].sort().at(-1) }),
+  );
+
+  return emails.filter(
+    ({ id, receivedAt, keywords }) => receivedAt >= known.at && !known.ids.includes(id) && !keywords.$seen,
+  );
+}
+
+/** Shows new mail, unless the user looks at the app. Tabs and the push service report the same mail, so they take turns. */
+export const announce = ({ isSilent }: { isSilent: boolean }): Promise<unknown> =>
+  navigator.locks.request(NOTES, async () => {
+    const fresh = await takeNewMail();
+    if (isSilent || (await tabs()).some(({ focused }) => focused)) return;
+
+    for (const { id, threadId, from, subject } of fresh.slice(0, MAX_NOTIFICATIONS)) {
+      const options = {
+        body: subject ?? '',
+        tag: id,
+        data: `/mail/inbox/${threadId}`,
+        icon: new URL('icon.svg', location.href).href,
+      };
+      await self.registration.showNotification(from?.[0]?.name || from?.[0]?.email || '✉', options);
+    }
+  });
