@@ -88,6 +88,11 @@ export async function network(server) {
   };
 }
 
+const frameIn = (within) => within.locator('.writing iframe').last().contentFrame();
+
+/** The text box of the last editor of a page or a form. It is in a frame. */
+export const editorIn = (within) => frameIn(within).getByRole('textbox');
+
 /** Adds to a tab what the webmail needs. */
 export function webmail(tab, user = USER) {
   const { page, server } = tab;
@@ -100,6 +105,10 @@ export function webmail(tab, user = USER) {
   return Object.assign(tab, {
     list: page.locator('.conversations'),
     pane: page.locator('.pane'),
+    /** The text of the message that is being written. */
+    editor: editorIn(page),
+    /** Waits until keys go to that text. */
+    inEditor: () => frameIn(page).locator('[role="textbox"]:focus').waitFor(),
     async start(path = '/mail') {
       await page.goto(path);
       await tab.submit({ 'Email address': user, Password: PASSWORD });
