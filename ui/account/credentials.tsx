@@ -49,7 +49,7 @@ const APP_PASSWORD: Field[] = [
 ];
 
 const validity = (expires?: string | null): string =>
-  expires ? t('until {time}', { time: day(expires) }) : t('does not expire');
+  expires ? t('until {day}', { day: day(expires) }) : t('does not expire');
 
 /** The scope is that for adding one. */
 export function AppPasswords({ address, scope = 'passwords:write' }: { address: string; scope?: string }) {

@@ -22,7 +22,7 @@ const FIELDS: Field[] = [
     name: 'priority',
     label: t('Priority'),
     options: [
-      ['none', t('None')],
+      ['none', t('None|priority')],
       ['high', t('High')],
       ['medium', t('Medium')],
       ['low', t('Low')],
