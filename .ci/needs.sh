@@ -142,17 +142,32 @@ need_python() {
 }
 
 install_npm() {
-    local name=$1 directory=$2
+    local source=$1 directory=$2
     mkdir "$directory"
-    cp "$LOCKS/npm/$name"/package{,-lock}.json "$directory"
+    cp "$source"/package{,-lock}.json "$directory"
     npm ci --loglevel=error --no-audit --no-fund --ignore-scripts --prefix "$directory"
 }
 
 # Installs this set of locks/npm and makes it the NODE_PATH.
 need_npm() {
     need_debian nodejs:node npm:npm
-    install_once "$1" "$(cat "$LOCKS/npm/$1"/package{,-lock}.json | sha256sum)" install_npm "$1"
+    install_once "$1" "$(cat "$LOCKS/npm/$1"/package{,-lock}.json | sha256sum)" install_npm "$LOCKS/npm/$1"
     export NODE_PATH=$CACHE/$1/node_modules
+}
+
+# Cargo builds the pages with it.
+need_node() {
+    need_debian nodejs:node npm:npm
+}
+
+# The packages of ui, with its compiler and linter, which need a later Node.js than the build. Ones that a developer has installed stay.
+need_page_tools() {
+    need_node
+    printf '%s\n' v20.19 "$(node --version)" | sort --version-sort --check=quiet || need_conda nodejs node
+    install_once ui "$(cat ui/package{,-lock}.json | sha256sum)" install_npm ui
+    if [ -L ui/node_modules ] || [ ! -e ui/node_modules ]; then
+        ln --symbolic --force --no-dereference "$CACHE/ui/node_modules" ui/node_modules
+    fi
 }
 
 # Puts a program that Debian does not have into PATH, from this package of locks/conda.txt. Without micromamba, one that is
@@ -221,6 +236,7 @@ need_programs() {
         echo "not building: ANGARIUM_PROGRAMS is $PROGRAMS"
     elif [ ! -e "$RUN/build.started" ]; then
         touch "$RUN/build.started"
+        need_node
         # With --workspace and --examples, the features are those of `cargo test --workspace`, so the two share all they compile.
         cargo build --locked --workspace --bins --examples
         touch "$RUN/build.passed"
@@ -250,6 +266,7 @@ need_optimised() {
         return
     fi
 
+    need_node
     without_warnings cargo build --locked --profile "$profile"
     export ANGARIUM=$CARGO_TARGET_DIR/$profile/angarium
 }

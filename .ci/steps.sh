@@ -25,12 +25,14 @@ bucket         run      main     object storage in SeaweedFS
 operations     run      main     restarts, mailing lists, forwarding, personal data and encryption
 people         run      main     the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
 adoption       run      main     angarium adopt with Postfix and Dovecot: clients keep their caches, under load and with kills
-console        run      main     the types of the scripts of console and webmail, and both in Chromium
+console        run      main     the app and the console in Chromium
+firefox        run      main     the main stories of the app in Firefox
+pages          run      idle     types, ESLint, format and catalogues of the pages
 format         run      idle     cargo fmt
 ruff           run      idle     lints Python files that are not exempt
 mypy           run      idle     checks the types of those that are not tests
 shellcheck     run      idle     lints shell scripts that are not exempt
-licences       run      idle     cargo deny: licences, bans and sources
+licences       run      idle     cargo deny: licences, bans and sources; the licences of the packages of npm
 defects        run      idle     the patches with planted defects still apply
 release        run      idle     cargo build --release, and the first steps of the README with that program
 clippy         run      idle     cargo clippy
@@ -91,6 +93,7 @@ lint_each() {
 }
 
 step_build() {
+    need_node
     cargo test --workspace --locked --no-run
     need_programs
 }
@@ -102,7 +105,8 @@ step_downloads() {
     need_npm npm
     need_npm console
     need_npm oidc
-    need_debian "${DIRECTORIES[@]}"
+    need_page_tools
+    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr
     need_pyspf
     need_exim
     need_corpus
@@ -236,9 +240,29 @@ step_adoption() {
 step_console() {
     need_peers
     need_npm console
+    need_page_tools
     need_programs
-    "$NODE_PATH/.bin/tsc" --project tests/web
     node tests/web/all.mjs
+}
+
+step_firefox() {
+    need_debian firefox-esr:firefox-esr
+    need_npm console
+    need_page_tools
+    need_programs
+    FIREFOX=$(command -v firefox-esr) node tests/web/stories/app-day.mjs
+}
+
+step_pages() {
+    need_page_tools
+    need_programs
+    node tests/web/api-types.mjs
+
+    cd ui || exit
+    npm run --silent types
+    npm run --silent lint
+    node_modules/.bin/prettier --check --log-level warn .
+    node catalogues.mjs
 }
 
 step_format() {
@@ -262,6 +286,8 @@ step_shellcheck() {
 }
 
 step_licences() {
+    need_node
+    node ui/licences.mjs
     need_conda cargo-deny cargo-deny
     cargo deny --locked --log-level error check licenses bans sources
 }

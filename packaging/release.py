@@ -79,7 +79,17 @@ def crates(metadata):
     return sorted(packages, key=lambda it: (it["name"], it["version"]))
 
 
-def bill_of_materials(metadata, packages):
+def page_notices():
+    """The names, versions and licences of the packages of npm that the pages contain, as their build lists them."""
+    with tempfile.TemporaryDirectory() as work:
+        for name in ("package.json", "package-lock.json"):
+            pathlib.Path(work, name).write_bytes((ROOT / "ui" / name).read_bytes())
+        run("npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix", work)
+        run("node", ROOT / "ui/build.mjs", f"{work}/pages", work)
+        return pathlib.Path(work, "pages/licences.txt").read_text()
+
+
+def bill_of_materials(metadata, packages, notices):
     """In CycloneDX 1.5. The crates of this workspace count as one component."""
     lock = re.findall(r'name = "(.*)"\nversion = "(.*)"\nsource = .*\nchecksum = "(.*)"', (ROOT / "Cargo.lock").read_text())
     checksums = {(name, version): checksum for name, version, checksum in lock}
@@ -101,6 +111,11 @@ def bill_of_materials(metadata, packages):
         if node["id"] in references:
             normal = [it["pkg"] for it in node["deps"] if any(kind["kind"] is None for kind in it["dep_kinds"])]
             needs.setdefault(references[node["id"]], set()).update(references[it] for it in normal if it in references)
+    for name, version, licence in re.findall(r"(?m)^==== (\S+) (\S+) \((.*)\)$", notices):
+        purl = f"pkg:npm/{name.replace('@', '%40')}@{version}"
+        component = {"name": name, "version": version, "licenses": [{"expression": licence}]}
+        components.append({"type": "library", "bom-ref": purl, "purl": purl} | component)
+        needs["angarium"].add(purl)
     # The image and the static program contain these.
     for name in ("libc6", "libgcc-s1"):
         version = run("dpkg-query", "--show", "--showformat=${Version}", f"{name}:{ARCHITECTURE}")
@@ -284,9 +299,10 @@ def main():
     metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", TARGET))
     packages = crates(metadata)
     system = [pathlib.Path(f"/usr/share/doc/{name}/copyright").read_bytes() for name in ("libc6", "libgcc-s1")]
+    notices = page_notices()
     documents = {
-        "copyright": licences(packages),
-        "bom.cdx.json": bill_of_materials(metadata, packages),
+        "copyright": licences(packages) + b"\n" + notices.encode(),
+        "bom.cdx.json": bill_of_materials(metadata, packages, notices),
         "angarium.toml": (ROOT / "config/angarium.toml").read_bytes(),
     }
     with_system = documents | {"copyright.system": b"\n".join(system)}

@@ -78,7 +78,7 @@ async function notices(inputs) {
   for (const directory of [...packages].map((path) => resolve(SOURCE, path)).sort()) {
     const { name, version, license } = JSON.parse(await readFile(join(directory, 'package.json'), 'utf8'));
     const file = (await readdir(directory)).find((entry) => /^licen[cs]e/i.test(entry));
-    texts.push(`${name} ${version} (${license})\n\n${file ? await readFile(join(directory, file), 'utf8') : ''}`);
+    texts.push(`==== ${name} ${version} (${license})\n\n${file ? await readFile(join(directory, file), 'utf8') : ''}`);
   }
   return texts.join('\n\n');
 }
@@ -103,6 +103,12 @@ const [scripts, frames] = await Promise.all([
   }),
   esbuild.build({ ...OPTIONS, entryPoints: PAGES.map((name) => `style/${name}.css`) }),
 ]);
+
+// In a document, such a tag would move the end of the script, and such a character would change its hash.
+for (const file of Object.keys(frames.metafile.outputs)) {
+  const [found] = (await readFile(resolve(SOURCE, file), 'utf8')).match(/<\/?script|[\r\0]/i) ?? [];
+  if (found) throw new Error(`${basename(file)} cannot be put into its document: it has ${JSON.stringify(found)}`);
+}
 
 await cp(join(SOURCE, 'icon.svg'), join(OUT, 'icon.svg'));
 await cp(join(SOURCE, 'app/manifest.webmanifest'), join(OUT, 'manifest.webmanifest'));

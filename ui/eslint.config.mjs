@@ -1,4 +1,4 @@
-// `npx eslint --config ui/eslint.config.mjs ui tests/web`, in the root of the repository, also covers the browser tests.
+// `npm run lint` uses it for the pages and for the browser tests.
 import js from '@eslint/js';
 import { defineConfig } from 'eslint/config';
 import globals from 'globals';

@@ -66,7 +66,7 @@ const isolated = (value: string | number): string | number =>
 
 const formats = new Map<string, IntlMessageFormat>();
 
-/** The message must be a literal, so that `npm run check` finds it. What follows a "|" only tells equal words apart. */
+/** The message must be a literal, so that `catalogues.mjs` finds it. What follows a "|" only tells equal words apart. */
 export function t(message: string, values?: Record<string, string | number>): string {
   const text = catalogue?.[message] ?? message.split('|')[0];
   if (!values) return text;

@@ -25,8 +25,8 @@ const NOT_SOURCES: [&str; 3] = ["node_modules", "dist", "generated"];
 /// With the value `none`, the program has no pages and the build needs no Node.js.
 const PAGES_VARIABLE: &str = "ANGARIUM_PAGES";
 
-/// That of `engines` in `ui/package.json`.
-const OLDEST_NODE: [u32; 2] = [20, 19];
+/// That of Debian 12.
+const OLDEST_NODE: u32 = 18;
 
 /// DEFLATE, without a name or a time. RFC 1952 §2.3
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 2, 255];
@@ -69,22 +69,23 @@ fn bundle(out: &Path) -> Result<Files> {
     install_packages(&ui, &packages)?;
 
     let pages = out.join("pages");
-    run(Command::new("node").arg(ui.join("build.mjs")).arg(&pages).arg(&packages))?;
+    run(Command::new("node")
+        .arg(ui.join("build.mjs"))
+        .arg(&pages)
+        .arg(&packages))?;
     read_files(&pages)
 }
 
 fn require_node() -> Result<()> {
-    let [major, minor] = OLDEST_NODE;
     let advice = format!(
-        "The pages are built with Node.js {major}.{minor} or later, and npm. Install them from https://nodejs.org, \
-         or on Debian 13 with: apt install nodejs npm"
+        "The pages are built with Node.js {OLDEST_NODE} or later, and npm. Install them from https://nodejs.org, \
+         or on Debian with: apt install nodejs npm"
     );
 
     let version = run(Command::new("node").arg("--version"));
     let version = version.map_err(|why| format!("{why}\n{advice}"))?;
-    let numbers = version.trim().trim_start_matches('v').split('.');
-    let numbers: Vec<u32> = numbers.filter_map(|number| number.parse().ok()).collect();
-    if numbers.as_slice() < OLDEST_NODE.as_slice() {
+    let major = version.trim_start_matches('v').split('.').next();
+    if major.and_then(|number| number.parse().ok()) < Some(OLDEST_NODE) {
         return Err(format!("This Node.js is {}.\n{advice}", version.trim()).into());
     }
 
@@ -106,7 +107,13 @@ fn install_packages(ui: &Path, packages: &Path) -> Result<()> {
         fs::write(packages.join(name), fs::read(ui.join(name))?)?;
     }
 
-    let options = ["--omit=dev", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
+    let options = [
+        "--omit=dev",
+        "--ignore-scripts",
+        "--prefer-offline",
+        "--no-audit",
+        "--no-fund",
+    ];
     run(Command::new("npm").arg("ci").args(options).current_dir(packages))?;
     Ok(fs::write(installed, lock)?)
 }
@@ -114,7 +121,9 @@ fn install_packages(ui: &Path, packages: &Path) -> Result<()> {
 /// What a program has printed.
 fn run(command: &mut Command) -> Result<String> {
     let name = command.get_program().display().to_string();
-    let output = command.output().map_err(|why| format!("{name} cannot be run: {why}"))?;
+    let output = command
+        .output()
+        .map_err(|why| format!("{name} cannot be run: {why}"))?;
     if !output.status.success() {
         return Err(format!("{name} has failed:\n{}", String::from_utf8_lossy(&output.stderr)).into());
     }
