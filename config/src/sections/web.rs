@@ -66,7 +66,7 @@ section! {
         /// Mail servers in MX records besides server.hostname, for MTA-STS policies.
         mta_sts_mx: Vec<DomainName> = Vec::new();
 
-        /// For work on the console: the directory from which its files are read at each request (ui).
+        /// For work on the pages: the directory from which their built files are read at each request (ui/dist).
         assets: Option<PathBuf> = None => Node;
     }
 }
