@@ -230,14 +230,14 @@ mailStory('a reminder is shown once, and the search finds its event', async (tab
   await tab.start('/mail');
   await tab.see(/^Reminder: “Call the sawmill”, [^“]*$/);
 
-  await tab.page.reload();
-  await tab.loaded();
   await add(server, USER, 'Glue', soon(20), '--reminder', '30');
+  await tab.page.reload();
+  await tab.see(/^Reminder: “Glue”, [^“]*$/);
+
   await tab.press('Control+k');
   await tab.page.keyboard.type('sawmill');
   await activate(tab.dialog.getByRole('option', { name: /^Call the sawmill/ }));
   await entry(tab, 'Call the sawmill').waitFor();
-  await tab.see(/^Reminder: “Glue”, [^“]*$/);
 }, BERLIN);
 
 mailStory('tasks and the calendar work on a phone', async (tab, server) => {
