@@ -132,6 +132,13 @@ export class Server {
   }
 }
 
+/** The port of a server that ends every connection at once. */
+export async function brokenServer() {
+  const listener = createServer().on('connection', (socket) => socket.destroy());
+  await once(listener.unref().listen(0, '127.0.0.1'), 'listening');
+  return listener.address().port;
+}
+
 /** An endpoint for webhooks that gives this answer; `ids` has the `webhook-id` of each request. */
 export async function endpoint(answer) {
   const ids = [];

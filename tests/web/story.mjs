@@ -9,12 +9,12 @@ const TIME_LIMIT_MS = 600_000;
 let browser;
 after(async () => (await browser)?.close());
 
-/** `run` gets the tab and the server. Options other than the server's `settings` are those of the tab. */
+/** `run` gets the tab and the server. Options other than the server's `settings` are those of the tab. A function for `settings` gets the test's context. */
 export function story(name, run, { settings, ...options } = {}) {
   test(name, { timeout: TIME_LIMIT_MS }, async (context) => {
     const server = new Server();
     context.after(() => server.end());
-    await server.start(settings);
+    await server.start(typeof settings === 'function' ? await settings(context) : settings);
     const tab = await Tab.open(await (browser ??= launch()), server, options);
     try {
       await run(tab, server);
