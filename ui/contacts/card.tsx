@@ -84,7 +84,7 @@ function Person({ address }: { address: Address }) {
   );
 
   return (
-    <div class="person" tabindex={-1} autofocus onClick={onClick}>
+    <div class="contact-card" tabindex={-1} autofocus onClick={onClick}>
       {loaded(known, show)}
     </div>
   );

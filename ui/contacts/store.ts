@@ -5,6 +5,7 @@ import { announce, onChange } from '../jmap/push';
 import type { Filter } from '../jmap/types';
 import { Problem } from '../shared/api';
 import { t } from '../shared/language';
+import { serial } from '../shared/serial';
 import { type Card, emailsOf } from './jscontact';
 
 export interface AddressBook {
@@ -21,6 +22,9 @@ declare module '../jmap/types' {
   }
 }
 
+/** An import changes many cards a second; they cause one read in this time. */
+const PAUSE_MS = 500;
+
 /** What a line of a list needs. */
 export const SUMMARY = ['uid', 'name', 'emails', 'phones', 'organizations', 'titles', 'media'];
 
@@ -31,7 +35,14 @@ export const allOf = (...conditions: Filter[]): Filter => ({ operator: 'AND', co
 /** A number that grows when cards may have changed. */
 export function useVersion(): number {
   const [version, count] = useReducer<number, void>((before) => before + 1, 0);
-  useLayoutEffect(() => onChange('ContactCard', count), []);
+
+  useLayoutEffect(() => {
+    const countThenPause = serial(() => {
+      count();
+      return new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+    });
+    return onChange('ContactCard', countThenPause);
+  }, []);
   return version;
 }
 

@@ -214,6 +214,7 @@ export function FileList({
   const isAll = selection.length === all.length;
   return (
     <>
+      {selection.length > 0 && <Selection entries={selection} mayWrite={mayWrite} clear={() => setNames(new Set())} />}
       <div class="file-list">
         <table aria-label={t('Files')}>
           <thead>
@@ -260,7 +261,6 @@ export function FileList({
           </button>
         )}
       </div>
-      {selection.length > 0 && <Selection entries={selection} mayWrite={mayWrite} clear={() => setNames(new Set())} />}
       {previewed && <Preview key={previewed} {...previewed} onClose={() => setPreviewed(null)} />}
     </>
   );

@@ -89,9 +89,7 @@ function Tools({ folder }: { folder: Path }) {
 
   return (
     <>
-      <button class="new-folder" onClick={() => askForFolder(folder)}>
-        {t('New folder')}
-      </button>
+      <button onClick={() => askForFolder(folder)}>{t('New folder')}</button>
       <button class="primary" onClick={() => input.current?.click()}>
         <Icon name="upload" />
         {t('Upload')}

@@ -42,6 +42,22 @@ function drop(upload: Upload): void {
   proceed();
 }
 
+function fail(upload: Upload, error: Error): void {
+  Object.assign(upload, { state: 'failed', error });
+  proceed();
+
+  // Only the page of files has the list that says so.
+  if (location.pathname.startsWith('/files')) return;
+  showError(
+    new Error(
+      t('“{name}” was not uploaded. {reason}', {
+        name: withoutControls(upload.file.name),
+        reason: sentence(error.message),
+      }),
+    ),
+  );
+}
+
 async function run(upload: Upload): Promise<void> {
   const { path, file, replaced, stop } = upload;
   function onProgress(share: number): void {
@@ -53,16 +69,7 @@ async function run(upload: Upload): Promise<void> {
     await put(path, file, { replaced, onProgress, signal: stop.signal });
   } catch (error) {
     if (stop.signal.aborted) return;
-    Object.assign(upload, { state: 'failed', error: asError(error) });
-    showError(
-      new Error(
-        t('“{name}” was not uploaded. {reason}', {
-          name: withoutControls(file.name),
-          reason: sentence(asError(error).message),
-        }),
-      ),
-    );
-    return proceed();
+    return fail(upload, asError(error));
   }
 
   finished++;
@@ -99,7 +106,6 @@ function add(path: Path, file: File, replaced?: string): void {
 
 function retry(upload: Upload): void {
   Object.assign(upload, { state: 'waiting', share: 0, error: undefined });
-  toast(null);
   proceed();
 }
 

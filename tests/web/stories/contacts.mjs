@@ -132,10 +132,13 @@ mailStory('on a phone, a card of another program keeps its lines and the changes
   await mail.see('Address books', panel);
 }, { ...BRITISH, ...PHONE });
 
-mailStory('a name in a message opens a card with mail, files and meetings, and colleagues are in the directory', async (mail, server) => {
+mailStory('a name in a message opens a card with mail, files and meetings, and contacts come from the directory and from a file', async (mail, server) => {
   const { page, dialog, panel } = mail;
   await server.addAccount('bob@localhost');
-  await mail.add([{ from: 'Lena Brandt <lena@architects.example>', subject: 'The plans', ...withFile('Ground floor.txt', 'Two doors.') }]);
+  await mail.add([
+    { from: 'Lena Brandt <lena@architects.example>', subject: 'The plans', ...withFile('Ground floor.txt', 'Two doors.') },
+    { subject: 'Our joiner', ...withFile('Tom.vcf', card('tom', 'FN:Tom Frey', 'N:Frey;Tom;;;')) },
+  ]);
   const event = ['UID:site', 'DTSTAMP:20260101T000000Z', `DTSTART:${new Date(Date.now() + 86_400_000).toISOString().replace(/[-:]|\.\d+/g, '')}`, 'SUMMARY:Site visit',
     'ORGANIZER;SCHEDULE-AGENT=CLIENT:mailto:lena@architects.example', `ATTENDEE:mailto:${USER}`];
   const calendar = ['BEGIN:VCALENDAR', 'VERSION:2.0', 'PRODID:test', 'BEGIN:VEVENT', ...event, 'END:VEVENT', 'END:VCALENDAR', ''].join('\r\n');
@@ -152,12 +155,22 @@ mailStory('a name in a message opens a card with mail, files and meetings, and c
 
   await page.goto('/mail');
   await mail.read('The plans');
-  await activate(mail.pane.getByRole('button', { name: 'Lena Brandt', exact: true }).first());
+  await mail.click('About Lena Brandt');
   for (const text of ['Not in your contacts', 'The plans', 'Ground floor.txt', 'Site visit']) await mail.see(text, dialog);
   await mail.check();
   await mail.click('Save as contact', dialog);
   await mail.see('Lena Brandt saved as a contact.');
   assert.match((await storedCards(server))[0], /EMAIL:lena@architects.example/);
+
+  await mail.read('Our joiner');
+  await mail.click('Add to contacts');
+  await mail.see('1 contact added.');
+  await mail.click('Add to contacts');
+  await mail.see('This contact is in your contacts already.');
+  await mail.press('Control+k');
+  await page.keyboard.type('frey');
+  await activate(dialog.getByRole('option', { name: /^Tom Frey/ }));
+  await panel.getByRole('heading', { name: 'Tom Frey' }).waitFor();
 }, BRITISH);
 
 mailStory('a long list shows only what is on screen, and a hostile card runs and loads nothing', async (mail, server) => {

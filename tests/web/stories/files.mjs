@@ -21,7 +21,7 @@ async function downloaded({ page }, start) {
   return readFile(await download.path(), 'latin1');
 }
 
-mailStory('files are uploaded, moved, renamed, published and deleted, and none is replaced without a question', async (mail, server) => {
+mailStory('files are uploaded, moved, renamed, published, deleted and attached, and none is replaced without a question', async (mail, server) => {
   const { page, dialog } = mail;
   await dav(server, 'PUT', `${HOME}Budget.xlsx`, 'figures');
   await mail.start('/files');
@@ -39,8 +39,8 @@ mailStory('files are uploaded, moved, renamed, published and deleted, and none i
   await mail.submit();
   await row(mail, 'Plan (2).txt').waitFor();
   assert.equal(await dav(server, 'GET', `${HOME}Plan.txt`), 'theirs');
-  await upload(mail, 'Plan.txt', 'newer');
   await mail.click('Dismiss');
+  await upload(mail, 'Plan.txt', 'newer');
   await mail.submit({ 'What to do': 'Replace' });
   await mail.see('1 file uploaded.');
   assert.equal(await dav(server, 'GET', `${HOME}Plan.txt`), 'newer');
@@ -94,6 +94,14 @@ mailStory('files are uploaded, moved, renamed, published and deleted, and none i
   await mail.submit();
   await mail.see('Nothing matches');
   await assert.rejects(dav(server, 'GET', `${HOME}Budget.xlsx`), /404/);
+
+  await page.goto('/mail?mailto=lena@architects.example');
+  await mail.click('More options', page.locator('.composer'));
+  await mail.choose('Attach from Files');
+  await mail.click('Boat & shed #1', dialog);
+  await dialog.getByRole('checkbox', { name: 'Timber.txt' }).check();
+  await mail.click('Attach', dialog);
+  await mail.see('Timber', page.getByRole('list', { name: 'Attachments' }));
 }, BRITISH);
 
 mailStory('on a phone, an attachment is saved to Files, shared files are read, and hostile files run and load nothing', async (mail, server) => {
