@@ -55,12 +55,12 @@ async function imap(server, user, commands) {
   let text = '';
   try {
     for await (const line of createInterface({ input: socket, crlfDelay: Infinity })) {
-      const isTurn = !text || line.startsWith('a ');
+      const isTurn = !text || line.startsWith('#1 ');
       text += `${line}\n`;
       if (!isTurn) continue;
-      assert.match(line, /^. OK/);
+      assert.match(line, /^\S+ OK/);
       if (!waiting.length) return text;
-      socket.write(`a ${waiting.shift()}\r\n`);
+      socket.write(`#1 ${waiting.shift()}\r\n`);
     }
     assert.fail('the server closed the connection');
   } finally {
@@ -92,6 +92,15 @@ const frameIn = (within) => within.locator('.writing iframe').last().contentFram
 
 /** The text box of the last editor of a page or a form. It is in a frame. */
 export const editorIn = (within) => frameIn(within).getByRole('textbox');
+
+/** Pastes `html`, `text` or the bytes of an `image` into an element. */
+export const paste = (locator, { image, ...texts }) => locator.evaluate((element, { html, text, bytes }) => {
+  const clipboardData = new DataTransfer();
+  if (html) clipboardData.setData('text/html', html);
+  if (text) clipboardData.setData('text/plain', text);
+  if (bytes) clipboardData.items.add(new File([new Uint8Array(bytes)], 'image.png', { type: 'image/png' }));
+  element.dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, cancelable: true }));
+}, { ...texts, bytes: image && [...image] });
 
 /** Adds to a tab what the webmail needs. */
 export function webmail(tab, user = USER) {

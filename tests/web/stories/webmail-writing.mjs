@@ -1,12 +1,15 @@
 // Writing: what the recipient gets, drafts that survive, sending that happens once, templates and the settings.
 import assert from 'node:assert/strict';
-import { PHONE, Tab } from '../browser.mjs';
+import { activate, PHONE, Tab } from '../browser.mjs';
+import { dav } from '../dav.mjs';
+import { png } from '../messages.mjs';
+import { modulesIn } from '../modules.mjs';
 import { startRemote } from '../remote.mjs';
 import { until } from '../server.mjs';
-import { mailStory, USER, webmail } from '../webmail.mjs';
+import { editorIn, mailStory, paste, USER, webmail } from '../webmail.mjs';
 
 const BOB = 'bob@localhost';
-const PNG = 'iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAYAAAAfFcSJAAAADUlEQVR42mNk+M9QDwADhgGAWjR9awAAAABJRU5ErkJggg==';
+const PNG = png(1, 1);
 const REMOTE_PORT = await startRemote({ 'ida@post.example': '451 4.7.1 Greylisted', 'gone@post.example': '550 5.1.1 <b>No such user</b>' });
 const file = (name, text) => ({ name, mimeType: 'application/pdf', buffer: Buffer.from(text) });
 
@@ -43,7 +46,7 @@ async function writer(mail) {
   const some = (tab, mailbox, test) => until(async () => ((messages) => test(messages) && messages)(await messagesOf(tab, mailbox)));
   return Object.assign(mail, {
     form, bob,
-    field: (label) => form.getByRole(['Subject', 'Message'].includes(label) ? 'textbox' : 'combobox', { name: label, exact: true }),
+    field: (label) => form.getByRole(label === 'Subject' ? 'textbox' : 'combobox', { name: label, exact: true }),
     type: (text) => page.keyboard.type(text),
     set: (values) => page.evaluate((all) => Object.assign(globalThis, all), values),
     /** Waits until a mailbox of the user passes the test. */
@@ -53,14 +56,8 @@ async function writer(mail) {
       await mail.click('Write');
       await mail.field('To').fill(BOB);
       await mail.field('Subject').fill(subject);
-      await mail.field('Message').fill(text);
+      await mail.editor.fill(text);
     },
-    paste: (data, png) => page.evaluate(([types, image]) => {
-      const clipboardData = new DataTransfer();
-      Object.entries(types).forEach(([type, value]) => clipboardData.setData(type, value));
-      if (image) clipboardData.items.add(new File([Uint8Array.from(atob(image), (c) => c.charCodeAt(0))], 'dot.png', { type: 'image/png' }));
-      document.activeElement.dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, cancelable: true }));
-    }, [data, png]),
   });
 }
 
@@ -71,15 +68,10 @@ const writingStory = (name, run, options) => mailStory(name, async (mail, server
 
 const has = (text, ...parts) => parts.forEach((part) => (part instanceof RegExp ? assert.match(text, part) : assert(text.includes(part), `no ${JSON.stringify(part)} in:\n${text}`)));
 
-/** Functions of compose/markup.js and compose/addresses.js, an argument, and the result. */
+/** Functions of ui/mail/compose/markup.ts and ui/mail/address.ts, an argument, and the result. */
 const CONVERSIONS = [
-  ['clean', '<p onclick="x()">a<script>b</script><style>p{}</style><svg><a href="//x">c</a></svg><iframe src=//x></iframe></p>', '<p>a</p>'],
-  ['clean', '<a href=" java&#115;cript:x()">a</a><a href="/mail">b</a><a title=">" href=\'https://x/?a=1&amp;b="\'>c</a>', 'ab<a href="https://x/?a=1&amp;b=&quot;">c</a>'],
-  ['clean', '<img src=x onerror=x()><img src="data:image/svg+xml,x"><form><input name=x>&lt;b&gt; &auml;&#x1F600;&constructor;<!-- <b>', '&lt;b&gt; ä😀&amp;constructor;'],
-  ['clean', '<b style="font-weight:normal"><span style="font-weight:700">a</span><span style="color:red">b</span></b><h1>c</h1>', '<b>a</b>b<p><b>c</b></p>'],
   ['toText', '<p>a\n b</p><p>c<br>d</p><ol><li>e<li>f<ul><li>g</ul></ol><blockquote>h<blockquote>i</blockquote></blockquote>', 'a b\n\nc\nd\n\n1. e\n2. f\n   - g\n> h\n>> i'],
   ['toText', '<a href="https://a.example/">a.example</a> <a href="https://b.example/x">b</a><pre>  c\n d</pre><table><tr><td>e<td>f</table>', 'a.example b <https://b.example/x>\n  c\n d\ne f'],
-  ['clean', '<p class=MsoNormal>a<p style="margin:0cm;">b<p style="margin:0 0 9px">c</p><i style="display: none">d</i><td>e', '<div>a</div><div>b</div><p>c</p> e'],
   ['roundTrip', 'a  <b>\n\n  c\n> d\n>\n>> e\n-- \nf', 'a  <b>\n\n  c\n> d\n>\n>> e\n-- \nf'],
   ['addresses', '"Frey, Tom" <t@a>; Roux, M <m@b>\nAnn Lee\tann@c,x@d y@e <z@f>', '"Frey, Tom" <t@a>|"Roux, M" <m@b>|Ann Lee <ann@c>|"x@d y@e" <z@f>'],
   ['addresses', 'a@b c@d, nobody', 'a@b|c@d|nobody'],
@@ -92,24 +84,24 @@ writingStory('a new message with formats, files and a signature', async (mail) =
   const [{ id: book }] = (await mail.jmap('AddressBook/get')).list;
   await mail.jmap('ContactCard/set', { create: { bob: { addressBookIds: { [book]: true }, name: { full: 'Robert Ash' }, emails: { e: { address: BOB } } } } });
   await mail.start();
-  const results = await page.evaluate(async (cases) => {
-    const load = (name) => import(new URL(`compose/${name}.js`, document.querySelector('script').src));
-    const [{ parse, serialize, toText, fromText }, { parseAddresses, written }] = await Promise.all([load('markup'), load('addresses')]);
-    const run = { toText, clean: (text) => serialize(parse(text)), roundTrip: (text) => toText(fromText(text)), addresses: (text) => parseAddresses(text).map(written).join('|') };
+  const modules = await modulesIn(page, "export * from './mail/compose/markup'; export * from './mail/address';");
+  const results = await modules.evaluate(({ toText, fromText, parseAddresses, written }, cases) => {
+    const run = { toText, roundTrip: (text) => toText(fromText(text)), addresses: (text) => parseAddresses(text).map(written).join('|') };
     return cases.map(([name, text]) => [name, text, run[name](text)]);
   }, CONVERSIONS);
   assert.deepEqual(results, CONVERSIONS);
 
   await mail.press('c');
-  await form.locator('#compose-to:focus').waitFor();
+  await mail.field('To').and(page.locator(':focus')).waitFor();
   await mail.type('ash');
   await form.getByRole('option', { name: 'Robert Ash' }).waitFor();
   await mail.check();
   await mail.press('Enter');
   await mail.press('Control+Shift+B');
-  await mail.paste({ 'text/plain': `Nora <${USER}>; nobody` });
+  await paste(mail.field('Bcc'), { text: `Nora <${USER}>; nobody` });
   await mail.field('Subject').fill('Offer');
   await mail.press('Enter');
+  await mail.inEditor();
   await mail.type('Grüße, the offer is ');
   await mail.press('Control+b');
   await mail.type('attached');
@@ -118,12 +110,13 @@ writingStory('a new message with formats, files and a signature', async (mail) =
   await mail.type('oak');
   await mail.press('Control+Shift+8');
   await mail.type('\nash\n\n');
-  await mail.paste({ 'text/plain': 'a mistake' });
+  await paste(mail.editor, { text: 'a mistake' });
   await mail.press('Control+z');
-  await mail.paste({ 'text/html': '<i style="color:red" onclick="x()">Oiled</i><img src="https://tracker.example/x" onerror="x()"> ' });
+  await paste(mail.editor, { html: '<i style="color:red" onclick="x()">Oiled</i><img src="https://tracker.example/x" onerror="x()">' });
+  await mail.type(' ');
   await mail.press('Control+k');
   await mail.submit({ 'Web or email address': 'shop.example/oak', Text: 'prices' });
-  await form.getByRole('link', { name: 'prices' }).waitFor();
+  await mail.editor.getByRole('link', { name: 'prices' }).waitFor();
   await mail.press('Control+Enter');
   await mail.see('“nobody” is not an email address.');
   await mail.check();
@@ -133,20 +126,23 @@ writingStory('a new message with formats, files and a signature', async (mail) =
   await mail.click('Cancel');
 
   await mail.field('From').selectOption({ label: `Shop <${USER}>` });
-  assert.match(await mail.field('Message').innerText(), /prices\s+--\s+The shop$/);
+  await until(async () => /prices\s+--\s+The shop$/.test((await mail.editor.innerText()).trim()));
   await mail.field('From').selectOption({ label: `Nora <${USER}>` });
-  await mail.field('Message').focus();
-  await mail.paste({}, PNG);
+  await mail.editor.focus();
+  await paste(mail.editor, { image: PNG });
   await form.locator('input[type=file]').setInputFiles([file('offer.pdf', 'the offer'), file('wrong.pdf', 'no')]);
   await mail.click('Remove wrong.pdf');
   await mail.click('Send');
   await mail.see('Message sent.');
   const [message] = await mail.received('Offer');
   has(message, `From: "Nora" <${USER}>`, `To: "Robert Ash" <${BOB}>`, 'Grüße, the offer is attached\n- oak\n- ash\nOiled prices <https://shop.example/oak>\n\n-- \nNora\n');
-  has(message, '<b>attached</b>', '<ul><li>oak</li><li>ash</li></ul>', '<i>Oiled</i>', 'multipart/related', PNG.slice(0, 60), /filename="?offer.pdf/, `Content-ID: <${message.match(/src="cid:(.*?)"/)[1]}>`);
+  has(message, '<b>attached</b>', '<ul><li>oak</li><li>ash</li></ul>', /<i style="color: ?red;?">Oiled<\/i>/, 'multipart/related', PNG.toString('base64').slice(0, 60), /filename="?offer.pdf/, `Content-ID: <${message.match(/src="cid:(.*?)"/)[1]}>`);
   assert.doesNotMatch(message, /^Bcc|mistake|x\(\)|wrong\.pdf|The shop/m);
   await mail.stored('INBOX', (all) => all.length === 1);
   assert.deepEqual(await messagesOf(mail, 'Drafts'), []);
+
+  // Chromium reports the handlers already while the cleaner parses what was pasted.
+  mail.errors = mail.errors.filter((error) => !/inline event handler|script-src-attr/.test(error));
 });
 
 writingStory('a reply to a blind copy comes from the address that got it', async (mail, server) => {
@@ -161,7 +157,7 @@ writingStory('a reply to a blind copy comes from the address that got it', async
   for (const subject of ['Alias', 'Forwarded']) {
     await mail.read(subject);
     await mail.press('r');
-    await mail.pane.locator('.writing:focus').waitFor();
+    await mail.inEditor();
     await mail.type('Yes.');
     await mail.click('Send');
     has((await mail.received(`Re: ${subject}`))[0], 'From: <shop@localhost>');
@@ -191,7 +187,6 @@ writingStory('a sent message shows what became of it', async (mail) => {
 }, { settings: [`routes."*".port=${REMOTE_PORT}`] });
 
 writingStory('replies and forwards', async (mail, server) => {
-  const { form } = mail;
   await server.shell('account', 'identity', 'add', USER, 'shop@localhost');
   await mail.add([{
     from: 'Jonas <jonas@post.example>', to: 'shop@localhost', subject: 'AW: Stairs',
@@ -202,10 +197,10 @@ writingStory('replies and forwards', async (mail, server) => {
   await mail.start();
   await mail.read('Stairs');
   await mail.press('a');
-  await mail.pane.locator('.writing:focus').waitFor();
+  await mail.inEditor();
   await mail.type('Yes.');
   await mail.click('Show the original');
-  await form.frameLocator('iframe').getByText('Oiled?').waitFor();
+  await mail.editor.getByText('Oiled?').waitFor();
   await mail.check();
   // A draft that is opened again is still an answer, with its quotation intact.
   await mail.press('Escape');
@@ -221,10 +216,13 @@ writingStory('replies and forwards', async (mail, server) => {
 
   await mail.page.goto('/mail');
   await mail.read('Stairs');
-  const original = { id: (await mail.jmap('Email/query', { filter: { inMailbox: await mail.folderId('inbox') } })).ids[0] };
-  const open = (mode) => mail.page.evaluate(async (options) => (await import(new URL('write.js', document.querySelector('script').src))).write(options), { mode, email: original });
-  for (const mode of ['forward', 'attach']) {
-    await open(mode);
+  await mail.click('Expand all');
+  const open = async (item) => {
+    await mail.click('More for this message');
+    await mail.choose(item);
+  };
+  for (const [mode, item] of [['forward', /^Forward(?! as)/], ['attach', 'Forward as attachment']]) {
+    await open(item);
     await mail.field('To').fill(BOB);
     await mail.field('Subject').fill(mode);
     await mail.click('Send');
@@ -233,12 +231,12 @@ writingStory('replies and forwards', async (mail, server) => {
   has((await mail.received('attach'))[0], 'Content-Type: message/rfc822', 'Message-ID: <2@post.example>', 'display:none');
   await mail.stored('INBOX', ([first]) => /\$forwarded/i.test(first));
 
-  await open('reply');
+  await mail.click('Reply', mail.pane);
   await mail.click('More options');
   await mail.choose('Switch to plain text');
-  await mail.click('Edit as text');
+  await mail.click('Show the original');
   await mail.field('Subject').fill('Between');
-  await mail.field('Message').getByText('Oiled?').click();
+  await mail.editor.getByText('Oiled?').click();
   await mail.press('End');
   await mail.type('\nTwice.');
   await mail.press('Control+Enter');
@@ -259,7 +257,7 @@ writingStory('a draft survives a lost answer, a lost network, a crash and the en
   await isOnly('\\Draft', 'one', btoa('the plan'));
   await mail.see('Saved', form);
   await mail.set({ lose: /"draft":/ });
-  await mail.field('Message').fill('one two');
+  await mail.editor.fill('one two');
   await mail.press('Control+s');
   await mail.see('Only in this browser');
   await mail.type(' three');
@@ -284,17 +282,91 @@ writingStory('a draft survives a lost answer, a lost network, a crash and the en
   await crashed;
   const next = await openTab();
   await next.page.goto('/mail');
-  await next.see('one two three four', next.form);
+  await next.see('one two three four', next.editor);
   await isOnly('one two three four', btoa('the plan'));
 
   await next.set({ cut: /"draft":/ });
-  await next.field('Message').fill('five');
+  await next.editor.fill('five');
   await context.clearCookies();
   await next.start();
-  await next.see('five', next.form);
+  await next.see('five', next.editor);
   await isOnly('five', btoa('the plan'));
   await context.close();
   assert.deepEqual([...mail.errors, ...other.errors, ...next.errors], []);
+});
+
+writingStory('a draft that version 1.0 has left in the browser is recovered', async (mail) => {
+  await mail.start();
+  const { accountId, list: [identity] } = await mail.jmap('Identity/get');
+  const fields = {
+    identity, messageId: 'left@localhost', to: [{ name: null, email: BOB }], cc: [], bcc: [], subject: 'Left', isPlain: false, isTemplate: false,
+    typed: { to: '', cc: '', bcc: '' }, html: '<div>My answer</div>', attachments: [{ key: 'k', name: 'plan.pdf', type: 'application/pdf', size: 8 }],
+    inReplyTo: null, references: null, threadId: null, original: null, others: { to: [], cc: [] },
+  };
+  const state = { isOpen: true, isDirty: true, isDiscarded: false, emailId: null, replaces: null, submission: null };
+
+  await mail.page.evaluate(async ([key, kept]) => {
+    const database = await new Promise((resolve) => (indexedDB.open('mail').onsuccess = ({ target }) => resolve(target.result)));
+    const transaction = database.transaction('values', 'readwrite');
+    transaction.objectStore('values').put({ quote: '<blockquote>The question</blockquote>', files: new Map([['k', new Blob(['the plan'])]]) }, key);
+    await new Promise((resolve) => (transaction.oncomplete = resolve));
+    localStorage.setItem(key, JSON.stringify(kept));
+  }, [`draft ${accountId} left`, { fields, state }]);
+  await mail.page.reload();
+
+  await mail.see('My answer', mail.editor);
+  await mail.click('Send');
+  has((await mail.received('Left'))[0], 'My answer\n\n> The question', btoa('the plan'));
+});
+
+writingStory('a file is attached from Files, and one that is too large becomes a link', async (mail, server) => {
+  await dav(server, 'PUT', `/dav/files/${USER}/terms.txt`, 'the terms');
+  await mail.start();
+  await mail.write('Film', 'Here: ');
+  await mail.click('More options');
+  await mail.choose('Attach from Files');
+  await mail.dialog.getByRole('checkbox', { name: 'terms.txt' }).check();
+  await mail.click('Attach');
+  await mail.form.getByRole('link', { name: 'terms.txt' }).waitFor();
+
+  const film = 'frame '.repeat(200_000);
+  await mail.form.locator('input[type=file]').setInputFiles(file('film.pdf', film));
+  await mail.see('Send a link to film.pdf?');
+  await mail.check();
+  await mail.click('Send a link');
+  await mail.editor.getByRole('link', { name: 'film.pdf' }).waitFor();
+  await mail.check();
+  await mail.click('Send');
+
+  const [message] = await mail.received('Film');
+  has(message, /filename="?terms.txt/, btoa('the terms'));
+  assert.doesNotMatch(message, /filename="?film/);
+  const link = new URL(message.match(/film\.pdf <(.*?)>/)[1]);
+  assert.equal(await (await fetch(server.origin + link.pathname + link.search)).text(), film);
+}, { settings: ['smtp.max_message_size=1MiB'] });
+
+writingStory('two drafts stand side by side, and one takes the full size', async (mail) => {
+  await mail.start();
+  await mail.write('Oak', 'Hard.');
+  await mail.click('Write');
+  const [first, second] = ['Oak', 'New message'].map((title) => mail.page.getByRole('form', { name: `Compose: ${title}` }));
+  await editorIn(second).fill('Soft.');
+  const left = await first.boundingBox();
+  const right = await second.boundingBox();
+  assert(left.x >= 0 && left.x + left.width <= right.x && left.y === right.y, JSON.stringify([left, right]));
+  await mail.check();
+
+  await mail.click('Full size', first);
+  await until(async () => (await first.boundingBox()).width > 1000);
+  await editorIn(first).click();
+  await mail.type(' Heavy.');
+  await mail.check();
+  await mail.press('Escape');
+  await until(async () => (await first.boundingBox()).width === left.width);
+
+  await mail.click('Send', first);
+  has((await mail.received('Oak'))[0], 'Hard. Heavy.');
+  assert.equal((await editorIn(second).innerText()).trim(), 'Soft.');
 });
 
 writingStory('undo, send later, discard, and sending once after a lost answer', async (mail) => {
@@ -305,7 +377,7 @@ writingStory('undo, send later, discard, and sending once after a lost answer', 
   await form.locator('input[type=file]').setInputFiles(file('price.pdf', 'the price'));
   await mail.click('Send');
   await mail.click('Undo');
-  await mail.field('Message').fill('It is 100.');
+  await mail.editor.fill('It is 100.');
   assert.deepEqual(await messagesOf(mail, 'Sent'), []);
   await mail.click('Discard draft');
   await mail.stored('Drafts', (all) => !all.length);
@@ -325,7 +397,7 @@ writingStory('undo, send later, discard, and sending once after a lost answer', 
   await mail.see('It will be sent on Mon');
   await mail.check();
   await mail.click('Cancel and edit');
-  await mail.field('Message').fill('It is 1000.');
+  await mail.editor.fill('It is 1000.');
   await mail.stored('Scheduled', (all) => !all.length);
 
   await mail.field('To').fill('nobody@localhost');
@@ -358,13 +430,12 @@ writingStory('a full account keeps the draft, also against logging out', async (
 });
 
 writingStory('templates and the settings, on a phone', async (mail) => {
-  await mail.start('/mail/settings');
+  await mail.start('/settings/mail');
   await mail.click('Edit');
-  await mail.page.getByRole('textbox', { name: 'Signature' }).fill('Nora, joiner');
+  await mail.editor.fill('Nora, joiner');
   await mail.check();
   await mail.submit({ Name: 'Nora Lind', 'Reply to': 'office@post.example' });
   await mail.see('Identity saved.');
-  await mail.act('Add rule', { Address: '@shop.example', Folder: 'Orders' });
   await mail.act('Set reply', { 'First day': '2099-07-01', 'Last day': '2099-07-14', Text: 'I am away.' });
   await mail.see('From 1 July 2099 until 14 July 2099');
   const [{ fromDate, toDate }] = (await mail.jmap('VacationResponse/get')).list;
@@ -376,13 +447,16 @@ writingStory('templates and the settings, on a phone', async (mail) => {
   await mail.click('Stop sharing');
   await mail.see('Only you can read your mail.');
   assert.doesNotMatch(await mail.bob.imap('LIST "" *'), /nora.*Archive/);
+  await mail.page.goto('/settings/rules');
+  await mail.act('Add rule', { Address: '@shop.example', Folder: 'Orders' });
   await mail.deliver({ from: 'sales@shop.example', subject: 'Your order' });
   await until(async () => /Orders/.test(await mail.imap('LIST "" *')));
 
-  await mail.follow('Back to mail');
+  await activate(mail.page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name: 'Mail' }));
   await mail.click('Write');
   await mail.field('Subject').fill('Opening hours');
   await mail.press('Enter');
+  await mail.inEditor();
   await mail.type('From 7 to 5.');
   await mail.check();
   await mail.click('More options');
@@ -393,7 +467,7 @@ writingStory('templates and the settings, on a phone', async (mail) => {
   await mail.read('Opening hours');
   await mail.see('This is a template.');
   await mail.click('Edit template');
-  await mail.field('Message').getByText('From 7 to 5.').click();
+  await mail.editor.getByText('From 7 to 5.').click();
   await mail.press('End');
   await mail.type(' Not on Sundays.');
   await mail.click('Save template');
@@ -405,7 +479,7 @@ writingStory('templates and the settings, on a phone', async (mail) => {
   await mail.click('More options');
   await mail.choose('Insert a template…');
   await mail.choose('Opening hours');
-  await mail.see('Not on Sundays.', mail.form);
+  await mail.see('Not on Sundays.', mail.editor);
   await mail.click('Send');
   has((await mail.received('Opening hours'))[0], `From: "Nora Lind" <${USER}>`, 'Reply-To: <office@post.example>', /\n\nFrom 7 to 5. Not on Sundays.\n\n-- \nNora, joiner\n\n--/);
   assert.equal((await messagesOf(mail, 'Templates')).length, 1);

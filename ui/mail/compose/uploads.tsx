@@ -73,8 +73,11 @@ export class Uploads {
   /** Attaches the images that are part of the HTML, because many mail programs do not show those. */
   withoutData(html: string): string {
     return html.replace(
-      /(<img\b[^<>]*?src=")data:(image\/(\w+));base64,([\w+/=]+)("[^>]*>)/g,
+      /(<img\b[^<>]*?src=")data:(image\/(\w+));base64,([a-zA-Z\d+/]+)=*("[^>]*>)/g,
       (_, before: string, type: string, ending: string, data: string, after: string) => {
+        // Base64 never has this length.
+        if (data.length % 4 === 1) return '';
+
         const file = new File(
           [Uint8Array.from(atob(data), (character) => character.charCodeAt(0))],
           `image.${ending}`,

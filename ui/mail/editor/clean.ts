@@ -12,6 +12,9 @@ const BLOCKS = 'div, p, ul, ol, li, blockquote, table, h1, h2, h3';
 /** What stands for `url(` in a style. */
 const NO_URL = 'x-url(';
 
+/** An address that was written with escapes or as a string, in a style as the browser has read it. */
+const HIDDEN_URL = /(?<!x-)url\(|image-set\(/i;
+
 const CELL_STYLE = 'border:1px solid #ccc;padding:4px 8px';
 const QUOTE_STYLE = 'margin:0 0 0 .8ex;border-left:1px solid #ccc;padding-left:1ex';
 
@@ -56,6 +59,8 @@ function disarm(element: Element): void {
 
   const style = element.getAttribute('style');
   if (style) element.setAttribute('style', style.replace(/\b(?<!-)url\(/gi, NO_URL));
+  if (style && element instanceof HTMLElement && HIDDEN_URL.test(element.style.cssText))
+    element.removeAttribute('style');
 
   if (!LINK.test(element.getAttribute('href') ?? '')) element.removeAttribute('href');
   if (element.id.startsWith('squire-')) element.removeAttribute('id');
@@ -63,7 +68,8 @@ function disarm(element: Element): void {
 }
 
 export function toFragment(html: string): DocumentFragment {
-  const fragment = DOMPurify.sanitize(html, CONFIG);
+  // A document with frames has no body, and so no result.
+  const fragment = (DOMPurify.sanitize(html, CONFIG) as DocumentFragment | null) ?? inert.createDocumentFragment();
   fragment.querySelectorAll('*').forEach(disarm);
   return document.importNode(fragment, true);
 }
@@ -83,6 +89,9 @@ export const newTable = (): string =>
   `<table style="border-collapse:collapse">${`<tr>${`<td style="${CELL_STYLE};min-width:60px"><br></td>`.repeat(3)}</tr>`.repeat(3)}</table>`;
 
 function rearm(element: Element): void {
+  // An image has it while it is selected.
+  element.removeAttribute('tabindex');
+
   for (const [noted, name] of [
     ['data-source', 'src'],
     ['data-background', 'background'],
@@ -98,6 +107,10 @@ function rearm(element: Element): void {
 
 /** Other programs need these in the elements. */
 function addStyles(element: Element): void {
+  // Outlook ignores the width in the style of an image.
+  const width = element.localName === 'img' && element.getAttribute('style')?.match(/(?:^|;)\s*width:\s*(\d+)[.\d]*px/);
+  if (width) element.setAttribute('width', width[1]);
+
   if (element.localName === 'img' && !element.getAttribute('style')?.includes('max-width')) {
     element.setAttribute('style', `max-width:100%;${element.getAttribute('style') ?? ''}`);
   }

@@ -12,6 +12,7 @@ const STYLE = `
   table { color: inherit; }
   a { color: light-dark(#0a6a64, #67c9bf); }
   img { max-width: 100%; }
+  img:not([src], .${QUOTE_CLASS} *) { display: inline-block; min-width: 24px; min-height: 24px; outline: 1px dashed #7c8b88; }
   blockquote { margin: 0; padding-inline-start: 12px; border-inline-start: 2px solid #7c8b88; }
   .signature { color: light-dark(#4b5b58, #a5b3b0); }
   .${QUOTE_CLASS} { margin-top: 25px; overflow-x: auto; contain: paint; }
@@ -28,6 +29,9 @@ const TAGS: Record<Toggle, string> = {
 
 /** Squire's keys for formats that the page has no button for. */
 const UNUSED_KEYS = ['Shift-5', 'Shift-6', 'd', '[', ']'].flatMap((key) => [`Ctrl-${key}`, `Meta-${key}`]);
+
+/** What Squire does with a selected image. */
+const IMAGE_KEYS = ['ArrowUp', 'ArrowDown', 'Delete', 'Backspace'];
 
 class Editor implements FrameEditor {
   readonly #root = document.body.appendChild(document.createElement('div'));
@@ -48,6 +52,9 @@ class Editor implements FrameEditor {
     });
     this.#squire.addEventListener('pathChange', () => this.#reportView());
     addEventListener('load', () => this.#reportView(), true);
+
+    // A click on an image offers to resize it, which Squire does not make a step for undo.
+    addEventListener('click', ({ target }) => target instanceof HTMLImageElement && this.#squire.saveUndoState(), true);
 
     // Before Squire's own listeners.
     addEventListener('keydown', (event) => this.#onKeyDown(event), true);
@@ -70,7 +77,11 @@ class Editor implements FrameEditor {
       if (quote !== null) this.#quote = { given: quote, shown: this.#parts().quote };
     });
 
+    // The history that `setHTML` has begun lacks the original, which undo would remove. Squire has no call to clear it.
+    this.#squire._undoIndex = -1;
+    this.#squire._isInUndoState = false;
     this.#squire.saveUndoState();
+
     this.#showImages();
     this.#reportView();
   }
@@ -121,6 +132,13 @@ class Editor implements FrameEditor {
   #onKeyDown(event: KeyboardEvent): void {
     if (event.isComposing) return;
 
+    // While an image is selected, Squire would swallow all other keys. A click beside it ends that.
+    if (this.#root.querySelector('.squire-image-resize-container') && !IMAGE_KEYS.includes(event.key)) {
+      document.body.click();
+      this.focus();
+      if (event.key === 'Escape') return;
+    }
+
     if (event.ctrlKey || event.metaKey || event.key === 'Escape') {
       if (this.host.onKey(event)) event.preventDefault();
     } else if (
@@ -131,7 +149,17 @@ class Editor implements FrameEditor {
     ) {
       event.preventDefault();
       this.#interruptQuote();
+    } else if (event.key === 'Enter' && !event.shiftKey) {
+      event.preventDefault();
+      this.#newLine();
     }
+  }
+
+  /** Squire would go on in bold although that was turned off at the end of the line. */
+  #newLine(): void {
+    const turnedOff = (['bold', 'italic', 'underline'] as const).filter((kind) => !this.has(kind));
+    this.#squire.splitBlock(false);
+    for (const kind of turnedOff) if (this.has(kind)) this.format({ kind });
   }
 
   /** Enter in the original makes room to answer between its lines. */
