@@ -102,7 +102,14 @@ mailStory('files are uploaded, moved, renamed, published, deleted and attached, 
   await dialog.getByRole('checkbox', { name: 'Timber.txt' }).check();
   await mail.click('Attach', dialog);
   await mail.see('Timber', page.getByRole('list', { name: 'Attachments' }));
-}, BRITISH);
+
+  const film = { name: 'Launch.mp4', mimeType: 'video/mp4', buffer: Buffer.alloc(2_000_000) };
+  await page.locator('.composer [type="file"]').first().setInputFiles(film);
+  await mail.click('Send a link', dialog);
+  const sent = await page.frameLocator('.composer iframe').getByRole('link', { name: film.name }).getAttribute('href');
+  assert.match(sent, /\/Sent%20files\/Launch\.mp4$/);
+  assert.equal((await (await fetch(sent)).arrayBuffer()).byteLength, film.buffer.length);
+}, { ...BRITISH, settings: ['smtp.max_message_size=1MiB'] });
 
 mailStory('on a phone, an attachment is saved to Files, shared files are read, and hostile files run and load nothing', async (mail, server) => {
   const { page, dialog } = mail;
