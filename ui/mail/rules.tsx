@@ -132,7 +132,7 @@ function Matches({ query }: { query: string }) {
   );
 
   return (
-    <div role="status" class="secondary">
+    <div role="status" class="rule-matches">
       <Failure error={error} />
       {data && (
         <p>

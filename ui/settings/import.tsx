@@ -48,10 +48,10 @@ const FIELDS: Field[] = [
   {
     name: 'port',
     label: t('Port'),
-    options: [
-      ['993', '993 (TLS)'],
-      ['143', '143 (STARTTLS)'],
-    ],
+    type: 'number',
+    value: '993',
+    hint: '993: TLS · 143: STARTTLS',
+    attributes: { min: 1, max: 65535 },
     isHalf: true,
   },
 ];
