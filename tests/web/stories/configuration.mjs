@@ -15,7 +15,7 @@ story('change a setting after its dry run, reset it, and undo that', async (tab,
   assert.equal(await item(tab, 'smtp.max_recipients').getByRole('button').count(), 0);
   await tab.check();
 
-  tab.expectFailed(/400/);
+  tab.expectFailed(/status of 422.*\/settings\//);
   await tab.click('Change…', item(tab, SIZE));
   await tab.submit({ Value: 'much' });
   await tab.see('expected a size', tab.dialog);

@@ -1,7 +1,7 @@
 // Logging in and out, the second factor, and what each role sees.
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
-import { PASSWORD } from '../server.mjs';
+import { brokenServer, PASSWORD } from '../server.mjs';
 import { story } from '../story.mjs';
 
 /** The code of the next half minute, which the server accepts for the longest time from now. RFC 6238 */
@@ -74,7 +74,7 @@ story('single sign-on is offered, and its failure is explained', async (tab) => 
   await tab.page.goto('/');
   await tab.page.getByRole('link', { name: 'Log in with single sign-on' }).click();
   await tab.see('The log-in through your identity provider failed');
-}, { settings: ['oidc.issuer=https://127.0.0.1:1/', 'oidc.client_id=mail', 'oidc.roles=["admins=operator"]'] });
+}, { settings: async () => [`oidc.issuer=https://127.0.0.1:${await brokenServer()}/`, 'oidc.client_id=mail', 'oidc.roles=["admins=operator"]'] });
 
 const PAGES = {
   'tenant-admin': ['Today', 'Messages', 'Refusals', 'Queue', 'Accounts', 'Groups', 'Aliases', 'Lists', 'Domains', 'Organisation', 'Tenants',

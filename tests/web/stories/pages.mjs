@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { PHONE } from '../browser.mjs';
 import { fill, OPERATOR, TOUR } from '../sample.mjs';
-import { until } from '../server.mjs';
+import { brokenServer, until } from '../server.mjs';
 import { story } from '../story.mjs';
 
 for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
@@ -22,7 +22,7 @@ for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
     await tab.page.locator('summary', { hasText: 'add-members' }).first().click();
     await tab.see(`--json '{"targets":["TARGETS"]}'`);
     await tab.check();
-  }, options);
+  }, { ...options, settings: async () => [`routes."*".port=${await brokenServer()}`] });
 }
 
 story('a long list is read in pages, shows a window of rows, and keeps the focus', async (tab, server) => {

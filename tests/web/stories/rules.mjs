@@ -1,22 +1,21 @@
 // Rules, the vacation reply and Sieve scripts of an owner.
 import assert from 'node:assert/strict';
+import { activate } from '../browser.mjs';
 import { until } from '../server.mjs';
-import { story } from '../story.mjs';
+import { mailStory, USER } from '../webmail.mjs';
 
-const ALICE = 'alice@localhost';
-
-story('an owner adds a rule and a vacation reply, and corrects a script', async (tab, server) => {
+mailStory('an owner adds a rule and a vacation reply, and corrects a script', async (tab, server) => {
   const arrivesIn = async (folder, message) => {
-    await server.send({ to: ALICE, ...message });
-    await until(async () => JSON.stringify(await server.shell('mail', 'mailboxes', ALICE)).includes(`"${folder}"`));
+    await server.send({ to: USER, ...message });
+    await until(async () => JSON.stringify(await server.shell('mail', 'mailboxes', USER)).includes(`"${folder}"`));
   };
-  await server.addAccount(ALICE);
   tab.expectFailed(/status of 422/);
-  await tab.logIn(ALICE);
-  await tab.visit('Mail rules');
+  const section = (name) => activate(tab.page.getByRole('navigation', { name: 'Settings' }).getByRole('link', { name, exact: true }));
+  await tab.start('/settings/rules');
   await tab.act('Add rule', { Address: '@shop.example', Folder: 'Orders' });
   await tab.see('Always into the folder Orders');
 
+  await section('Mail');
   await tab.click('Set reply…');
   await tab.submit({ 'First day': '2099-07-01', 'Last day': '2099-06-14', Text: 'I am away.\nPlease ask Bob.' });
   await tab.see('The last day is before the first.');
@@ -24,12 +23,13 @@ story('an owner adds a rule and a vacation reply, and corrects a script', async 
   await tab.submit({ 'Last day': '2099-07-14' });
   await tab.see('From 1 July 2099 until 14 July 2099');
 
+  await section('Rules');
   await tab.act('Add script', { Name: 'work/2099' });
   const editor = tab.page.getByRole('textbox', { name: 'Script work/2099' });
   await editor.fill((await editor.inputValue()).replace('    fileinto', 'fileinto } '));
   await tab.click('Save');
   await tab.see('Line 4:');
-  assert.equal(await tab.page.locator('.editor .error').textContent(), '4\n');
+  assert.equal(await tab.page.locator('.script-editor .error').textContent(), '4\n');
   await tab.check();
   // The cursor is at the beginning of this line, and "/" and "?" are not shortcuts here.
   await tab.page.keyboard.type('fileinto :create "Bills/Paid?"; # ');
@@ -45,7 +45,8 @@ story('an owner adds a rule and a vacation reply, and corrects a script', async 
   assert.match(await editor.inputValue(), /Bills/);
   await tab.click('Discard changes');
   await tab.click('Deactivate');
-  for (const [button, result] of [['Delete', 'None. A script'], ['Turn off', 'Off.'], ['Remove', 'None. A rule']]) {
+  for (const [name, button, result] of [['Rules', 'Delete', 'None. A script'], ['Rules', 'Remove', 'None. A rule puts'], ['Mail', 'Turn off', 'Off.']]) {
+    await section(name);
     await tab.act(button);
     await tab.see(result);
   }
