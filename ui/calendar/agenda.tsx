@@ -27,14 +27,19 @@ export default function DayAgenda({ start, end, title }: { start: string; end: s
     if (!others.length) return <p class="secondary">{t('You have nothing else on that day.')}</p>;
 
     return (
-      <ul aria-label={t('Your other events on that day')}>
-        {others.map((event) => (
-          <li key={keyOf(event)}>
-            <time>{event.all_day ? t('All day') : hoursName(event)}</time> <bdi class="truncate">{titleOf(event)}</bdi>{' '}
-            {clashes(event) && badge(t('Clashes'), 'warning')}
-          </li>
-        ))}
-      </ul>
+      <>
+        <p class="secondary" aria-hidden="true">
+          {t('Your other events on that day')}
+        </p>
+        <ul aria-label={t('Your other events on that day')}>
+          {others.map((event) => (
+            <li key={keyOf(event)}>
+              <time>{event.all_day ? t('All day') : hoursName(event)}</time>{' '}
+              <bdi class="truncate">{titleOf(event)}</bdi> {clashes(event) && badge(t('Clashes'), 'warning')}
+            </li>
+          ))}
+        </ul>
+      </>
     );
   }
 

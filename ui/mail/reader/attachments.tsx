@@ -1,4 +1,4 @@
-// The content of a message with its files: documents above the text, photos and attached messages below it.
+// The content of a message with its files: documents above the text, photos, attached messages and reports below it.
 import { useMemo, useState } from 'preact/hooks';
 import { call, download } from '../../jmap/client';
 import type { BodyPart, Content } from '../../jmap/types';
@@ -22,12 +22,15 @@ const MAX_INLINE_MESSAGES = 5;
 
 const SIGNATURE = /^application\/((x-)?pkcs7|pgp)-signature$/;
 const MESSAGE = /^message\/(rfc822|global)$/;
+/** The parts of a bounce, a receipt or an invitation that are meant for programs. */
+const FOR_PROGRAMS = /^message\/(delivery-status|disposition-notification)$|^text\/(rfc822-headers|calendar)$/;
 
 const NAMES: Record<string, string> = {
   'message/rfc822': `${t('Attached message')}.eml`,
   'text/calendar': `${t('Event')}.ics`,
   'text/plain': `${t('Attachment')}.txt`,
   'message/delivery-status': `${t('Delivery report')}.txt`,
+  'message/disposition-notification': `${t('Attachment')}.txt`,
   'text/rfc822-headers': `${t('Header of the message')}.txt`,
 };
 
@@ -196,12 +199,19 @@ export function BodyWithFiles(props: BodyProps) {
         .filter(({ type, disposition }) => MESSAGE.test(type) && disposition === 'inline')
         .slice(0, MAX_INLINE_MESSAGES)
     : [];
+
+  // What the message shows anyway must not push its text down.
+  const isMinor = (file: AttachedFile): boolean =>
+    placed.includes(file.blobId) || inline.includes(file) || FOR_PROGRAMS.test(file.type);
+  const documents = files.filter((file) => !photos.includes(file) && !isMinor(file));
+
   const show = (file: AttachedFile): void => setShown(files.indexOf(file));
+  const tools = files.length > 0 && <FileTools files={files} subject={content.subject} />;
 
   return (
     <>
-      <FileList files={files.filter((file) => !photos.includes(file))} show={show} />
-      {files.length > 0 && <FileTools files={files} subject={content.subject} />}
+      <FileList files={documents} show={show} />
+      {documents.length > 0 && tools}
       {problem && <Notice level="warning">{problem}</Notice>}
       <Body {...props} />
       <FileList files={photos} arePhotos show={show} />
@@ -210,6 +220,8 @@ export function BodyWithFiles(props: BodyProps) {
           <AttachedMessage blobId={blobId} />
         </div>
       ))}
+      <FileList files={files.filter(isMinor)} show={show} />
+      {documents.length === 0 && tools}
       {files.length < all.length && (
         <p class="muted">{t('This message has a digital signature, which is not checked here.')}</p>
       )}
