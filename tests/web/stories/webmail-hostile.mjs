@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { startBeacon } from '../beacon.mjs';
 import { file, multipart, part } from '../messages.mjs';
+import { modulesIn } from '../modules.mjs';
 import { until } from '../server.mjs';
 import { mailStory } from '../webmail.mjs';
 
@@ -67,7 +68,7 @@ mailStory('hostile HTML runs nothing, loads nothing and reads nothing', async (m
   await until(() => beacon.requests.length);
   assert.deepEqual([beacon.ran, beacon.paths()], [0, ['/image']]);
   assert.deepEqual(beacon.requests.filter(({ headers }) => headers.cookie || headers.referer), []);
-});
+}, { settings: ['web.image_proxy=false'] });
 
 mailStory('cleaning alone stops hostile HTML, in a page without a policy', async (mail) => {
   const { beacon, examples } = await prepare(mail);
@@ -102,12 +103,11 @@ mailStory('the frame alone stops hostile HTML that was not cleaned', async (mail
     addEventListener('keydown', ({ key }) => keys.push(key));
     return document.documentElement.appendChild(document.createElement('div'));
   });
+  const modules = await modulesIn(mail.page, "export { h, render } from 'preact'; export { HtmlFrame } from './mail/reader/html';");
   for (const { name, examples } of classes) {
-    await box.evaluate(async (box, { name, examples }) => {
-      const base = document.querySelector('script[type="module"]').src;
-      const [{ html, render }, { HtmlFrame }] = await Promise.all(['../ui/view.js', 'reader/html.js'].map((file) => import(new URL(file, base))));
-      render(examples.map((example) => html`<${HtmlFrame} key=${example} title=${name} html=${example} />`), box);
-    }, { name, examples });
+    await modules.evaluate(({ h, render, HtmlFrame }, { box, name, examples }) => {
+      render(examples.map((html) => h(HtmlFrame, { key: html, title: name, html })), box);
+    }, { box, name, examples });
     // Not their content: the last example of requests.html makes the frame's script fail, so that it shows nothing.
     const frames = await shown(mail, examples.length, `document.title === '${name}'`);
     // The beacon would not notice `preconnect`, which Chromium ignores here.
@@ -123,7 +123,7 @@ mailStory('the frame alone stops hostile HTML that was not cleaned', async (mail
   assert.deepEqual([beacon.ran, beacon.connections], [0, 0]);
   mail.page.removeAllListeners('console').removeAllListeners('pageerror');
   mail.errors.length = 0;
-});
+}, { serviceWorkers: 'block' });
 
 mailStory('hostile names and attachments are only shown', async (mail) => {
   const beacon = await startBeacon();
@@ -143,7 +143,7 @@ mailStory('hostile names and attachments are only shown', async (mail) => {
   await mail.read('Hostile');
   await mail.see('invoicefdp.exe');
   assert.deepEqual(await mail.page.locator('.plain-text a').allTextContents(), [`${beacon.origin}/link`]);
-  await mail.page.locator('.files button').first().click();
+  await mail.page.locator('.attachments button').first().click();
   for (const expected of ['pre', 'img', 'iframe, .empty', '.empty', '.empty', '.empty', '.empty', '.attached-message iframe']) {
     await mail.dialog.locator('.viewer').locator(expected).waitFor({ state: 'attached' });
     if (!expected.includes('attached')) await mail.click('Next file');

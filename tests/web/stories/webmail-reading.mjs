@@ -93,7 +93,7 @@ mailStory('a newsletter fits a phone, and loads images only on request', async (
   const widthOf = (name) => frameOf(mail).getByAltText(name).evaluate((image) => image.naturalWidth, null, { timeout: 1000 }).catch(() => 0);
   await until(async () => (await widthOf('Planks')) === 600);
   await until(() => frameOf(mail).locator('section').evaluate((all) => all.scrollWidth <= innerWidth + 1 && Math.abs(all.offsetHeight - innerHeight) <= 1));
-  assert.equal(await page.locator('.files').count(), 0);
+  assert.equal(await page.locator('.attachments').count(), 0);
   await page.locator('.recipients summary').click();
   await mail.see('The message comes from holzhof.example (DMARC).');
   await mail.check();
@@ -125,8 +125,8 @@ mailStory('a newsletter fits a phone, and loads images only on request', async (
   await mail.see('Remote images are blocked');
   assert(await page.getByText('Always from this sender').isHidden());
   await frameOf(mail).getByText('Write to us').press('Enter');
-  await mail.see('sales@holzhof.example', page.getByRole('form', { name: 'Compose' }));
-}, { ...PHONE, ...CHECKED });
+  await mail.see('sales@holzhof.example', page.getByRole('form', { name: /^Compose/ }));
+}, { ...PHONE, settings: [...CHECKED.settings, 'web.image_proxy=false'] });
 
 mailStory('attachments are previewed', async (mail) => {
   const { page, dialog } = mail;
