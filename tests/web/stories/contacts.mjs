@@ -80,6 +80,8 @@ mailStory('a contact gets a photo, typed fields and a group, to which a message 
 
   await mail.select('Mia Keller');
   await mail.click('Remove from “Regatta”');
+  await mail.see('removed from “Regatta”.');
+  await mail.holdToast();
   await mail.see('2 contacts');
   await mail.click('Undo');
   await mail.see('3 contacts');
@@ -146,9 +148,10 @@ mailStory('a name in a message opens a card with mail, files and meetings, and c
 
   await mail.start('/contacts?show=directory');
   await mail.select('bob@localhost');
-  await mail.click('Save as contact', panel);
-  await mail.see('bob@localhost saved as a contact.');
   await mail.check();
+  await mail.click('Save as contact', panel);
+  await mail.holdToast();
+  await mail.see('bob@localhost saved as a contact.');
   await mail.click('Undo');
   await mail.see('Contact removed.');
   assert.deepEqual(await storedCards(server), []);

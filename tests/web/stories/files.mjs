@@ -11,6 +11,9 @@ const HOME = `/dav/files/${USER}/`;
 const row = ({ page }, name) => page.getByRole('row').filter({ hasText: name }).first();
 const upload = ({ page }, name, text) => page.locator('main [type="file"]').setInputFiles({ name, mimeType: 'text/plain', buffer: Buffer.from(text) });
 
+/** Closes the toast, unless it has gone by itself. */
+const dismiss = ({ page }) => page.getByRole('button', { name: 'Dismiss' }).evaluateAll((buttons) => buttons.forEach((button) => button.click()));
+
 async function choose(mail, name, action) {
   await mail.click(`Actions for “${name}”`);
   await mail.choose(action);
@@ -39,7 +42,7 @@ mailStory('files are uploaded, moved, renamed, published, deleted and attached, 
   await mail.submit();
   await row(mail, 'Plan (2).txt').waitFor();
   assert.equal(await dav(server, 'GET', `${HOME}Plan.txt`), 'theirs');
-  await mail.click('Dismiss');
+  await dismiss(mail);
   await upload(mail, 'Plan.txt', 'newer');
   await mail.submit({ 'What to do': 'Replace' });
   await mail.see('1 file uploaded.');
@@ -50,7 +53,7 @@ mailStory('files are uploaded, moved, renamed, published, deleted and attached, 
     transfer.items.add(new File(['oak'], 'Timber.txt'));
     return transfer;
   });
-  await mail.click('Dismiss');
+  await dismiss(mail);
   await row(mail, 'Boat').dispatchEvent('drop', { dataTransfer });
   await mail.see('1 file uploaded.');
   assert.equal(await dav(server, 'GET', `${boat}Timber.txt`), 'oak');
@@ -88,7 +91,7 @@ mailStory('files are uploaded, moved, renamed, published, deleted and attached, 
   await mail.see('The link no longer works.');
   assert.equal((await fetch(link)).status, 404);
 
-  await mail.click('Dismiss');
+  await dismiss(mail);
   await page.getByRole('searchbox').fill('budg');
   await choose(mail, 'Budget.xlsx', 'Delete');
   await mail.submit();
