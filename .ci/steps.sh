@@ -104,6 +104,7 @@ step_downloads() {
     fetch_python python groupware jmap lint
     need_npm npm
     need_npm console
+    need_npm firefox
     need_npm oidc
     need_page_tools
     need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr
@@ -247,7 +248,7 @@ step_console() {
 
 step_firefox() {
     need_debian firefox-esr:firefox-esr
-    need_npm console
+    need_npm firefox
     need_page_tools
     need_programs
     FIREFOX=$(command -v firefox-esr) node tests/web/stories/app-day.mjs

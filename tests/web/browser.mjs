@@ -9,8 +9,14 @@ const AXE = require('node:fs').readFileSync(require.resolve('axe-core/axe.min.js
 
 export const PHONE = { viewport: { width: 390, height: 780 }, isMobile: true, hasTouch: true };
 
-export const launch = () =>
-  require('playwright-core').chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--disable-gpu', '--no-proxy-server'] });
+/** With this path of a Firefox the stories run in it, by WebDriver BiDi. */
+export const { FIREFOX } = process.env;
+
+export function launch() {
+  const { chromium, firefox } = require('playwright-core');
+  if (FIREFOX) return firefox.launch({ channel: 'moz-firefox', executablePath: FIREFOX, firefoxUserPrefs: { 'ui.prefersReducedMotion': 1 } });
+  return chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--disable-gpu', '--no-proxy-server'] });
+}
 
 /** Waits until a person could click it, and clicks it in one step: between the two events of a mouse button a live update could move it. */
 export async function activate(locator) {
@@ -106,7 +112,8 @@ export class Tab {
     if (await page.evaluate(() => !globalThis.axe)) await page.evaluate(AXE);
     // Only colours differ between the schemes.
     for (const [colorScheme, runOnly] of [['dark', ['color-contrast', 'link-in-text-block']], ['light', undefined]]) {
-      await page.emulateMedia({ colorScheme });
+      if (FIREFOX) await page.evaluate((scheme) => (document.documentElement.style.colorScheme = scheme), colorScheme);
+      else await page.emulateMedia({ colorScheme });
       assert.deepEqual(await page.evaluate(findings, runOnly), [], `${page.url()} in ${colorScheme}`);
     }
     assert.doesNotMatch(await page.locator('body').innerText(), /\bundefined\b|\bNaN\b|\[object /);
@@ -120,7 +127,8 @@ async function findings(runOnly) {
   const [schedule, waiting] = [queueMicrotask, []];
   globalThis.queueMicrotask = (task) => waiting.push(task);
   try {
-    const { violations } = await globalThis.axe.run({ runOnly, preload: false, resultTypes: ['violations'] });
+    // It is not in the frames, which have the sender's markup.
+    const { violations } = await globalThis.axe.run({ runOnly, iframes: false, preload: false, resultTypes: ['violations'] });
     return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html.slice(0, 200)} ${node.failureSummary}`));
   } finally {
     globalThis.queueMicrotask = schedule;

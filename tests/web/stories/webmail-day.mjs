@@ -1,6 +1,7 @@
 // A person's day, while a mail program and deliveries change the same mailbox.
 import assert from 'node:assert/strict';
 import { fillMailbox } from '../mail-sample.mjs';
+import { modulesIn } from '../modules.mjs';
 import { PASSWORD, until } from '../server.mjs';
 import { jmapClient, mailStory, network, USER } from '../webmail.mjs';
 
@@ -10,6 +11,7 @@ const CLIENT = 'jonas@localhost';
 const isIn = async (mail, folder, subject, more = '') => /\* SEARCH \d/.test(await mail.imap(`EXAMINE ${folder}`, `SEARCH SUBJECT "${subject}"${more}`));
 const arrives = (...args) => until(() => isIn(...args));
 const gone = (locator) => locator.waitFor({ state: 'detached' });
+const storageOf = (page) => modulesIn(page, `export * from './app/storage';`);
 
 async function readAndAnswer(mail, { page, server } = mail) {
   await mail.deliver({ from: CLIENT, user: CLIENT, subject: 'Handrail', text: 'Can you send me the drawing?' });
@@ -20,12 +22,12 @@ async function readAndAnswer(mail, { page, server } = mail) {
   await arrives(mail, 'INBOX', 'Handrail', ' SEEN');
   await mail.press('r');
   const form = page.getByRole('form', { name: 'Compose' });
-  await form.getByRole('textbox', { name: 'Message' }).fill('Here it is.');
+  await mail.editor.fill('Here it is.');
   await form.locator('input[type=file]').setInputFiles({ name: 'drawing.txt', mimeType: 'text/plain', buffer: Buffer.from('90 cm') });
   await mail.see('drawing.txt', form);
   await mail.click('Send', form);
   await mail.see('Message sent.');
-  await mail.item('Handrail').getByText('2 messages').waitFor();
+  await mail.item('Handrail').getByLabel('2 messages').waitFor();
   return jmapClient(server, CLIENT);
 }
 
@@ -80,13 +82,14 @@ async function goOffline(mail, link, { page } = mail) {
   await mail.read('Photos of the bookcase');
   await mail.read('Stair treads');
   await page.waitForFunction(() => navigator.serviceWorker.controller);
+  const storage = await storageOf(page);
   mail.expectFailed(/net::ERR_/);
   link.cut();
   await mail.see('You are offline.');
   await mail.press('#');
   await mail.see('Your changes will be sent later.');
   // Transactions run in order, so the change is stored when this one is complete.
-  await page.evaluate(async () => (await import(document.querySelector('script').src.replace('main', 'storage'))).stored('session'));
+  await storage.evaluate(({ stored }) => stored('session'));
   await mail.deliver({ subject: 'While you were away' });
   await page.reload();
   await mail.read('Photos of the bookcase');
@@ -117,8 +120,7 @@ async function endSession(mail, link, { page, server } = mail) {
   await mail.click(USER);
   await Promise.all([page.waitForEvent('load'), mail.choose('Log out')]);
   await page.getByRole('heading', { name: 'Log in' }).waitFor();
-  const kept = await page.evaluate(async () => {
-    const { storedBelow, readCopy } = await import(document.querySelector('script').src.replace('main', 'storage'));
+  const kept = await (await storageOf(page)).evaluate(async ({ storedBelow, readCopy }) => {
     return [...(await storedBelow('')), ...Object.keys(localStorage), await readCopy('searches')].filter(Boolean);
   });
   assert.deepEqual(kept, []);
@@ -142,7 +144,7 @@ mailStory('a day with the webmail', async (mail, server) => {
 
 mailStory('the next user of the browser finds no mail of the last one', async (mail, server) => {
   const { page } = mail;
-  const inStorage = (name, key) => page.evaluate(async ([name, key]) => (await import(document.querySelector('script').src.replace('main', 'storage')))[name](key), [name, key]);
+  const inStorage = async (name, key) => (await storageOf(page)).evaluate((storage, [name, key]) => storage[name](key), [name, key]);
   await server.addAccount(CLIENT);
   await mail.add([{ subject: 'Salary', keywords: ['$seen'] }]);
   const link = await network(server);

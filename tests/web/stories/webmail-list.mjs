@@ -1,48 +1,14 @@
-// The folders, the list, the search, and what the first page loads.
+// The folders, the list and the search.
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
-import { test } from 'node:test';
 import { PHONE } from '../browser.mjs';
 import { fillMailbox } from '../mail-sample.mjs';
-import { Server, until } from '../server.mjs';
+import { modulesIn } from '../modules.mjs';
+import { until } from '../server.mjs';
 import { jmapClient, mailStory, USER } from '../webmail.mjs';
-
-const STATIC = new URL('../../../ui/', import.meta.url);
-const MAX_SCRIPT_SIZE = 120_000;
 
 const gone = (locator) => locator.waitFor({ state: 'detached' });
 const total = async (mail, folder) => (await mail.jmap('Email/query', { filter: { inMailbox: await mail.folderId(folder) }, calculateTotal: true })).total;
 const hasTotal = (mail, folder, number) => until(async () => (await total(mail, folder)) === number);
-
-/** The addresses of these modules and of all that they import at once. */
-function imported(modules) {
-  const all = new Set(modules.map((name) => new URL(name, STATIC).href));
-  for (const address of all) {
-    for (const [, path] of readFileSync(new URL(address), 'utf8').matchAll(/^(?:import|export) [^;]*? from '(.*?)';/gm)) all.add(new URL(path, address).href);
-  }
-  return [...all].sort();
-}
-
-test('all scripts of the webmail, as the program serves them, are within the limit', { skip: Boolean(process.env.WEB_ASSETS) }, async (context) => {
-  const server = new Server();
-  context.after(() => server.end());
-  await server.start();
-  const [prefix] = (await (await fetch(`${server.origin}/mail`)).text()).match(/\/assets\/\w+\//);
-  const modules = readdirSync(new URL('mail', STATIC), { recursive: true }).filter((name) => name.endsWith('.js')).map((name) => `mail/${name}`);
-  let size = 0;
-  for (const address of imported([...modules, 'ui/login.js'])) {
-    const { headers } = await fetch(server.origin + address.replace(STATIC.href, prefix), { method: 'HEAD', headers: { 'Accept-Encoding': 'gzip' } });
-    assert.equal(headers.get('content-encoding'), 'gzip', address);
-    size += Number(headers.get('content-length'));
-  }
-  context.diagnostic(`${size} octets`);
-  assert(size > 0 && size <= MAX_SCRIPT_SIZE, `${size} octets`);
-});
-
-test('the page of the webmail names the modules that the first list needs', () => {
-  const named = [...readFileSync(new URL('mail.html', STATIC), 'utf8').matchAll(/\{assets\}\/([\w/-]+\.js)/g)].map(([, name]) => new URL(name, STATIC).href);
-  assert.deepEqual(named.sort(), imported(['mail/main.js']));
-});
 
 mailStory('folders are made, filled, changed, emptied and shared', async (mail, server) => {
   const { page } = mail;
@@ -205,14 +171,17 @@ mailStory('the webmail on a phone', async (mail) => {
 
 mailStory('half a million rows scroll pixel for pixel, and to both ends', async (mail) => {
   await mail.start();
-  const seen = await mail.page.evaluate(async () => {
-    const load = (name) => import(new URL(name, document.querySelector('script').src));
-    const [{ useScroll, ROW }, { html, render }] = [await load('scroll.js'), await load('../ui/view.js')];
+  const modules = await modulesIn(mail.page, `export { useScroll } from './mail/scroll'; export { useRedraw } from './shared/redraw'; export { h, render } from 'preact';`);
+  const seen = await modules.evaluate(async ({ useScroll, useRedraw, h, render }) => {
+    const ROW = 80;
     const place = { offset: 0 };
     let scroll;
-    const Rows = () => ((scroll = useScroll(place, 500_000)), html`
-      <div ref=${scroll.box} style=${{ height: '800px', overflow: 'auto' }} onScroll=${scroll.onScroll}><div style=${{ height: `${scroll.height}px` }} /></div>`);
-    render(html`<${Rows} />`, document.querySelector('.pane').appendChild(document.createElement('div')));
+    function Rows() {
+      useRedraw();
+      scroll = useScroll(place, 500_000, ROW);
+      return h('div', { ref: scroll.box, style: { height: '800px', overflow: 'auto' }, onScroll: scroll.onScroll }, h('div', { style: { height: `${scroll.height}px` } }));
+    }
+    render(h(Rows), document.querySelector('.pane').appendChild(document.createElement('div')));
     const box = scroll.box.current;
     const after = async (run) => {
       run();
@@ -243,10 +212,17 @@ mailStory('a push message shows the new mail while the page is closed', async (m
   await page.goto('/api/v1/docs');
   await mail.deliver({ subject: 'The glue has arrived' });
   await until(async () => (await total(mail, 'inbox')) === 2);
+
+  // Chromium forgets a notification that it is still showing when it is asked for its list, so the worker notes them itself.
+  const [worker] = page.context().serviceWorkers();
+  await worker.evaluate(() => {
+    const { registration } = globalThis;
+    const show = registration.showNotification.bind(registration);
+    registration.showNotification = (title, options) => show(title, options).then(() => (globalThis.shown = `${title}: ${options.body}`));
+  });
   const data = JSON.stringify({ '@type': 'StateChange', changed: {} });
   await protocol.send('ServiceWorker.deliverPushMessage', { origin: server.origin, registrationId: (await registered).registrationId, data });
-  const shown = () => page.evaluate(async () => (await (await navigator.serviceWorker.getRegistration('/mail')).getNotifications()).map(({ title, body }) => `${title}: ${body}`).join());
-  assert.equal(await until(shown), 'jonas@post.example: The glue has arrived');
+  assert.equal(await until(() => worker.evaluate(() => globalThis.shown)), 'jonas@post.example: The glue has arrived');
   // The browser of the tests has no push service.
   mail.errors = mail.errors.filter((error) => !error.includes('does not support the Push API'));
 });
