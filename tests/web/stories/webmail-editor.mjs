@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { startBeacon } from '../beacon.mjs';
+import { PHONE } from '../browser.mjs';
 import { multipart, part, png } from '../messages.mjs';
 import { until } from '../server.mjs';
 import { mailStory, paste, USER } from '../webmail.mjs';
@@ -44,7 +45,7 @@ mailStory('right-to-left text is shown and sent in its direction', async (mail) 
   await mail.inEditor();
   await mail.page.keyboard.type('شكرا Jonas.\nThanks.');
   await mail.check();
-  const { html } = await saved(mail, 'Thanks');
+  const { html } = await saved(mail, 'Thanks.');
   assert.match(html, /^<div dir="rtl">شكرا Jonas.<\/div><div>Thanks.<\/div>/);
   assert(html.includes(`<div dir="rtl"><div>${ARABIC}`), html);
 });
@@ -57,7 +58,7 @@ mailStory('a quoted original keeps its styles and tables, and undo never removes
   await mail.inEditor();
   await mail.page.keyboard.type('Fine.');
 
-  const { html, text } = await saved(mail, 'Fine');
+  const { html, text } = await saved(mail, 'Fine.');
   for (const kept of ['class="pre" style="display:none;"', '<p style="margin:0;margin-top:1px;">', 'class="button" style="color:red;top:0;color:#06c;"']) {
     assert(html.replace(/ (target|rel)="[^"]*"/g, '').includes(kept), html);
   }
@@ -82,6 +83,24 @@ mailStory('a quoted original keeps its styles and tables, and undo never removes
   assert.match(await mail.editor.innerText(), /Our costs:\s+Too high\.\s+Item/);
 });
 
+mailStory('a forward keeps the look of the original, on a phone', async (mail) => {
+  await read(mail, 'News', `<style>.pre{display:none} p.MsoNormal{margin:0cm} .button{background:#06c;color:#fff;padding:8px}</style>
+    <span class=pre>Preheader</span><p class=MsoNormal>One<p class=MsoNormal>Two<table width=700><tr><td><a class=button>Pay</a></table>`);
+  await mail.click('Forward', mail.pane);
+  const lookOf = (text, property) => mail.editor.getByText(text).evaluate((node, name) => getComputedStyle(node)[name], property);
+  assert.deepEqual(
+    [await lookOf('Preheader', 'display'), await lookOf('Two', 'marginTop'), await lookOf('Pay', 'backgroundColor')],
+    ['none', '0px', 'rgb(0, 102, 204)'],
+  );
+
+  await mail.click('Format');
+  await mail.editor.pressSequentially('Look.');
+  await mail.check();
+  const { html, text } = await saved(mail, 'Look.');
+  assert.match(html, /class="button"[^>]* style="background:#06c/);
+  assert.match(text, /^Look\.[^]*\nOne\r?\nTwo/);
+}, PHONE);
+
 mailStory('a pasted table keeps its empty cells, and a signature its logo', async (mail) => {
   const { page } = mail;
   await mail.start('/settings/mail');
@@ -93,13 +112,13 @@ mailStory('a pasted table keeps its empty cells, and a signature its logo', asyn
   await mail.editor.getByRole('img', { name: 'image.png' }).waitFor();
   await mail.check();
   await mail.click('Save');
-  await until(async () => (await mail.jmap('Identity/get')).list[0].htmlSignature.includes('<img src="data:image/png'));
+  await until(async () => /<img [^>]*src="data:image\/png/.test((await mail.jmap('Identity/get')).list[0].htmlSignature));
 
   await page.goto(NEW_MESSAGE);
   await mail.inEditor();
   await paste(mail.editor, { html: PRICES });
   const { html, text } = await saved(mail, 'Travel');
-  assert.match(html.replace(/ style="[^"]*"/g, ''), /<tr><td>Travel<\/td><td><\/td><td>300<\/td><\/tr><tr><td colspan="2">Sum/);
+  assert.match(html.replace(/ style="[^"]*"|<br>/g, ''), /<tr><td>Travel<\/td><td><\/td><td>300<\/td><\/tr><tr><td colspan="2">Sum/);
   assert.match(text, /^Travel \| {2}\| 300\r?$/m);
 
   await mail.click('Send');
@@ -140,7 +159,7 @@ mailStory('text gets headings, colours, sizes, alignment and links', async (mail
   assert.match(html, /color: ?(#d93025|rgb\(217, 48, 37\))/);
 });
 
-mailStory('a pasted image is resized by its corner', async (mail) => {
+mailStory('a pasted image is resized by its corner, and a dropped file is attached', async (mail) => {
   const { mouse } = mail.page;
   await mail.start(NEW_MESSAGE);
   await mail.inEditor();
@@ -164,6 +183,13 @@ mailStory('a pasted image is resized by its corner', async (mail) => {
   assert.doesNotMatch(html, /squire|tabindex|blob:/);
   await mail.press('Control+z');
   await hasWidth(400);
+
+  await mail.editor.evaluate((element) => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(new File(['the plan'], 'plan.txt', { type: 'text/plain' }));
+    element.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true, cancelable: true }));
+  });
+  await mail.page.getByRole('link', { name: 'plan.txt' }).waitFor();
 });
 
 mailStory('hostile HTML runs nothing and loads nothing in the editor, quoted or pasted', async (mail) => {

@@ -329,7 +329,8 @@ writingStory('a file is attached from Files, and one that is too large becomes a
   await mail.click('Attach');
   await mail.form.getByRole('link', { name: 'terms.txt' }).waitFor();
 
-  const film = 'frame '.repeat(200_000);
+  // It is below the limit for a message, but not in Base64.
+  const film = 'frame '.repeat(150_000);
   await mail.form.locator('input[type=file]').setInputFiles(file('film.pdf', film));
   await mail.see('Send a link to film.pdf?');
   await mail.check();

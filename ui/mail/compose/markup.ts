@@ -26,6 +26,9 @@ export const isSignature = (node: AnyNode): boolean => isTag(node) && node.attri
 /** Keeps runs of spaces, which HTML would collapse. */
 const spaced = (line: string): string => line.replaceAll('\t', '    ').replace(/^ | (?= )/g, '\xa0');
 
+/** An address as people write it. */
+const bare = (address: string): string => address.replace(/^(https?:\/\/(www\.)?|www\.|mailto:|tel:)|\/$/gi, '');
+
 const isHidden = ({ name, attribs }: Element): boolean =>
   NO_TEXT.test(name) || /(^|;)\s*display:\s*none/i.test(attribs.style ?? '');
 
@@ -88,7 +91,7 @@ class Lines {
     const address =
       element.name === 'a' && /^(https?|mailto|tel):/i.test(element.attribs.href ?? '') && element.attribs.href;
     const text = address && DomUtils.textContent(element).trim();
-    if (address && text && !address.replace(/\/$/, '').endsWith(text.replace(/\/$/, ''))) this.#line += ` <${address}>`;
+    if (address && text && bare(address) !== bare(text)) this.#line += ` <${address}>`;
   }
 
   #addBlock(block: Element, depth: number): void {

@@ -29,7 +29,8 @@ interface Progress {
 export const maxSize = (): number =>
   Math.min(
     session.accounts[own.id].accountCapabilities[MAIL]?.maxSizeAttachmentsPerEmail ?? Infinity,
-    limit('maxSizeUpload'),
+    // An upload may be as large as a message that is sent, in which Base64 makes it a third larger.
+    Math.floor(limit('maxSizeUpload') * 0.72),
   );
 
 export class Uploads {
