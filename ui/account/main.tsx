@@ -61,7 +61,7 @@ function Page() {
         <a class="button" href="/mail">
           {t('Back to mail')}
         </a>
-        <Action label={t('Log out')} run={logOut} />
+        <Action label={t('Log out')} run={() => logOut('/account')} />
       </header>
       {user.address ? (
         <Account address={user.address} />

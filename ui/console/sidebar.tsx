@@ -26,7 +26,7 @@ const UserBox = () => (
         <a href="/mail">Your mail and calendar</a>
       </p>
     )}
-    <Action label="Log out" run={logOut} />
+    <Action label="Log out" run={() => logOut('/')} />
   </div>
 );
 

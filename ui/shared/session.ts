@@ -64,13 +64,14 @@ export async function renewSession<T>(change: Promise<T>): Promise<T> {
   return answer;
 }
 
-export async function logOut(): Promise<void> {
+/** `next` is the page that then shows its login. */
+export async function logOut(next: string): Promise<void> {
   const ended = request('DELETE', '/session');
 
   // The page is about to be loaded again, and should not report the end of the session before that.
   renewal = new Promise((resolve) => void ended.catch(resolve));
   await ended;
-  location.assign('/');
+  location.assign(next);
 }
 
 function reach(): Level {

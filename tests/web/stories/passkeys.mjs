@@ -31,7 +31,8 @@ story('a passkey logs in until it is removed', async (tab, server) => {
   await tab.click('Log in with a passkey');
   await tab.see(`You are logged in as ${ALICE}.`);
   await tab.see('My laptop');
-  await tab.see('last used');
+  await tab.see('last used', tab.page.getByRole('listitem').filter({ hasText: 'My laptop' }));
+  assert.equal(new URL(tab.page.url()).pathname, '/account');
   await tab.check();
 
   await tab.act('Remove');
