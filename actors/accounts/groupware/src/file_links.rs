@@ -4,12 +4,15 @@
 use message::{id::AccountId, mailbox::Uid};
 use store::{
     command::{Command, PutItem},
+    engine::StoreError,
     key::mailbox::MailboxKey,
     read::collection as stored,
-    record::collection::{CollectionKind, Item},
+    record::collection::{CollectionKind, Item, TOP},
+    view::View,
 };
 
 use crate::{
+    AccessLevel,
     error::{GroupwareError, Result},
     reader::{Collection, Reader},
     user::{Groupware, User},
@@ -68,7 +71,32 @@ fn default_files(reader: &Reader<'_>, owner: AccountId) -> Result<MailboxKey> {
     Err(GroupwareError::NotFound)
 }
 
+/// The ids of all files of a collection that have a link. Blocks.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn files_with_links(view: &View, collection: MailboxKey) -> Result<Vec<Uid>, StoreError> {
+    let mut linked = Vec::new();
+    for item in stored::items(view, collection, TOP) {
+        let item = item?;
+        if !item.is_folder && item.properties.contains_key(FILE_LINK) {
+            linked.push(item.id);
+        }
+    }
+    Ok(linked)
+}
+
 impl User {
+    /// Ends the links of all files of a collection.
+    ///
+    /// # Errors
+    /// When the user is not its owner.
+    pub async fn unpublish_files(&self, collection: &Collection) -> Result<()> {
+        let key = collection.require(AccessLevel::Owner)?;
+        let linked = self.read(move |reader| Ok(files_with_links(reader.view, key)?));
+        self.end_links(key, &linked.await?).await
+    }
+
     /// The ids of the files with a link: this item, or those below it.
     pub(crate) async fn linked_files(&self, collection: &Collection, item: &Item) -> Result<Vec<Uid>> {
         if !item.is_folder {

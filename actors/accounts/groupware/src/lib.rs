@@ -28,7 +28,7 @@ pub use store::record::collection::{
 
 pub use self::{
     error::{GroupwareError, Result},
-    file_links::FILE_LINK,
+    file_links::{FILE_LINK, files_with_links},
     reader::{
         COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT,
         WRITER, busy_type,

@@ -227,6 +227,23 @@ impl NamedCollection {
         Ok((account, collection))
     }
 
+    /// The account's own files, if this is their id. [`Self::find`] does not know them.
+    pub(crate) async fn find_files(
+        &self,
+        context: &AdminContext,
+        call: &Call,
+    ) -> Result<Option<(groupware::User, Collection)>, Problem> {
+        let user = OpenAccount::find(context, call, &self.address).await?.user;
+        let all = user.collections().await.map_err(GroupwareError::problem)?;
+
+        let files = all.into_iter().find(|it| {
+            it.kind == CollectionKind::Files
+                && it.access == AccessLevel::Owner
+                && it.id().to_string() == self.collection
+        });
+        Ok(files.map(|files| (user, files)))
+    }
+
     /// In a receipt. Its name is private.
     pub(crate) fn describe(&self, collection: &Collection) -> String {
         format!("{} of {}", with_article(collection.kind), *self.address)

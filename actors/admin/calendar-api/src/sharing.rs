@@ -12,15 +12,20 @@ use crate::{
     collections::{NamedCollection, link_url, make},
 };
 
+fn require_mail_read(call: &Call) -> Result<(), Problem> {
+    if !call.caller.scopes.has(Scope::MailRead) {
+        return Err(Problem::not_allowed(
+            "this decides who can read a collection, so it needs the scope mail:read, too",
+        ));
+    }
+    Ok(())
+}
+
 impl NamedCollection {
     /// For a change of who can read it.
     async fn find_own(&self, context: &AdminContext, call: &Call) -> Result<(User, Collection), Problem> {
         let (account, collection) = self.find(context, call).await?;
-        if !call.caller.scopes.has(Scope::MailRead) {
-            return Err(Problem::not_allowed(
-                "this decides who can read a collection, so it needs the scope mail:read, too",
-            ));
-        }
+        require_mail_read(call)?;
         match collection.access {
             AccessLevel::Owner => Ok((account.user, collection)),
             _ => Err(Problem::not_allowed("only its owner can share a collection")),
@@ -115,7 +120,7 @@ impl Operation for CollectionPublish {
     }
 }
 
-/// End the public link of a calendar
+/// End the public link of a calendar, or those of all files with the id from account exposure
 #[derive(Deserialize, JsonSchema)]
 pub struct CollectionUnpublish {
     #[serde(flatten)]
@@ -127,6 +132,18 @@ impl Operation for CollectionUnpublish {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        if let Some((user, files)) = self.target.find_files(context, call).await? {
+            require_mail_read(call)?;
+            let what = format!("remove the links to {}", self.target.describe(&files));
+            return make(
+                context,
+                call,
+                what,
+                async move { user.unpublish_files(&files).await },
+            )
+            .await;
+        }
+
         let (user, collection) = self.target.find_own(context, call).await?;
         let what = format!("remove the link to {}", self.target.describe(&collection));
         make(context, call, what, async move {

@@ -12,7 +12,8 @@ use directory::{
     history::record_use,
     profiles, suspended,
 };
-use managesieve_server::{forwarding, rules, vacation_html::replace_reply};
+use groupware::{CollectionKind, files_with_links};
+use managesieve_server::{forwarding, rules, search_rules, vacation_html::replace_reply};
 use message::{EmailAddress, mailbox::SpecialUse};
 use operation_schema::{Problem, Server, Spec};
 use queue::admin::changes::hold_submitted;
@@ -38,7 +39,7 @@ pub struct Opening {
     /// Such as token, forwarding or script.
     kind: &'static str,
     what: String,
-    /// Null if account secure ends it. Else the owner must say whether it is theirs, and this command ends it.
+    /// Null if account secure ends it. Else the owner must say whether it is theirs, and this command or page ends it.
     by_hand: Option<String>,
 }
 
@@ -136,6 +137,16 @@ fn in_rules(view: &View, account: &FoundAccount) -> Result<Vec<Opening>, Problem
         (sorting > 0).then(|| by_hand("rules", format!("{sorting}, which may hide mail"), list_rules)),
     );
 
+    let searches = search_rules::all(&rules)?.len();
+    if searches > 0 {
+        let what = format!("{searches}, which may hide mail");
+        found.push(by_hand(
+            "search rules",
+            what,
+            "/settings/rules in the app".to_owned(),
+        ));
+    }
+
     let list = script::script_list(view, tenant, id)?;
     for name in &list.names {
         let source = script::read_script(view, tenant, id, name)?.unwrap_or_default();
@@ -176,8 +187,21 @@ fn in_folders(
         .into_iter()
         .map(|own| MailboxKey::new(tenant, id, own))
     {
-        if collection::collection(view, key)?.is_some_and(|(row, _)| row.link.is_some()) {
-            let command = format!("collection unpublish {address} {}", key.mailbox);
+        let Some((row, _)) = collection::collection(view, key)? else {
+            continue;
+        };
+        let command = format!("collection unpublish {address} {}", key.mailbox);
+
+        if row.kind == CollectionKind::Files {
+            let files = files_with_links(view, key)?.len();
+            if files > 0 {
+                found.push(by_hand(
+                    "public links",
+                    format!("to {files} of its files"),
+                    command,
+                ));
+            }
+        } else if row.link.is_some() {
             found.push(by_hand(
                 "public link",
                 "to a calendar or an address book".to_owned(),
