@@ -1,4 +1,5 @@
 // Messages: the search, and the trail of one message from the connection to the mailbox.
+import type { ComponentChild } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
 import { capital, clock, dateTime, duration, quoted, sentence, shortTime, size } from '../shared/format';
@@ -26,11 +27,16 @@ const WAITING_STATES = ['queued', 'deferred', 'held'];
 
 const senderOf = ({ from }: { from: string }): string => from || 'a mail system';
 
+function stateOf({ state, to, junk_for: junkFor }: Row<'find'>): ComponentChild {
+  if (state !== 'delivered' || junkFor.length === 0) return badge(capital(state), LEVELS[state]);
+  return badge(junkFor.length < to.length ? 'Partly Junk' : 'In Junk', 'warning');
+}
+
 const COLUMNS: Columns<Row<'find'>> = [
   { name: 'Subject', cell: (row) => row.subject || <span class="muted">No subject shown</span> },
   { name: 'From', cell: senderOf },
   { name: 'To', cell: (row) => row.to.join(', ') },
-  { name: 'State', width: 104, isEssential: true, cell: (row) => badge(capital(row.state), LEVELS[row.state]) },
+  { name: 'State', width: 120, isEssential: true, cell: stateOf },
   { name: 'Arrived', width: 140, isNumber: true, cell: (row) => shortTime(row.at) },
 ];
 
@@ -99,8 +105,9 @@ function Trail({ id }: { id: string }) {
   const show = (it: Answer<'trail'>) => (
     <>
       <div role="status">
-        <Notice level={LEVELS[it.state]}>
+        <Notice level={LEVELS[it.state] ?? (it.junk_for.length > 0 ? 'warning' : undefined)}>
           <b>{it.result}</b>
+          {it.junk_for.length > 0 && ` It was stored in Junk for ${it.junk_for.join(', ')}.`}
         </Notice>
       </div>
       <ol class="trail">

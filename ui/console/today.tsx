@@ -5,7 +5,7 @@ import { type Answer, request, type Row, withQuery } from '../shared/api';
 import { classes } from '../shared/classes';
 import { capital, count, day, plural, sentence, shortTime } from '../shared/format';
 import { Icon } from '../shared/icons';
-import { refresh, type Updates, useData, useList } from '../shared/live';
+import { type List, refresh, type Updates, useData, useList } from '../shared/live';
 import { Failure, Item, items, loaded, type Loading, Section } from '../shared/parts';
 import { go } from '../shared/route';
 import { can, user } from '../shared/session';
@@ -16,6 +16,7 @@ import { Page } from './page';
 
 type Report = Answer<'today'>;
 type Problem = Report['problems'][number];
+type Quarantined = List<Row<'quarantine_list'>>;
 
 /** The button that helps with a problem. */
 interface Remedy {
@@ -88,8 +89,7 @@ const Problems = ({ problems, more_problems: more }: Report) => (
 );
 
 /** The server does not count it as a problem, because it expires by itself. */
-function Quarantine() {
-  const list = useList<'quarantine_list'>('/quarantine', { on: ['queue'] });
+function Quarantine({ list }: { list: Quarantined }) {
   if (!list.data?.length) return <Failure error={list.error} />;
 
   return (
@@ -242,9 +242,17 @@ function Changes({ data, error }: Loading<Answer<'audit_list'>>) {
   );
 }
 
+function titleOf(report: Report | null | undefined, quarantined: Quarantined): string {
+  if (!report) return 'Today';
+  if (report.problems.length === 0 && quarantined.data?.length) return 'Mail waits in quarantine.';
+  return report.summary;
+}
+
 export default function Today() {
   const today = useData<'today'>('/today', UPDATES);
   const changes = useData<'audit_list'>(can('audit:read') && '/audit?limit=4');
+  const seesQuarantine = can('queue:read') && can('trails:read');
+  const quarantined = useList<'quarantine_list'>(seesQuarantine && '/quarantine', { on: ['queue'] });
 
   const { data } = today;
   const summary =
@@ -256,7 +264,7 @@ export default function Today() {
       {report.problems.length > 0 && <Problems {...report} />}
       <div class="columns">
         <div>
-          {can('queue:read') && can('trails:read') && <Quarantine />}
+          <Quarantine list={quarantined} />
           {can('domains:write') && <FirstSteps />}
           {can('trails:read') && <Find />}
           <Hours {...report} />
@@ -269,7 +277,7 @@ export default function Today() {
     </>
   );
   return (
-    <Page kind="today" title={data?.summary ?? 'Today'} summary={summary} line="today">
+    <Page kind="today" title={titleOf(data, quarantined)} summary={summary} line="today">
       <div class="content">{loaded(today, show)}</div>
     </Page>
   );

@@ -85,6 +85,28 @@ async fn a_trail_tells_of_each_recipient() -> Result<()> {
 }
 
 #[tokio::test]
+async fn recipients_who_have_it_in_junk_are_named() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    run(&node, &["rule add bob@example.org subject offer junk"]).await?;
+    let mut smtp = node.smtp().await?;
+    let reply = smtp
+        .send_message("a@client.example", &[ALICE, BOB], &letter("offer"))
+        .await?;
+    let trail = format!("trail {}", message_id(&reply)?);
+    eventually("it is delivered", async || {
+        Ok(node.run(&trail).await?["state"] == "delivered")
+    })
+    .await?;
+
+    assert_eq!(node.run(&trail).await?["junk_for"], json!([BOB]));
+    assert_eq!(
+        node.run("find offer").await?["items"][0]["junk_for"],
+        json!([BOB])
+    );
+    node.stop().await
+}
+
+#[tokio::test]
 async fn callers_see_and_find_only_what_is_theirs() -> Result<()> {
     let node = Node::new(&[]).await?;
     node.add_acme("").await?;

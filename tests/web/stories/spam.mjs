@@ -46,6 +46,7 @@ story('mail in quarantine is previewed as text, and released by its recipient or
 
   await tab.logIn();
   await tab.see('1 message is in quarantine');
+  await tab.see('Mail waits in quarantine.');
   await tab.see('None has been made');
   await tab.check();
   await tab.follow('Show quarantine');

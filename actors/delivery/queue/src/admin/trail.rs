@@ -8,7 +8,7 @@ mod sentences;
 
 use std::{net::IpAddr, ops::ControlFlow};
 
-use message::{EmailAddress, MessageId, ReversePath, TenantId, Timestamp};
+use message::{EmailAddress, MessageId, ReversePath, TenantId, Timestamp, mailbox::SpecialUse};
 use operation_schema::{Octets, Page, Problem, Role, Scope, Spec, Time};
 use refusals::{RefusalList, RefusalPage, RefusalRow};
 use runtime::admin::{AdminContext, Arg, Call, Caller, Operation, Reach};
@@ -16,8 +16,8 @@ use schemars::JsonSchema;
 use search::{decode::header_value, fold};
 use serde::{Deserialize, Serialize};
 use store::{
-    key::trail::TrailKey,
-    read::{directory, trail},
+    key::{mailbox::MailboxKey, trail::TrailKey},
+    read::{directory, mailbox, trail},
     record::{
         ban::Network,
         trail::{Settlement, TrailEvent, TrailStep},
@@ -78,6 +78,9 @@ pub struct FoundMessage {
     at: Time,
     /// Of the recipient that needs the most attention.
     state: DeliveryState,
+    /// The recipients for whom it was stored in Junk.
+    #[schemars(extend("x-json-only" = true))]
+    junk_for: Vec<String>,
     /// The envelope sender; empty for reports.
     from: String,
     /// The first 100 recipients.
@@ -276,6 +279,30 @@ impl VisibleMessage {
             .any(|text| fold(text).contains(folded))
     }
 
+    fn junk_for(&self, view: &View, steps: &[(TrailKey, TrailStep)]) -> Result<Vec<String>, Problem> {
+        let mut names = Vec::new();
+        for (key, step) in steps {
+            let TrailEvent::Appended {
+                account, appended, ..
+            } = &step.event
+            else {
+                continue;
+            };
+            let is_of_step = |number: u16| key.recipient.is_some_and(|it| it.get() == number);
+            let Some((_, name)) = self.recipients.iter().find(|(number, _)| is_of_step(*number)) else {
+                continue;
+            };
+
+            let entry = mailbox::entry(view, MailboxKey::new(self.tenant, *account, appended.mailbox))?;
+            if entry.is_some_and(|it| it.mailbox.special_use == Some(SpecialUse::Junk)) {
+                names.push(name.clone());
+            }
+        }
+
+        names.dedup();
+        Ok(names)
+    }
+
     fn row(&self, view: &View, steps: &[(TrailKey, TrailStep)]) -> Result<FoundMessage, Problem> {
         let states = self
             .recipients
@@ -287,6 +314,7 @@ impl VisibleMessage {
             id: self.id.to_string(),
             at: self.at,
             state: states.max().unwrap_or(DeliveryState::Queued),
+            junk_for: self.junk_for(view, steps)?,
             from: self.from.clone(),
             to,
             subject: self.subject.clone(),
