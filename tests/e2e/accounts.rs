@@ -30,6 +30,31 @@ async fn accounts_that_are_added_at_once_give_their_new_domain_one_pair_of_keys(
     node.stop().await
 }
 
+#[tokio::test]
+async fn the_strength_of_a_password_is_checked_on_request() -> Result<()> {
+    let program = crate::program(&[])?;
+    for command in [
+        "account add okonkwo@example.org",
+        "account password okonkwo@example.org",
+    ] {
+        let checked = format!("{command} --check-strength");
+        for (weak, why) in [("123\n", "at least"), ("Okonkwo1\n", "too easy to guess")] {
+            let output = program.output(&checked, weak).await?;
+            let errors = String::from_utf8(output.stderr)?;
+            assert!(
+                !output.status.success() && errors.contains(why),
+                "{command}: {errors}"
+            );
+        }
+        program.run_with(&checked, "plum tractor velvet\n").await?;
+    }
+
+    program
+        .run_with("account password okonkwo@example.org", "123\n")
+        .await?;
+    Ok(())
+}
+
 /// Without a server: every operation works on the store itself.
 #[tokio::test]
 async fn accounts_are_managed_while_the_server_is_stopped() -> Result<()> {

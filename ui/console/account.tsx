@@ -50,7 +50,7 @@ function Actions({ address, name, suspended, messages }: Account) {
         title={`Set the password of ${address}`}
         fields={[NEW_PASSWORD, REASON]}
         text="Its web sessions end, and its mail programs need the new password."
-        run={(values) => change('PUT', `${at}/password`, values)}
+        run={(values) => change('PUT', `${at}/password`, { ...values, check_strength: true })}
       />
       <Action
         scope="accounts:write"

@@ -29,7 +29,7 @@ const NEW_ACCOUNT: Field[] = [
 ];
 
 async function add({ is_invited: isInvited = false, ...values }: NewAccount): Promise<void> {
-  await change('POST', '/accounts', { ...values, no_password: isInvited });
+  await change('POST', '/accounts', { ...values, no_password: isInvited, check_strength: true });
   if (isInvited) await invite(values.address);
   select(values.address);
 }

@@ -51,7 +51,7 @@ export async function planAndRun(address: string, body: object): Promise<void> {
 }
 
 async function importAccounts({ file }: { file: File }): Promise<void> {
-  await planAndRun('/account-imports', { file: await textOf(file) });
+  await planAndRun('/account-imports', { file: await textOf(file), check_strength: true });
 }
 
 export const ImportAccounts = () => (

@@ -45,7 +45,11 @@ story('manage an account and an alias, and undo changes', async (tab, server) =>
   await tab.page.goto('/accounts?id=alice@localhost');
   await tab.act('Set limits', { Storage: '5GiB' });
   await tab.see('of 5 GiB', tab.fact('Storage'));
-  await tab.act('Set password', { 'New password': 'another long password' });
+  await tab.click('Set password…');
+  await tab.submit({ 'New password': '123' });
+  await tab.see('at least 8 characters', tab.dialog);
+  await tab.submit({ 'New password': 'another long password' });
+  await tab.dialog.getByRole('button', { name: 'Cancel' }).waitFor({ state: 'detached' });
   await tab.act('Change role', { Role: 'domain-admin' });
   await tab.see('Domain administrator', tab.fact('Role'));
   await tab.act('Add app password', { Name: 'phone', IMAP: true });

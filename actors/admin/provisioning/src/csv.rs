@@ -4,7 +4,7 @@ mod rows;
 
 use std::{collections::HashMap, sync::Arc};
 
-use directory::current_snapshot;
+use directory::{current_snapshot, new_password};
 use message::EmailAddress;
 use operation_schema::{Exit, Problem, Scope, Spec, command::TEXT};
 use runtime::admin::{AdminContext, Call, Changed, Operation};
@@ -27,6 +27,9 @@ pub struct AccountImport {
     /// Columns: address, and any of name, password, hash, quota, aliases and groups
     #[schemars(extend("format" = TEXT))]
     file: String,
+    /// Leave out rows with a password that its owner could not choose, because it is short or easy to guess
+    #[serde(default)]
+    check_strength: bool,
 }
 
 impl Operation for AccountImport {
@@ -39,7 +42,8 @@ impl Operation for AccountImport {
                 "account import needs the scope passwords:write, too",
             ));
         }
-        let (entries, reading) = context.read(move |_| rows::entries(&self.file)).await?;
+        let policy = self.check_strength.then(|| new_password::policy(context));
+        let (entries, reading) = context.read(move |_| rows::entries(&self.file, policy)).await?;
         let feed = Arc::new(Feed {
             source: Source::File,
             entries,

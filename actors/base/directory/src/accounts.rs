@@ -330,11 +330,12 @@ impl Operation for AccountAdd {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let address = self.address.0;
-        let password = self.password.checked(context, call).await?;
         let profile = Profile {
             name: self.name.map(|name| name.0.0).unwrap_or_default(),
             ..Profile::default()
         };
+        let known = [address.to_string(), profile.name.clone()];
+        let password = self.password.checked(context, call, known).await?;
         if profile != Profile::default() {
             require_format_level(context).await?;
         }

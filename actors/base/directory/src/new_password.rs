@@ -23,6 +23,9 @@ pub(crate) struct NewPassword {
     /// No password: only app passwords, tokens and single sign-on work
     #[serde(default)]
     no_password: bool,
+    /// Refuse a password that its owner could not choose, because it is short or easy to guess
+    #[serde(default)]
+    check_strength: bool,
 }
 
 /// A password in any of its forms.
@@ -38,7 +41,13 @@ pub enum GivenPassword {
 }
 
 impl NewPassword {
-    pub(crate) async fn checked(self, context: &AdminContext, call: &Call) -> Result<GivenPassword, Problem> {
+    /// `known` is what others know of the account: its address and its name.
+    pub(crate) async fn checked(
+        self,
+        context: &AdminContext,
+        call: &Call,
+        known: [String; 2],
+    ) -> Result<GivenPassword, Problem> {
         let password = self.password.filter(|password| !password.expose().is_empty());
         let given = match (password, self.hash, self.no_password) {
             (Some(Arg(password)), None, false) => {
@@ -58,6 +67,16 @@ impl NewPassword {
         };
         if matches!(given, GivenPassword::Imported(_)) {
             require_format_level(context).await?;
+        }
+
+        if self.check_strength {
+            let policy = policy(context);
+            let password = given.clone();
+            let check = context.read(move |_| {
+                let strength = password.check_strength(policy, &known.each_ref().map(String::as_str));
+                strength.map_err(|why| Problem::usage(why).in_field("password"))
+            });
+            check.await?;
         }
         Ok(given)
     }
@@ -96,6 +115,17 @@ impl GivenPassword {
         }
     }
 
+    /// Applies the policy, unless there is no password or only its hash. Blocks.
+    ///
+    /// # Errors
+    /// Why it is too weak.
+    pub fn check_strength(&self, policy: PasswordPolicy, known: &[&str]) -> Result<(), String> {
+        match self {
+            Self::None | Self::Imported(_) => Ok(()),
+            Self::Clear(password) => policy.check(&String::from_utf8_lossy(password.expose()), known),
+        }
+    }
+
     /// What is stored for it, and what its owner should know.
     ///
     /// # Errors
@@ -118,6 +148,16 @@ pub fn is_hash(text: &str) -> bool {
     matches!(PasswordHash::import(text), Ok(_) | Err(imported::HashError::Cost))
 }
 
+/// What `auth.min_password_length` and `auth.min_password_strength` demand.
+#[must_use]
+pub fn policy(context: &AdminContext) -> PasswordPolicy {
+    let config = context.config();
+    PasswordPolicy {
+        min_length: config.auth.min_password_length as usize,
+        min_strength: config.auth.min_password_strength as u8,
+    }
+}
+
 /// Hashes a password that the owner of an account has chosen.
 ///
 /// # Errors
@@ -128,14 +168,11 @@ pub async fn chosen_by_owner(
     password: &str,
 ) -> Result<Password, Problem> {
     let config = context.config();
+    let policy = policy(context);
     let snapshot = current_snapshot(context).await?;
     let password = password.to_owned();
 
     let hashed = context.node.read_for(account, move |_| {
-        let policy = PasswordPolicy {
-            min_length: config.auth.min_password_length as usize,
-            min_strength: config.auth.min_password_strength as u8,
-        };
         let address = snapshot
             .address(account)
             .map(ToString::to_string)

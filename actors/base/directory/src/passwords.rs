@@ -15,7 +15,7 @@ use store::{
 
 use super::{
     accounts::{FoundAccount, find},
-    argument, commit,
+    argument, commit, current_snapshot,
     history::record_use,
     new_password::NewPassword,
     profiles,
@@ -38,7 +38,11 @@ impl Operation for AccountPassword {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = find(context, &self.address).await?;
         profiles::check_own_password(context, &account).await?;
-        let password = self.password.checked(context, call).await?;
+        let snapshot = current_snapshot(context).await?;
+        let name = snapshot.name(account.id).unwrap_or_default().to_owned();
+        let known = [account.record.address.to_string(), name];
+        let password = self.password.checked(context, call, known).await?;
+
         record_use(context, call, &account, "set the password").await?;
         let FoundAccount {
             tenant, id, record, ..

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use auth::Secret;
+use auth::{Secret, strength::PasswordPolicy};
 use contact_csv::table::{self, TableRow};
 use directory::new_password::{GivenPassword, is_hash};
 use message::EmailAddress;
@@ -55,7 +55,10 @@ impl Column {
 }
 
 /// The people of a file and the groups that they name, and what is wrong with the other rows. Blocks.
-pub(super) fn entries(file: &str) -> Result<(Vec<Entry>, SyncReport), Problem> {
+pub(super) fn entries(
+    file: &str,
+    policy: Option<PasswordPolicy>,
+) -> Result<(Vec<Entry>, SyncReport), Problem> {
     let found = table::read(file, |title| Column::of(title) == Some(Column::Address));
     let (titles, rows) = found.ok_or_else(|| {
         wrong("no column has the title \"address\"; save the sheet as CSV, with a row of titles")
@@ -79,7 +82,7 @@ pub(super) fn entries(file: &str) -> Result<(Vec<Entry>, SyncReport), Problem> {
     let (mut people, mut groups) = (Vec::new(), BTreeMap::new());
     for row in rows.iter().filter(|row| row.cells != titles.cells) {
         let place = format!("row {}", row.number);
-        match entry(row, &columns, width, &place) {
+        match entry(row, &columns, width, &place, policy) {
             Ok((entry, named)) => {
                 for address in named {
                     let group = Entry::new(address.lookup_key(), place.clone(), address);
@@ -108,6 +111,7 @@ fn entry(
     columns: &BTreeMap<Column, usize>,
     width: usize,
     place: &str,
+    policy: Option<PasswordPolicy>,
 ) -> Result<(Entry, BTreeSet<EmailAddress>), String> {
     if row.is_broken || row.cells.iter().any(|(position, _)| *position >= width) {
         return Err("it has an open quote, or more cells than there are titles".to_owned());
@@ -149,12 +153,16 @@ fn entry(
         (None, Some(text)) => GivenPassword::clear(Secret::new(text)),
         (None, None) => Ok(GivenPassword::None),
     };
+    let password = password.map_err(|why| why.message)?;
+    if let Some(policy) = policy {
+        password.check_strength(policy, &[&address.to_string(), &name])?;
+    }
 
     let entry = Entry {
         name: Some(name).filter(|name| !name.is_empty()),
         aliases,
         quota: cell(Column::Quota).map(quota::parse).transpose()?,
-        password: password.map_err(|why| why.message)?,
+        password,
         groups: Some(groups.iter().map(EmailAddress::lookup_key).collect()),
         ..Entry::new(address.lookup_key(), place.to_owned(), address)
     };
@@ -175,7 +183,7 @@ mod tests {
         let read = |file: &str| {
             format!(
                 "{:?}",
-                entries(file)
+                entries(file, None)
                     .unwrap()
                     .0
                     .iter()
@@ -197,10 +205,27 @@ mod tests {
     }
 
     #[test]
+    fn a_policy_keeps_rows_with_weak_passwords_out() {
+        let file =
+            "address,password\nann@example.org,123\nbob@example.org,plum tractor velvet\ncid@example.org,\n";
+        let policy = PasswordPolicy {
+            min_length: 8,
+            min_strength: 2,
+        };
+
+        let (strong, report) = entries(file, Some(policy)).unwrap();
+        assert_eq!(strong.len(), 2);
+        assert_eq!(report.problems, ["row 2: a password needs at least 8 characters"]);
+        assert_eq!(entries(file, None).unwrap().0.len(), 3);
+    }
+
+    #[test]
     fn a_wrong_row_is_named_and_keeps_no_other_out() {
-        let (entries, report) =
-            entries("address,name,room\nalice,A\nbob@example.org,Bob,1\ncarol@example.org,Doe, Carol,2\n")
-                .unwrap();
+        let (entries, report) = entries(
+            "address,name,room\nalice,A\nbob@example.org,Bob,1\ncarol@example.org,Doe, Carol,2\n",
+            None,
+        )
+        .unwrap();
 
         assert_eq!(entries.len(), 1);
         assert_eq!(report.notes, ["the column \"room\" is ignored"]);
