@@ -120,7 +120,7 @@ async fn an_operator_changes_a_setting_over_rest_and_undoes_it() -> Result<()> {
     let api = node.api("operator").await?;
     let path = format!("/api/v1/settings/{SIZE}");
 
-    let refused = api.put(&path, json!({"value": "much"})).await?.expect(400)?;
+    let refused = api.put(&path, json!({"value": "much"})).await?.expect(422)?;
     assert_eq!(refused["field"], "value");
 
     api.put(&path, json!({"value": "1MiB"})).await?.expect(200)?;

@@ -34,29 +34,73 @@ async fn statuses(web: &Http, text: &str) -> Result<String> {
 async fn pages_and_their_files_are_embedded() -> Result<()> {
     let node = Node::new(&HTTPS).await?;
     let web = node.http("https")?.tls(&node.trust()?);
-    let page = web.get("/messages/1").await?;
-    assert!(
-        page.header("content-security-policy")
-            .unwrap()
-            .contains("require-trusted-types-for")
-    );
-    assert_eq!(page.header("cache-control"), Some("no-store"));
-    let text = page.text();
-    let paths: Vec<_> = text.split('"').filter(|it| it.starts_with("/assets/")).collect();
-    assert!(!paths.is_empty(), "{text}");
-    for path in paths {
-        let (file, name) = (web.get(path).await?, path.splitn(4, '/').last().unwrap());
-        let source = fs::read_to_string(format!("{}/ui/{name}", env!("CARGO_MANIFEST_DIR")))?;
-        assert_eq!(file.text().lines().count(), source.lines().count(), "{name}");
-        for (served, line) in file.text().lines().zip(source.lines()) {
-            let is_comment = line.trim_start().starts_with(['/', '*']);
-            assert!(served == line || is_comment, "{name}: {line}");
+
+    for address in ["/messages/1", "/mail/inbox", "/account", "/api/v1/docs"] {
+        let page = web.get(address).await?;
+        let policy = page.header("content-security-policy").unwrap();
+        assert!(policy.contains("require-trusted-types-for"), "{address}");
+        assert_eq!(page.header("cache-control"), Some("no-store"));
+
+        let text = page.text();
+        let head = web.send("HEAD", address, "").await?;
+        assert_eq!(head.header("content-length"), Some(&*text.len().to_string()));
+
+        let paths: Vec<_> = text.split('"').filter(|it| it.starts_with("/assets/")).collect();
+        assert!(paths.len() >= 2, "{text}");
+        for path in paths {
+            let file = web.get(path).await?;
+            assert_eq!(file.status, 200, "{path}");
+            assert!(
+                !file.header("content-type").unwrap().starts_with("text/plain"),
+                "{path}"
+            );
+            assert!(file.header("cache-control").unwrap().contains("immutable"));
+            assert_eq!(file.header("x-content-type-options"), Some("nosniff"));
         }
-        assert!(file.header("cache-control").unwrap().contains("immutable"));
-        assert_eq!(file.header("x-content-type-options"), Some("nosniff"));
     }
-    let head = web.send("HEAD", "/", "").await?;
-    assert_eq!(head.header("content-length"), Some(&*text.len().to_string()));
+
+    // Bundles have no source to compare them with, but this file is only copied.
+    let prefix = prefix_of_assets(&web).await?;
+    let icon = web.get(&format!("{prefix}/icon.svg")).await?;
+    assert_eq!(icon.text(), include_str!("../../ui/icon.svg"));
+    node.stop().await
+}
+
+async fn prefix_of_assets(web: &Http) -> Result<String> {
+    let page = web.get("/mail").await?.text();
+    let script = page.split('"').find_map(|it| it.strip_suffix("/app.js"));
+    Ok(script.unwrap().to_owned())
+}
+
+#[tokio::test]
+async fn frames_and_the_worker_have_policies_of_their_own() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let web = node.web()?;
+    let prefix = prefix_of_assets(&web).await?;
+
+    for (name, has_origin, loads_images) in [
+        ("reader", false, false),
+        ("reader-with-images", false, true),
+        ("editor", true, false),
+    ] {
+        let frame = web.get(&format!("{prefix}/{name}")).await?;
+        let policy = frame.header("content-security-policy").unwrap();
+        assert!(
+            policy.starts_with("sandbox ") && policy.contains("script-src 'sha256-"),
+            "{name}"
+        );
+        assert_eq!(policy.contains("allow-same-origin"), has_origin, "{name}");
+        assert_eq!(policy.contains("https:"), loads_images, "{name}");
+    }
+
+    let worker = web.get(&format!("{prefix}/worker.js")).await?;
+    assert_eq!(worker.header("service-worker-allowed"), Some("/"));
+    assert!(
+        worker
+            .header("content-security-policy")
+            .unwrap()
+            .contains("connect-src 'self'")
+    );
     node.stop().await
 }
 
@@ -65,7 +109,12 @@ async fn no_path_leaves_the_directory_of_assets() -> Result<()> {
     let node = Node::new(&[]).await?;
     let (web, home) = (node.web()?, node.home.path());
     fs::create_dir_all(home.join("static/ui"))?;
-    for name in ["secret", "static/.hidden", "static/admin.html", "static/ui/a.js"] {
+    for name in [
+        "secret",
+        "static/.hidden",
+        "static/console.html",
+        "static/ui/a.js",
+    ] {
         fs::write(home.join(name), "{assets}")?;
     }
     node.reload(&[&format!("web.assets={}/static", home.display())])
@@ -77,7 +126,7 @@ async fn no_path_leaves_the_directory_of_assets() -> Result<()> {
     .await?;
     web.get(&format!("{prefix}/ui/a.js")).await?.expect(200)?;
     let tricks =
-        "../secret ui/../../secret %2e%2e/secret ..%2fsecret ..\\secret .hidden admin.html ui ui/a.js%00";
+        "../secret ui/../../secret %2e%2e/secret ..%2fsecret ..\\secret .hidden console.html ui ui/a.js%00";
     for name in tricks.split(' ').chain(home.join("secret").to_str()) {
         assert_eq!(web.get(&format!("{prefix}/{name}")).await?.status, 404, "{name}");
     }

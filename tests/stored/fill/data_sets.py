@@ -261,6 +261,7 @@ def preferences(writer: Writer) -> None:
     alice.create("SearchRule", {"query": "subject:bill", "filter": {"subject": "bill"}, "folder": "Bills"})
     writer.facts["jmap"] = {"account": alice.account}
 
+    writer.note_inboxes(ALICE)
     writer.back_up()
     writer.stop()
 

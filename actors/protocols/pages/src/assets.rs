@@ -43,7 +43,13 @@ pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, 
     let name = match path.strip_prefix(prefix).and_then(|rest| rest.strip_prefix('/')) {
         Some(name) if is_file_name(name) => name,
         _ if path == "/api/v1/docs" => "api.html",
-        _ if path.split('/').nth(1).is_some_and(|first| APP_PAGES.contains(&first)) => "app.html",
+        _ if path
+            .split('/')
+            .nth(1)
+            .is_some_and(|first| APP_PAGES.contains(&first)) =>
+        {
+            "app.html"
+        }
         _ if path == "/account" || path.starts_with("/account/") => "account.html",
         _ if !is_console_page(path) => return Err(not_found()),
         _ if Network::any_contains(&settings.console, request.peer.ip()) => "console.html",
