@@ -5,7 +5,8 @@ import globals from 'globals';
 import typescript from 'typescript-eslint';
 
 export default defineConfig(
-  { ignores: ['**/dist', '**/generated'] },
+  // The story is older than the linter.
+  { ignores: ['**/dist', '**/generated', 'tests/web/stories/webmail-hostile.mjs'] },
   js.configs.recommended,
   {
     files: ['**/*.{ts,tsx}'],

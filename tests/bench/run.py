@@ -67,6 +67,7 @@ COMMANDS = {
     "import": 'tests/bench/mbox_import.py "$ANGARIUM"',
     "sizes": 'tests/bench/sizes.py "$ANGARIUM"',
     "console": "node tests/web/speed.mjs",
+    "calendar": "node tests/web/calendar-speed.mjs",
     "cluster": 'cargo run --quiet -p chaos -- cluster-figures "$ANGARIUM"',
     "replication": "cargo bench --quiet -p peers && cargo bench --quiet -p peers -- alone",
     "supervision": "cargo bench --quiet -p supervision",

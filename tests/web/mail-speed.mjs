@@ -6,6 +6,7 @@ import { PASSWORD, Server } from './server.mjs';
 
 const [data, user = 'nora@localhost', password = PASSWORD] = process.argv.slice(2);
 const [RUNS, STEPS, FRAMES] = [9, 20, 300];
+const STARTS = 3;
 
 function report(what, times) {
   const sorted = times.map(Math.round).sort((a, b) => a - b);
@@ -55,6 +56,20 @@ async function repeat(count, measure) {
   return times;
 }
 
+/** The session outlives a restart, and its cookie holds for any port. The cache is that of another origin, and so empty. */
+async function afterStart(page) {
+  await page.goto('about:blank');
+  const started = new Server();
+  try {
+    await started.start(['log.level=warn'], data);
+    await page.waitForTimeout(1500);
+    await page.goto(`${started.origin}/mail`);
+    return await page.evaluate(() => globalThis.shown);
+  } finally {
+    await started.end();
+  }
+}
+
 const [browser, server] = [await launch(), new Server()];
 try {
   await server.start(['log.level=warn'], data);
@@ -92,6 +107,9 @@ try {
   const last = list.getByRole('option').last();
   console.log(`${await list.getByRole('option').count()} rows in the document; the last is ${await last.getAttribute('aria-posinset')} of ${await last.getAttribute('aria-setsize')}`);
   mail.errors.forEach((error) => console.error(error));
+
+  await server.kill();
+  if (data) report('first list after a start', await repeat(STARTS, () => afterStart(page)));
 } finally {
   await browser.close();
   await server.end();

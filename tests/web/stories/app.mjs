@@ -27,19 +27,30 @@ mailStory('the first list needs only the scripts that the page names, and they a
   await mail.item('Oak').waitFor();
 }, { serviceWorkers: 'block' });
 
-mailStory('the addresses of version 1.0 work where the console is closed, and the app can be installed', async (mail) => {
+mailStory('the addresses of version 1.0 work where the console is closed', async (mail, server) => {
   const { page } = mail;
-  await mail.start();
+  const origin = `https://127.0.0.1:${server.ports.secure}`;
+  assert.equal((await fetch(`${server.origin}/queue`)).status, 403);
+  await mail.start(`${origin}/calendar`);
+  await mail.see('Meet with');
+
   const headings = { '/contacts': /contacts/i, '/tasks': 'Tasks', '/mail/settings': 'Identities and signatures', '/rules': 'Rules', '/devices': 'Phones' };
   for (const [path, name] of Object.entries(headings)) {
-    await page.goto(path);
+    await page.goto(origin + path);
     await page.getByRole('heading', { name }).first().waitFor();
   }
+}, {
+  settings: ['web.console=["192.0.2.0/24"]', 'listeners.secure.protocol=web', 'listeners.secure.bind=127.0.0.1:0', 'listeners.secure.tls=implicit'],
+  ignoreHTTPSErrors: true,
+  serviceWorkers: 'block',
+});
 
-  const protocol = await page.context().newCDPSession(page);
+mailStory('the app can be installed', async (mail) => {
+  await mail.start();
+  const protocol = await mail.page.context().newCDPSession(mail.page);
   const { installabilityErrors } = await protocol.send('Page.getInstallabilityErrors');
   assert.deepEqual(installabilityErrors.filter(({ errorId }) => errorId !== 'in-incognito'), []);
-}, { settings: ['web.console=["192.0.2.0/24"]'] });
+});
 
 mailStory('an administrator gets from the app to the console', async (mail, server) => {
   await server.api('PUT', `/accounts/${USER}/role`, { role: 'operator' });
