@@ -40,7 +40,8 @@ def write_all(program: str, target: pathlib.Path) -> None:
         writer.pack(target)
         has_features = writer.format() > 3
 
-    write(program, target, [adopted, cluster, encrypted, interrupted, passkeys, people, plain, preferences, sealed] if has_features else [plain])
+    with_features = [adopted, cluster, encrypted, interrupted, passkeys, people, plain, preferences, sealed]
+    write(program, target, with_features if has_features else [plain])
 
 
 def write(program: str, target: pathlib.Path, stories: list[Callable[[Writer], None]]) -> None:
