@@ -176,6 +176,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "secret" => "Show whether the secrets of the configuration can be read",
         "sender" => "Allow and deny senders for the server or a tenant",
         "session" => "List and end sessions of the web console",
+        "setting" => "Show and change the usual settings",
         "sieve" => "Manage Sieve scripts",
         "sieve global" => "Manage the Sieve scripts of the server",
         "suppression" => "Manage the addresses to which users cannot write",
