@@ -82,8 +82,13 @@ async fn webhooks_are_signed_with_their_old_and_new_secret() -> Result<()> {
             .await?;
         stored.run(&format!("webhook change {id} {redirect}")).await?;
         stored.receive(BOB, "For the webhook").await?;
-        let (fields, body) = next_request(&listener).await?;
-        has(&body, &["For the webhook"]);
+        // The stored queue has an event for this webhook too, which can come first.
+        let (fields, body) = loop {
+            let (fields, body) = next_request(&listener).await?;
+            if body.contains("For the webhook") {
+                break (fields, body);
+            }
+        };
 
         let signed = format!("{}.{}.{body}", fields["webhook-id"], fields["webhook-timestamp"]);
         for pointer in ["/webhook/secrets/0", "/webhook/secrets/1"] {
