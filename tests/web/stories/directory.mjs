@@ -45,6 +45,7 @@ story('manage an account and an alias, and undo changes', async (tab, server) =>
   await tab.page.goto('/accounts?id=alice@localhost');
   await tab.act('Set limits', { Storage: '5GiB' });
   await tab.see('of 5 GiB', tab.fact('Storage'));
+  tab.expectFailed(/status of 422.*\/password$/);
   await tab.click('Set password…');
   await tab.submit({ 'New password': '123' });
   await tab.see('at least 8 characters', tab.dialog);
