@@ -120,10 +120,12 @@ pub(crate) async fn copy_account(source: Source, excluded: &[String], importer: 
         importer.report.note(format!("{name} was excluded"));
     }
 
-    let identity = match folders.iter().any(|folder| folder.is_virtual) {
-        _ if client.capabilities.has("X-GM-EXT-1") => " X-GM-MSGID X-GM-LABELS",
-        true => " ENVELOPE",
-        false => "",
+    let identity = if client.capabilities.has("X-GM-EXT-1") {
+        " X-GM-MSGID X-GM-LABELS"
+    } else if folders.iter().any(|folder| folder.is_virtual) {
+        " ENVELOPE"
+    } else {
+        ""
     };
     let user = source.user.to_lowercase();
     let mut session = RemoteSession::new(client, Some(source));

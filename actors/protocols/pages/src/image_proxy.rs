@@ -70,7 +70,7 @@ impl Route for ImageProxy {
 }
 
 impl ImageProxy {
-    /// A proxy that has nothing to do yet.
+    /// A proxy that fetches images with these clients.
     #[must_use]
     pub fn new(clients: WebClients) -> Self {
         Self {

@@ -185,7 +185,7 @@ pub struct Passkey {
 pub struct SpentChallenge {
     /// Its random part.
     pub nonce: [u8; 16],
-    /// From then on it is refused anyway.
+    /// When the challenge expires. After that it need not be remembered.
     pub expires: Timestamp,
 }
 
