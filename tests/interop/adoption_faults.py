@@ -6,6 +6,7 @@ ledger must be beside the program.
 """
 
 import imaplib
+import itertools
 import json
 import os
 import pathlib
@@ -25,6 +26,15 @@ from server import run_checks, until
 ALICE, BOB, *_, FRANK = PEOPLE
 LARGE = 1500
 WAITING = [f"waits {number}" for number in range(40)]
+
+
+def is_listening(port):
+    """Does not connect: quick probes fill the server's backlog, and the next one then waits for longer than the ports are closed."""
+    with open("/proc/net/tcp") as sockets:
+        next(sockets)
+        # Listening sockets come first, and have the state 0A.
+        listening = itertools.takewhile(lambda fields: fields[3] == "0A", map(str.split, sockets))
+        return any(fields[1].endswith(f":{port:04X}") for fields in listening)
 
 
 class Story:
@@ -48,7 +58,7 @@ class Story:
         command = self.new.command("adopt", *self.old.options, stage, *WAIVERS)
         adopt = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         while not has_come():
-            assert adopt.poll() is None, adopt.stdout.read()
+            assert adopt.poll() is None, f"it has ended first, with {adopt.returncode}: {adopt.stdout.read()[-1500:]}"
             time.sleep(0.002)
 
         if victim == "command":
@@ -110,7 +120,7 @@ def a_delivery_that_ends_during_the_pause_does_not_hold_the_switch_up(story):
     def has_closed_the_ports():
         if story.manager_is_suspended():
             delivery.close()
-        return not is_open(143)
+        return not is_listening(143)
 
     story.interrupt("--switch", has_closed_the_ports, "command")
     story.new.ask("adopt", *story.old.options, "--copy")
@@ -118,7 +128,7 @@ def a_delivery_that_ends_during_the_pause_does_not_hold_the_switch_up(story):
 
 
 def a_switch_is_killed_while_the_ports_are_closed(story):
-    story.interrupt("--switch", lambda: not is_open(143), "command")
+    story.interrupt("--switch", lambda: not is_listening(143), "command")
 
     # A copy opens the old site again, too.
     story.new.ask("adopt", *story.old.options, "--copy")
@@ -127,7 +137,7 @@ def a_switch_is_killed_while_the_ports_are_closed(story):
 
 
 def the_old_site_opens_again_when_the_server_dies(story):
-    story.interrupt("--switch", lambda: not is_open(25), "server")
+    story.interrupt("--switch", lambda: not is_listening(25), "server")
 
     until("Dovecot", lambda: is_open(143))
     assert b"Dovecot" in imaplib.IMAP4("127.0.0.1").welcome
