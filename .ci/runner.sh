@@ -130,6 +130,13 @@ summarise() {
     local -A count=([passed]=0 [skipped]=0 [FAILED]=0)
     local failed=()
 
+    # Whoever sees only the end of the output must find the causes there.
+    for name in "$@"; do
+        grep -q FAILED "$RUN/$name.result" || continue
+        printf '\n=== failures of %s\n' "$name"
+        grep -E --max-count=3 --after-context=20 '^ *(FAILED|not ok|error(\[|:)|---- )' "$RUN/$name.log" || tail --lines=20 "$RUN/$name.log"
+    done
+
     printf '\n=== summary\n'
     for name in "$@"; do
         read -r outcome seconds <"$RUN/$name.result" || return
