@@ -61,6 +61,7 @@ SINGLE = [
 ]
 # These print their own reports. Those with cargo compile for many minutes first.
 COMMANDS = {
+    "day": 'python3 tests/bench/day "$ANGARIUM"',
     "restart": 'tests/bench/restart.py "$ANGARIUM" --rounds 5 --compare',
     "io_uring": 'tests/bench/io_uring.py "$ANGARIUM"',
     "tenants": 'python3 tests/bench/tenants.py "$ANGARIUM"',

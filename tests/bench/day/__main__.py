@@ -1,0 +1,150 @@
+"""Plays one day of mail against Angarium, and against Postfix with Dovecot and rspamd, and compares what they use.
+
+plan.py says what happens in the day. Each site is loaded with the old mail once. For a round, a copy of it is started with limited
+memory, its clients connect, and its files are dropped from the page cache. Only what follows is measured, until the site is idle again.
+
+It needs root, 10 GB, and these Debian packages: iproute2 python3-cryptography postfix dovecot-imapd dovecot-lmtpd dovecot-sieve
+dovecot-auth-lua dovecot-fts-xapian rspamd redis-server. Everything runs in a network namespace without a way out.
+"""
+
+import argparse
+import asyncio
+import contextlib
+import hashlib
+import os
+import pathlib
+import resource
+import shutil
+import signal
+import sys
+import tempfile
+import time
+
+import network
+import report
+from corpus import Corpus
+from day import Day, load_old_mail
+from measuring import MIB, disk_usage, drop_page_cache, measured, profiled
+from plan import Plan
+from sites import Angarium, run
+
+HERE = pathlib.Path(__file__).resolve().parent
+
+
+@contextlib.contextmanager
+def step(title):
+    started = time.monotonic()
+    yield
+    print(f"{title}: {time.monotonic() - started:.0f} s", file=sys.stderr, flush=True)
+
+
+def load(site, plan, corpus, state):
+    """Leaves the site with its old mail in the directory of its key, unless it is there already."""
+    directory = state / site.key
+    stamp_file = directory / "stamp"
+    stamp = f"{corpus.stamp} {site.stamp}"
+    if stamp_file.exists() and stamp_file.read_text() == stamp:
+        return
+
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir()
+    with site.running(directory, plan):
+        with step(f"{site.name}: loading"):
+            asyncio.run(load_old_mail(plan, corpus))
+        with step(f"{site.name}: training and indexing"):
+            for kind, letters in plan.lessons.items():
+                site.train(kind, [corpus.path(letter) for letter in letters])
+            site.index(plan.searching)
+            site.group.settle()
+    stamp_file.write_text(stamp)
+
+
+async def play(day, options, figures):
+    site = day.site
+    with step(f"{site.name}: connecting"):
+        await day.connect_early_users()
+        await asyncio.to_thread(site.group.settle)
+        drop_page_cache(site.directory)
+
+    is_profiled = options.profile and site.name == "Angarium"
+    profile = profiled(site.processes[0].pid, options.profile) if is_profiled else contextlib.nullcontext()
+    with step(f"{site.name}: the day"), measured(site.group, site.directory, figures), profile:
+        await day.play(options.pace)
+
+    await day.verify()
+    day.disconnect()
+
+
+def measure(site, plan, corpus, options):
+    """Returns the figures of one round. After a failure, the site and its logs stay in `running`."""
+    directory = options.state / "running"
+    shutil.rmtree(directory, ignore_errors=True)
+    run("cp", "-a", options.state / site.key, directory)
+    # Pages that the copying has left in the cache would not count against the limit of the site.
+    drop_page_cache(directory)
+
+    figures = {}
+    with site.running(directory, plan, options.memory * MIB):
+        day = Day(plan, corpus, site)
+        asyncio.run(play(day, options, figures))
+    figures["on disk, MiB"] = disk_usage(directory / name for name in site.STORE) / MIB
+    shutil.rmtree(directory)
+
+    figures.update(report.latencies(day.milliseconds))
+    figures["deliveries with a verdict of the learned filter"] = day.counts["judged"]
+    figures["spam in the inbox"] = day.counts["spam", "INBOX"]
+    figures["good mail in Junk"] = day.counts["ham", "Junk"]
+    return figures
+
+
+def compare(options):
+    with step("writing the mail"):
+        plan = Plan(options.seed, options.scale)
+        source = b"".join((HERE / name).read_bytes() for name in ("mail.py", "plan.py", "corpus.py"))
+        corpus = Corpus(plan, options.state / "mail", f"{options.seed} {options.scale} {hashlib.sha256(source).hexdigest()}")
+    network.start_name_server(plan, corpus, options.state)
+    # SIGTERM too stops the sites and removes their groups.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+    sites = [Angarium("Angarium", options.program, options.setting)]
+    if options.before:
+        sites.append(Angarium("before", options.before, options.setting))
+    for site in sites:
+        load(site, plan, corpus, options.state)
+
+    results = {site.name: [] for site in sites}
+    for site in sites * options.rounds:
+        results[site.name].append(measure(site, plan, corpus, options))
+
+    print(*report.description(plan, corpus, options), "", *report.table(results), sep="\n")
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="tests/bench/day", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", type=os.path.abspath, help="a build of Angarium")
+    other = parser.add_mutually_exclusive_group()
+    other.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of the other servers")
+    other.add_argument("--alone", action="store_true", help="measure only Angarium")
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--scale", type=float, default=1.0, help="a factor for the accounts, the old mail and the length of the day")
+    parser.add_argument("--pace", type=float, default=1.0, help="play the same day this many times as fast")
+    parser.add_argument("--memory", type=int, default=512, metavar="MIB", help="what a site may use, with its page cache")
+    parser.add_argument("--setting", action="append", default=[], metavar="KEY=VALUE", help="a setting of Angarium; may be repeated")
+    parser.add_argument("--profile", type=os.path.abspath, metavar="FILE", help="record Angarium's day with perf")
+    parser.add_argument("--state", metavar="DIRECTORY", help="keep the mail and the loaded sites there; other users must be able to enter")
+    options = parser.parse_args()
+
+    network.enter_namespace()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    os.umask(0o022)
+
+    with contextlib.nullcontext(options.state) if options.state else tempfile.TemporaryDirectory() as state:
+        if not options.state:
+            os.chmod(state, 0o755)
+        options.state = pathlib.Path(state).resolve()
+        options.state.mkdir(parents=True, exist_ok=True)
+        compare(options)
+
+
+main()
