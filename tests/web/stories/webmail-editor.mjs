@@ -143,7 +143,10 @@ mailStory('text gets headings, colours, sizes, alignment and links', async (mail
   await keyboard.type('Offer');
   await style('Heading');
   await style('Centre');
-  await keyboard.type('\nSee https://shop.example/oak now\nUrgent');
+  // The link is made by a timer, which at a person's pace runs before the next key.
+  await keyboard.type('\nSee https://shop.example/oak ');
+  await mail.editor.getByRole('link').waitFor();
+  await keyboard.type('now\nUrgent');
   await keyboard.press('Shift+Home');
   await style('Red');
   await style('Large');
@@ -153,10 +156,22 @@ mailStory('text gets headings, colours, sizes, alignment and links', async (mail
 
   const { html } = await saved(mail, '20px');
   assert.match(html, /^<h2[^>]*text-align: ?center[^>]*>Offer/);
-  assert.match(html, /<div>See <a href="https:\/\/shop.example\/oak">https:\/\/shop.example\/oak<\/a>\snow/);
+  assert.match(html, /<div>See <a href="https:\/\/shop.example\/oak">https:\/\/shop.example\/oak<\/a> now/);
   const look = await mail.editor.getByText('Urgent').evaluate((node) => [getComputedStyle(node).color, getComputedStyle(node).fontSize]);
   assert.deepEqual(look, ['rgb(217, 48, 37)', '20px']);
   assert.match(html, /color: ?(#d93025|rgb\(217, 48, 37\))/);
+});
+
+mailStory('a menu formats the selection even if the browser reports that selection late', async (mail) => {
+  await mail.start(NEW_MESSAGE);
+  await mail.inEditor();
+  await mail.page.keyboard.type('Urgent');
+
+  await mail.editor.evaluate(() => addEventListener('selectionchange', (event) => event.stopPropagation(), true));
+  await mail.press('Shift+Home');
+  await mail.click('Size, colour and alignment');
+  await mail.choose('Large');
+  assert.match((await saved(mail, '20px')).html, /20px[^>]*>Urgent</);
 });
 
 mailStory('a pasted image is resized by its corner, and a dropped file is attached', async (mail) => {

@@ -33,6 +33,18 @@ const UNUSED_KEYS = ['Shift-5', 'Shift-6', 'd', '[', ']'].flatMap((key) => [`Ctr
 /** What Squire does with a selected image. */
 const IMAGE_KEYS = ['ArrowUp', 'ArrowDown', 'Delete', 'Backspace'];
 
+/**
+ * A space that ends an address makes it a link, and is then the start of a text node. There Chromium leaves it a no-break
+ * space when the next word begins, so the line could not wrap after the link.
+ */
+function mendSpaceAfterLink({ inputType, data }: InputEvent): void {
+  const { anchorNode: text, anchorOffset } = getSelection() ?? {};
+  if (inputType !== 'insertText' || !data || !(text instanceof Text)) return;
+
+  const beginsWord = anchorOffset === 1 + data.length && /^\xa0\S/.test(text.data);
+  if (beginsWord && text.previousSibling instanceof HTMLAnchorElement) text.replaceData(0, 1, ' ');
+}
+
 class Editor implements FrameEditor {
   readonly #root = document.body.appendChild(document.createElement('div'));
   readonly #squire = new Squire(this.#root, { sanitizeToDOMFragment: toFragment });
@@ -52,6 +64,10 @@ class Editor implements FrameEditor {
     });
     this.#squire.addEventListener('pathChange', () => this.#reportView());
     addEventListener('load', () => this.#reportView(), true);
+    addEventListener('input', (event) => event instanceof InputEvent && mendSpaceAfterLink(event));
+
+    // Squire restores the selection that it read last, and `selectionchange` may come only after the focus has left.
+    addEventListener('blur', () => this.#squire.getSelection(), true);
 
     // A click on an image offers to resize it, which Squire does not make a step for undo.
     addEventListener('click', ({ target }) => target instanceof HTMLImageElement && this.#squire.saveUndoState(), true);
