@@ -3,7 +3,7 @@
 plan.py says what happens in the day. Each site is loaded with the old mail once. For a round, a copy of it is started with limited
 memory, its clients connect, and its files are dropped from the page cache. Only what follows is measured, until the site is idle again.
 
-It needs root, 10 GB, and these Debian packages: iproute2 python3-cryptography postfix dovecot-imapd dovecot-lmtpd dovecot-sieve
+It needs root, 12 GB, and these Debian packages: iproute2 python3-cryptography postfix dovecot-imapd dovecot-lmtpd dovecot-sieve
 dovecot-auth-lua dovecot-fts-xapian rspamd redis-server. Everything runs in a network namespace without a way out.
 """
 
@@ -22,9 +22,11 @@ import time
 
 import network
 import report
+from chart import chart
 from corpus import Corpus
 from day import Day, load_old_mail
 from measuring import MIB, disk_usage, drop_page_cache, measured, profiled
+from peer import Peer
 from plan import Plan
 from sites import Angarium, run
 
@@ -56,6 +58,9 @@ def load(site, plan, corpus, state):
                 site.train(kind, [corpus.path(letter) for letter in letters])
             site.index(plan.searching)
             site.group.settle()
+
+    for log in directory.glob("*.log"):
+        log.rename(log.with_suffix(".loading"))
     stamp_file.write_text(stamp)
 
 
@@ -71,12 +76,17 @@ async def play(day, options, figures):
     with step(f"{site.name}: the day"), measured(site.group, site.directory, figures), profile:
         await day.play(options.pace)
 
+    errors = site.errors()
+    figures["warnings and errors in the logs"] = len(errors)
+    for line in errors[-5:]:
+        print(f"{site.name}: {line}", file=sys.stderr)
+
     await day.verify()
     day.disconnect()
 
 
 def measure(site, plan, corpus, options):
-    """Returns the figures of one round. After a failure, the site and its logs stay in `running`."""
+    """Returns the figures of one round. The site and its logs stay in `running` until the next one."""
     directory = options.state / "running"
     shutil.rmtree(directory, ignore_errors=True)
     run("cp", "-a", options.state / site.key, directory)
@@ -88,7 +98,6 @@ def measure(site, plan, corpus, options):
         day = Day(plan, corpus, site)
         asyncio.run(play(day, options, figures))
     figures["on disk, MiB"] = disk_usage(directory / name for name in site.STORE) / MIB
-    shutil.rmtree(directory)
 
     figures.update(report.latencies(day.milliseconds))
     figures["deliveries with a verdict of the learned filter"] = day.counts["judged"]
@@ -109,6 +118,8 @@ def compare(options):
     sites = [Angarium("Angarium", options.program, options.setting)]
     if options.before:
         sites.append(Angarium("before", options.before, options.setting))
+    elif not options.alone:
+        sites.append(Peer())
     for site in sites:
         load(site, plan, corpus, options.state)
 
@@ -117,6 +128,8 @@ def compare(options):
         results[site.name].append(measure(site, plan, corpus, options))
 
     print(*report.description(plan, corpus, options), "", *report.table(results), sep="\n")
+    if options.chart:
+        options.chart.write_text("\n".join(chart(*map(report.medians, results.values()), sites[1].name)))
 
 
 def main():
@@ -129,11 +142,15 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--scale", type=float, default=1.0, help="a factor for the accounts, the old mail and the length of the day")
     parser.add_argument("--pace", type=float, default=1.0, help="play the same day this many times as fast")
-    parser.add_argument("--memory", type=int, default=512, metavar="MIB", help="what a site may use, with its page cache")
+    # With 2,000 TLS connections the other servers take nearly 500 MiB. With 512 they would have no page cache.
+    parser.add_argument("--memory", type=int, default=640, metavar="MIB", help="what a site may use, with its page cache")
     parser.add_argument("--setting", action="append", default=[], metavar="KEY=VALUE", help="a setting of Angarium; may be repeated")
     parser.add_argument("--profile", type=os.path.abspath, metavar="FILE", help="record Angarium's day with perf")
+    parser.add_argument("--chart", type=pathlib.Path, metavar="FILE.svg", help="draw the ratios")
     parser.add_argument("--state", metavar="DIRECTORY", help="keep the mail and the loaded sites there; other users must be able to enter")
     options = parser.parse_args()
+    if options.chart and options.alone:
+        parser.error("--chart needs two sites")
 
     network.enter_namespace()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

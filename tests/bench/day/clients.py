@@ -10,8 +10,6 @@ import time
 from network import HOSTNAME, IMAP_PORT, MX_PORT, SINK_PORT, SUBMISSION_PORT
 
 PASSWORD = "secret"
-# Of that password, with the cost that OWASP recommends and Angarium uses.
-PASSWORD_HASH = "$argon2id$v=19$m=19456,t=2,p=1$YSBkYXkgb2YgbWFpbC4uLg$/HfIKxa4J2efuA14UFW/stqkT19pGws2+V+EBu9yApw"
 
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False

@@ -14,6 +14,9 @@ from user import User, letter_name
 
 # Seconds after the last event in which a site has to finish its work.
 PATIENCE = 300
+# The time until a client knows of mail counts only if it has idled for this many seconds, as it nearly always has in a real day.
+# Otherwise the compressed day would make the announcements that Dovecot loses far more frequent than they are.
+QUIET = 2
 
 
 async def for_each(items, action, at_once=4):
@@ -56,6 +59,7 @@ class Day:
         self.incoming = {letter.name: letter for letter in plan.incoming}
         self.missing = {(letter.name, account) for letter in plan.incoming for account in letter.recipients}
         self.final_dots = {}
+        self.undisturbed = set()
         self.milliseconds = collections.defaultdict(list)
         self.counts = collections.Counter()
         self.tasks = asyncio.TaskGroup()
@@ -80,6 +84,13 @@ class Day:
                 await asyncio.sleep(0.1)
             await asyncio.to_thread(self.site.group.settle)
 
+            # Dovecot does not announce mail that comes just before it hibernates a session. Clients find it when they renew IDLE.
+            await for_each(self.accounts_that_miss_good_mail(), lambda account: self.users[account].renew_idle())
+        await asyncio.to_thread(self.site.group.settle, 1)
+
+    def accounts_that_miss_good_mail(self):
+        return {account for name, account in self.missing if self.incoming[name].kind != "spam"}
+
     def start(self, event, due):
         if event.action in ("receive", "submit", "connect"):
             return getattr(self, event.action)(due, *event.arguments)
@@ -93,6 +104,7 @@ class Day:
         session = await Smtp.to_mx(self.sender_addresses[letter.sender_domain], f"mail.{letter.sender_domain}")
         await session.send(letter, self.corpus.read(letter))
         self.final_dots[letter.name] = time.monotonic()
+        self.undisturbed |= {(letter.name, account) for account in letter.recipients if self.users[account].has_idled(QUIET)}
         await session.reply()
         self.took("reply to the final dot", self.final_dots[letter.name])
         await session.quit()
@@ -114,7 +126,7 @@ class Day:
 
         self.counts["judged"] += bool(re.search(self.site.VERDICT, header))
         self.counts["spam" if letter.kind == "spam" else "ham", mailbox] += 1
-        if announced:
+        if announced and (letter.name, account) in self.undisturbed:
             self.took("from the final dot until the idling client knows", self.final_dots[letter.name], announced)
         return letter
 

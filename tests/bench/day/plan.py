@@ -17,7 +17,8 @@ MEDIAN_SIZE, MEAN_SIZE, LARGEST_SIZE = 20 * KIB, 100 * KIB, 20 * KIB * KIB
 SECONDS = 150
 ACCOUNTS = 2000
 SENDER_DOMAINS = 400
-OLD_MESSAGES = 21_500
+# Four times the default of `--memory`.
+OLD_MESSAGES = 26_500
 EVENTS = {"receive": 1000, "submit": 200, "open": 1000, "search": 200, "move": 300, "visit": 400}
 
 # Shares of the accounts. The late ones connect during the day, and are the only ones whose password is not in the login cache.
@@ -47,7 +48,8 @@ class Plan:
 
         self.accounts = [f"u{number}@{DOMAIN}" for number in range(self.scaled(ACCOUNTS))]
         self.activity = {account: self.draw.lognormvariate(0, 1) for account in self.accounts}
-        names = self.draw.sample(vocabulary()[5000:], self.scaled(SENDER_DOMAINS) + 20)
+        # rspamd ignores DNS answers of up to 28 bytes, as the test name server gives for short names, and waits for five seconds.
+        names = self.draw.sample([word for word in vocabulary() if len(word) > 6], self.scaled(SENDER_DOMAINS) + 20)
         self.domains = [f"{name}.test" for name in names]
 
         self.old = {account: [] for account in self.accounts}

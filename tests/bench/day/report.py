@@ -43,6 +43,7 @@ def description(plan, corpus, options):
         f"{events['visit']} times. {len(plan.late)} clients connect during the day and cost a password hash; the others idle already."
     )
     yield f"- Only the {len(plan.searching)} accounts that search have a full-text index, with their {indexed:,} old messages."
+    yield "- Both sites sync mail to disk before they accept it. Dovecot has its default mail_fsync=optimized, which does not sync flags."
     yield "- Memory is anonymous and shared memory, sampled 20 times a second: no page cache, no program code, nothing of the kernel."
     yield "- Written are the bytes of files that the processes have made dirty, logs included. Disk space is without logs."
 

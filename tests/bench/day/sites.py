@@ -2,12 +2,14 @@
 
 import contextlib
 import hashlib
+import imaplib
 import pathlib
+import re
 import socket
 import subprocess
 import time
 
-from clients import PASSWORD_HASH
+from clients import PASSWORD, TLS
 from mail import DOMAIN
 from measuring import Group
 from network import HOSTNAME, IMAP_PORT, MX_PORT, SINK_PORT, SUBMISSION_PORT
@@ -26,7 +28,8 @@ class Site:
     """Subclasses have `create`, `start`, `train` and `index`, and these attributes:
 
     `name`; `key`, which names its directory; `stamp`, which changes if a loaded store cannot be used again;
-    `STORE`, the directories that count as its disk space; `VERDICT`, which matches a header that the learned filter has judged.
+    `STORE`, the directories that count as its disk space; `VERDICT`, which matches a header that the learned filter has judged;
+    `ERRORS`, which matches the lines of its logs that tell of trouble.
     """
 
     @contextlib.contextmanager
@@ -35,7 +38,8 @@ class Site:
         self.directory = directory
         self.plan = plan
         self.processes = []
-        if not any(directory.iterdir()):
+        self.is_new = not any(directory.iterdir())
+        if self.is_new:
             run(*CERTIFICATE.split(), cwd=directory)
             self.create()
 
@@ -58,6 +62,10 @@ class Site:
             process.terminate()
             process.wait()
 
+    def errors(self):
+        lines = (line for log in self.directory.glob("*.log") for line in log.read_text(errors="replace").splitlines())
+        return [line for line in lines if re.search(self.ERRORS, line)]
+
     def wait_for_port(self, port):
         deadline = time.monotonic() + 120
         while time.monotonic() < deadline and all(process.poll() is None for process in self.processes):
@@ -72,6 +80,7 @@ class Angarium(Site):
 
     STORE = ["data"]
     VERDICT = rb"X-Angarium-Filter:"
+    ERRORS = r" (WARN|ERROR) "
     SETTINGS = [
         "server.profile=production",
         f"server.hostname={HOSTNAME}",
@@ -107,12 +116,19 @@ class Angarium(Site):
         self.command("shell", *(f"--command={line}" for line in lines))
 
     def create(self):
-        self.shell([f"domain add {DOMAIN}", *(f"account add {account} --hash '{PASSWORD_HASH}'" for account in self.plan.accounts)])
+        """The first login, which is that of the loading, replaces the plain password by Argon2id."""
+        self.shell([f"domain add {DOMAIN}", *(f"account add {account} --hash '{{PLAIN}}{PASSWORD}'" for account in self.plan.accounts)])
 
     def start(self):
         tls = [f"tls.certificate={self.directory}/certificate.pem", f"tls.key={self.directory}/key.pem"]
         settings = [f"--set={setting}" for setting in self.SETTINGS + tls + self.settings]
         self.spawn(self.program, "serve", "--data", self.directory / "data", *settings)
+
+        # It offers SCRAM only when no account has an imported password.
+        if not self.is_new:
+            self.wait_for_port(IMAP_PORT)
+            with imaplib.IMAP4_SSL("127.0.0.1", IMAP_PORT, ssl_context=TLS) as session:
+                assert "AUTH=SCRAM-SHA-256" in session.capabilities, "some passwords are still plain"
 
     def train(self, kind, paths):
         self.command("filter", "learn", kind, *paths, "--server")

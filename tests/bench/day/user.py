@@ -31,6 +31,7 @@ class User:
         self.announcements = collections.deque()
         self.turn = asyncio.Lock()
         self.imap = None
+        self.idle_since = None
 
     async def connect(self):
         async with self.turn:
@@ -43,8 +44,15 @@ class User:
             self.imap.announced = self.announced
             if self.announcements:
                 await self.fetch_new_mail()
-            await self.imap.idle()
+            await self.idle()
         return logged_in
+
+    async def idle(self):
+        await self.imap.idle()
+        self.idle_since = time.monotonic()
+
+    def has_idled(self, seconds):
+        return self.idle_since and time.monotonic() > self.idle_since + seconds
 
     def announced(self, now):
         self.announcements.append(now)
@@ -53,9 +61,14 @@ class User:
     @contextlib.asynccontextmanager
     async def awake(self):
         async with self.turn:
+            self.idle_since = None
             await self.imap.end_idle()
             yield
-            await self.imap.idle()
+            await self.idle()
+
+    async def renew_idle(self):
+        async with self.awake():
+            await self.imap.ask("NOOP")
 
     async def new_headers(self, first_uid):
         """Returns the header fields of the selected mailbox by UID."""
