@@ -153,9 +153,8 @@ impl BodyHasher {
 /// How many octets at the beginning both canonical forms leave as they are: words with single spaces between them.
 fn unchanged_octets(text: &[u8]) -> usize {
     let is_blank = |octet: &u8| matches!(octet, b' ' | b'\t' | b'\r');
-    let may_change = |(at, octet): (usize, &u8)| match octet {
-        b' ' => text.get(at + 1).is_none_or(is_blank),
-        other => is_blank(other),
-    };
-    text.iter().enumerate().position(may_change).unwrap_or(text.len())
+    let may_change = |at: &usize| text.get(*at) != Some(&b' ') || text.get(at + 1).is_none_or(is_blank);
+
+    let mut blanks = memchr::memchr3_iter(b' ', b'\t', b'\r', text);
+    blanks.find(may_change).unwrap_or(text.len())
 }

@@ -261,19 +261,39 @@ pub fn fold(text: &str) -> String {
     folded
 }
 
-fn add_folded(text: &str, out: &mut String) {
+/// Only what is not ASCII goes through the normalizer, which is slow. It moves no mark past an ASCII character.
+fn add_folded(mut text: &str, out: &mut String) {
     out.reserve(text.len());
-    for character in DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(text.chars()) {
-        if character.is_ascii_graphic() {
-            out.push(character.to_ascii_uppercase());
-        } else if is_space(character) {
-            out.extend((!out.ends_with(' ')).then_some(' '));
-        } else if out.len() > 4 * MAX_TEXT_OCTETS {
-            // Some characters decompose into 18.
-            return;
-        } else if !is_invisible(character) {
-            out.extend(character.to_uppercase());
+    while !text.is_empty() {
+        let (ascii, rest) = text.split_at(text.bytes().take_while(u8::is_ascii).count());
+        for byte in ascii.bytes() {
+            if byte.is_ascii_graphic() {
+                out.push(char::from(byte.to_ascii_uppercase()));
+            } else {
+                add_space(out);
+            }
         }
+
+        let (other, rest) = rest.split_at(rest.bytes().take_while(|byte| !byte.is_ascii()).count());
+        for character in DecomposingNormalizerBorrowed::new_nfkd().normalize_iter(other.chars()) {
+            if character.is_ascii_graphic() {
+                out.push(character.to_ascii_uppercase());
+            } else if is_space(character) {
+                add_space(out);
+            } else if out.len() > 4 * MAX_TEXT_OCTETS {
+                // Some characters decompose into 18.
+                return;
+            } else if !is_invisible(character) {
+                out.extend(character.to_uppercase());
+            }
+        }
+        text = rest;
+    }
+}
+
+fn add_space(out: &mut String) {
+    if !out.ends_with(' ') {
+        out.push(' ');
     }
 }
 

@@ -54,11 +54,9 @@ impl TransferDecoder {
     pub fn decode(&mut self, chunk: &[u8], is_last: bool, out: &mut Vec<u8>) {
         match self {
             Self::Binary => out.extend_from_slice(chunk),
-            Self::Base64(bits, count) => {
-                out.extend(chunk.iter().filter_map(|octet| base64(*octet, bits, count)))
-            }
+            Self::Base64(bits, count) => decode_base64(chunk, bits, count, out),
             Self::QuotedPrintable(held) => {
-                chunk.iter().for_each(|octet| quoted_printable(*octet, held, out));
+                decode_quoted_printable(chunk, held, out);
                 if is_last && held.trim_ascii_end() != b"=" {
                     out.extend_from_slice(held.trim_ascii_end());
                 }
@@ -140,23 +138,68 @@ impl Uudecoder {
     }
 }
 
-fn base64(octet: u8, bits: &mut u16, count: &mut u8) -> Option<u8> {
-    let value = match octet {
-        b'A'..=b'Z' => octet - b'A',
-        b'a'..=b'z' => octet - b'a' + 26,
-        b'0'..=b'9' => octet - b'0' + 52,
-        b'+' => 62,
-        b'/' => 63,
-        b'=' => {
-            *count = 0;
-            return None;
+/// Takes four characters at once where it can, and else one.
+fn decode_base64(mut text: &[u8], bits: &mut u16, count: &mut u8, out: &mut Vec<u8>) {
+    while let Some((first, rest)) = text.split_first() {
+        if *count == 0
+            && let Some((group, after)) = text.split_first_chunk()
+            && let Some(bytes) = base64_group(*group)
+        {
+            out.extend_from_slice(&bytes);
+            text = after;
+        } else {
+            out.extend(base64(*first, bits, count));
+            text = rest;
         }
-        _ => return None,
+    }
+}
+
+fn base64_group([a, b, c, d]: [u8; 4]) -> Option<[u8; 3]> {
+    let [a, b, c, d] = [sextet(a)?, sextet(b)?, sextet(c)?, sextet(d)?];
+    Some([a << 2 | b >> 4, b << 4 | c >> 2, c << 6 | d])
+}
+
+/// The value of a character of base64. A table, because comparisons would be mispredicted for most characters.
+#[expect(clippy::indexing_slicing, reason = "the table has an entry for each byte")]
+fn sextet(character: u8) -> Option<u8> {
+    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    static VALUES: [Option<u8>; 256] = {
+        let mut values = [None; 256];
+        let mut value = 0;
+        while value < ALPHABET.len() {
+            values[ALPHABET[value] as usize] = Some(value as u8);
+            value += 1;
+        }
+        values
     };
-    *bits = *bits << 6 | u16::from(value);
+    VALUES[usize::from(character)]
+}
+
+fn base64(octet: u8, bits: &mut u16, count: &mut u8) -> Option<u8> {
+    if octet == b'=' {
+        *count = 0;
+    }
+    *bits = *bits << 6 | u16::from(sextet(octet)?);
     *count += 6;
     *count = count.checked_sub(8)?;
     Some((*bits >> *count) as u8)
+}
+
+/// Copies the text between escapes and line ends at once.
+fn decode_quoted_printable(mut text: &[u8], held: &mut Vec<u8>, out: &mut Vec<u8>) {
+    while let Some((first, rest)) = text.split_first() {
+        if !held.is_empty() || *first == b'=' || first.is_ascii_whitespace() {
+            quoted_printable(*first, held, out);
+            text = rest;
+            continue;
+        }
+
+        // Spaces at its end are padding if a line end follows.
+        let end = memchr::memchr2(b'=', b'\n', text).unwrap_or(text.len());
+        let plain = text.split_at(end).0.trim_ascii_end();
+        out.extend_from_slice(plain);
+        text = text.split_at(plain.len()).1;
+    }
 }
 
 fn quoted_printable(octet: u8, held: &mut Vec<u8>, out: &mut Vec<u8>) {
@@ -187,7 +230,28 @@ fn quoted_printable(octet: u8, held: &mut Vec<u8>, out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    proptest! {
+        #[test]
+        fn a_whole_text_gives_the_same_as_its_single_bytes(text in "[A-F3a-z+/= \\t\\r\\n\\x0c!]{0,80}") {
+            for encoding in [Encoding::Base64, Encoding::QuotedPrintable] {
+                let (mut held, mut bits, mut count, mut expected) = (Vec::new(), 0, 0, Vec::new());
+                for byte in text.bytes() {
+                    match encoding {
+                        Encoding::Base64 => expected.extend(base64(byte, &mut bits, &mut count)),
+                        _ => quoted_printable(byte, &mut held, &mut expected),
+                    }
+                }
+
+                let mut decoded = Vec::new();
+                TransferDecoder::new(&encoding).unwrap().decode(text.as_bytes(), false, &mut decoded);
+                prop_assert_eq!(decoded, expected);
+            }
+        }
+    }
 
     #[test]
     fn chunks_may_end_anywhere() {
