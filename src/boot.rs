@@ -41,6 +41,7 @@ use shell::{
 use store::{
     open::OpenReport,
     options::{Compression, Options},
+    prefetch::PrefetchMethod,
     space::Space,
     store::Store,
 };
@@ -441,6 +442,7 @@ fn subscribers(
             node.reads.resize(config.store.readers as usize);
             connections.resize(limits::connections(&config.server));
             node.store.configure(&options(config, false));
+            node.store.set_prefetch_method(prefetch_method(config));
         }),
     ]
 }
@@ -476,6 +478,7 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     if let Some(bucket) = bucket {
         store.set_bucket(Arc::new(bucket));
     }
+    store.set_prefetch_method(prefetch_method(config));
     maintenance::encryption::set_master_key(&store, config);
     if store.sealer().is_err() {
         // Callers wait for the key, recover it, or refuse.
@@ -499,6 +502,16 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
 /// Whether the data directory has a store.
 pub(crate) fn has_store(config: &Config) -> bool {
     config.server.data.join("format").exists()
+}
+
+fn prefetch_method(config: &Config) -> PrefetchMethod {
+    if !config.store.io_uring {
+        return PrefetchMethod::SystemCalls;
+    }
+    PrefetchMethod::io_uring().unwrap_or_else(|why| {
+        tracing::warn!(target: "angarium::store", %why, "cannot use io_uring (store.io_uring); reading without it");
+        PrefetchMethod::SystemCalls
+    })
 }
 
 /// The options of the store that follow from a configuration.

@@ -51,6 +51,10 @@ section! {
         /// Threads that read from disk.
         readers: u32 = 8, 1..=1_024;
 
+        /// Whether io_uring starts the reads of downloads, searches, exports and backups. It needs Linux 6.6, and many containers
+        /// forbid it; then system calls do, and the log says so.
+        io_uring: bool = false;
+
         /// How long the events of a message are kept for "angarium trace", and to recognise repeated deliveries.
         trail_retention: Duration = 14 * DAY, HOUR..=MAX_RETENTION => Shared;
 

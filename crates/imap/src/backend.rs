@@ -127,6 +127,8 @@ pub trait MessageSource {
     fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>>;
     /// Opens a message.
     fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>>;
+    /// Announces that these messages will be opened next.
+    fn prefetch(&self, _mailbox: MailboxRef, _uids: &[u32]) {}
     /// What a block of the search index of the mailbox's owner knows about these keys.
     fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches>;
     /// Asks for that index to be brought up to date.

@@ -11,6 +11,7 @@ use crate::{
     flags,
     namespace::Namespace,
     numbers::{NumberSet, SequenceSet},
+    prefetch::Prefetch,
     session::{AfterTurn, ImapServer, QueuedReply},
     string::{put, untagged},
     view::MailboxView,
@@ -181,6 +182,7 @@ impl CommandContext<'_> {
             items: items.into(),
             done: 0,
             current: None,
+            prefetch: Prefetch::default(),
             failure: None,
         }))
     }

@@ -15,6 +15,7 @@ use crate::{
     failure::{ImapError, Result},
     flags,
     numbers::NumberSet,
+    prefetch::Prefetch,
     string::{put, string},
     view::{MailboxView, MessageRow},
 };
@@ -41,6 +42,7 @@ pub(crate) struct FetchReplies {
     /// The last UID whose reply was begun.
     pub(crate) done: u32,
     pub(crate) current: Option<PartialReply>,
+    pub(crate) prefetch: Prefetch,
     /// Why a message was left out.
     pub(crate) failure: Option<ImapError>,
 }
@@ -70,6 +72,7 @@ impl FetchReplies {
             .within(self.done.saturating_add(1)..=u32::MAX)
             .flat_map(|range| view.range(range));
         let is_listing = self.items.iter().any(FetchItem::is_in_summary);
+        let is_download = self.items.iter().any(FetchItem::is_whole_text);
         let mut octets_read = 0;
         if uids.len() as usize > BATCH {
             out.reserve(TURN_OCTETS + TURN_OCTETS / 8);
@@ -87,6 +90,12 @@ impl FetchReplies {
                 if out.len() >= TURN_OCTETS || octets_read >= TURN_READ_OCTETS {
                     return Ok(false);
                 }
+                if is_download && self.prefetch.has_run_out(row.uid) {
+                    let rest = self.uids.within(row.uid..=u32::MAX);
+                    let rest = rest.flat_map(|range| view.range(range));
+                    self.prefetch.announce(self.mailbox, rest, backend);
+                }
+
                 let message = OpenMessage::new(self.mailbox, row, summaries.next().flatten());
                 let mut reply = PartialReply {
                     message,

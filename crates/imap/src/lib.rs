@@ -19,6 +19,7 @@ mod notify;
 mod numbers;
 mod parser;
 mod pattern;
+mod prefetch;
 mod query;
 mod reader;
 mod repair;

@@ -22,6 +22,7 @@ use crate::{
     failure::{ImapError, Result},
     fetch::content::OpenMessage,
     numbers::NumberSet,
+    prefetch::Prefetch,
     selected::SelectedMailbox,
     string::{put, untagged},
     view::{MailboxView, MessageRow},
@@ -43,6 +44,7 @@ pub(crate) struct Query {
     /// The last UID that was examined.
     done: u32,
     turns: u32,
+    prefetch: Prefetch,
     /// The UIDs that match.
     found: NumberSet,
     results: Results,
@@ -79,6 +81,7 @@ impl Query {
             by_uid,
             done: 0,
             turns: 0,
+            prefetch: Prefetch::default(),
             found: NumberSet::default(),
             results,
             options,
@@ -103,6 +106,11 @@ impl Query {
                 }
                 return Ok(None);
             }
+            if self.matcher.is_opening_all() && self.prefetch.has_run_out(row.uid) {
+                self.prefetch
+                    .announce(selected.mailbox, view.range(row.uid..=last), backend);
+            }
+
             match self.examine(row, selected, backend) {
                 Ok(()) | Err(ImapError::Expunged) => self.done = row.uid,
                 Err(why) => return Err(why),

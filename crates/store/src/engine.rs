@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::{
     apply::Rejected,
     key::{Key, KeyRange, Keyspace},
+    prefetch::FileRange,
 };
 
 /// A key and its new value; `None` deletes the key.
@@ -82,6 +83,19 @@ pub trait Engine: Send + Sync + 'static {
         Ok(ControlFlow::Continue(()))
     }
 
+    /// Whether reads of a keyspace would be much faster after [`Self::compact`].
+    fn has_many_tombstones(&self, _space: Keyspace) -> bool {
+        false
+    }
+
+    /// Writes a keyspace again without its deleted records, if it takes at most `room` bytes. Blocks.
+    ///
+    /// # Errors
+    /// [`StoreError::Uncompacted`]; nothing is lost.
+    fn compact(&self, _space: Keyspace, _room: u64) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Removes every value from the files that was replaced or deleted before this call. Unlike [`Self::reclaim`] it waits for
     /// snapshots that still read them, and leaves none because it is small. Blocks for long.
     ///
@@ -120,6 +134,11 @@ pub trait Snapshot: Send + 'static {
     /// The keys in a range; large values are not read for this.
     fn keys(&self, range: &KeyRange) -> Scan<'_, Bytes> {
         Box::new(self.rows(range).map(|row| Ok(row?.0)))
+    }
+
+    /// Where a value is that is stored apart from its key. It is not read for this.
+    fn locate(&self, _key: &Key) -> Option<FileRange> {
+        None
     }
 }
 

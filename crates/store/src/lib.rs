@@ -24,6 +24,7 @@ pub mod feed;
 pub mod key;
 pub mod open;
 pub mod options;
+pub mod prefetch;
 pub mod propose;
 pub mod read;
 pub mod record;

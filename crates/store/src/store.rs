@@ -29,6 +29,7 @@ use crate::{
     },
     open::{self, OpenError, OpenReport, Opened},
     options::Options,
+    prefetch::PrefetchMethod,
     propose::{Answer, ProposeError},
     queue::{Queue, Reply, Task},
     read::webhook,
@@ -59,6 +60,7 @@ struct StoreParts {
     is_replica: bool,
     damaged: Arc<DamagedRecords>,
     options: RwLock<Options>,
+    prefetch_method: RwLock<PrefetchMethod>,
 }
 
 impl Store {
@@ -167,6 +169,7 @@ impl Store {
             is_replica,
             damaged: Arc::default(),
             options: RwLock::new(options),
+            prefetch_method: RwLock::default(),
         });
         Ok(Self { inner, tenant: None })
     }
@@ -248,12 +251,19 @@ impl Store {
     #[must_use]
     pub fn snapshot(&self) -> View {
         let core = &self.inner.core;
-        View::new(
+        let mut view = View::new(
             core.engine.snapshot(),
             Arc::clone(&self.inner.damaged),
             Arc::clone(&core.keyring),
             self.tenant,
-        )
+        );
+        view.prefetch_method = *self.inner.prefetch_method.read();
+        view
+    }
+
+    /// Sets how later views [prefetch](crate::prefetch).
+    pub fn set_prefetch_method(&self, method: PrefetchMethod) {
+        *self.inner.prefetch_method.write() = method;
     }
 
     /// A handle whose snapshots have no records of other tenants; with `None` they have all.
@@ -418,13 +428,29 @@ impl Store {
         mut watch: impl FnMut(Keyspace) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StoreError> {
         let core = &self.inner.core;
-        let room = || {
-            core.gauge
-                .as_ref()
-                .map_or(u64::MAX, |gauge| gauge.for_reclaiming())
-        };
         let _compacting = core.compacting.lock();
-        core.engine.reclaim(&room, &mut watch)
+        core.engine.reclaim(&|| self.room_for_compaction(), &mut watch)
+    }
+
+    /// Whether the spool is mostly the tombstones of delivered mail, which each search for due mail has to read.
+    #[must_use]
+    pub fn should_compact_spool(&self) -> bool {
+        self.inner.core.engine.has_many_tombstones(Keyspace::Spool)
+    }
+
+    /// Removes those tombstones. Blocks.
+    ///
+    /// # Errors
+    /// [`StoreError::Uncompacted`], for example for lack of free space; nothing is lost.
+    pub fn compact_spool(&self) -> Result<(), StoreError> {
+        let core = &self.inner.core;
+        let _compacting = core.compacting.lock();
+        core.engine.compact(Keyspace::Spool, self.room_for_compaction())
+    }
+
+    fn room_for_compaction(&self) -> u64 {
+        let gauge = self.inner.core.gauge.as_ref();
+        gauge.map_or(u64::MAX, |gauge| gauge.for_reclaiming())
     }
 
     /// Deletes journals and other files that are not needed any more. Blocks.

@@ -17,6 +17,7 @@ use crate::{
     blob::{BlobError, EncryptionError, Keyring, is_encrypted},
     engine::{Row, Scan, Snapshot, StoreError},
     key::{Damaged, Key, KeyRange, Keyspace, Partition, SYSTEM_TENANT, tenant_of},
+    prefetch::{FileRange, PrefetchMethod},
 };
 
 /// What was committed at one moment. Drop it soon: the engine keeps deleted data for it.
@@ -27,6 +28,7 @@ pub struct View {
     damaged: Arc<DamagedRecords>,
     pub(crate) keyring: Arc<Keyring>,
     tenant: Option<TenantId>,
+    pub(crate) prefetch_method: PrefetchMethod,
     /// The partitions of the due index, for the tenants whose queues were read in this view.
     pub(crate) due_partitions: Mutex<BTreeMap<TenantId, Vec<Partition>>>,
 }
@@ -43,6 +45,7 @@ impl View {
             damaged,
             keyring,
             tenant,
+            prefetch_method: PrefetchMethod::default(),
             due_partitions: Mutex::default(),
         }
     }
@@ -96,6 +99,15 @@ impl View {
         };
         let keys = self.snapshot.keys(&range);
         Box::new(keys.map(move |bytes| Ok(Key::new(range.space, &*bytes?))))
+    }
+
+    /// [Prefetches](crate::prefetch) the values of these keys.
+    pub(crate) fn prefetch(&self, keys: impl Iterator<Item = Key>) {
+        self.prefetch_method.prefetch(keys.map(|key| self.locate(&key)));
+    }
+
+    pub(crate) fn locate(&self, key: &Key) -> Option<FileRange> {
+        self.snapshot.locate(key).filter(|_| self.shows(key))
     }
 
     pub(crate) fn first_key(&self, range: KeyRange) -> Result<Option<Key>, StoreError> {

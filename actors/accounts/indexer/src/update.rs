@@ -16,6 +16,7 @@ use search::{Document, Text};
 use store::{
     blob::{BlobError, EncryptionError},
     key::mailbox::MailboxKey,
+    prefetch::MESSAGES_AT_ONCE,
     read::mailbox::{self, ALL_UIDS},
     record::mailbox::MailboxMessage,
     space::Space,
@@ -88,11 +89,18 @@ impl Update {
                 .unwrap_or_default();
             let (started, mut is_late) = (Instant::now(), false);
             let (mut skipped, mut outage) = (Vec::new(), None);
-            for &(document, mailbox, uid) in &messages {
+            let key_of = |mailbox| MailboxKey::new(self.owner.0, self.owner.1, mailbox);
+            let new = Vec::from_iter(messages.iter().filter(|(document, ..)| block.is_free(*document)));
+            for (position, &&(document, mailbox, uid)) in new.iter().enumerate() {
                 if is_late || outage.is_some() || !block.is_free(document) {
                     continue;
                 }
-                let key = MailboxKey::new(self.owner.0, self.owner.1, mailbox);
+                if position % MESSAGES_AT_ONCE == 0 {
+                    let next = new.iter().skip(position).take(MESSAGES_AT_ONCE);
+                    mailbox::prefetch(&store.snapshot(), next.map(|(_, id, uid)| (key_of(*id), *uid)));
+                }
+
+                let key = key_of(mailbox);
                 // No message may crash this actor again and again: that would end the server.
                 match catch_unwind(AssertUnwindSafe(|| text(store, key, uid))) {
                     Ok(Ok(Some(text))) => block.add(document, Some(&text)),

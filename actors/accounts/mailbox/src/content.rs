@@ -66,6 +66,11 @@ impl MessageSource for TenantMessages<'_> {
         )?))
     }
 
+    fn prefetch(&self, mailbox: MailboxRef, uids: &[u32]) {
+        let messages = uids.iter().map(|uid| (self.key(mailbox), Uid::new(*uid)));
+        mailbox::prefetch(&self.store.snapshot(), messages);
+    }
+
     fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches> {
         Ok(self.index.search(self.key(mailbox), block, keys))
     }

@@ -6,6 +6,7 @@ use message::mailbox::{Keywords, MailboxName, SEPARATOR, Uid};
 use store::{
     blob::BlobError,
     key::mailbox::MailboxKey,
+    prefetch::MESSAGES_AT_ONCE,
     read::mailbox::{self as read, ALL_UIDS},
     record::mailbox::MailboxMessage,
     store::Store,
@@ -40,12 +41,15 @@ impl Exporter<'_> {
         let (total, mut done, mut rest) = (state.map(|state| state.usage.messages), 0, Some(ALL_UIDS));
         while let Some(uids) = rest {
             let page = read::messages(self.view, self.key, uids, PAGE).map_err(io::Error::other)?;
-            for (uid, message) in page.rows {
-                if !self.progress.advance(1) {
-                    return Err(io::Error::other("interrupted"));
+            for rows in page.rows.chunks(MESSAGES_AT_ONCE) {
+                read::prefetch(self.view, rows.iter().map(|(uid, _)| (self.key, *uid)));
+                for (uid, message) in rows {
+                    if !self.progress.advance(1) {
+                        return Err(io::Error::other("interrupted"));
+                    }
+                    write(self, *uid, message)?;
+                    done += 1;
                 }
-                write(self, uid, &message)?;
-                done += 1;
             }
             rest = page.next;
         }

@@ -235,6 +235,12 @@ impl MessageSource for StoreBackend {
         self.messages()?.content(mailbox, uid)
     }
 
+    fn prefetch(&self, mailbox: MailboxRef, uids: &[u32]) {
+        if let Ok(messages) = self.messages() {
+            messages.prefetch(mailbox, uids);
+        }
+    }
+
     fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches> {
         self.messages()?.search_index(mailbox, block, keys)
     }

@@ -223,6 +223,9 @@ impl State {
             }
         }
         self.remove_old_journals();
+        if !is_busy {
+            self.compact_spool();
+        }
         let pause = if self.running.is_some() || self.is_behind {
             SAVE_INTERVAL
         } else {
@@ -268,6 +271,20 @@ impl State {
         self.tasks.spawn_blocking(move || {
             if let Err(why) = store.flush() {
                 tracing::warn!(target: "angarium::store", %why, "cannot remove old journals");
+            }
+        });
+    }
+
+    /// Does not wait for the night: until then, even an idle server would read the tombstones of all mail again and again.
+    fn compact_spool(&mut self) {
+        let store = self.node.store.clone();
+        if !self.tasks.is_empty() || !store.should_compact_spool() {
+            return;
+        }
+
+        self.tasks.spawn_blocking(move || {
+            if let Err(why) = store.compact_spool() {
+                tracing::warn!(target: "angarium::store", %why, "cannot compact the queue");
             }
         });
     }

@@ -114,6 +114,14 @@ impl FetchItem {
         matches!(self, Self::Section(section) if section.sets_seen)
     }
 
+    pub(super) fn is_whole_text(&self) -> bool {
+        let Self::Section(section) = self else {
+            return false;
+        };
+        let is_text = matches!(section.text, SectionText::All | SectionText::Text);
+        is_text && section.part.is_empty() && section.partial == (0..u64::MAX)
+    }
+
     pub(super) fn is_in_summary(&self) -> bool {
         match self {
             Self::Section(section) => matches!(section.form, SectionForm::Fields(_)),

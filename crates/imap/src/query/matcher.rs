@@ -35,6 +35,8 @@ pub struct Matcher {
     fields: FieldSelection,
     blocks: BTreeMap<u32, BlockMatches>,
     unindexed: usize,
+    /// How many of the last messages had to be opened.
+    opened_in_a_row: usize,
     operands: Vec<Verdict>,
     /// The work so far, in keys that were tested and octets that were decoded: about 10 ns each.
     pub work: usize,
@@ -72,6 +74,7 @@ impl Matcher {
             criteria,
             blocks: BTreeMap::new(),
             unindexed: 0,
+            opened_in_a_row: 0,
             operands: Vec::new(),
             work: 0,
         }
@@ -111,10 +114,18 @@ impl Matcher {
         );
         loop {
             match self.test(row, document, &known) {
-                Ok(is_match) => return Ok(is_match),
+                Ok(is_match) => {
+                    self.opened_in_a_row = known.text.map_or(0, |_| self.opened_in_a_row + 1);
+                    return Ok(is_match);
+                }
                 Err(missing) => self.read(missing, row, document, &mut known, backend)?,
             }
         }
+    }
+
+    /// Whether the next messages will probably be opened too.
+    pub(super) const fn is_opening_all(&self) -> bool {
+        self.opened_in_a_row >= 3
     }
 
     fn test(&mut self, row: &MessageRow, document: Document, known: &Known) -> Verdict {

@@ -242,6 +242,9 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         let mut writer = SegmentWriter::create(path).map_err(BackupError::io(path))?;
         for records in records.chunks_mut(OBJECTS_AT_ONCE) {
             objects::download(self.view, self.bucket, records)?;
+            let unread = records.iter().filter(|(_, value)| value.is_none());
+            self.view.prefetch(unread.map(|(key, _)| key.clone()));
+
             let values = records
                 .iter_mut()
                 .map(|(key, value)| value.take().map_or_else(|| self.read(key), Ok));

@@ -11,6 +11,7 @@ pub(crate) mod recovery;
 mod relocate;
 mod scrub;
 mod trees;
+mod values;
 
 use std::{
     ops::ControlFlow,
@@ -62,6 +63,9 @@ const STALENESS: f32 = 2.0;
 /// With so many sealed memtables, or runs in the first level, fjall makes writers wait for its worker.
 const HALT_SEALED: usize = 4;
 const HALT_RUNS: usize = 30;
+
+/// Reading past so many tombstones takes some milliseconds.
+const MIN_TOMBSTONES: u64 = 10_000;
 
 /// How often the end of a flush is checked.
 const FLUSH_CHECK: Duration = Duration::from_millis(5);
@@ -240,6 +244,21 @@ impl Engine for FjallEngine {
         reclaim_in_steps(watch, &|space| self.reclaim_step(space, room))
     }
 
+    /// A deleted record can still have its old value, so at most half of the entries need be tombstones.
+    fn has_many_tombstones(&self, space: Keyspace) -> bool {
+        let tree = &self.keyspaces.of(space).tree;
+        let tombstones = tree.tombstone_count();
+        tombstones >= MIN_TOMBSTONES && 3 * tombstones >= tree.approximate_len() as u64
+    }
+
+    /// Meanwhile fjall's worker compacts nothing in this keyspace, and does not flush; `backpressure` limits how much memory
+    /// that takes.
+    fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
+        self.flush_keyspace(space)?;
+        self.keyspaces.room_beside_tables(space, room)?;
+        self.keyspaces.of(space).major_compact().map_err(uncompacted)
+    }
+
     fn flush(&self) -> Result<(), StoreError> {
         for space in Keyspace::ALL {
             self.flush_keyspace(space)?;
@@ -283,14 +302,6 @@ impl FjallEngine {
 
         // The first compaction finds out how much of the separated values is garbage.
         self.empty_files(space, room())
-    }
-
-    /// Writes the tables of a keyspace again without deleted records. Meanwhile fjall's worker compacts
-    /// nothing in this keyspace, and does not flush; `backpressure` limits how much memory that takes.
-    fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
-        self.flush_keyspace(space)?;
-        self.keyspaces.room_beside_tables(space, room)?;
-        self.keyspaces.of(space).major_compact().map_err(uncompacted)
     }
 
     /// Copies live values out of files of values that are mostly garbage; says whether there were any.

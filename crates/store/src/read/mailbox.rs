@@ -16,6 +16,7 @@ use crate::{
         mailbox::{self as keys, CHANGED, MESSAGES, MailboxKey, NAMES, SUMMARIES, VANISHED},
         people::deleted_account,
     },
+    options::MIN_CHUNK_OCTETS,
     record::{
         decode_summary,
         mailbox::{
@@ -27,6 +28,9 @@ use crate::{
     },
     view::View,
 };
+
+/// Later chunks of a message follow these in their file, where the kernel reads ahead by itself.
+const MAX_PREFETCHED_CHUNKS: u64 = 8;
 
 /// A mailbox in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -167,6 +171,23 @@ pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>
         prefix: summary.map(|summary| summary.prefix).unwrap_or_default(),
         blob: blob(view, key.tenant, message.blob())?,
     }))
+}
+
+/// [Prefetches](crate::prefetch) the [content] of messages that will be read next.
+pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid)>) {
+    let keys = messages.into_iter().flat_map(|(key, uid)| {
+        let row = message(view, key, uid).ok().flatten();
+        row.into_iter().flat_map(move |row| {
+            let chunks = row
+                .size
+                .div_ceil(MIN_CHUNK_OCTETS as u64)
+                .min(MAX_PREFETCHED_CHUNKS) as u32;
+            let chunks =
+                (0..chunks).map(move |number| crate::key::blob::chunk(key.tenant, row.blob(), number));
+            chunks.chain([key.summary(uid)])
+        })
+    });
+    view.prefetch(keys);
 }
 
 /// The messages whose flags were changed after a MODSEQ. Those that were only appended are not among them.

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    ops::ControlFlow,
+    ops::{ControlFlow, Range},
     os::unix::fs::MetadataExt as _,
     path::Path,
     sync::atomic::{AtomicBool, Ordering::SeqCst},
@@ -12,7 +12,8 @@ use std::{
 use message::id::CommandId;
 use store::{
     command::{Command, Expunge, Proposal},
-    key::Keyspace,
+    engine::{Engine as _, Group, fjall::FjallEngine},
+    key::{Key, KeyRange, Keyspace},
     record::mailbox::Uid,
     store::Store,
 };
@@ -150,4 +151,26 @@ fn on_disk(dir: &Path) -> u64 {
         };
     }
     octets
+}
+
+#[test]
+fn the_tombstones_of_the_spool_are_removed_and_its_records_stay() {
+    let dir = tempfile::tempdir().unwrap();
+    let engine = FjallEngine::open(dir.path(), 1 << 20).unwrap();
+    let key = |number: u32| Key::new(Keyspace::Spool, number.to_be_bytes().to_vec());
+    let write = |numbers: Range<u32>, value: Option<&'static str>| {
+        let writes = numbers.map(|number| (key(number), value.map(Into::into)));
+        engine.write(Group::new(writes.collect(), false)).unwrap();
+        engine.flush().unwrap();
+    };
+
+    write(0..12_000, Some("queued"));
+    assert!(!engine.has_many_tombstones(Keyspace::Spool));
+    write(3..12_000, None);
+    assert!(engine.has_many_tombstones(Keyspace::Spool));
+
+    let store = Store::over(engine, crate::fixture::options()).unwrap();
+    store.compact_spool().unwrap();
+    assert!(!store.should_compact_spool());
+    assert_eq!(store.snapshot().keys(KeyRange::all(Keyspace::Spool)).count(), 3);
 }

@@ -207,6 +207,16 @@ impl Engine for RecoveringEngine {
         reclaim_in_steps(watch, &|space| self.with_worker()?.reclaim_step(space, room))
     }
 
+    fn has_many_tombstones(&self, space: Keyspace) -> bool {
+        self.shared
+            .engine()
+            .is_some_and(|engine| engine.has_many_tombstones(space))
+    }
+
+    fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
+        self.with_worker()?.compact(space, room)
+    }
+
     fn scrub(&self, room: &dyn Fn() -> u64, watch: &dyn Fn() -> ControlFlow<()>) -> Result<(), StoreError> {
         let engine = || match watch() {
             ControlFlow::Continue(()) => self.with_worker(),

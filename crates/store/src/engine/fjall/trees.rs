@@ -7,11 +7,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use lsm_tree::{AbstractTree as _, AnyTree, Guard as _, SeqNo};
+use lsm_tree::{AbstractTree as _, AnyTree, Guard as _, SeqNo, ValueType};
 
+use super::values;
 use crate::{
     engine::{Row, Scan, Snapshot, SpaceUse, StoreError},
-    key::{Key, KeyRange, Keyspace},
+    key::{Key, KeyRange, Keyspace, blob::CHUNKS},
+    prefetch::FileRange,
 };
 
 /// The trees of one opening of the database.
@@ -42,7 +44,19 @@ impl Trees {
     }
 
     pub(super) fn get(&self, key: &Key, seqno: SeqNo) -> Result<Option<Bytes>, StoreError> {
-        let value = self.of(key.space).get(&key.bytes, seqno).map_err(unreadable)?;
+        let tree = self.of(key.space);
+        if CHUNKS.has(key)
+            && let Some(entry) = tree.get_internal_entry(&key.bytes, seqno).map_err(unreadable)?
+        {
+            if entry.key.value_type == ValueType::Value {
+                return Ok(Some(entry.value.into()));
+            }
+            if let Some(value) = values::read_large(tree, &entry) {
+                return Ok(Some(value));
+            }
+        }
+
+        let value = tree.get(&key.bytes, seqno).map_err(unreadable)?;
         Ok(value.map(Bytes::from))
     }
 
@@ -128,6 +142,12 @@ impl Snapshot for TreesSnapshot {
     fn keys(&self, range: &KeyRange) -> Scan<'_, Bytes> {
         let rows = self.range(range);
         Box::new(rows.map(|row| row.key().map(Bytes::from).map_err(unreadable)))
+    }
+
+    fn locate(&self, key: &Key) -> Option<FileRange> {
+        let tree = self.trees.of(key.space);
+        let entry = tree.get_internal_entry(&key.bytes, self.seqno()).ok()??;
+        values::locate(tree, &entry)
     }
 }
 

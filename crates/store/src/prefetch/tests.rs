@@ -1,0 +1,49 @@
+use std::fs;
+
+use super::*;
+
+fn range(file: &str, offset: u64, length: u32) -> Option<FileRange> {
+    let path = file.into();
+    Some(FileRange { path, offset, length })
+}
+
+#[test]
+fn nothing_is_looked_up_if_the_first_value_needs_no_read() {
+    let unexpected = || std::iter::from_fn(|| panic!("the second value was looked up"));
+    for first in [None, range("a", 0, 1)] {
+        assert_eq!(
+            cold_ranges([first].into_iter().chain(unexpected()), |_| true),
+            Ranges::new()
+        );
+    }
+}
+
+#[test]
+fn ranges_are_collected_by_file_up_to_a_limit() {
+    let values = [
+        range("a", 0, 1),
+        None,
+        range("b", 5, 2),
+        range("a", 9, 16 << 20),
+        range("c", 0, 1),
+    ];
+    let expected = [
+        ("a".into(), vec![(0, 1), (9, 16 << 20)]),
+        ("b".into(), vec![(5, 2)]),
+    ];
+    assert_eq!(cold_ranges(values.into_iter(), |_| false), Ranges::from(expected));
+}
+
+#[test]
+fn the_kernel_takes_more_advice_than_a_ring_holds() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, vec![0; 4 << 20]).unwrap();
+    let offsets = (0..3 * u64::from(RING_ENTRIES)).map(|page| (page << 12, 100));
+    let ranges = Ranges::from([(file.path().to_owned(), offsets.collect())]);
+
+    advise(&ranges).unwrap();
+    assert_eq!(
+        advise_in_ring(&ranges).is_ok(),
+        PrefetchMethod::io_uring().is_ok()
+    );
+}
