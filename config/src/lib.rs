@@ -28,6 +28,7 @@ mod check;
 mod config;
 mod difference;
 mod draft;
+mod memory;
 mod profile;
 mod read;
 mod sample;

@@ -39,6 +39,7 @@ pub(crate) fn finish(mut draft: Draft) -> Result<Sourced, Vec<ConfigError>> {
             listener.tls = listener.protocol.default_tls();
         }
     }
+    crate::memory::divide(&mut draft);
     check(&mut draft);
     let errors = draft.take_errors();
     if !errors.is_empty() {

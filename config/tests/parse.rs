@@ -676,3 +676,27 @@ proptest! {
         drop(parse(&sources, Profile::Development));
     }
 }
+
+#[test]
+fn the_caches_get_shares_of_the_memory_unless_they_are_set() {
+    let text = "server.memory = '1GB'\nimap.view_cache = '7MiB'";
+    let config = parse(&[file(text)], Profile::Development).unwrap();
+    let caches = [
+        config.store.cache,
+        config.queue.filter_cache,
+        config.store.max_waiting_size,
+        config.imap.view_cache,
+    ];
+    assert_eq!(
+        caches.map(|size| size.to_string()),
+        ["119MiB", "59MiB", "59MiB", "7MiB"]
+    );
+
+    let errors = errors(&[file("server.memory = '100MiB'")], Profile::Development);
+    assert!(
+        errors
+            .concat()
+            .contains("server.memory: expected a size of at least \"256MiB\""),
+        "{errors:?}"
+    );
+}

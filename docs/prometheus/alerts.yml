@@ -158,3 +158,9 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "An account has written to too many new recipients, and may be stolen", evidence: "angarium queue list --why rate-limit"}
+      - alert: AngariumMemory
+        expr: angarium_alerts_level{rule="memory"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "The memory is nearly used up, and connections are refused", evidence: "angarium today"}

@@ -41,6 +41,7 @@ mod limits;
 mod log;
 mod login;
 mod mail_api;
+mod memory;
 mod old_spellings;
 mod organizer;
 mod outbound;

@@ -38,6 +38,7 @@ const CLASSES: Partial<Record<string, [purpose: string, loss?: string]>> = {
   local_delivery: ['delivers to mailboxes', 'Its message is delivered again, but not twice.'],
   local_queue: ['schedules local deliveries', 'It reads from the store what is due.'],
   mailbox: ['lock and listing', 'The lock of a POP3 session is lost.'],
+  memory_guard: ['admits as many connections as the memory has room for'],
   otlp_exporter: ['sends traces', 'The spans of the last seconds are sent again.'],
   pop3_session: ['POP3 session', SESSION],
   managesieve_session: ['ManageSieve session', SESSION],

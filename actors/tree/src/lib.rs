@@ -21,6 +21,7 @@
 //! │   ├── maintenance                   checks, backups, reclaiming of disk space
 //! │   └── offloader                     moves old mail to object storage, if bucket.url is set
 //! ├── limits                            rate limits and bans
+//! ├── memory                            admits as many connections as server.memory has room for
 //! ├── refusals                          saves refused senders, recipients and messages, and removes old ones
 //! ├── telemetry                         one for one
 //! │   ├── sampler                       reads gauges at an interval
@@ -76,7 +77,7 @@ use acme::{CertificateKeeper, Renewals};
 use alerts::routine::RoutineChecks;
 use config::Config;
 use connection::{
-    listener::{connection_limit::ConnectionLimit, table::ListenerTable},
+    listener::{connection_limit::ConnectionLimit, memory_guard::MemoryGuard, table::ListenerTable},
     trace::SessionTraces,
 };
 use directory::{
@@ -299,6 +300,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .child(authenticator)
         .child(store)
         .child(limits_actor)
+        .child(permanent::<MemoryGuard>("memory", parts.connections.clone()))
         .child(permanent::<RefusalKeeper>(
             "refusals",
             (shared.refusals.clone(), admin.clone()),

@@ -9,6 +9,7 @@ use crate::{
     section::section,
     setting::text_setting,
     values::{
+        byte_size::ByteSize,
         duration::{HOUR, MINUTE, SECOND},
         endpoint::Endpoint,
     },
@@ -41,6 +42,11 @@ section! {
 
         /// Open connections of all listeners; further clients get 421. An idle connection needs about 10 KiB of memory.
         max_connections: u32 = 32_768, 1..=1_000_000;
+
+        /// The memory that the server keeps to, from "256MiB", not counting the page cache. It sets the defaults of store.cache
+        /// and imap.view_cache to an eighth, and those of queue.filter_cache and store.max_waiting_size to a sixteenth. When
+        /// nine tenths are in use, new connections are refused for the time being. "0B" for no limit.
+        memory: ByteSize = ByteSize::bytes(0), ByteSize::bytes(0)..=ByteSize::gib(1024);
     }
 }
 

@@ -115,6 +115,7 @@ enum AttentionKind {
     Script,
     DnsList,
     NewRecipients,
+    Memory,
 }
 
 /// The result of a routine check.

@@ -10,7 +10,7 @@ use operation_schema::{
     text::{duration, size},
     words::quoted,
 };
-use runtime::admin::AdminContext;
+use runtime::{admin::AdminContext, memory::MemoryUse};
 use store::{record::audit::AuditOutcome, space::Space};
 use supervision::{CrashKind, Running};
 
@@ -30,6 +30,7 @@ const RESERVES_AHEAD: u64 = 4;
 pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     add_cluster(report, context);
     add_disk(report, context);
+    add_memory(report, context);
     add_receivers(report, context.service()?);
     add_bucket(report, context).await?;
     add_encryption(report, context).await?;
@@ -117,6 +118,23 @@ fn add_disk(report: &mut DailyReport, context: &AdminContext) {
         );
     }
     report.check("Disk", free, Some(report.at.0), &[AttentionKind::Disk]);
+}
+
+fn add_memory(report: &mut DailyReport, context: &AdminContext) {
+    let Ok(Some(memory)) = MemoryUse::now(&context.config()) else {
+        return;
+    };
+
+    let result = format!("{} of {} in use", size(memory.used), size(memory.limit));
+    if memory.room() == 0 {
+        let problem = AttentionKind::Memory.problem(
+            format!("The memory is nearly used up: {result}"),
+            "New connections are refused, and their clients try again later. Raise server.memory, and reload the configuration.",
+            "reload",
+        );
+        report.found.add(problem.shown_by("today").error_if(true));
+    }
+    report.check("Memory", result, Some(report.at.0), &[AttentionKind::Memory]);
 }
 
 async fn add_bucket(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {

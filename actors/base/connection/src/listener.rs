@@ -5,6 +5,7 @@
 
 pub mod acceptor;
 pub mod connection_limit;
+pub mod memory_guard;
 pub mod proxy;
 pub mod refusal;
 pub mod socket;

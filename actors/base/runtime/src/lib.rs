@@ -19,6 +19,7 @@ pub mod inspect;
 pub mod keyed_semaphore;
 pub mod log_levels;
 pub mod memo;
+pub mod memory;
 pub mod node;
 pub mod program;
 pub mod reload;

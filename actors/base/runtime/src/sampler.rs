@@ -4,7 +4,7 @@
 
 mod classes;
 mod percentile;
-mod process;
+pub(crate) mod process;
 mod spool;
 
 use std::{sync::Arc, time::Duration};

@@ -75,6 +75,7 @@ pub const CLASSES: &[&str] = &[
     "local_queue",
     "mailbox",
     "managesieve_session",
+    "memory_guard",
     "otlp_exporter",
     "outbox_timer",
     "pop3_session",

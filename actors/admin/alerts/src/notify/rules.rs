@@ -79,6 +79,7 @@ rules! {
     Script, "script", Object, ServerRead, "trail MESSAGE", "A Sieve script has failed in the last 24 hours";
     DnsList, "dns_list", ObjectOfAnyNode, ServerRead, "check routine", "A DNS list fails its test entries";
     NewRecipients, "new_recipients", Object, QueueRead, "queue list --why rate-limit", "An account has written to too many new recipients, and may be stolen";
+    Memory, "memory", Node, ServerRead, "today", "The memory is nearly used up, and connections are refused";
 }
 
 impl AlertRule {

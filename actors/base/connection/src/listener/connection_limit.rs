@@ -13,6 +13,8 @@ pub struct ConnectionLimit(Arc<Counts>);
 struct Counts {
     open: AtomicUsize,
     limit: AtomicUsize,
+    /// The limit that the [memory](super::memory_guard) allows.
+    affordable: AtomicUsize,
 }
 
 /// Counts as an open connection until it is dropped.
@@ -26,13 +28,14 @@ impl ConnectionLimit {
         Self(Arc::new(Counts {
             open: AtomicUsize::new(0),
             limit: AtomicUsize::new(limit),
+            affordable: AtomicUsize::new(usize::MAX),
         }))
     }
 
     /// Counts one more connection; `None` at the limit.
     #[must_use]
     pub fn acquire(&self) -> Option<ConnectionPermit> {
-        let limit = self.0.limit.load(Relaxed);
+        let limit = self.0.limit.load(Relaxed).min(self.0.affordable.load(Relaxed));
         let more = |open: usize| (open < limit).then(|| open.saturating_add(1));
         let open = self.0.open.fetch_update(Relaxed, Relaxed, more);
         open.ok().map(|_| ConnectionPermit(Arc::clone(&self.0)))
@@ -41,6 +44,14 @@ impl ConnectionLimit {
     /// Changes the limit. Open connections above it stay open.
     pub fn resize(&self, limit: usize) {
         self.0.limit.store(limit, Relaxed);
+    }
+
+    pub(super) fn open(&self) -> usize {
+        self.0.open.load(Relaxed)
+    }
+
+    pub(super) fn set_affordable(&self, limit: usize) {
+        self.0.affordable.store(limit, Relaxed);
     }
 }
 

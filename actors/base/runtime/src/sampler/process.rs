@@ -33,7 +33,7 @@ pub(super) fn sample() {
 }
 
 /// The first number of the line that begins with `name`.
-fn number_after(name: &str, text: &str) -> Option<u64> {
+pub(crate) fn number_after(name: &str, text: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()
 }
