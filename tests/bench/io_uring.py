@@ -1,69 +1,96 @@
 #!/usr/bin/env python3
-"""What io_uring could save: the rate of commits with and without it (by fio), and the kernel's share of the CPU time of a message."""
+"""Reads an account whose mail is not in the page cache, with and without store.io_uring, in alternating rounds.
+
+20 accounts get their mail in turn, so that the messages of one are scattered. Each has some text and an attachment, 32 KiB in all.
+"""
 
 import argparse
+import base64
 import collections
-import json
+import concurrent.futures
 import os
-import pathlib
+import random
+import shutil
 import statistics
-import subprocess
-import tempfile
 
+import imap
+import smtp
 from run import number
-from servers import Server
+from servers import USERS, Angarium, milliseconds, until
 
-# As the committer writes its journal: appends to a sparse file, and waits for each sync. 56 KiB is a group of 14 messages of 4 KiB.
-JOB = "--name=journal --rw=write --bs=56k --size=1g --fallocate=truncate --fdatasync=1 --runtime=2 --output-format=json"
-ENGINES = {
-    "write and fdatasync": "--ioengine=sync",
-    "io_uring": "--ioengine=io_uring",
-    "io_uring with a polling thread": "--ioengine=io_uring --sqthread_poll=1",
+MESSAGES_PER_ACCOUNT = 1000
+PARTS = "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n{}\r\n--b\r\n{}\r\n{}--b--"
+IMAGE_FIELDS = "Content-Type: image/jpeg\r\nContent-Transfer-Encoding: base64\r\n"
+
+
+def message():
+    text = "\r\n".join(" ".join(random.choices(imap.WORDS, k=9)) for _ in range(30))
+    image = base64.encodebytes(random.randbytes(22_000)).decode().replace("\n", "\r\n")
+    return "From: a@peer.test\r\nSubject: Photo\r\n" + PARTS.format(text, IMAGE_FIELDS, image)
+
+
+def fill(server):
+    def send(user):
+        session = smtp.Session(server.ports["mx"])
+        for _ in range(MESSAGES_PER_ACCOUNT):
+            for line in "MAIL FROM:<a@peer.test>", f"RCPT TO:<{user}>", "DATA", f"{message()}\r\n.":
+                session.ask(line)
+
+    with concurrent.futures.ThreadPoolExecutor(len(USERS)) as pool:
+        list(pool.map(send, USERS))
+    until("all messages are delivered", lambda: server.delivered() == MESSAGES_PER_ACCOUNT * len(USERS))
+    # A start would read the journal into memory.
+    server.command("space", "reclaim")
+
+
+def over_imap(server, command):
+    session = imap.Session(server)
+    session.ask("EXAMINE INBOX")
+    return milliseconds(session.ask, command)
+
+
+def into_directory(server, *words):
+    target = server.directory / "written"
+    elapsed = milliseconds(server.command, *words, target)
+    shutil.rmtree(target)
+    return elapsed
+
+
+READS = {
+    "FETCH 1:* BODY[]": lambda server: over_imap(server, "FETCH 1:* BODY.PEEK[]"),
+    "the first SEARCH BODY": lambda server: over_imap(server, "SEARCH BODY absentword"),
+    "export to Maildir": lambda server: into_directory(server, "mailbox", "export", USERS[0]),
+    "backup of all accounts": lambda server: into_directory(server, "backup"),
 }
-
-
-def commits(directory, options):
-    output = subprocess.check_output(["fio", f"--directory={directory}", *JOB.split(), *options.split()])
-    return json.loads(output)["jobs"][0]["write"]["iops"]
-
-
-def cpu_ms(pid):
-    """In the program and in the kernel."""
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return [int(ticks) * 1000 / os.sysconf("SC_CLK_TCK") for ticks in fields[11:13]]
-
-
-def message(directory, program):
-    """Messages of 4 KiB from 50 sessions, which are discarded after they have been accepted durably."""
-    server = Server(program, directory, ["u@bench.test"], "log.level=warn", 'routes."bench.test".kind=discard')
-    try:
-        before = cpu_ms(server.process.pid)
-        load = f"bench smtp 127.0.0.1:{server.ports['mx']} --to u@bench.test --sessions 50 --for 3s --json"
-        sent = json.loads(subprocess.check_output([program, *load.split()]))["messages"]
-        return [(after - start) / sent for start, after in zip(before, cpu_ms(server.process.pid))]
-    finally:
-        server.end()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program", help="a build with --profile dist")
-    parser.add_argument("--directory", help="on the disk that is measured; the default is that for temporary files")
+    parser.add_argument("program", type=os.path.abspath)
+    parser.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="also measure this build")
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
+
+    variants = {"system calls": (options.program, ["store.io_uring=false"]), "io_uring": (options.program, ["store.io_uring=true"])}
+    if options.before:
+        variants["before"] = (options.before, [])
+
     figures = collections.defaultdict(list)
-    for _ in range(options.rounds):
-        for name, engine in ENGINES.items():
-            with tempfile.TemporaryDirectory(dir=options.directory) as directory:
-                figures[f"56 KiB by {name}, per second"].append(commits(directory, engine))
-        with tempfile.TemporaryDirectory(dir=options.directory) as directory:
-            own, kernel = message(directory, options.program)
-        figures["CPU time of a message, ms"].append(own + kernel)
-        figures["of that in the kernel, %"].append(100 * kernel / (own + kernel))
-        figures["load average"].append(os.getloadavg()[0])
-    print("| | median (lowest to highest) |\n|---|---|")
-    for name, values in figures.items():
-        print(f"| {name} | {number(statistics.median(values))} ({number(min(values))} to {number(max(values))}) |")
+    with Angarium("Angarium", options.program, []).running() as server:
+        fill(server)
+        for name, read in READS.items():
+            for variant in list(variants) * options.rounds:
+                server.program, server.settings = variants[variant]
+                shutil.rmtree(server.server.data / "search", ignore_errors=True)
+                server.restart(cold=True)
+                assert "cannot use io_uring" not in server.server.log_path.read_text(), "this machine forbids io_uring"
+                figures[name, variant].append(read(server))
+
+    print("| ms | " + " | ".join(variants) + " |\n|---|" + "--:|" * len(variants))
+    for name in READS:
+        rounds = [figures[name, variant] for variant in variants]
+        cells = [f"{number(statistics.median(times))} ({number(min(times))}–{number(max(times))})" for times in rounds]
+        print(f"| {name} | " + " | ".join(cells) + " |")
 
 
 if __name__ == "__main__":

@@ -452,7 +452,11 @@ int main(int count, char **arguments) {
         case 'k': per_connection = atoi(optarg); break;
         case 'o': operation = optarg; break;
         case 'P': pipelining = true; break;
-        case 'S': tls = SSL_CTX_new(TLS_client_method()); break;
+        case 'S':
+            tls = SSL_CTX_new(TLS_client_method());
+            /* As most senders do, whatever the configuration of this machine prefers. */
+            SSL_CTX_set1_groups_list(tls, "X25519:P-256");
+            break;
         default: return 2;
         }
     }

@@ -14,6 +14,8 @@ PASSWORD = "secret"
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
+# As most clients do, whatever the configuration of this machine prefers.
+TLS.set_ecdh_curve("X25519")
 
 
 def connect(port, source, tls):
@@ -147,6 +149,7 @@ class Sink:
     def __init__(self, certificate, key):
         self.headers = []
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.tls.set_ecdh_curve("X25519")
         self.tls.load_cert_chain(certificate, key)
         self.tls.num_tickets = 0
 
