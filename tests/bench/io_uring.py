@@ -19,6 +19,7 @@ from run import number
 from servers import USERS, Angarium, milliseconds, until
 
 MESSAGES_PER_ACCOUNT = 1000
+UNPACED = "store.maintenance_pace=64GiB"
 PARTS = "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n{}\r\n--b\r\n{}\r\n{}--b--"
 IMAGE_FIELDS = "Content-Type: image/jpeg\r\nContent-Transfer-Encoding: base64\r\n"
 
@@ -80,7 +81,8 @@ def main():
         fill(server)
         for name, read in READS.items():
             for variant in list(variants) * options.rounds:
-                server.program, server.settings = variants[variant]
+                server.program, settings = variants[variant]
+                server.settings = [UNPACED, *settings]
                 shutil.rmtree(server.server.data / "search", ignore_errors=True)
                 server.restart(cold=True)
                 assert "cannot use io_uring" not in server.server.log_path.read_text(), "this machine forbids io_uring"

@@ -27,6 +27,7 @@ import jmap
 import large
 import logins
 import memory
+import memory_limit
 import push
 import smtp
 import web
@@ -52,6 +53,7 @@ BENCHMARKS = [
 SINGLE = [
     (memory.idle, [], []),
     (memory.memory, web.SETTINGS, []),
+    (memory_limit.limited, memory_limit.SETTINGS, []),
     (groupware.pings, groupware.CHEAP_PASSWORDS, []),
     (push.streams, push.SETTINGS, []),
     (jmap.webmail, [], []),

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares a server with 10,000 accounts and a million messages to one with ten times as many, in alternating rounds.
 
-Each account has 100 messages of 1 KiB, which have arrived in turn with those of all others. To fill the stores in time, each message
-has 20 recipients. Every measured operation is on an account that has not been used since the start.
+Every tenth account has 1,000 messages of 600 bytes. Each measured operation is on such an account that has not been used since the
+start. It needs 20 GB in the directory for temporary files.
 """
 
 import argparse
@@ -14,22 +14,24 @@ import hashlib
 import os
 import random
 import statistics
+import sys
+import time
 
 import smtp
 from imap import WORDS
 from run import number
 from servers import PASSWORD, Angarium, Connection, until
 
-MESSAGES_PER_ACCOUNT = 100
-RECIPIENTS = 20
-SESSIONS = 20
+FILLED_PART = 10
+MESSAGES_PER_ACCOUNT = 1000
+APPENDED_AT_ONCE = 250
 IMPORTED_AT_ONCE = 5000
+SESSIONS = 10
 ROUNDS = 5
-# Accounts for each round of deliveries, and as many for the logins.
-OPERATIONS = 1000
-# A login is measured without the cost of a slow hash, which does not depend on the size of the server.
+# A login is measured without a slow hash, whose cost does not depend on the size of the server.
 HASH = "{SSHA}" + base64.b64encode(hashlib.sha1(f"{PASSWORD}salt".encode()).digest() + b"salt").decode()
-SETTINGS = ["auth.argon2_memory=64KiB", "auth.argon2_iterations=1", "limits.messages_per_account=0"]
+SETTINGS = ["auth.argon2_memory=64KiB", "auth.argon2_iterations=1", "auth.scram=false"]
+BODIES = ["\r\n".join(" ".join(random.choices(WORDS, k=9)) for _ in range(8)) for _ in range(5000)]
 
 
 def address(account):
@@ -37,76 +39,8 @@ def address(account):
 
 
 def message():
-    lines = [" ".join(random.choices(WORDS, k=9)) for _ in range(14)]
-    header = f"From: a@peer.test\r\nMessage-ID: <{random.getrandbits(64)}@peer.test>\r\nSubject: {lines.pop()}\r\n\r\n"
-    return header + "\r\n".join(lines)
-
-
-def in_parallel(action, items):
-    """Gives each session its share of the items."""
-    with concurrent.futures.ThreadPoolExecutor(SESSIONS) as pool:
-        return list(pool.map(action, [items[session::SESSIONS] for session in range(SESSIONS)]))
-
-
-class Site:
-    def __init__(self, server, accounts):
-        self.server, self.accounts = server, accounts
-        self.unused = random.sample(range(accounts), accounts)
-        self.figures = collections.defaultdict(list)
-
-    def fill(self):
-        for first in range(0, self.accounts, IMPORTED_AT_ONCE):
-            rows = [f"{address(account)},{HASH}\n" for account in range(first, min(self.accounts, first + IMPORTED_AT_ONCE))]
-            self.server.server.shell("account", "import", input="address,hash\n" + "".join(rows))
-
-        for _ in range(MESSAGES_PER_ACCOUNT):
-            order = random.sample(range(self.accounts), self.accounts)
-            self.deliver([order[first : first + RECIPIENTS] for first in range(0, self.accounts, RECIPIENTS)])
-
-    def deliver(self, envelopes):
-        """Sends a message to each list of accounts, and waits until all are in their mailboxes."""
-
-        def send(share):
-            for first in range(0, len(share), 100):
-                session = smtp.Session(self.server.ports["mx"])
-                for accounts in share[first : first + 100]:
-                    recipients = "".join(f"RCPT TO:<{address(account)}>\r\n" for account in accounts)
-                    session.exchange(f"MAIL FROM:<a@peer.test>\r\n{recipients}DATA", rb"(354|[45]\d\d) ")
-                    session.ask(f"{message()}\r\n.")
-                session.socket.close()
-
-        expected = self.server.delivered() + sum(map(len, envelopes))
-        in_parallel(send, envelopes)
-        until("all messages are delivered", lambda: self.server.delivered() == expected, 600)
-
-    def cost(self, name, action):
-        before = self.server.settle()
-        result = action()
-        self.figures[f"CPU time of {name}, ms"].append((self.server.settle() - before) / OPERATIONS)
-        return result
-
-    def log_in(self, account):
-        session = Connection(self.server.ports["imap"])
-        session.until(rb"\* OK")
-        ask(session, f"LOGIN {address(account)} {PASSWORD}")
-        return session
-
-    def measure(self):
-        readers = [self.unused.pop() for _ in range(OPERATIONS)]
-        sessions = self.cost("a login", lambda: in_parallel(lambda share: list(map(self.log_in, share)), readers))
-        sessions = [session for share in sessions for session in share]
-
-        for name, command in ("a SELECT", "SELECT INBOX"), ("a first search, with its index", f"SEARCH BODY {WORDS[0]}"):
-            self.cost(name, lambda command=command: in_parallel(lambda share: [ask(session, command) for session in share], sessions))
-        for session in sessions:
-            session.socket.close()
-
-        self.cost("a delivery", lambda: self.deliver([[self.unused.pop()] for _ in range(OPERATIONS)]))
-
-    def restart(self):
-        self.figures["start, s"].append(self.server.restart())
-        self.server.settle(1)
-        self.figures["memory after the start, MiB"].append(self.server.memory_mib("Anonymous"))
+    header = f"From: a@peer.test\r\nMessage-ID: <{random.getrandbits(64)}@peer.test>\r\nSubject: {random.choice(WORDS)}\r\n"
+    return f"{header}\r\n{random.choice(BODIES)}\r\n"
 
 
 def ask(session, command):
@@ -114,26 +48,96 @@ def ask(session, command):
     assert b"A1 OK" in end, end
 
 
+def in_parallel(action, items):
+    with concurrent.futures.ThreadPoolExecutor(SESSIONS) as pool:
+        return list(pool.map(action, items))
+
+
+class Site:
+    def __init__(self, server, accounts):
+        self.server, self.accounts = server, accounts
+        self.unused = random.sample(range(accounts), accounts // FILLED_PART)
+        self.figures = collections.defaultdict(list)
+
+    def fill(self):
+        for first in range(0, self.accounts, IMPORTED_AT_ONCE):
+            rows = [f"{address(account)},{HASH}\n" for account in range(first, min(self.accounts, first + IMPORTED_AT_ONCE))]
+            self.server.server.shell("account", "import", input="address,hash\n" + "".join(rows))
+
+        in_parallel(self.fill_account, self.unused)
+        assert self.server.delivered() == len(self.unused) * MESSAGES_PER_ACCOUNT
+        self.figures["memory when it has been filled, MiB"].append(self.server.memory_mib("Anonymous"))
+        # Otherwise the first rounds would read only the newest mail.
+        random.shuffle(self.unused)
+
+    def fill_account(self, account):
+        session = self.log_in(account)
+        for _ in range(MESSAGES_PER_ACCOUNT // APPENDED_AT_ONCE):
+            texts = [message() for _ in range(APPENDED_AT_ONCE)]
+            ask(session, "APPEND INBOX " + " ".join(f"{{{len(text)}+}}\r\n{text}" for text in texts))
+        session.socket.close()
+
+    def log_in(self, account):
+        session = Connection(self.server.ports["imap"])
+        session.until(rb"\* OK")
+        ask(session, f"LOGIN {address(account)} {PASSWORD}")
+        return session
+
+    def deliver(self, account):
+        session = smtp.Session(self.server.ports["mx"])
+        for line in "MAIL FROM:<a@peer.test>", f"RCPT TO:<{address(account)}>", "DATA", f"{message()}.", "QUIT":
+            session.ask(line)
+
+    def cpu_ms(self):
+        """Exact, where /proc counts ticks of 10 ms. This is the clock that clock_getcpuclockid returns."""
+        return time.clock_gettime(~self.server.pid << 3 | 2) * 1000
+
+    def cost(self, name, action, items):
+        self.server.settle(1)
+        before = self.cpu_ms()
+        results = in_parallel(action, items)
+        self.server.settle(1)
+        self.figures[f"CPU time of {name}, ms"].append((self.cpu_ms() - before) / len(items))
+        return results
+
+    def measure(self, count):
+        sessions = self.cost("a login", self.log_in, [self.unused.pop() for _ in range(count)])
+        self.cost("a SELECT", lambda session: ask(session, "SELECT INBOX"), sessions)
+        for name in "a first search and its index", "a later search":
+            self.cost(name, lambda session: ask(session, f"SEARCH BODY {WORDS[0]}"), sessions)
+        for session in sessions:
+            session.socket.close()
+
+        expected = self.server.delivered() + count
+        self.cost("a delivery", self.deliver, [self.unused.pop() for _ in range(count)])
+        until("all messages are delivered", lambda: self.server.delivered() == expected)
+
+    def restart(self):
+        self.figures["start, s"].append(self.server.restart())
+        self.server.settle(1)
+        self.figures["memory after the start, MiB"].append(self.server.memory_mib("Anonymous"))
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=os.path.abspath)
     parser.add_argument("--accounts", type=int, default=10_000, help="of the smaller server")
+    parser.add_argument("--setting", action="append", default=[], metavar="KEY=VALUE", help="of both servers; may be repeated")
     options = parser.parse_args()
-    if options.accounts < 2 * ROUNDS * OPERATIONS:
-        parser.error(f"the rounds need {2 * ROUNDS * OPERATIONS} accounts")
 
     with contextlib.ExitStack() as stack:
         sites = []
         for accounts in options.accounts, 10 * options.accounts:
-            site = Site(stack.enter_context(Angarium("Angarium", options.program, SETTINGS).running()), accounts)
-            site.fill()
-            site.figures["memory when it has been filled, MiB"].append(site.server.memory_mib("Anonymous"))
-            sites.append(site)
+            server = stack.enter_context(Angarium("Angarium", options.program, SETTINGS + options.setting).running())
+            sites.append(Site(server, accounts))
+            sites[-1].fill()
+            print(f"{accounts} accounts are filled", file=sys.stderr)
 
         for site in sites * 3:
             site.restart()
+        # Each round takes some accounts for reading, and as many for deliveries.
         for site in sites * ROUNDS:
-            site.measure()
+            site.measure(options.accounts // FILLED_PART // (2 * ROUNDS))
 
     print("| accounts | " + " | ".join(number(site.accounts) for site in sites) + " | ratio |\n|---|--:|--:|--:|")
     for name in sites[0].figures:
