@@ -128,7 +128,7 @@ def run_command(command, options):
 def main():
     rows = {row[0].__name__: row for row in BENCHMARKS + SINGLE} | COMMANDS
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("program", type=os.path.abspath, help="a build with --profile dist")
+    parser.add_argument("program", type=os.path.abspath, help="an optimised build")
     parser.add_argument("--only", nargs="+", choices=rows, default=rows, metavar="NAME", help=f"run only these: {' '.join(rows)}")
     parser.add_argument("--skip", nargs="+", choices=rows, default=[], metavar="NAME", help="leave these out")
     parser.add_argument("--before", type=os.path.abspath, metavar="PROGRAM", help="compare with this build instead of other servers")

@@ -81,6 +81,8 @@ async def play(day, options, figures):
     for line in errors[-5:]:
         print(f"{site.name}: {line}", file=sys.stderr)
 
+    # The checks wake many clients at once, for which Dovecot needs more memory than for the day.
+    site.group.lift_limit()
     await day.verify()
     day.disconnect()
 

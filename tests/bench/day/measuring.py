@@ -63,6 +63,12 @@ class Group:
             (self.memory / ("memory.max" if self.is_unified else "memory.limit_in_bytes")).write_text(str(limit))
             (self.memory / ("memory.swap.max" if self.is_unified else "memory.swappiness")).write_text("0")
 
+    def lift_limit(self):
+        if self.is_unified:
+            (self.memory / "memory.max").write_text("max")
+        else:
+            (self.memory / "memory.limit_in_bytes").write_text("-1")
+
     def command(self, *words):
         """A command line that runs the words in the group."""
         script = 'echo $$ > "$1" && echo $$ > "$2" && shift 2 && exec "$@"'

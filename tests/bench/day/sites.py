@@ -117,7 +117,10 @@ class Angarium(Site):
 
     def create(self):
         """The first login, which is that of the loading, replaces the plain password by Argon2id."""
-        self.shell([f"domain add {DOMAIN}", *(f"account add {account} --hash '{{PLAIN}}{PASSWORD}'" for account in self.plan.accounts)])
+        accounts = self.directory / "accounts.csv"
+        accounts.write_text("address,hash\n" + "".join(f"{account},{{PLAIN}}{PASSWORD}\n" for account in self.plan.accounts))
+        self.command("domain", "add", DOMAIN)
+        self.command("account", "import", accounts)
 
     def start(self):
         tls = [f"tls.certificate={self.directory}/certificate.pem", f"tls.key={self.directory}/key.pem"]
