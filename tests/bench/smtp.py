@@ -77,7 +77,7 @@ def submission(server, domain):
 
 
 def signing(server):
-    """A user's mail is signed with RSA and Ed25519."""
+    """A user's mail goes through a smart host, and so is signed with RSA alone."""
     Load("imap", server.ports["imap"], f"-o login -n 1 -A {USERS[0]}:{server.password}").result()
     return pass_on(server, "submission", 3000, submission(server, "far.example"))
 
