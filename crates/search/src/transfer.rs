@@ -238,7 +238,10 @@ mod tests {
         #[test]
         fn a_whole_text_gives_the_same_as_its_single_bytes(text in "[A-F3a-z+/= \\t\\r\\n\\x0c!]{0,80}") {
             for encoding in [Encoding::Base64, Encoding::QuotedPrintable] {
-                let (mut held, mut bits, mut count, mut expected) = (Vec::new(), 0, 0, Vec::new());
+                let mut held = Vec::new();
+                let mut bits = 0;
+                let mut count = 0;
+                let mut expected = Vec::new();
                 for byte in text.bytes() {
                     match encoding {
                         Encoding::Base64 => expected.extend(base64(byte, &mut bits, &mut count)),

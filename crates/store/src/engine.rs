@@ -136,7 +136,7 @@ pub trait Snapshot: Send + 'static {
         Box::new(self.rows(range).map(|row| Ok(row?.0)))
     }
 
-    /// Where a value is that is stored apart from its key. It is not read for this.
+    /// The file range of a value that is stored apart from its key, without reading it.
     fn locate(&self, _key: &Key) -> Option<FileRange> {
         None
     }

@@ -44,7 +44,7 @@ pub enum PrefetchMethod {
     /// With a system call for each value.
     #[default]
     SystemCalls,
-    /// With one for all, on which threads of the kernel start the reads.
+    /// With one io_uring submission for all values.
     IoUring,
 }
 
