@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// What a connection needs while it receives or sends a large message.
 const CONNECTION_BYTES: u64 = 256 << 10;
 
-/// So many are always admitted, so that mail flows even if the accounts alone fill the memory.
+/// The limit never falls below this, even if the accounts alone fill the memory. It counts all protocols, and idle connections too.
 const MIN_CONNECTIONS: usize = 32;
 
 /// Messages to the memory guard, from its own timer.
