@@ -8,7 +8,7 @@ use crate::{
 /// Messages that are announced together.
 const WINDOW: usize = 64;
 
-/// What a command has announced. It opens messages in the order of their UIDs.
+/// How far a command has prefetched. Commands open messages by ascending UID.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Prefetch {
     last_uid: u32,

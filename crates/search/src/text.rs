@@ -261,7 +261,7 @@ pub fn fold(text: &str) -> String {
     folded
 }
 
-/// Only what is not ASCII goes through the normalizer, which is slow. It moves no mark past an ASCII character.
+/// ASCII skips the slow normalizer. The result is the same, because NFKD never reorders combining marks across an ASCII character.
 fn add_folded(mut text: &str, out: &mut String) {
     out.reserve(text.len());
     while !text.is_empty() {

@@ -9,7 +9,7 @@ use crate::sampler::process::number_after;
 /// The memory of this process against its limit, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryUse {
-    /// Without the page cache and the program's code, which the kernel can drop.
+    /// Anonymous resident memory (`RssAnon`). The page cache and the program's code are not counted.
     pub used: u64,
     /// `server.memory`
     pub limit: u64,
@@ -34,7 +34,7 @@ impl MemoryUse {
         }))
     }
 
-    /// What new connections may take. The last tenth is left for the work of those that are open.
+    /// Bytes left for new connections. A tenth of the limit is reserved for open ones.
     #[must_use]
     pub const fn room(self) -> u64 {
         (self.limit / 10 * 9).saturating_sub(self.used)
