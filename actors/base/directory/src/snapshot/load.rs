@@ -7,7 +7,7 @@ use config::{Config, RouteKind};
 use message::{AccountId, DomainName, EmailAddress, MailboxId, TenantId};
 use store::{
     apply::Change,
-    key::SYSTEM_TENANT,
+    key::{Partition, SYSTEM_TENANT},
     read::{
         ReadError,
         directory::{self, DirectoryRecord},
@@ -28,13 +28,28 @@ use super::{
     AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant, KeyCell,
 };
 
+/// Enough that each partition has many of them.
+const ACCOUNTS_AT_ONCE: usize = 8192;
+
 impl DirectorySnapshot {
     /// Reads the whole directory, as far as it can be read. Blocks.
     pub fn read(view: &View, config: &Config) -> Self {
         let mut snapshot = Self::default();
         snapshot.configure(config);
-        let unreadable = directory::everything(view, |record| snapshot.insert(view, record));
+
+        let mut accounts = Vec::new();
+        let unreadable = directory::everything(view, |record| {
+            match record {
+                DirectoryRecord::Account(tenant, id, account) => accounts.push((tenant, id, account)),
+                other => snapshot.insert(view, other),
+            }
+            if accounts.len() == ACCOUNTS_AT_ONCE {
+                snapshot.insert_accounts(view, &mut accounts);
+            }
+        });
+        snapshot.insert_accounts(view, &mut accounts);
         snapshot.unreadable = unreadable;
+
         snapshot.access = AccessIndex::read(view);
         if let Err(why) = snapshot.read_policies(view) {
             tracing::error!(target: "angarium::directory", %why, "cannot read alias domains, sender rules or global scripts");
@@ -47,6 +62,14 @@ impl DirectorySnapshot {
             }
         }
         snapshot
+    }
+
+    /// Reads the other records of these accounts in the order of their keys, so that neighbours share a read of the disk.
+    fn insert_accounts(&mut self, view: &View, accounts: &mut Vec<(TenantId, AccountId, Account)>) {
+        accounts.sort_by_cached_key(|(tenant, id, _)| (*tenant, Partition::of_account(*id), *id));
+        for (tenant, id, account) in accounts.drain(..) {
+            self.insert(view, DirectoryRecord::Account(tenant, id, account));
+        }
     }
 
     fn read_policies(&mut self, view: &View) -> Result<(), ReadError> {
