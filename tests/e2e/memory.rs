@@ -14,6 +14,14 @@ async fn a_server_without_memory_refuses_connections_and_still_takes_mail() -> R
     config.server.memory = ByteSize::mib(1);
     let node = Node::start_configured(&home, config).await?;
 
+    let mut idle = Vec::new();
+    for _ in 0..32 {
+        let mut client = node.connect("imap").await?;
+        client.expect("* OK").await?;
+        idle.push(client);
+    }
+    node.connect("imap").await?.expect("* BYE").await?;
+
     let mut admitted = Vec::new();
     for _ in 0..32 {
         admitted.push(node.smtp().await?);

@@ -7,6 +7,7 @@ use connection::{
     ConnectionStarter, Security, Session, SessionActor,
     listener::{
         acceptor::{Acceptor, AcceptorConfig, Connect, MakeConfig},
+        connection_limit::ConnectionLimit,
         proxy::Proxies,
         refusal::RefusalReplies,
     },
@@ -51,6 +52,7 @@ impl SessionServices {
 pub(super) struct ListenerFactory {
     parts: ServerParts,
     shared: SessionServices,
+    limit: ConnectionLimit,
 }
 
 impl MailScanner for ListenerFactory {
@@ -65,6 +67,7 @@ impl ListenerFactory {
         Self {
             parts: parts.clone(),
             shared: shared.clone(),
+            limit: parts.connections.clone(),
         }
     }
 
@@ -176,7 +179,7 @@ impl ListenerFactory {
             parts: Arc::new(parts),
             connections: connections.clone(),
             security: security.clone(),
-            limit: self.parts.connections.clone(),
+            limit: self.limit.clone(),
             traces: self.parts.traces.clone(),
             clock: self.parts.node.clock,
             ids: self.parts.node.ids.clone(),
@@ -233,7 +236,10 @@ pub(super) fn listeners(parts: &ServerParts, shared: &SessionServices, router: R
     let make = move |settings: &Settings, name: &str| {
         let listener = settings.of::<Config>().listeners.get(name);
         let branch = ListenerBranch {
-            factory: factory.clone(),
+            factory: ListenerFactory {
+                limit: factory.limit.for_listener(),
+                ..factory.clone()
+            },
             router: router.clone(),
             name: name.to_owned(),
             protocol: listener.map_or(Protocol::Smtp, |listener| listener.protocol),
@@ -308,7 +314,7 @@ impl ListenerBranch {
             site: self.factory.site(&parts.config).into(),
             router,
             connections: connections.clone(),
-            limit: parts.connections.clone(),
+            limit: self.factory.limit.clone(),
         });
         let connect: MakeConnect = Box::new(move |factory, config, _, security| {
             listener.site.store(factory.site(config));

@@ -5,9 +5,15 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+/// Each listener admits so many however short memory is, so that idle IMAP clients cannot keep senders out.
+const RESERVED: usize = 32;
+
 /// A limit that can be changed. Clones share it.
 #[derive(Clone, Debug)]
-pub struct ConnectionLimit(Arc<Counts>);
+pub struct ConnectionLimit {
+    all: Arc<Counts>,
+    open_on_listener: Arc<AtomicUsize>,
+}
 
 #[derive(Debug)]
 struct Counts {
@@ -19,45 +25,63 @@ struct Counts {
 
 /// Counts as an open connection until it is dropped.
 #[derive(Debug)]
-pub struct ConnectionPermit(Arc<Counts>);
+pub struct ConnectionPermit(ConnectionLimit);
 
 impl ConnectionLimit {
     /// Allows this many connections.
     #[must_use]
     pub fn new(limit: usize) -> Self {
-        Self(Arc::new(Counts {
-            open: AtomicUsize::new(0),
-            limit: AtomicUsize::new(limit),
-            affordable: AtomicUsize::new(usize::MAX),
-        }))
+        Self {
+            all: Arc::new(Counts {
+                open: AtomicUsize::new(0),
+                limit: AtomicUsize::new(limit),
+                affordable: AtomicUsize::new(usize::MAX),
+            }),
+            open_on_listener: Arc::default(),
+        }
+    }
+
+    /// The same limit, with a reserve of its own for times when memory is short.
+    #[must_use]
+    pub fn for_listener(&self) -> Self {
+        Self {
+            all: Arc::clone(&self.all),
+            open_on_listener: Arc::default(),
+        }
     }
 
     /// Counts one more connection; `None` at the limit.
     #[must_use]
     pub fn acquire(&self) -> Option<ConnectionPermit> {
-        let limit = self.0.limit.load(Relaxed).min(self.0.affordable.load(Relaxed));
+        let mut limit = self.all.limit.load(Relaxed);
+        if self.open_on_listener.load(Relaxed) >= RESERVED {
+            limit = limit.min(self.all.affordable.load(Relaxed));
+        }
+
         let more = |open: usize| (open < limit).then(|| open.saturating_add(1));
-        let open = self.0.open.fetch_update(Relaxed, Relaxed, more);
-        open.ok().map(|_| ConnectionPermit(Arc::clone(&self.0)))
+        self.all.open.fetch_update(Relaxed, Relaxed, more).ok()?;
+        self.open_on_listener.fetch_add(1, Relaxed);
+        Some(ConnectionPermit(self.clone()))
     }
 
     /// Changes the limit. Open connections above it stay open.
     pub fn resize(&self, limit: usize) {
-        self.0.limit.store(limit, Relaxed);
+        self.all.limit.store(limit, Relaxed);
     }
 
     pub(super) fn open(&self) -> usize {
-        self.0.open.load(Relaxed)
+        self.all.open.load(Relaxed)
     }
 
     pub(super) fn set_affordable(&self, limit: usize) {
-        self.0.affordable.store(limit, Relaxed);
+        self.all.affordable.store(limit, Relaxed);
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Relaxed);
+        self.0.all.open.fetch_sub(1, Relaxed);
+        self.0.open_on_listener.fetch_sub(1, Relaxed);
     }
 }
 

@@ -17,9 +17,6 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// What a connection needs while it receives or sends a large message.
 const CONNECTION_BYTES: u64 = 256 << 10;
 
-/// The limit never falls below this, even if the accounts alone fill the memory. It counts all protocols, and idle connections too.
-const MIN_CONNECTIONS: usize = 32;
-
 /// Messages to the memory guard, from its own timer.
 pub enum Msg {
     /// Measure, and set the limit.
@@ -90,8 +87,8 @@ impl State {
 /// How many connections may be open until the next measurement. Without room, those that end are not replaced.
 fn affordable(open: usize, memory: MemoryUse) -> usize {
     match memory.room() / CONNECTION_BYTES {
-        0 => MIN_CONNECTIONS,
-        more => open.saturating_add(more as usize).max(MIN_CONNECTIONS),
+        0 => 0,
+        more => open.saturating_add(more as usize),
     }
 }
 
@@ -110,7 +107,7 @@ mod tests {
         };
         assert_eq!(with(500, 800), 900);
         assert_eq!(with(500, 899), 504);
-        assert_eq!(with(500, 900), MIN_CONNECTIONS);
-        assert_eq!(with(0, 2000), MIN_CONNECTIONS);
+        assert_eq!(with(500, 900), 0);
+        assert_eq!(with(0, 2000), 0);
     }
 }
