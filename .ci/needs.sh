@@ -86,6 +86,20 @@ need_debian() (
     apt-get install -y -qq --no-install-recommends "${missing[@]}" 9>&-
 )
 
+# Cargo takes every file of a new clone for changed. So it builds in a copy of the checkout, where only files with new content get a
+# new time. A target directory of the user's own may also have builds of the checkout itself, and gets no such copy.
+copy_sources() {
+    [ "$CARGO_TARGET_DIR" = "$CACHE/target" ] || return 0
+    need_debian rsync:rsync || return
+
+    export CARGO_SOURCES=$CACHE/sources
+    rsync --recursive --links --perms --checksum --delete --exclude=/target --exclude=node_modules ./ "$CARGO_SOURCES"
+}
+
+cargo() (
+    cd "${CARGO_SOURCES:-.}" && command cargo "$@"
+)
+
 need_tools() {
     need_debian "${TOOLS[@]}"
 }

@@ -173,6 +173,7 @@ main() {
     done
 
     mkdir -p "$CACHE" || return
+    copy_sources || return
     RUN=$(mktemp -d) || return
     export RUN
     trap 'rm -r "$RUN"' EXIT
