@@ -14,8 +14,9 @@ PASSWORD = "secret"
 TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
-# As most clients do, whatever the configuration of this machine prefers.
-TLS.set_ecdh_curve("X25519")
+# As most clients do, whatever the configuration of this machine prefers. The Python of Debian 12 does not know this name.
+with contextlib.suppress(ssl.SSLError):
+    TLS.set_ecdh_curve("X25519")
 
 
 def connect(port, source, tls):
