@@ -10,6 +10,7 @@
 
 mod keys;
 mod objects;
+mod remote;
 mod restore;
 mod segment;
 pub mod snapshot;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::restore::NewStore;
 pub use self::{
     objects::RestoreBucket,
+    remote::{CONVERT_FIRST, restore_remote},
     restore::{Restored, Verified, restore, restore_part, restore_with_bucket, verify_backup},
     take::{Taken, take},
 };

@@ -49,7 +49,7 @@ pub struct SealedBlob {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
     /// Too many chunks and commands are waiting.
-    #[error("the store is overloaded, its disk is full, or its cluster has no leader")]
+    #[error("the store is overloaded, its disk is full, or its cluster or database is unavailable")]
     Overloaded,
     /// The disk is nearly full.
     #[error("not enough free space")]

@@ -8,12 +8,14 @@
 //! otherwise send its message twice. So tasks are taken from the queue only when the engine can take a batch,
 //! however long its compaction lasts.
 //!
-//! A batch for which the disk has no room changes nothing. Its commands are refused, and the committer goes on.
+//! A batch for which the disk has no room, or the database is unavailable, changes nothing. Its commands are refused,
+//! and the committer goes on.
 
 mod encryption;
+mod remote;
 
 use std::{
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -21,9 +23,9 @@ use bytes::Bytes;
 use message::id::CommandId;
 
 use crate::{
-    apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, octets_of},
+    apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, bounded, octets_of},
     command::Proposal,
-    engine::{Group, StoreError, Write},
+    engine::{Group, StoreError, Write, remote::MAX_KEY_BYTES},
     feed::Committed,
     key::{self, Key},
     propose::ProposeError,
@@ -60,6 +62,8 @@ pub(crate) struct Batch<'c> {
     pub(crate) sequence: u64,
     /// Octets of the writes, including those that later ones have replaced.
     pub(crate) octets: usize,
+    /// The first failed read of a remote engine.
+    outage: OnceLock<StoreError>,
 }
 
 impl Committer {
@@ -87,6 +91,10 @@ impl Committer {
         let mut batch = Batch::new(&self.core, self.sequence);
         batch.writes = self.deferred.clone();
         batch.reserve(tasks.len());
+        if let Some(remote) = self.core.engine.remote() {
+            batch.load_for(remote, &tasks);
+        }
+
         let mut performed = Vec::with_capacity(tasks.len());
         for queued in tasks {
             if !queued.task.is_withdrawn(&queued.reply) {
@@ -97,15 +105,21 @@ impl Committer {
 
         let sequence = batch.sequence;
         let written = batch.write();
-        if matches!(written, Err(StoreError::Full)) {
+        if matches!(written, Err(StoreError::Full | StoreError::Unavailable(_))) {
             self.refuse(performed.into_iter().map(|(queued, _)| queued).collect());
             return Ok(());
         }
 
         self.sequence = sequence;
         self.deferred = Writes::default();
+
+        // The node that takes over a database may find the batch there, so its callers must not report a refusal.
+        let failure = match self.core.engine.remote() {
+            Some(_) => ProposeError::Unknown,
+            None => ProposeError::Poisoned,
+        };
         for (Queued { reply, .. }, answer) in performed {
-            drop(reply.send(written.as_ref().map_err(|_| ProposeError::Poisoned).and(answer)));
+            drop(reply.send(written.as_ref().map_err(|_| failure.clone()).and(answer)));
         }
         written
     }
@@ -148,6 +162,7 @@ impl<'c> Batch<'c> {
             commands: 0,
             sequence,
             octets: 0,
+            outage: OnceLock::new(),
         }
     }
 
@@ -212,6 +227,10 @@ impl<'c> Batch<'c> {
             outcome,
             changes,
         } = applied.inspect_err(|_| self.core.statistics().rejected += 1)?;
+        if self.core.engine.remote().is_some() {
+            let longest = writes.keys().map(|key| key.bytes.len()).max();
+            bounded("a name", longest.unwrap_or(0), MAX_KEY_BYTES)?;
+        }
         self.encrypt_chunks(&mut writes)?;
         if keeps_result {
             let result = record::encode(&outcome).map_err(Rejected::from)?;
@@ -231,8 +250,11 @@ impl<'c> Batch<'c> {
 
     /// The value of a key after the commands of the group so far.
     fn read(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        match self.writes.get(key) {
-            Some(value) => Ok(value.clone()),
+        if let Some(value) = self.writes.get(key) {
+            return Ok(value.clone());
+        }
+        match self.core.engine.remote() {
+            Some(remote) => self.read_remote(remote, key),
             None => self.core.get(key),
         }
     }
@@ -263,6 +285,10 @@ impl<'c> Batch<'c> {
 
     /// Writes the batch and publishes its changes, so that callers find them in the feed when they are answered.
     fn write(mut self) -> Result<(), StoreError> {
+        if let Some(why) = self.outage.take() {
+            return Err(why);
+        }
+
         if !self.writes.is_empty() {
             let (writes, sync, start) = (self.take_writes(), self.commands > 0, Instant::now());
             let octets = writes.iter().map(|(key, value)| octets_of((key, value))).sum();

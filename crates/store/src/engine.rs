@@ -2,11 +2,13 @@
 
 pub mod fjall;
 pub mod memory;
+pub mod remote;
 
 use std::{ops::ControlFlow, time::Duration};
 
 use bytes::Bytes;
 
+use self::remote::RemoteEngine;
 use crate::{
     apply::Rejected,
     key::{Key, KeyRange, Keyspace},
@@ -41,11 +43,16 @@ pub trait Engine: Send + Sync + 'static {
     /// Writes a group atomically.
     ///
     /// # Errors
-    /// [`StoreError::Full`]: nothing was written. [`StoreError::Poisoned`]: the process must end.
+    /// [`StoreError::Full`] and [`StoreError::Unavailable`]: nothing was written. [`StoreError::Poisoned`]: the process must end.
     fn write(&self, group: Group) -> Result<(), StoreError>;
 
-    /// A snapshot, which later writes do not change.
+    /// A snapshot, which later writes do not change. That of a remote engine begins with its first read.
     fn snapshot(&self) -> Box<dyn Snapshot>;
+
+    /// Itself, if it is on another server.
+    fn remote(&self) -> Option<&dyn RemoteEngine> {
+        None
+    }
 
     /// Waits at most `limit` until the engine can take another batch; says whether it can. The committer asks
     /// before it takes commands from its queue, because until then their callers can withdraw them.
@@ -140,6 +147,14 @@ pub trait Snapshot: Send + 'static {
     fn locate(&self, _key: &Key) -> Option<FileRange> {
         None
     }
+
+    /// Announces reads of these keys, which a remote engine fetches in one round trip. Those reads report a failure.
+    fn preload(&self, _keys: &mut dyn Iterator<Item = Key>) {}
+
+    /// Fails if any of its reads has ended with [`StoreError::Unavailable`].
+    fn check_available(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
 }
 
 /// Compactions that an engine started by itself since it was opened.
@@ -201,6 +216,9 @@ pub enum StoreError {
     /// The disk has no room. Nothing was written, and a later write may succeed.
     #[error("the disk is full")]
     Full,
+    /// The server of a remote engine is down, or refuses. Nothing was written or is damaged, and a later attempt may succeed.
+    #[error("the database is unavailable: {0}")]
+    Unavailable(String),
 }
 
 impl From<StoreError> for Rejected {

@@ -1,5 +1,7 @@
 //! Opening a data directory: lock, format, free space, journals, engine, unfinished uploads.
 
+pub mod remote;
+
 use std::{
     fs::{self, OpenOptions, TryLockError},
     io::{self, ErrorKind, Read as _, Write as _},
@@ -33,6 +35,8 @@ pub(crate) const PREVIOUS_FORMAT: u32 = 3;
 pub(crate) const ENCRYPTED_FORMAT: u32 = 1004;
 /// The same for a store that also [seals](crate::sealing) its records.
 pub(crate) const SEALED_FORMAT: u32 = 1104;
+/// A data directory whose records are in a [remote] engine.
+const REMOTE_FORMAT: u32 = 3000;
 
 const FORMAT_TITLE: &str = "angarium store format ";
 
@@ -201,6 +205,10 @@ impl Layout {
         match disk::read_number(&path, FORMAT_TITLE) {
             Ok(format @ (PREVIOUS_FORMAT | FORMAT)) => Ok(Some(format)),
             Ok(ENCRYPTED_FORMAT | SEALED_FORMAT) => Ok(Some(FORMAT)),
+            Ok(REMOTE_FORMAT) => Err(remote::refusal(
+                &self.dir,
+                "its mail is in PostgreSQL, but store.postgres is not set",
+            )),
             Ok(found) => Err(OpenError::Format {
                 path,
                 found,
@@ -275,15 +283,15 @@ pub fn mark_encrypted(dir: &Path) -> Result<(), OpenError> {
 }
 
 /// An open data directory.
-pub(crate) struct Opened {
-    pub(crate) engine: FjallEngine,
+pub(crate) struct Opened<E> {
+    pub(crate) engine: E,
     pub(crate) mark: Mark,
     pub(crate) gauge: SpaceGauge,
     pub(crate) lock: Lock,
     pub(crate) report: OpenReport,
 }
 
-pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened, OpenError> {
+pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>, OpenError> {
     let start = Instant::now();
     let layout = Layout::of(dir);
     let lock = layout.lock()?;

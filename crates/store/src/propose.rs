@@ -11,7 +11,7 @@ pub type Answer = Result<Outcome, ProposeError>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ProposeError {
     /// Too many commands are waiting, the disk is too slow or full, or the cluster has no leader. Nothing was changed.
-    #[error("the store is overloaded, its disk is full, or its cluster has no leader")]
+    #[error("the store is overloaded, its disk is full, or its cluster or database is unavailable")]
     Overloaded,
     /// The command was rejected. Nothing was changed.
     #[error(transparent)]

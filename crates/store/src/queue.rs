@@ -41,6 +41,10 @@ pub(crate) struct Queued {
 }
 
 impl Task {
+    const fn is_discard(&self) -> bool {
+        matches!(self, Self::Discard { .. })
+    }
+
     /// Whether the caller has stopped waiting for the reply. Some tasks are done although nobody waits.
     pub(crate) fn is_withdrawn(&self, reply: &oneshot::Sender<Reply>) -> bool {
         reply.is_closed() && !matches!(self, Self::Discard { .. } | Self::Barrier)
@@ -62,6 +66,8 @@ struct Waiting {
     octets: usize,
     /// Why no more tasks are taken.
     closed: Option<ProposeError>,
+    /// Whether tasks are refused because a remote engine is unavailable.
+    is_paused: bool,
     committer_sleeps: bool,
 }
 
@@ -73,6 +79,7 @@ impl Queue {
                 tasks: VecDeque::new(),
                 octets: 0,
                 closed: None,
+                is_paused: false,
                 committer_sleeps: false,
             }),
             filled: Condvar::new(),
@@ -92,10 +99,11 @@ impl Queue {
         let is_full = octets > 0
             && (waiting.tasks.len() >= waiting.limits.max_queue
                 || waiting.octets + octets > waiting.limits.max_queue_octets);
+        let is_refused = is_full || (waiting.is_paused && !task.is_discard());
         let refusal = waiting
             .closed
             .clone()
-            .or(is_full.then_some(ProposeError::Overloaded));
+            .or(is_refused.then_some(ProposeError::Overloaded));
         if let Some(why) = refusal {
             drop(waiting);
             drop(reply.send(Err(why)));
@@ -179,6 +187,24 @@ impl Queue {
         for task in tasks {
             drop(task.reply.send(Err(why.clone())));
         }
+    }
+
+    /// Refuses all tasks until [`Self::resume`]. Deletions of chunks stay, because nobody would repeat them.
+    pub(crate) fn pause(&self) {
+        let mut waiting = self.lock();
+        waiting.is_paused = true;
+        for queued in std::mem::take(&mut waiting.tasks) {
+            if queued.task.is_discard() {
+                waiting.tasks.push_back(queued);
+            } else {
+                waiting.octets -= queued.octets;
+                drop(queued.reply.send(Err(ProposeError::Overloaded)));
+            }
+        }
+    }
+
+    pub(crate) fn resume(&self) {
+        self.lock().is_paused = false;
     }
 
     /// How many tasks and octets wait.

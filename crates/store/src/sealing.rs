@@ -165,11 +165,15 @@ impl Core {
 
     /// The newest value of a key, in clear.
     pub(crate) fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        self.unseal(key, self.engine.get(key)?)
+    }
+
+    pub(crate) fn unseal(&self, key: &Key, stored: Option<Bytes>) -> Result<Option<Bytes>, StoreError> {
         let unseal = |stored| {
             self.keyring
                 .unseal(&|key| self.key_record(key), key.space, &key.bytes, stored)
         };
-        self.engine.get(key)?.map(unseal).transpose()
+        stored.map(unseal).transpose()
     }
 
     /// Writes a group, and the files that depend on the keys in it.
@@ -191,7 +195,7 @@ impl Core {
     }
 
     fn raise_format(&self) -> Result<(), StoreError> {
-        let Some(dir) = &self.keyring.dir else {
+        let (Some(dir), None) = (&self.keyring.dir, self.engine.remote()) else {
             return Ok(());
         };
         Layout::of(dir)

@@ -17,10 +17,9 @@ use tokio::sync::{broadcast, watch};
 use crate::{
     blob::{Bucket, Keyring},
     disk::Lock,
-    engine::{Engine, Group, StoreError},
+    engine::{Engine, Group, StoreError, remote::StoreLink},
     feed::Committed,
     key::{Key, blob},
-    propose::ProposeError,
     queue::{Queue, Task},
     sequence::Mark,
     space::SpaceGauge,
@@ -29,7 +28,7 @@ use crate::{
 
 pub(crate) struct Core {
     pub(crate) engine: Box<dyn Engine>,
-    pub(crate) queue: Queue,
+    pub(crate) queue: Arc<Queue>,
     pub(crate) feed: broadcast::Sender<Arc<Vec<Committed>>>,
     pub(crate) statistics: Mutex<Statistics>,
     pub(crate) bucket: OnceLock<Arc<dyn Bucket>>,
@@ -102,9 +101,7 @@ impl Core {
 
     /// Refuses all further work after a write has failed.
     pub(crate) fn poison(&self, why: String) {
-        tracing::error!(%why, "the store has failed");
-        self.failure.send_modify(|first| _ = first.get_or_insert(why));
-        self.queue.refuse(&ProposeError::Poisoned);
+        StoreLink::to(self).poison(why);
     }
 
     /// Deletes the first chunks of a blob, unless a command refers to it.

@@ -20,7 +20,12 @@ use crate::{
     command::{Command, Proposal},
     committer::Committer,
     disk::Lock,
-    engine::{DiskUse, Engine, StoreError, fjall::recovery::RecoveringEngine, memory::MemoryEngine},
+    engine::{
+        DiskUse, Engine, StoreError,
+        fjall::recovery::RecoveringEngine,
+        memory::MemoryEngine,
+        remote::{RemoteEngine, StoreLink},
+    },
     feed::{Changes, MAX_FEED},
     key::{
         Keyspace,
@@ -93,6 +98,29 @@ impl Store {
         Ok((store, report))
     }
 
+    /// Opens the store in a remote engine. The data directory is for the node's own files. Blocks.
+    pub fn open_remote(
+        dir: &Path,
+        engine: impl RemoteEngine,
+        options: Options,
+    ) -> Result<(Self, OpenReport), OpenError> {
+        let opened = open::remote::open(dir, engine, &options)?;
+        let mut report = opened.report;
+        let files = (dir, Arc::new(opened.gauge), opened.lock, opened.mark);
+        let store = Self::start(
+            Box::new(opened.engine),
+            report.sequence,
+            options,
+            Some(files),
+            false,
+        );
+        let store = store.map_err(OpenError::io(dir))?;
+
+        let discarded = store.discard_uploads(|_| true).map_err(std::io::Error::other);
+        report.swept_uploads = discarded.map_err(OpenError::io(dir))?;
+        Ok((store, report))
+    }
+
     /// A store in memory.
     pub fn memory() -> Result<Self, StoreError> {
         Self::over(MemoryEngine::default(), Options::default())
@@ -127,10 +155,10 @@ impl Store {
             None => (None, None, None),
         };
         let owners = webhook::owners(&engine.snapshot().into());
-        let keyring = Arc::new(Keyring::of(&*engine, dir));
+        let keyring = Arc::new(Keyring::of(&*engine, dir).map_err(std::io::Error::other)?);
         let core = Arc::new(Core {
             engine,
-            queue: Queue::new(&options),
+            queue: Arc::new(Queue::new(&options)),
             feed: broadcast::Sender::new(MAX_FEED),
             statistics: Mutex::new(Statistics {
                 sequence,
@@ -149,6 +177,9 @@ impl Store {
             _lock: lock,
         });
         core.update_key_file();
+        if let Some(remote) = core.engine.remote() {
+            remote.attach(StoreLink::to(&core));
+        }
 
         let committer = Committer {
             core: Arc::clone(&core),
@@ -195,6 +226,10 @@ impl Store {
     /// Call it before commands that read a record for each of many messages; before `Append` only if the
     /// account got no mail lately, because its counters are in memory otherwise.
     pub fn read_ahead(&self, proposal: &Proposal) {
+        // There the committer reads for all commands of a group at once.
+        if self.is_remote() {
+            return;
+        }
         // The result does not matter: the committer applies the command to what is newest then.
         drop(proposal.apply(&|key| Ok(self.inner.core.get(key)?)));
     }
@@ -232,6 +267,29 @@ impl Store {
         self.inner.is_replica
     }
 
+    /// Whether its records are in a database on another server.
+    #[must_use]
+    pub fn is_remote(&self) -> bool {
+        self.inner.core.engine.remote().is_some()
+    }
+
+    /// Why that database cannot be used now.
+    #[must_use]
+    pub fn outage(&self) -> Option<StoreError> {
+        self.inner
+            .core
+            .engine
+            .remote()?
+            .outage()
+            .map(StoreError::Unavailable)
+    }
+
+    /// Why that database has refused the last write.
+    #[must_use]
+    pub fn refusal(&self) -> Option<String> {
+        self.inner.core.engine.remote()?.refusal()
+    }
+
     /// The interface for the replicated log.
     #[must_use]
     pub fn replica(&self) -> Replica {
@@ -258,6 +316,7 @@ impl Store {
             self.tenant,
         );
         view.prefetch_method = *self.inner.prefetch_method.read();
+        view.bucket = core.bucket.get().cloned();
         view
     }
 

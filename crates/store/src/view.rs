@@ -14,7 +14,7 @@ use message::id::{BlobId, TenantId};
 use parking_lot::Mutex;
 
 use crate::{
-    blob::{BlobError, EncryptionError, Keyring, is_encrypted},
+    blob::{BlobError, Bucket, EncryptionError, Keyring, is_encrypted},
     engine::{Row, Scan, Snapshot, StoreError},
     key::{Damaged, Key, KeyRange, Keyspace, Partition, SYSTEM_TENANT, tenant_of},
     prefetch::{FileRange, PrefetchMethod},
@@ -29,6 +29,8 @@ pub struct View {
     pub(crate) keyring: Arc<Keyring>,
     tenant: Option<TenantId>,
     pub(crate) prefetch_method: PrefetchMethod,
+    /// For prefetching.
+    pub(crate) bucket: Option<Arc<dyn Bucket>>,
     /// The partitions of the due index, for the tenants whose queues were read in this view.
     pub(crate) due_partitions: Mutex<BTreeMap<TenantId, Vec<Partition>>>,
 }
@@ -46,6 +48,7 @@ impl View {
             keyring,
             tenant,
             prefetch_method: PrefetchMethod::default(),
+            bucket: None,
             due_partitions: Mutex::default(),
         }
     }
@@ -99,6 +102,16 @@ impl View {
         };
         let keys = self.snapshot.keys(&range);
         Box::new(keys.map(move |bytes| Ok(Key::new(range.space, &*bytes?))))
+    }
+
+    /// Announces reads of these keys. Only a remote engine looks at them, and fetches all in one round trip.
+    pub(crate) fn preload(&self, keys: impl IntoIterator<Item = Key>) {
+        self.snapshot.preload(&mut keys.into_iter());
+    }
+
+    /// Fails if a read has found the database unavailable. Readers that skip damaged records must ask before they keep a result.
+    pub fn check_available(&self) -> Result<(), StoreError> {
+        self.snapshot.check_available()
     }
 
     /// [Prefetches](crate::prefetch) the values of these keys.

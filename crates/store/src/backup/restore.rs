@@ -107,7 +107,30 @@ fn restore_keys(
             known: FORMAT,
         }));
     }
+
     let mut store = NewStore::begin(data)?;
+    let progress = read_records(
+        (dir, &backups),
+        &manifest,
+        bucket,
+        is_wanted,
+        &mut |write| store.write(write),
+        watch,
+    )?;
+    // An old store is converted when it is opened.
+    store.finish(manifest.sequence, manifest.format)?;
+    Ok(Restored { manifest, progress })
+}
+
+/// Gives `write` the records of the new store, except for its sequence.
+pub(super) fn read_records(
+    (dir, backups): (&Path, &BackupDir),
+    manifest: &Manifest,
+    bucket: Option<RestoreBucket<'_>>,
+    is_wanted: &dyn Fn(&Key) -> bool,
+    write: &mut dyn FnMut(Write) -> Result<(), StoreError>,
+    watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
+) -> Result<BackupProgress, BackupError> {
     let (mut objects, mark_key, mut found_mark) = (ObjectRestorer::new(bucket), mark(), None);
     let mut progress = BackupProgress {
         total: Some(manifest.parts.len() as u64),
@@ -122,10 +145,7 @@ fn restore_keys(
             if !is_wanted(&record.0) {
                 return Ok(());
             }
-            Ok(objects
-                .convert(record)?
-                .into_iter()
-                .try_for_each(|write| store.write(write))?)
+            Ok(objects.convert(record)?.into_iter().try_for_each(&mut *write)?)
         })?;
         objects.upload()?;
         progress.segments += 1;
@@ -142,16 +162,14 @@ fn restore_keys(
         return Err(BackupError::unusable(dir, why));
     }
     if matches!(manifest.format, ENCRYPTED_FORMAT | SEALED_FORMAT) {
-        for (key, value) in keys::restore(dir, &manifest, found_mark.as_ref())? {
-            store.write((key, Some(value)))?;
+        for (key, value) in keys::restore(dir, manifest, found_mark.as_ref())? {
+            write((key, Some(value)))?;
         }
     }
     if let Some(usage) = objects.usage()? {
-        store.write(usage)?;
+        write(usage)?;
     }
-    // An old store is converted when it is opened.
-    store.finish(manifest.sequence, manifest.format)?;
-    Ok(Restored { manifest, progress })
+    Ok(progress)
 }
 
 /// Restores a backup into a temporary directory, checks all records and messages, and deletes the directory.
@@ -296,7 +314,7 @@ impl NewStore {
     }
 }
 
-fn require_empty(dir: &Path) -> Result<(), BackupError> {
+pub(super) fn require_empty(dir: &Path) -> Result<(), BackupError> {
     let is_empty = match fs::read_dir(dir) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) => error.kind() == ErrorKind::NotFound,

@@ -58,6 +58,9 @@ const MAX_RECORDS: usize = 8192;
 /// The most octets of values that are held in memory for a segment.
 const MAX_OCTETS: usize = 4 << 20;
 
+/// Records that are fetched from a remote engine in one round trip.
+const KEYS_AT_ONCE: usize = 256;
+
 impl Store {
     /// Takes a backup of what is committed now; see [`take`].
     pub fn backup(
@@ -147,10 +150,17 @@ struct Backup<'b, W> {
 
 impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
     fn keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
-        for key in self.view.keys(KeyRange::all(space)) {
-            self.record(key?)?;
+        let mut rest = self.view.keys(KeyRange::all(space));
+        loop {
+            let keys: Vec<_> = rest.by_ref().take(KEYS_AT_ONCE).collect::<Result<_, _>>()?;
+            if keys.is_empty() {
+                return Ok(());
+            }
+
+            self.view
+                .preload(keys.iter().filter(|key| !CHUNKS.has(key)).cloned());
+            keys.into_iter().try_for_each(|key| self.record(key))?;
         }
-        Ok(())
     }
 
     fn record(&mut self, key: Key) -> Result<(), BackupError> {
@@ -243,7 +253,9 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         for records in records.chunks_mut(OBJECTS_AT_ONCE) {
             objects::download(self.view, self.bucket, records)?;
             let unread = records.iter().filter(|(_, value)| value.is_none());
-            self.view.prefetch(unread.map(|(key, _)| key.clone()));
+            let unread = unread.map(|(key, _)| key.clone());
+            self.view.preload(unread.clone());
+            self.view.prefetch(unread);
 
             let values = records
                 .iter_mut()

@@ -49,6 +49,9 @@ pub trait Bucket: Any + Send + Sync {
     /// The stored form of a chunk, from a cache if possible. The cache grows only if the disk `has_space`.
     fn chunk(&self, object: &StoredObject, number: u32, has_space: bool) -> Result<Bytes, BucketError>;
 
+    /// Downloads objects into the cache side by side. The reads that follow report a failure.
+    fn prefetch(&self, _objects: &mut dyn Iterator<Item = StoredObject>) {}
+
     /// Downloads objects, never from a cache. There is a result for each, in their order.
     fn download_all(&self, objects: &[StoredObject]) -> Vec<Result<LoadedObject, BucketError>>;
 

@@ -62,12 +62,15 @@ pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> 
 
 impl Keyring {
     /// The keyring of an engine, whose further writes must go through [`Self::write`].
-    pub(crate) fn of(engine: &dyn Engine, dir: Option<PathBuf>) -> Self {
-        Self {
+    pub(crate) fn of(engine: &dyn Engine, dir: Option<PathBuf>) -> Result<Self, StoreError> {
+        let view = View::from(engine.snapshot());
+        let copy = key_records(&view).ok().map(RwLock::new);
+        view.check_available()?;
+        Ok(Self {
             dir,
-            copy: key_records(&engine.snapshot().into()).ok().map(RwLock::new),
+            copy,
             ..Self::default()
-        }
+        })
     }
 
     /// Writes a group to the engine, and its keys to the copy.

@@ -85,6 +85,23 @@ impl MovableSearch {
         self.position.is_none()
     }
 
+    /// Announces the reads that decide about the next so many keys.
+    pub fn preload(&self, view: &View, limit: usize) {
+        let rest = self
+            .position
+            .iter()
+            .flat_map(|start| view.keys(KeyRange::all(Keyspace::Blob).starting(start.clone())));
+        let chunks = rest
+            .map_while(Result::ok)
+            .take(limit)
+            .filter_map(|key| CHUNKS.parse(&key.bytes));
+        view.preload(
+            chunks.flat_map(|(tenant, (id, _))| {
+                [blob::blob(tenant, id), spool::message(tenant, id.id().into())]
+            }),
+        );
+    }
+
     /// The name for the next object. `None` at the end, or after many keys without a result.
     pub fn next(&mut self, view: &View, upload: Id) -> Result<Option<ObjectName>, StoreError> {
         for _ in 0..MAX_EXAMINED {

@@ -12,7 +12,7 @@ use crate::{
     key::{
         Damaged, Key, KeyRange, Keyspace, SYSTEM_TENANT, after_prefix,
         directory::{self as keys, ACCOUNTS, ADDRESSES, BANS, DOMAIN_NAMES, DOMAINS, TENANTS},
-        mailbox,
+        mailbox, people, script,
     },
     record::{
         ban::{Ban, Network},
@@ -93,6 +93,7 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
                 }
                 after = key.bytes;
             }
+            Err(StoreError::Unavailable(_)) => return lost + 1,
             Err(why) => {
                 tracing::error!(%why, "a part of the directory cannot be read: run `check store`");
                 lost += 1;
@@ -102,6 +103,19 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
         }
     }
     lost
+}
+
+/// Announces the reads that the directory makes for these accounts.
+pub fn preload_accounts(view: &View, accounts: impl Iterator<Item = (TenantId, AccountId)>) {
+    view.preload(accounts.flat_map(|(tenant, id)| {
+        [
+            mailbox::name(tenant, id, &MailboxName::inbox()),
+            mailbox::account_state(tenant, id),
+            people::profile(tenant, id),
+            script::rules(tenant, id),
+            script::list(tenant, id),
+        ]
+    }));
 }
 
 /// Octets of a key that are compared to find the end of an unreadable part.

@@ -54,9 +54,13 @@ pub struct Content {
 
 /// All mailboxes of an account, by name.
 pub fn mailboxes(view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<MailboxEntry>, StoreError> {
+    let names = names(view, tenant, account)?;
+    let keys = names.iter().map(|(_, id)| MailboxKey::new(tenant, account, *id));
+    view.preload(keys.clone().flat_map(|key| [key.mailbox(), key.state()]));
+
     let mut entries = Vec::new();
-    for (_, id) in names(view, tenant, account)? {
-        entries.extend(entry(view, MailboxKey::new(tenant, account, id))?);
+    for key in keys {
+        entries.extend(entry(view, key)?);
     }
     Ok(entries)
 }
@@ -175,6 +179,17 @@ pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>
 
 /// [Prefetches](crate::prefetch) the [content] of messages that will be read next.
 pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid)>) {
+    let messages = Vec::from_iter(messages);
+    if let Some(bucket) = &view.bucket {
+        view.preload(messages.iter().map(|(key, uid)| key.message(*uid)));
+        let object = |&(key, uid): &(MailboxKey, Uid)| {
+            let row = message(view, key, uid).ok()??;
+            super::bucket::object(view, key.tenant, row.blob(), 0).ok()?
+        };
+        // Mail moves by age, so the messages after a local one are mostly local too.
+        bucket.prefetch(&mut messages.iter().map_while(object));
+    }
+
     let keys = messages.into_iter().flat_map(|(key, uid)| {
         let row = message(view, key, uid).ok().flatten();
         row.into_iter().flat_map(move |row| {

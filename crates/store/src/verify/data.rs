@@ -54,6 +54,7 @@ pub fn verify_messages(
             match verify_blob(view, tenant, &row.blob(id)) {
                 Ok(()) => {}
                 Err(BlobError::Encryption(_)) => step.locked += 1,
+                Err(BlobError::Store(why @ StoreError::Unavailable(_))) => return Err(why),
                 Err(why) => found(Finding {
                     key: Some(key.clone()),
                     problem: format!("message data: {why}"),

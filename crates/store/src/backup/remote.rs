@@ -1,0 +1,78 @@
+//! Restoring a backup into a remote engine. Until the last write, a record marks the store as unfinished, and no server opens it.
+
+use std::{mem, ops::ControlFlow, path::Path};
+
+use bytes::Bytes;
+
+use super::{
+    BackupDir, BackupError, BackupProgress, RestoreBucket, Restored, find,
+    restore::{read_records, require_empty},
+};
+use crate::{
+    apply::octets_of,
+    engine::{Group, Write, remote::RemoteEngine},
+    open::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT, remote::restoring_key},
+    sequence,
+};
+
+/// Bytes in one transaction.
+const GROUP_BYTES: usize = 1 << 20;
+
+/// What to do with a backup that has another format than this version writes.
+pub const CONVERT_FIRST: &str =
+    "the backup is of another version: restore it without store.postgres, and take a new one from there";
+
+/// Restores a backup into an engine that is empty, or has an interrupted restore. The data directory must be new. Blocks.
+///
+/// # Errors
+/// [`BackupError`]; the restore can then be started again.
+pub fn restore_remote(
+    dir: &Path,
+    name: Option<&str>,
+    data: &Path,
+    engine: &dyn RemoteEngine,
+    bucket: Option<RestoreBucket<'_>>,
+    mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
+) -> Result<Restored, BackupError> {
+    let backups = BackupDir::open(dir)?;
+    let manifest = find(dir, name)?;
+    if ![FORMAT, ENCRYPTED_FORMAT, SEALED_FORMAT].contains(&manifest.format) {
+        return Err(BackupError::unusable(dir, CONVERT_FIRST));
+    }
+    if engine.get(&sequence::key())?.is_some() {
+        return Err(BackupError::unusable(
+            dir,
+            "the database has a store already; restore into a new one",
+        ));
+    }
+    require_empty(data)?;
+
+    if engine.get(&restoring_key())?.is_some() {
+        engine.clear()?;
+    }
+    engine.write(Group::new(vec![(restoring_key(), Some(Bytes::new()))], true))?;
+
+    let mut writes = Vec::new();
+    let mut bytes = 0;
+    let mut write = |(key, value): Write| {
+        bytes += octets_of((&key, &value));
+        writes.push((key, value));
+        if bytes < GROUP_BYTES {
+            return Ok(());
+        }
+        bytes = 0;
+        engine.write(Group::new(mem::take(&mut writes), false))
+    };
+    let progress = read_records(
+        (dir, &backups),
+        &manifest,
+        bucket,
+        &|_| true,
+        &mut write,
+        &mut watch,
+    )?;
+
+    writes.extend([sequence::write(manifest.sequence), (restoring_key(), None)]);
+    engine.write(Group::new(writes, true))?;
+    Ok(Restored { manifest, progress })
+}
