@@ -9,7 +9,10 @@ use std::{
     io,
     os::unix::fs::{FileExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -31,6 +34,7 @@ type ChunkId = (Id, u32);
 pub(crate) struct ChunkCache {
     path: PathBuf,
     file_octets: u64,
+    has_space: AtomicBool,
     /// The newer one first.
     files: Mutex<VecDeque<CacheFile>>,
 }
@@ -48,6 +52,7 @@ impl ChunkCache {
         Self {
             path: dir.join("bucket-cache"),
             file_octets: octets / 2,
+            has_space: AtomicBool::new(false),
             files: Mutex::default(),
         }
     }
@@ -59,6 +64,15 @@ impl ChunkCache {
         let mut stored = vec![0; length];
         file.read_exact_at(&mut stored, offset).ok()?;
         is_intact_chunk(&stored).then(|| stored.into())
+    }
+
+    pub(crate) fn has(&self, id: ChunkId) -> bool {
+        self.files().iter().any(|cached| cached.index.contains_key(&id))
+    }
+
+    /// Whether the disk had space at the last [`Self::trim`].
+    pub(crate) fn may_grow(&self) -> bool {
+        self.has_space.load(Relaxed)
     }
 
     /// Adds a chunk in its stored form.
@@ -81,6 +95,7 @@ impl ChunkCache {
 
     /// Drops the files that are too old, or all if the disk has no space for new mail.
     pub(crate) fn trim(&self, has_space: bool) {
+        self.has_space.store(has_space, Relaxed);
         self.files()
             .retain(|cached| has_space && cached.created.elapsed() < MAX_AGE);
     }

@@ -41,12 +41,18 @@ const PROBE: &str = "angarium-test";
 /// How often the bucket is tried during an outage.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// What one reader prefetches at once. Half of the smallest cache holds twice as much.
+const PREFETCH_BYTES: u64 = 8 << 20;
+/// Readers that prefetch at the same time. Further ones download one object after the other.
+const MAX_PREFETCHES: usize = 4;
+
 /// The bucket of a store.
 pub struct S3Bucket {
     pub(crate) client: Arc<S3Client>,
     pub(crate) cache: ChunkCache,
     runtime: Handle,
     reads: Semaphore,
+    prefetches: Semaphore,
     /// Why reads fail at once.
     pub(crate) outage: watch::Sender<Option<BucketError>>,
     failure: Mutex<Option<String>>,
@@ -74,6 +80,7 @@ impl S3Bucket {
             cache: ChunkCache::new(&config.server.data, config.bucket.cache.as_bytes()),
             runtime: handle,
             reads: Semaphore::new(config.bucket.max_reads as usize),
+            prefetches: Semaphore::new(MAX_PREFETCHES),
             outage: watch::Sender::new(None),
             failure: Mutex::default(),
             _stop: stop,
@@ -136,6 +143,13 @@ impl S3Bucket {
         }));
     }
 
+    fn keep(&self, object: &StoredObject, chunks: &[(u32, Bytes)]) {
+        let put = |(number, stored): &(u32, Bytes)| self.cache.put((object.name.upload, *number), stored);
+        if let Err(why) = chunks.iter().try_for_each(put) {
+            tracing::warn!(target: "angarium::store", %why, "cannot write the cache of the bucket");
+        }
+    }
+
     /// Downloads an object into the cache, and returns one of its chunks.
     fn fetch(&self, object: &StoredObject, number: u32, has_space: bool) -> Result<Bytes, BucketError> {
         let begun = Instant::now();
@@ -144,9 +158,8 @@ impl S3Bucket {
             .inspect_err(|why| self.note_outage(why, begun.elapsed()))?
             .chunks()?;
         self.cache.trim(has_space);
-        let put = |(number, stored): &(u32, Bytes)| self.cache.put((object.name.upload, *number), stored);
-        if has_space && let Err(why) = chunks.iter().try_for_each(put) {
-            tracing::warn!(target: "angarium::store", %why, "cannot write the cache of the bucket");
+        if has_space {
+            self.keep(object, &chunks);
         }
         let chunk = chunks.iter().find(|(other, _)| *other == number);
         chunk
@@ -170,6 +183,34 @@ impl Bucket for S3Bucket {
             return Err(unavailable("too many reads wait for it (bucket.max_reads)"));
         };
         wait_outside(|| self.fetch(object, number, has_space))
+    }
+
+    fn prefetch(&self, objects: &mut dyn Iterator<Item = StoredObject>) {
+        if self.outage.borrow().is_some() || !self.cache.may_grow() {
+            return;
+        }
+        let Ok(_permit) = self.prefetches.try_acquire() else {
+            return;
+        };
+
+        let mut bytes = 0;
+        let uncached = objects.filter(|object| !self.cache.has((object.name.upload, object.name.first)));
+        let wanted = Vec::from_iter(uncached.take_while(|object| {
+            bytes += object.octets;
+            bytes <= PREFETCH_BYTES
+        }));
+        let [first, others @ ..] = &wanted[..] else {
+            return;
+        };
+
+        wait_outside(|| {
+            // The first one alone, so that a bucket that is down does not get all these requests.
+            if self.fetch(first, first.name.first, true).is_ok() {
+                for loaded in self.download_all(others).into_iter().flatten() {
+                    self.keep(loaded.record(), &loaded.chunks().unwrap_or_default());
+                }
+            }
+        });
     }
 
     fn download_all(&self, objects: &[StoredObject]) -> Vec<Result<LoadedObject, BucketError>> {

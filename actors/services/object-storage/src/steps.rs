@@ -9,7 +9,7 @@ use message::time::Timestamp;
 use operation_schema::Problem;
 use runtime::node::Node;
 use store::{
-    blob::{LoadedObject, OBJECTS_AT_ONCE},
+    blob::LoadedObject,
     command::{Command, Offload},
     engine::StoreError,
     read::bucket::{MovableSearch, pending, unused, usage},
@@ -21,10 +21,12 @@ use crate::objects::{self, S3Bucket};
 
 /// After this time an upload cannot arrive any more: its signature has been invalid for long.
 pub(crate) const ABANDON_AFTER: Duration = Duration::from_hours(1);
+/// Objects that one step moves side by side. A step takes three round trips to the bucket, however many they are.
+const STEP_OBJECTS: usize = 192;
 /// Objects that one step deletes. This is more than it uploads, so that failed uploads do not accumulate.
-const MAX_DELETED: usize = 2 * OBJECTS_AT_ONCE;
+const MAX_DELETED: usize = 256;
 /// A step takes no further object when it has this many octets.
-const STEP_OCTETS: u64 = 8 << 20;
+const STEP_OCTETS: u64 = 16 << 20;
 
 /// Takes a step, which continues the search if there is one. Returns the octets that it has moved if there is more to do.
 pub(crate) async fn step(
@@ -115,7 +117,8 @@ async fn move_old(
 /// The objects for one step. Blocks.
 fn pack(node: &Node, search: &mut MovableSearch) -> Result<Vec<LoadedObject>, StoreError> {
     let (view, mut objects, mut octets) = (node.store.snapshot(), Vec::new(), 0);
-    while objects.len() < OBJECTS_AT_ONCE
+    search.preload(&view, 2 * STEP_OBJECTS);
+    while objects.len() < STEP_OBJECTS
         && octets < STEP_OCTETS
         && let Some(name) = search.next(&view, node.ids.id())?
     {

@@ -283,3 +283,20 @@ async fn interrupted_and_overlapping_moves_lose_nothing_and_leave_nothing() {
     assert_eq!(test.counts(), (1, [0, 1, 0]));
     text(test.store(), &blob).unwrap();
 }
+
+#[tokio::test]
+async fn the_next_messages_are_downloaded_before_they_are_read() {
+    let test = Test::new().await;
+    let blobs = [test.add(100).await, test.add(200).await, test.add(300).await];
+    test.work(31).await.unwrap();
+
+    let before = test.s3.contents().requests;
+    for _ in 0..2 {
+        let messages = (1..=3).map(|uid| (test.fixture.inbox, Uid::new(uid)));
+        read::mailbox::prefetch(&test.store().snapshot(), messages);
+        assert_eq!(test.s3.contents().requests, before + 3);
+    }
+
+    test.s3.set_fault(Some(S3Fault::Away));
+    assert!(blobs.iter().all(|blob| text(test.store(), blob).is_ok()));
+}
