@@ -130,7 +130,11 @@ pub(crate) fn document(row: &MailboxMessage) -> Document {
 
 /// For an error that is no damage: whether other messages cannot be read either.
 fn is_outage(error: &io::Error) -> Option<bool> {
-    match error.get_ref()?.downcast_ref()? {
+    let error = error.get_ref()?;
+    if store::engine::remote::is_outage(error) {
+        return Some(true);
+    }
+    match error.downcast_ref()? {
         BlobError::Bucket(why) => Some(why.is_outage()),
         BlobError::Encryption(why) => Some(!matches!(why, EncryptionError::NoTenantKey(_))),
         _ => None,

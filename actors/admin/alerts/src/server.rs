@@ -30,6 +30,7 @@ const RESERVES_AHEAD: u64 = 4;
 pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     add_cluster(report, context);
     add_disk(report, context);
+    add_database(report, context);
     add_memory(report, context);
     add_receivers(report, context.service()?);
     add_bucket(report, context).await?;
@@ -118,6 +119,15 @@ fn add_disk(report: &mut DailyReport, context: &AdminContext) {
         );
     }
     report.check("Disk", free, Some(report.at.0), &[AttentionKind::Disk]);
+}
+
+/// A database that is down needs no check: all others fail then, which raises the same alert.
+fn add_database(report: &mut DailyReport, context: &AdminContext) {
+    if let Some(why) = context.store.refusal() {
+        let what = "The database refuses changes".to_owned();
+        let problem = AttentionKind::Store.problem(what, &format!("Reason: {why}"), "today");
+        report.found.add(problem.about("database").error_if(true));
+    }
 }
 
 fn add_memory(report: &mut DailyReport, context: &AdminContext) {

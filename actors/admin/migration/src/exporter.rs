@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use message::mailbox::{Keywords, MailboxName, SEPARATOR, Uid};
 use store::{
     blob::BlobError,
+    engine::StoreError,
     key::mailbox::MailboxKey,
     prefetch::MESSAGES_AT_ONCE,
     read::mailbox::{self as read, ALL_UIDS},
@@ -85,7 +86,10 @@ pub(crate) fn read_text(
     key: MailboxKey,
     uid: Uid,
 ) -> Result<Vec<u8>, Unreadable> {
-    let content = read::content(view, key, uid).map_err(|why| Unreadable::Damaged(why.to_string()))?;
+    let content = read::content(view, key, uid);
+    view.check_available()
+        .map_err(|why| Unreadable::Outage(io::Error::other(why)))?;
+    let content = content.map_err(|why| Unreadable::Damaged(why.to_string()))?;
     let content = content.ok_or_else(|| Unreadable::Damaged("it is missing".to_owned()))?;
     match store
         .blob_reader(key.tenant, &content.blob)
@@ -93,6 +97,9 @@ pub(crate) fn read_text(
     {
         Ok(data) => Ok([content.prefix, data].concat()),
         Err(BlobError::Bucket(why)) if why.is_outage() => Err(Unreadable::Outage(io::Error::other(why))),
+        Err(BlobError::Store(why @ StoreError::Unavailable(_))) => {
+            Err(Unreadable::Outage(io::Error::other(why)))
+        }
         Err(BlobError::Encryption(why)) => Err(Unreadable::Outage(io::Error::other(why))),
         Err(why) => Err(Unreadable::Damaged(why.to_string())),
     }

@@ -12,7 +12,7 @@ use store::{
     command::Command,
     feed::{Changes, Feed},
     propose::Answer,
-    store::Store,
+    view::View,
 };
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings, boxed};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
@@ -125,8 +125,8 @@ impl Actor for DirectoryKeeper {
 /// Reads the whole directory.
 async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
     let started = Instant::now();
-    let read = move |store: &Store| DirectorySnapshot::read(&store.snapshot(), settings.of::<Config>());
-    let snapshot = args.node.read(read).await?;
+    let read = move |view: &View| DirectorySnapshot::read(view, settings.of::<Config>());
+    let snapshot = args.node.read_until_available(read).await?;
     tracing::info!(
         target: "angarium::directory", domains = snapshot.domains(), accounts = snapshot.accounts(), took = ?started.elapsed(),
         "read the directory",
@@ -140,12 +140,14 @@ async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
 
 /// Reads changed records.
 async fn update(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
-    let mut snapshot = DirectorySnapshot::clone(&args.directory.snapshot());
-    let read = move |store: &Store| {
-        snapshot.update(&store.snapshot(), &changes);
+    let before = args.directory.snapshot();
+    let read = move |view: &View| {
+        let mut snapshot = DirectorySnapshot::clone(&before);
+        snapshot.update(view, &changes);
         snapshot
     };
-    args.directory.replace(args.node.read(read).await?);
+    args.directory
+        .replace(args.node.read_until_available(read).await?);
     Ok(())
 }
 

@@ -161,14 +161,18 @@ impl Directory {
 /// The directory of a running server, or else what is in the store.
 ///
 /// # Errors
-/// When reading panicked.
+/// When reading panicked, or the database is unavailable.
 pub async fn current_snapshot(context: &AdminContext) -> Result<Arc<DirectorySnapshot>, Problem> {
     if let Ok(directory) = context.service::<Directory>() {
         return Ok(directory.snapshot());
     }
     let config = context.config();
-    let read = move |store: &Store| Arc::new(DirectorySnapshot::read(&store.snapshot(), &config));
-    Ok(context.node.read(read).await?)
+    let read = move |store: &Store| {
+        let view = store.snapshot();
+        let snapshot = DirectorySnapshot::read(&view, &config);
+        view.check_available().map(|()| Arc::new(snapshot))
+    };
+    context.node.try_read(read).await
 }
 
 /// The [format level](Node::has_format_level) of profiles, imported hashes, edited aliases, rules for many accounts, and deletions

@@ -145,17 +145,17 @@ impl State {
     }
 
     async fn read_bans(&self) -> Result<(), ActorError> {
-        let (store, now) = (self.args.node.store.clone(), self.args.node.clock.timestamp());
-        let read = move || {
+        let now = self.args.node.clock.timestamp();
+        let read = move |view: &store::view::View| {
             let mut bans = Bans::default();
-            let read = read::directory::bans(&store.snapshot(), |network, ban| {
+            let read = read::directory::bans(view, |network, ban| {
                 if ban.holds(now) {
                     bans.set(network, Some(&ban));
                 }
             });
             read.map(|()| bans)
         };
-        let bans = self.args.node.reads.run(read).await?;
+        let bans = self.args.node.read_until_available(read).await?;
         *self.args.limits.bans_mut() = bans.map_err(ActorError::because)?;
         Ok(())
     }

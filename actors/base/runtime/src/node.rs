@@ -21,6 +21,7 @@ use store::{
     read::outbound::saved,
     record::Record,
     store::Store,
+    view::View,
 };
 use supervision::ActorError;
 use tokio::sync::watch;
@@ -114,6 +115,33 @@ impl Node {
     ) -> impl Future<Output = Result<T, ActorError>> + Send {
         let store = self.store.clone();
         self.reads.run(move || read(&store))
+    }
+
+    /// Reads again and again while the database is unavailable: for state in memory, which must miss no change.
+    ///
+    /// # Errors
+    /// When `read` panicked.
+    pub async fn read_until_available<T: Send + 'static>(
+        &self,
+        read: impl Fn(&View) -> T + Send + Sync + 'static,
+    ) -> Result<T, ActorError> {
+        let read = Arc::new(read);
+        loop {
+            let read = Arc::clone(&read);
+            let attempt = self.read(move |store| {
+                if let Some(why) = store.outage() {
+                    return Err(why);
+                }
+                let view = store.snapshot();
+                let result = read(&view);
+                view.check_available().map(|()| result)
+            });
+
+            if let Ok(result) = attempt.await? {
+                return Ok(result);
+            }
+            tokio::time::sleep(OVERLOAD_PAUSE).await;
+        }
     }
 
     /// As [`Self::read`], for work that the owner of an account can make expensive, such as a Sieve script.

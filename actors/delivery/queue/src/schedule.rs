@@ -100,6 +100,7 @@ pub(crate) fn read_due_in(
         }
         Ok(page)
     });
+    view.check_available()?;
     let page = indexed.or_else(|why| {
         tracing::error!(target: "angarium::queue", %why, "cannot read the due index; reading the whole spool instead");
         due_without_index(view, tenant, queue, now, limit)

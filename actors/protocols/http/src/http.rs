@@ -26,7 +26,7 @@ use operation_schema::{Problem, ProblemKind};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use runtime::admin::{ByteStream, Download};
 use serde_json::{Value, json};
-use store::{apply::Rejected, blob::BlobError, propose::ProposeError};
+use store::{apply::Rejected, blob::BlobError, engine::remote::is_outage, propose::ProposeError};
 use tokio::sync::{Mutex, watch};
 
 /// The media type of JSON.
@@ -293,6 +293,7 @@ fn classify(problem: &Problem) -> (StatusCode, &'static str) {
             )) => INTERNAL,
             Some(ProposeError::Rejected(_)) => CONFLICT,
             Some(ProposeError::Overloaded) => UNAVAILABLE,
+            _ if is_outage(&**error) => UNAVAILABLE,
             _ if matches!(
                 error.downcast_ref(),
                 Some(BlobError::Bucket(_) | BlobError::Encryption(_))

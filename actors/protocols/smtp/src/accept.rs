@@ -95,8 +95,8 @@ impl SmtpSession {
         if why == ProposeError::Overloaded {
             return Ok(table::OVERLOADED);
         }
-        if why == ProposeError::Unknown && node.cluster.is_some() {
-            tracing::warn!(target: "angarium::smtp", %message, "the cluster has not confirmed a message; it may still be delivered");
+        if why == ProposeError::Unknown && self.is_store_shared() {
+            tracing::warn!(target: "angarium::smtp", %message, "the store has not confirmed a message; it may still be delivered");
             return Ok(table::UNCONFIRMED);
         }
         tracing::error!(target: "angarium::smtp", %message, %why, "a message was not accepted");
@@ -201,9 +201,14 @@ impl SmtpSession {
         // Queued behind the proposal, which was withdrawn with the session unless it had been applied.
         match self.parts.node.store.recall(self.tenant(), id).await {
             Ok(true) => accepted(id),
-            Err(_) if self.parts.node.cluster.is_some() => table::UNCONFIRMED,
+            Err(_) if self.is_store_shared() => table::UNCONFIRMED,
             Ok(false) | Err(_) => table::LOCAL_ERROR,
         }
+    }
+
+    /// Whether other machines may commit a message for which this one has no answer.
+    fn is_store_shared(&self) -> bool {
+        self.parts.node.cluster.is_some() || self.parts.node.store.is_remote()
     }
 
     /// The record of the message for the queue. `None` without a transaction.

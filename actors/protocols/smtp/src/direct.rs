@@ -192,7 +192,7 @@ impl DirectMail {
         session.log_end(&reply, Some(self.text.len() as u64));
         if reply == table::UNCONFIRMED {
             return Err(ActorError::because(
-                "the cluster has not confirmed the message; it may still be sent",
+                "the store has not confirmed the message; it may still be sent",
             ));
         }
         let accepted = session.message_id().filter(|_| reply.is_positive());

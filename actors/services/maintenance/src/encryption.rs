@@ -34,6 +34,8 @@ const MIN_FORMAT_LEVEL: u32 = 3;
 const SEALING_FORMAT_LEVEL: u32 = 4;
 const UPGRADE_FIRST: &str = "upgrade all nodes of the cluster first";
 const NOT_SEALED: &str = "addresses of accounts and aliases; names of folders and files; sizes, times and flags; the list of refusals";
+const NOT_SEALED_IN_DATABASE: &str = "addresses of accounts and aliases; names of folders and files; sizes, times and flags; the \
+    list of refusals; copies from before in the free space, the WAL and the backups of PostgreSQL";
 const NOT_ENCRYPTED: &str = "mail from before that time; subjects, addresses and other header fields; calendars, contacts and keys; \
     the search index. `encryption extend` encrypts them";
 const NOT_ROTATED: &str = "encryption.master_key is not the key of this store any more: if you have replaced it, run \
@@ -98,10 +100,12 @@ impl EncryptionReport {
                 (true, Ok(())) => "on",
                 (true, Err(_)) => "locked",
             };
-            let readable = if view.is_sealed()? {
-                NOT_SEALED
-            } else {
+            let readable = if !view.is_sealed()? {
                 NOT_ENCRYPTED
+            } else if store.is_remote() {
+                NOT_SEALED_IN_DATABASE
+            } else {
+                NOT_SEALED
             };
             Ok::<_, Problem>(Self {
                 state,

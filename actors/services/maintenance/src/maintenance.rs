@@ -253,6 +253,9 @@ impl State {
     /// Whether there may be space to reclaim.
     fn is_worthwhile(&self) -> bool {
         let store = &self.node.store;
+        if store.is_remote() {
+            return false;
+        }
         let commands = store.statistics().sequence.saturating_sub(self.reclaimed_at);
         commands >= MIN_COMMANDS || (commands > 0 && store.disk_use().garbage() >= MIN_GARBAGE)
     }

@@ -379,6 +379,11 @@ impl Operation for SpaceReclaim {
     type Answer = Changed<JobReport>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
+        if context.store.is_remote() {
+            return Err(Problem::failed(
+                "the store is in PostgreSQL, whose autovacuum reclaims space",
+            ));
+        }
         run_job(context, call, MaintenanceTask::Reclaim).await
     }
 }

@@ -67,7 +67,12 @@ impl DirectorySnapshot {
     /// Reads the other records of these accounts in the order of their keys, so that neighbours share a read of the disk.
     fn insert_accounts(&mut self, view: &View, accounts: &mut Vec<(TenantId, AccountId, Account)>) {
         accounts.sort_by_cached_key(|(tenant, id, _)| (*tenant, Partition::of_account(*id), *id));
+        directory::preload_accounts(view, accounts.iter().map(|(tenant, id, _)| (*tenant, *id)));
+
         for (tenant, id, account) in accounts.drain(..) {
+            if view.check_available().is_err() {
+                return;
+            }
             self.insert(view, DirectoryRecord::Account(tenant, id, account));
         }
     }

@@ -56,6 +56,10 @@ impl Node {
 
     /// Why it takes no new sessions.
     pub fn unready(&self) -> Option<String> {
+        // Without the reason, because strangers read this.
+        if self.store.outage().is_some() {
+            return Some("the database is unavailable".to_owned());
+        }
         self.cluster_state(|state| state.unready.clone())?
     }
 

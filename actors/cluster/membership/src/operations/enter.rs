@@ -127,10 +127,15 @@ fn address_towards(member: SocketAddr) -> std::io::Result<SocketAddr> {
 }
 
 fn require_alone(context: &AdminContext) -> Result<(), Problem> {
-    match start::is_member(&context.config().server.data) {
-        true => Err(Problem::failed("this node is in a cluster already")),
-        false => Ok(()),
+    if context.store.is_remote() {
+        return Err(Problem::failed(
+            "a node with store.postgres cannot be in a cluster",
+        ));
     }
+    if start::is_member(&context.config().server.data) {
+        return Err(Problem::failed("this node is in a cluster already"));
+    }
+    Ok(())
 }
 
 /// Makes the change by which this node becomes a member, and restarts a running server.

@@ -2,7 +2,7 @@
 
 use jmap::JmapError;
 use operation_schema::{Problem, ProblemKind};
-use store::{apply::Rejected, blob::BlobError, propose::ProposeError};
+use store::{apply::Rejected, blob::BlobError, engine::remote::is_outage, propose::ProposeError};
 
 /// The result of a method. A [`JmapError`] becomes a [`Problem`] like any other error, and [`explain`] gets it back.
 pub type Result<T, E = Problem> = std::result::Result<T, E>;
@@ -46,6 +46,7 @@ pub fn explain(problem: Problem) -> JmapError {
         (ProblemKind::Outdated, _) => "stateMismatch",
         (ProblemKind::TooMany(_), _) => "rateLimit",
         (ProblemKind::Unavailable | ProblemKind::NoServer, _) => "serverUnavailable",
+        (ProblemKind::Error(error), _) if is_outage(&**error) => "serverUnavailable",
         (ProblemKind::Error(error), _) => {
             if let Some(error) = error.downcast_ref::<JmapError>() {
                 return error.clone();

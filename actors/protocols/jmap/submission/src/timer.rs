@@ -266,6 +266,7 @@ fn plan(
             changes.push(OutboxChange::Wake(snooze.place, inbox(view, tenant, account)?));
         }
     }
+    view.check_available()?;
     Ok((changes, awaited))
 }
 
