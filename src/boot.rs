@@ -473,8 +473,7 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     created.with_context(|| format!("cannot create the data directory {}", data.display()))?;
     crate::old_data::convert(config, accept_truncation)?;
     let bucket = S3Bucket::open(config)?;
-    let (store, report) = Store::open(data, options(config, accept_truncation))
-        .with_context(|| format!("cannot open the store in {}", data.display()))?;
+    let (store, report) = crate::database::open(config, options(config, accept_truncation))?;
     if let Some(bucket) = bucket {
         store.set_bucket(Arc::new(bucket));
     }
@@ -499,9 +498,9 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     Ok((store, report))
 }
 
-/// Whether the data directory has a store.
+/// Whether the data directory has a store, or the configuration names a database.
 pub(crate) fn has_store(config: &Config) -> bool {
-    config.server.data.join("format").exists()
+    config.store.postgres.is_some() || config.server.data.join("format").exists()
 }
 
 fn prefetch_method(config: &Config) -> PrefetchMethod {

@@ -9,6 +9,7 @@ pub mod boot;
 pub mod certificate;
 pub mod cli;
 pub mod client;
+mod database;
 pub mod handover;
 mod legacy;
 pub mod limits;

@@ -44,7 +44,7 @@ pub(crate) async fn convert_at_start(config: &Config) -> anyhow::Result<()> {
 pub(crate) fn restore(
     directory: &Path,
     name: Option<&str>,
-    data: &Path,
+    config: &Config,
     call: &Call,
 ) -> anyhow::Result<Option<Manifest>> {
     let Some(backups) = OldBackups::find(directory) else {
@@ -54,8 +54,9 @@ pub(crate) fn restore(
         return Ok(None);
     };
 
+    anyhow::ensure!(config.store.postgres.is_none(), store::backup::CONVERT_FIRST);
     if !call.is_dry_run {
-        backups.restore(&backup, data, &mut |progress| {
+        backups.restore(&backup, &config.server.data, &mut |progress| {
             call.output
                 .progress("segments", progress.segments, progress.total);
         })?;

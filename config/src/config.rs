@@ -212,6 +212,8 @@ impl Config {
         }
         let id = self.bucket.access_key.as_deref().and_then(SecretReference::new);
         found.extend(id.map(|id| ("bucket.access_key".to_owned(), id)));
+        let url = self.store.postgres.as_deref().and_then(SecretReference::new);
+        found.extend(url.map(|url| ("store.postgres".to_owned(), url)));
         found.extend(self.certificate_references());
         found
     }

@@ -29,6 +29,7 @@ mod config;
 mod difference;
 mod draft;
 mod memory;
+mod postgres;
 mod profile;
 mod read;
 mod sample;

@@ -40,6 +40,7 @@ pub(crate) fn finish(mut draft: Draft) -> Result<Sourced, Vec<ConfigError>> {
         }
     }
     crate::memory::divide(&mut draft);
+    crate::postgres::apply(&mut draft);
     check(&mut draft);
     let errors = draft.take_errors();
     if !errors.is_empty() {

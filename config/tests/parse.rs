@@ -700,3 +700,32 @@ fn the_caches_get_shares_of_the_memory_unless_they_are_set() {
         "{errors:?}"
     );
 }
+
+#[test]
+fn the_url_of_a_database_has_no_password_and_moves_mail_early() {
+    let with = |lines: &str| {
+        parse(
+            &[Source::file("a.toml", format!("[store]\n{lines}"))],
+            Profile::Development,
+        )
+    };
+
+    let config = with("postgres = 'postgresql://mail@db:5433/mail'").unwrap();
+    assert_eq!(config.store.tier_after.as_secs(), 120);
+
+    let config = with("postgres = 'env:URL'\ntier_after = '1h'").unwrap();
+    assert_eq!(config.store.tier_after.as_secs(), 3600);
+    assert_eq!(config.secret_references()[0].0, "store.postgres");
+
+    for url in [
+        "postgres://a:hidden@db/mail",
+        "postgres://db/mail?password=hidden",
+        "host=db password=hidden",
+    ] {
+        let errors = format!("{:?}", with(&format!("postgres = '{url}'")).unwrap_err());
+        assert!(
+            errors.contains("file:/path") && !errors.contains("hidden"),
+            "{errors}"
+        );
+    }
+}

@@ -74,6 +74,11 @@ fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
 
     let config = sourced.config;
     let checked = check_files(&config)?;
+    if config.store.postgres.is_some() {
+        crate::database::check(&config)?;
+        writeln!(io::stdout(), "this version can use the database")?;
+        return Ok(checked);
+    }
 
     let data = &config.server.data;
     let needs_conversion = if crate::old_data::needs_conversion(data) {

@@ -23,11 +23,10 @@ use store::{
     backup::{self, RestoreBucket},
     options::Options,
     salvage::SalvageEvent,
-    store::Store,
 };
 
 use super::{arguments::Invocation, cluster};
-use crate::{boot, old_data};
+use crate::{boot, database, old_data};
 
 /// Create the store from a backup, in an empty data directory; or with --account, restore one account into a running server
 #[derive(Deserialize, JsonSchema)]
@@ -108,6 +107,10 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
                 (answer, Some(taken))
             }
             false => {
+                anyhow::ensure!(
+                    config.store.postgres.is_none(),
+                    "salvage reads only a store in a data directory, and store.postgres is set"
+                );
                 let Salvage { to } = serde_json::from_value(arguments)?;
                 let to = to.context("--to is required: the new data directory")?;
                 let damaged = mem::replace(&mut config.server.data, to.into());
@@ -146,7 +149,7 @@ async fn complete(
         backup_age: taken.map(|taken| Clock::system().timestamp().since(taken)),
         ..boot::options(&config, false)
     };
-    let (store, _) = Store::open(&config.server.data, options).context("cannot open the new store")?;
+    let (store, _) = database::open(&config, options).context("cannot open the new store")?;
     maintenance::encryption::set_master_key(&store, &config);
     if let Err(why) = store.check_master_key() {
         answer.result += &format!("; its mail is encrypted, and {why}");
@@ -187,7 +190,7 @@ fn failed(problem: Problem) -> anyhow::Error {
 fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(NewDataDirectory, Timestamp)> {
     let data = &config.server.data;
     let (directory, name) = (Path::new(&request.directory), request.name.as_deref());
-    let manifest = if let Some(old) = old_data::restore(directory, name, data, call)? {
+    let manifest = if let Some(old) = old_data::restore(directory, name, config, call)? {
         old
     } else if call.is_dry_run {
         let (backups, _) = backup::list(directory)?;
@@ -201,15 +204,27 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(N
         );
         let new_id = &|| ids.id();
         let bucket = bucket.as_ref().map(|bucket| RestoreBucket { bucket, new_id });
-        let restored = backup::restore_with_bucket(directory, name, data, bucket, |progress| {
+        let watch = |progress: &backup::BackupProgress| {
             call.output
                 .progress("segments", progress.segments, progress.total);
             ControlFlow::Continue(())
-        });
+        };
+        let restored = match database::connect(config)? {
+            Some(engine) => backup::restore_remote(directory, name, data, &engine, bucket, watch),
+            None => backup::restore_with_bucket(directory, name, data, bucket, watch),
+        };
         restored?.manifest
     };
-    let (name, records, data) = (manifest.name(), manifest.records, data.display());
-    let result = format!("restore backup {name} of {records} records to {data}");
+
+    let place = match config.store.postgres {
+        Some(_) => "the database".to_owned(),
+        None => data.display().to_string(),
+    };
+    let result = format!(
+        "restore backup {} of {} records to {place}",
+        manifest.name(),
+        manifest.records
+    );
     let lost = Vec::new();
     Ok((NewDataDirectory { result, lost }, manifest.at))
 }

@@ -96,6 +96,10 @@ impl Serve {
 
 /// Opens the store. A member of a cluster may first have to copy that of another node.
 async fn open(config: &Config, clock: Clock) -> anyhow::Result<(Store, OpenReport)> {
+    if config.store.postgres.is_some() {
+        return crate::database::wait_and_open(config).await;
+    }
+
     let data = &config.server.data;
     if !is_member(data) {
         crate::old_data::convert_at_start(config).await?;

@@ -19,6 +19,16 @@ const MAX_RETENTION: Duration = Duration::from_hours(3_650 * 24);
 section! {
     /// The store: mail, accounts and the queue.
     pub struct StoreConfig: Node {
+        /// Keeps all mail in PostgreSQL instead of the data directory: `postgresql://USER@HOST/DATABASE`, or for a URL with a
+        /// password a reference to a secret, such as "file:/etc/angarium/postgres".
+        postgres: Option<String> = None => Restart;
+
+        /// The most connections to PostgreSQL for reads. Writes take one more.
+        postgres_connections: u32 = 64, 16..=1_024 => Restart;
+
+        /// How long PostgreSQL may take to answer before clients get temporary errors.
+        postgres_timeout: Duration = 20 * SECOND, 2 * SECOND..=5 * MINUTE => Restart;
+
         /// The cache for data read from disk. It grows as it is used.
         cache: ByteSize = ByteSize::mib(32), ByteSize::mib(1)..=ByteSize::gib(1024) => Restart;
 
@@ -74,7 +84,8 @@ section! {
         /// disk is nearly full. With "0s" it is deleted at once.
         undelete_mail: Duration = 14 * DAY, Duration::ZERO..=MAX_RETENTION => Shared;
 
-        /// How long the data of a message stays on the local disk before it moves to the bucket, if bucket.url is set.
+        /// How long the data of a message stays on the local disk before it moves to the bucket, if bucket.url is set. With
+        /// store.postgres: "2m".
         tier_after: Duration = 30 * DAY, SECOND..=MAX_RETENTION => Shared;
 
         /// The time of day in UTC at which disk space of deleted mail is reclaimed. "23:00-01:00" is over midnight,

@@ -17,6 +17,7 @@ use parking_lot::{Mutex, MutexGuard};
 use runtime::{clock::Clock, node::Node};
 use store::{store::Store, view::View};
 use tempfile::TempDir;
+use testdb::TestDatabase;
 
 use crate::{DEADLINE, until};
 
@@ -57,6 +58,8 @@ pub struct Home {
     directory: Arc<TempDir>,
     data: PathBuf,
     settings: Arc<Mutex<Vec<String>>>,
+    /// Has the store, if the environment names a server.
+    database: Option<Arc<TestDatabase>>,
 }
 
 impl Home {
@@ -67,6 +70,7 @@ impl Home {
             data: directory.path().join("data"),
             directory: Arc::new(directory),
             settings: Arc::default(),
+            database: TestDatabase::create()?.map(Arc::new),
         };
         home.set(&SETTINGS);
         if std::env::var_os(ENCRYPTION_VARIABLE).is_some() {
@@ -135,8 +139,10 @@ impl Home {
         Ok(fs::rename(new, self.path().join("angarium.toml"))?)
     }
 
-    /// Uses another data directory, of this name.
+    /// Uses another data directory, of this name, and another database if it has one.
+    #[expect(clippy::expect_used, reason = "the same server has created the first one")]
     pub fn use_data(&mut self, name: &str) {
+        self.database = TestDatabase::create().expect("a database").map(Arc::new);
         self.data = self.path().join(name);
     }
 
@@ -144,10 +150,16 @@ impl Home {
     #[must_use]
     pub fn sources(&self) -> Sources {
         let file = self.path().join("angarium.toml");
+        let mut settings = self.settings().clone();
+        settings.extend(
+            self.database
+                .iter()
+                .map(|it| format!("store.postgres={}", it.url())),
+        );
         Sources::from(Overrides {
             config: file.exists().then_some(file),
             data: Some(self.data.clone()),
-            set: self.settings().clone(),
+            set: settings,
         })
     }
 

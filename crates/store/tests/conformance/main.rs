@@ -16,6 +16,7 @@ mod damage;
 mod generator;
 mod golden;
 mod model;
+mod postgres;
 mod run;
 mod salvages;
 

@@ -1,0 +1,87 @@
+//! Checks a database, and creates or migrates the schema `angarium` in it.
+
+use store::engine::remote::RECORD_FORMAT;
+
+use crate::{DatabaseError, connection::Connection};
+
+/// The version of a schema is the number of these that it has had. A released one never changes.
+const MIGRATIONS: [&str; 1] = [include_str!("schema/1.sql")];
+
+/// The first with `idle_session_timeout`, which takes the lock from a frozen node.
+const MIN_SERVER_VERSION: i32 = 140_000;
+
+/// Refuses a database that a power cut can destroy. Returns other ways in which it could lose acknowledged commits.
+pub(crate) async fn check_durability(connection: &Connection) -> Result<Vec<&'static str>, DatabaseError> {
+    let sql = "SELECT current_setting('server_version_num')::integer AS version,
+        current_setting('fsync')::boolean AS syncs,
+        current_setting('full_page_writes')::boolean AS writes_full_pages,
+        current_setting('synchronous_standby_names') <> '' AS has_standby";
+    let server = connection.client.query_one(sql, &[]).await?;
+    let is_true = |name| server.try_get::<_, bool>(name);
+
+    if server.try_get::<_, i32>("version")? < MIN_SERVER_VERSION {
+        return Err(DatabaseError::unusable("PostgreSQL 14 or later is required"));
+    }
+    if !is_true("syncs")? {
+        return Err(DatabaseError::unusable(
+            "it has fsync = off, so a power cut would lose accepted mail",
+        ));
+    }
+
+    let mut risks = Vec::new();
+    if !is_true("writes_full_pages")? {
+        risks.push("full_page_writes is off, which is safe only on storage that never tears a page");
+    }
+    if !is_true("has_standby")? {
+        risks.push(
+            "synchronous_standby_names is empty, so a failover is safe only if the storage is replicated",
+        );
+    }
+    Ok(risks)
+}
+
+/// The version of the schema, or 0 without one. Refuses what a later program has written.
+pub(crate) async fn version(connection: &Connection) -> Result<usize, DatabaseError> {
+    if connection
+        .query("SELECT WHERE to_regclass('shard') IS NOT NULL", &[])
+        .await?
+        .is_empty()
+    {
+        return Ok(0);
+    }
+
+    let shard = connection
+        .client
+        .query_one("SELECT schema_version, record_format FROM shard", &[])
+        .await?;
+    let version = shard.try_get::<_, i32>(0)? as usize;
+    let format = shard.try_get::<_, i32>(1)?.cast_unsigned();
+    if version > MIGRATIONS.len() || format != RECORD_FORMAT {
+        return Err(DatabaseError::Unusable(format!(
+            "it has schema {version} and store format {format}: run the version that wrote it"
+        )));
+    }
+    Ok(version)
+}
+
+/// Each migration is one transaction. The caller has the lock.
+pub(crate) async fn migrate(connection: &Connection) -> Result<(), DatabaseError> {
+    // IF NOT EXISTS would need the right to create schemas, also when an administrator has created this one.
+    if connection
+        .query("SELECT FROM pg_namespace WHERE nspname = 'angarium'", &[])
+        .await?
+        .is_empty()
+    {
+        connection.execute("CREATE SCHEMA angarium").await?;
+    }
+
+    for (version, migration) in (1..).zip(MIGRATIONS).skip(version(connection).await?) {
+        connection
+            .execute(&format!(
+                "{migration} UPDATE shard SET schema_version = {version}"
+            ))
+            .await?;
+        tracing::info!(target: "angarium::store", version, "migrated the schema of the database");
+    }
+    Ok(())
+}
