@@ -25,6 +25,7 @@ bucket         run      main     object storage in SeaweedFS
 operations     run      main     restarts, mailing lists, forwarding, personal data and encryption
 people         run      main     the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
 adoption       run      main     angarium adopt with Postfix and Dovecot: clients keep their caches, under load and with kills
+postgres       run      main     the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
 console        run      main     the app and the console in Chromium
 firefox        run      main     the main stories of the app in Firefox
 pages          run      idle     types, ESLint, format and catalogues of the pages
@@ -38,6 +39,7 @@ release        run      idle     cargo build --release, and the first steps of t
 clippy         run      idle     cargo clippy
 documentation  run      idle     cargo doc
 api            release  main     the REST API against its description, with generated requests
+postgres-e2e   release  main     the end-to-end tests with their stores in PostgreSQL
 secrets        release  main     secrets from Vault and from an imitation of AWS
 monitoring     release  main     alerts, also at Prometheus, and traces at a collector
 dist           release  main     the dist build, and the first steps of the README with that program
@@ -107,7 +109,7 @@ step_downloads() {
     need_npm firefox
     need_npm oidc
     need_page_tools
-    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr
+    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr postgresql
     need_pyspf
     need_exim
     need_corpus
@@ -236,6 +238,26 @@ step_adoption() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
     interop interop/adoption{,_faults,_remote}.py
+}
+
+# Runs `cargo test` with these arguments, and a PostgreSQL server for its stores.
+test_on_postgres() (
+    need_debian "${TOOLS[@]}" postgresql
+    cd "${CARGO_SOURCES:-.}" || exit
+    tests/interop/database.py cargo test --workspace --locked "$@"
+)
+
+step_postgres() {
+    test_on_postgres --test conformance -- --ignored postgres
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) interop interop/postgres{,_faults}.py
+}
+
+step_postgres_e2e() {
+    local skipped
+    mapfile -t skipped < <(sed -n 's/^[^#]/--skip=&/p' tests/e2e/only-on-fjall.txt)
+    test_on_postgres --test e2e -- "${skipped[@]}"
 }
 
 step_console() {

@@ -67,6 +67,7 @@ COMMANDS = {
     "restart": 'tests/bench/restart.py "$ANGARIUM" --rounds 5 --compare',
     "io_uring": 'tests/bench/io_uring.py "$ANGARIUM"',
     "scale": 'tests/bench/scale.py "$ANGARIUM"',
+    "remote": 'tests/bench/remote_storage.py "$ANGARIUM"',
     "tenants": 'python3 tests/bench/tenants.py "$ANGARIUM"',
     "import": 'tests/bench/mbox_import.py "$ANGARIUM"',
     "sizes": 'tests/bench/sizes.py "$ANGARIUM"',

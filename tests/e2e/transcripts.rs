@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, fs, mem::replace, path::Path, time::Duration};
 
 use anyhow::{Context, Result};
 use config::{ByteSize, Config, PlaintextAuth, Protocol, TlsMode};
+use futures_util::{TryStreamExt as _, stream};
 use message::header_end::{HeaderEnd, Origin};
 use testkit::{Client, DOMAIN, Home, Node, PASSWORD, without_trace};
-use tokio::task::{JoinSet, LocalSet};
 
 use self::format::{Step, Transcript, matches};
 
@@ -177,20 +177,9 @@ const PARALLEL: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn smtp() -> Result<()> {
-    let playing = async {
-        let mut running = JoinSet::new();
-        for (name, transcript) in transcripts("transcripts")? {
-            if running.len() == PARALLEL {
-                running.join_next().await.context("none runs")???;
-            }
-            running.spawn_local(play_smtp(name, transcript));
-        }
-        while let Some(ended) = running.join_next().await {
-            ended??;
-        }
-        Ok(())
-    };
-    LocalSet::new().run_until(playing).await
+    stream::iter(transcripts("transcripts")?.into_iter().map(Ok))
+        .try_for_each_concurrent(PARALLEL, |(name, transcript)| play_smtp(name, transcript))
+        .await
 }
 
 async fn play_smtp(name: String, transcript: Transcript) -> Result<()> {
