@@ -199,7 +199,8 @@ impl Bucket for S3Bucket {
             bytes += object.octets;
             bytes <= PREFETCH_BYTES
         }));
-        let [first, others @ ..] = &wanted[..] else {
+        // Together they count as one read that waits.
+        let (Some((first, others)), Ok(_read)) = (wanted.split_first(), self.reads.try_acquire()) else {
             return;
         };
 
