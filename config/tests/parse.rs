@@ -54,6 +54,8 @@ fn the_sample_has_the_defaults() {
     let all: String = lines.map(uncommented).collect();
     // A directory needs a domain.
     let all = all.replace("\ndomains = []\n", "\ndomains = [\"example.org\"]\n");
+    // The example of any text is no URL.
+    let all = all.replace("\npostgres = \"name\"\n", "\npostgres = \"env:URL\"\n");
     // Some settings of a route exclude each other.
     let (others, _) = all.split_once("[routes.example]").unwrap();
     for error in errors(&[file(&all)], Profile::Production) {
@@ -63,6 +65,7 @@ fn the_sample_has_the_defaults() {
         );
     }
     let mut config = parse(&[file(others)], Profile::Production).unwrap();
+    config.store.postgres = None;
     config.log.file = None;
     config.webhooks.ca_file = None;
     config.tenants.domain = None;
