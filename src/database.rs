@@ -12,7 +12,7 @@ use crate::{boot::open_store, systemd};
 
 const FAILED: &str = "cannot use the database (store.postgres)";
 
-/// Between two attempts of a server that waits for its database.
+/// The retry interval while the database is down or locked.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Opens the store in PostgreSQL, or else in the data directory. Blocks.

@@ -24,7 +24,7 @@ pub enum DatabaseError {
 }
 
 impl DatabaseError {
-    /// Whether waiting may help.
+    /// Whether the error is temporary, so that a retry may succeed.
     #[must_use]
     pub const fn is_temporary(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::Locked)

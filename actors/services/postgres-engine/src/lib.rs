@@ -46,7 +46,7 @@ pub struct PostgresOptions {
     pub readers: usize,
     /// The limit for connecting, for a query, and for the wait for a free connection.
     pub timeout: Duration,
-    /// Memory for the records that commands read.
+    /// The size of the write-through cache (`store.cache`).
     pub cache_bytes: u64,
 }
 

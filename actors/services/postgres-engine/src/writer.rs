@@ -39,7 +39,7 @@ const LOCK: &str =
 
 const TAKEN_OVER: &str = "another process has taken over the database, or it was restored to an earlier time";
 
-/// What others may read without waiting for a commit.
+/// The status of the writer, readable without its mutex.
 #[derive(Default)]
 pub(crate) struct Status {
     pub(crate) epoch: AtomicI64,
