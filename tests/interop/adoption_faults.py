@@ -110,8 +110,15 @@ def a_switch_is_killed_while_deliveries_are_paused(story):
     assert is_open(25)
 
 
+def a_dovecot_that_was_not_closed_is_not_reloaded(story):
+    """A reload ends sessions, and Postfix then repeats deliveries that Dovecot has stored."""
+    with old_site.imap(BOB) as client:
+        story.new.ask("adopt", *story.old.options, "--copy")
+        story.load.wait_for_more()
+        assert client.noop()[0] == "OK"
+
+
 def a_delivery_that_ends_during_the_pause_does_not_hold_the_switch_up(story):
-    story.new.ask("adopt", *story.old.options, "--copy")
     with socket.create_server(("127.0.0.1", 2527)) as silent:
         silent.settimeout(120)
         old_site.run("postqueue", "-c", story.old.directory / "etc/postfix", "-f")
@@ -173,6 +180,7 @@ CHECKS = [
     a_copy_is_killed_among_the_messages,
     a_message_that_cannot_be_read_stops_the_switch,
     a_switch_is_killed_while_deliveries_are_paused,
+    a_dovecot_that_was_not_closed_is_not_reloaded,
     a_delivery_that_ends_during_the_pause_does_not_hold_the_switch_up,
     a_switch_is_killed_while_the_ports_are_closed,
     the_old_site_opens_again_when_the_server_dies,

@@ -2,6 +2,8 @@
 
 use std::{path::Path, time::Duration};
 
+use anyhow::ensure;
+
 use super::{Dovecot, field, settings::PROTOCOLS};
 use crate::{
     processes::{self, Process},
@@ -10,6 +12,8 @@ use crate::{
 
 /// How long a session may take to end by itself.
 const GRACE: Duration = Duration::from_millis(1500);
+/// How long Dovecot may take to read its configuration again.
+const RELOAD_TIME: Duration = Duration::from_secs(60);
 
 impl Dovecot {
     pub(crate) fn is_running(&self) -> bool {
@@ -25,8 +29,8 @@ impl Dovecot {
         self.file == Path::new(crate::USUAL_DOVECOT)
     }
 
-    /// Ends all ways by which mail can change. It may be repeated.
-    pub(crate) fn close(&self) -> anyhow::Result<()> {
+    /// The services through which mail can change.
+    fn mail_services(&self) -> Vec<String> {
         let mut services = Vec::from_iter(self.has_protocol("lmtp").then(|| "lmtp".to_owned()));
         for (protocol, service, _) in PROTOCOLS
             .into_iter()
@@ -35,6 +39,12 @@ impl Dovecot {
             services.extend([format!("{service}-login"), service.to_owned()]);
             services.extend((protocol == "imap").then(|| "imap-hibernate".to_owned()));
         }
+        services
+    }
+
+    /// Ends all ways by which mail can change. It may be repeated.
+    pub(crate) fn close(&self) -> anyhow::Result<()> {
+        let services = self.mail_services();
         let services = Vec::from_iter(services.iter().map(String::as_str));
         program::text(self.command("doveadm", &[&["service", "stop"], services.as_slice()].concat()))?;
 
@@ -46,8 +56,29 @@ impl Dovecot {
         )
     }
 
+    fn is_closed(&self) -> anyhow::Result<bool> {
+        let services = self.mail_services();
+        let rows = self.rows(&["service", "status"])?;
+
+        let mut stopped = rows.iter().filter(|row| field(row, "doveadm_stop") == "y");
+        Ok(stopped.any(|row| services.iter().any(|name| name == field(row, "name"))))
+    }
+
+    /// Undoes [`close`](Self::close), and returns when Postfix may deliver again.
+    ///
+    /// That takes a reload, which ends LMTP sessions even between storing a message and saying so. Postfix would deliver that
+    /// message again. So a Dovecot that is open is left alone, and the reload, which `doveadm` only begins, is waited for.
     pub(crate) fn reopen(&self) -> anyhow::Result<()> {
-        program::text(self.command("doveadm", &["reload"])).map(drop)
+        if !self.is_closed()? {
+            return Ok(());
+        }
+        program::text(self.command("doveadm", &["reload"]))?;
+
+        ensure!(
+            processes::wait_until(RELOAD_TIME, || self.is_closed().is_ok_and(|is_closed| !is_closed)),
+            "Dovecot has not reloaded its configuration; see its log, and run this command again"
+        );
+        Ok(())
     }
 
     pub(crate) fn stop(&self) -> anyhow::Result<()> {
