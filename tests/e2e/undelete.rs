@@ -42,6 +42,26 @@ async fn accounts_and_mail_are_deleted_for_good_after_their_time() -> Result<()>
 }
 
 #[tokio::test]
+async fn mail_that_is_purged_while_it_is_listed_is_not_damage() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    let mut imap = node.imap("alice").await?;
+    for _ in 0..200 {
+        imap.append("INBOX", TEXT).await?;
+    }
+    for command in ["SELECT INBOX", "STORE 1:* +FLAGS.SILENT \\Deleted", "CLOSE"] {
+        imap.ok(command).await?;
+    }
+
+    let list = async || {
+        let mut shell = node.shell().await?;
+        while shell.run("mail deleted alice@example.org").await? != json!([]) {}
+        anyhow::Ok(())
+    };
+    tokio::try_join!(list(), list(), node.run("mail purge alice@example.org"))?;
+    node.stop().await
+}
+
+#[tokio::test]
 async fn deleted_mail_is_forgotten_when_the_server_keeps_none_unless_it_is_held() -> Result<()> {
     let node = Node::new(&[]).await?;
     node.run("hold add case --account bob@example.org").await?;

@@ -146,8 +146,12 @@ impl ArchiveScan {
             if self.query.has_envelope(&entry) {
                 work = work.saturating_sub(entry.octets);
                 let blob = blob(&view, tenant, entry.blob)?;
-                let text = store.blob_reader(tenant, &blob).whole(blob.octets);
-                let text = text.map_err(|why| Problem::failed(format!("cannot read message {id}: {why}")))?;
+                let text = match store.blob_reader(tenant, &blob).whole(blob.octets) {
+                    Ok(text) => text,
+                    // Its time in the archive has ended since the view began.
+                    Err(_) if !store.snapshot().has(&ARCHIVED.named(tenant, &id))? => continue,
+                    Err(why) => return Err(Problem::failed(format!("cannot read message {id}: {why}"))),
+                };
                 if key.as_ref().is_none_or(|key| Text::of(&text).contains(key)) {
                     let row = ArchivedRow {
                         id,

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use store::{
     blob::BlobRef,
     command::{Command, CreateMailbox, ForgetExpunged, MAX_EXPUNGED, NewMailbox, Unexpunge},
-    key::mailbox::MailboxKey,
+    key::{expunged::EXPUNGED, mailbox::MailboxKey},
     read::{
         self, expunged,
         mailbox::{self, ALL_UIDS},
@@ -98,12 +98,23 @@ fn lost(
             continue;
         }
         // One that was restored from a backup has another id.
-        match similar.get(&(message.internal_date, message.size)) {
-            Some((key, uid)) if has_same_text(store, &view, *key, *uid, &message)? => {}
-            _ => found.push((name, message)),
+        let is_restored = match similar.get(&(message.internal_date, message.size)) {
+            Some((key, uid)) => has_same_text(store, &view, *key, *uid, &message),
+            None => Ok(false),
+        };
+        match is_restored {
+            Ok(false) => found.push((name, message)),
+            Ok(true) => {}
+            Err(_) if is_forgotten(store, account.tenant, &name)? => {}
+            Err(why) => return Err(why),
         }
     }
     Ok(found)
+}
+
+/// The sweeper or `mail purge` can remove a message, and with it its text, after it was listed. Blocks.
+fn is_forgotten(store: &Store, tenant: TenantId, name: &str) -> Result<bool, Problem> {
+    Ok(!store.snapshot().has(&EXPUNGED.named(tenant, name))?)
 }
 
 /// Blocks.
@@ -142,6 +153,28 @@ pub struct DeletedMessageRow {
     size: Octets,
 }
 
+impl DeletedMessageRow {
+    /// Blocks.
+    fn read(
+        store: &Store,
+        view: &View,
+        tenant: TenantId,
+        message: &ExpungedMessage,
+    ) -> Result<Self, Problem> {
+        let blob = read::blob(view, tenant, message.blob)?;
+        let envelope = Structure::of(&store.blob_reader(tenant, &blob).chunk(0)?).envelope;
+
+        Ok(Self {
+            id: message.message.to_string(),
+            deleted: message.at.into(),
+            folder: message.mailbox.to_string(),
+            from: envelope.from.iter().find_map(|from| from.text()),
+            subject: envelope.subject.map(|subject| header_value(subject.as_bytes())),
+            size: Octets(message.size),
+        })
+    }
+}
+
 impl Operation for MailDeleted {
     const SPEC: Spec = Spec::read("mail deleted").administrators();
     type Answer = Vec<DeletedMessageRow>;
@@ -149,18 +182,14 @@ impl Operation for MailDeleted {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
         let (account, found) = self.selection.read(context).await?;
         let read = context.read(move |store: &Store| {
-            let (view, mut rows) = (store.snapshot(), Vec::new());
-            for (_, message) in found.into_iter().rev().take(MAX_LISTED) {
-                let blob = read::blob(&view, account.tenant, message.blob)?;
-                let envelope = Structure::of(&store.blob_reader(account.tenant, &blob).chunk(0)?).envelope;
-                rows.push(DeletedMessageRow {
-                    id: message.message.to_string(),
-                    deleted: message.at.into(),
-                    folder: message.mailbox.to_string(),
-                    from: envelope.from.iter().find_map(|from| from.text()),
-                    subject: envelope.subject.map(|subject| header_value(subject.as_bytes())),
-                    size: Octets(message.size),
-                });
+            let view = store.snapshot();
+            let mut rows = Vec::new();
+            for (name, message) in found.iter().rev().take(MAX_LISTED) {
+                match DeletedMessageRow::read(store, &view, account.tenant, message) {
+                    Ok(row) => rows.push(row),
+                    Err(_) if is_forgotten(store, account.tenant, name)? => {}
+                    Err(why) => return Err(why),
+                }
             }
             Ok::<_, Problem>(rows)
         });

@@ -75,8 +75,14 @@ impl QuarantinePreview {
 /// Blocks.
 fn newest(store: &Store, mut found: Vec<Quarantined>) -> Result<Vec<QuarantinePreview>, Problem> {
     found.sort_by_key(|held| Reverse(held.id));
-    let preview = |held: &Quarantined| Ok(QuarantinePreview::of(held, held.preview(store, 1)?));
-    found.iter().take(MAX_LISTED).map(preview).collect()
+
+    let mut previews = Vec::new();
+    for held in found.iter().take(MAX_LISTED) {
+        if let Some(preview) = held.short_preview(store)? {
+            previews.push(QuarantinePreview::of(held, preview));
+        }
+    }
+    Ok(previews)
 }
 
 /// Blocks.

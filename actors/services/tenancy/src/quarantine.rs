@@ -134,6 +134,17 @@ impl Quarantined {
         }
         Ok(examiner.finish().preview())
     }
+
+    /// The preview for a list. `None` if the message has left the quarantine, with its text, since it was found. Blocks.
+    ///
+    /// # Errors
+    /// When it is still there and its text cannot be read.
+    pub fn short_preview(&self, store: &Store) -> Result<Option<Preview>, Problem> {
+        match self.preview(store, 1) {
+            Err(_) if spool::message(&store.snapshot(), self.tenant, self.id)?.is_none() => Ok(None),
+            preview => preview.map(Some),
+        }
+    }
 }
 
 /// Sends a digest to each account that has new mail in quarantine, and has had no digest for `pause`. Returns their number. A digest
@@ -218,7 +229,7 @@ fn news(
             let (count, previews) = news.entry(account).or_default();
             *count += 1;
             if previews.len() < MAX_IN_DIGEST {
-                previews.push(held.preview(store, 1)?);
+                previews.extend(held.short_preview(store)?);
             }
         }
     }
