@@ -1,14 +1,22 @@
 //! Opens the store with the engine that the configuration names.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use anyhow::Context as _;
 use config::{Config, SecretReference};
 use postgres_engine::{DatabaseError, PostgresEngine, PostgresOptions};
-use runtime::secret::read_secret;
-use store::{open::OpenReport, options::Options, store::Store};
+use runtime::{clock::Clock, secret::read_secret};
+use store::{
+    backup::{self, BackupError, Manifest},
+    open::OpenReport,
+    options::Options,
+    store::Store,
+};
 
-use crate::{boot::open_store, systemd};
+use crate::{
+    boot::{self, open_store},
+    systemd,
+};
 
 const FAILED: &str = "cannot use the database (store.postgres)";
 
@@ -24,6 +32,15 @@ pub(crate) fn open(config: &Config, options: Options) -> anyhow::Result<(Store, 
             Store::open(data, options).with_context(|| format!("cannot open the store in {}", data.display()))
         }
     }
+}
+
+/// Makes the store that `restore` writes the one of the data directory. Blocks.
+pub(crate) fn install_restored(
+    config: &Config,
+    restore: impl FnOnce(&Path) -> Result<Manifest, BackupError>,
+) -> Result<Manifest, BackupError> {
+    let now = || Clock::system().timestamp();
+    backup::install(&config.server.data, boot::options(config, false), now, restore)
 }
 
 /// Locks the database, if there is one. Blocks.

@@ -16,7 +16,7 @@ use runtime::admin::Call;
 use serde_json::{Value, json};
 use store::backup::Manifest;
 
-use crate::{boot::options, privileges, systemd};
+use crate::{boot::options, database::install_restored, privileges, systemd};
 
 pub(crate) use legacy::{needs_conversion, salvage};
 
@@ -56,9 +56,12 @@ pub(crate) fn restore(
 
     anyhow::ensure!(config.store.postgres.is_none(), store::backup::CONVERT_FIRST);
     if !call.is_dry_run {
-        backups.restore(&backup, &config.server.data, &mut |progress| {
-            call.output
-                .progress("segments", progress.segments, progress.total);
+        install_restored(config, |data| {
+            backups.restore(&backup, data, &mut |progress| {
+                call.output
+                    .progress("segments", progress.segments, progress.total);
+            })?;
+            Ok(backup.clone())
         })?;
     }
     Ok(Some(backup))

@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use store::{
     backup::{self, RestoreBucket},
-    options::Options,
     salvage::SalvageEvent,
 };
 
@@ -145,10 +144,7 @@ async fn complete(
     mut answer: NewDataDirectory,
     taken: Option<Timestamp>,
 ) -> anyhow::Result<End<JsonAnswer>> {
-    let options = Options {
-        backup_age: taken.map(|taken| Clock::system().timestamp().since(taken)),
-        ..boot::options(&config, false)
-    };
+    let options = boot::options(&config, false);
     let (store, _) = database::open(&config, options).context("cannot open the new store")?;
     maintenance::encryption::set_master_key(&store, &config);
     if let Err(why) = store.check_master_key() {
@@ -209,11 +205,15 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(N
                 .progress("segments", progress.segments, progress.total);
             ControlFlow::Continue(())
         };
-        let restored = match database::connect(config)? {
-            Some(engine) => backup::restore_remote(directory, name, data, &engine, bucket, watch),
-            None => backup::restore_with_bucket(directory, name, data, bucket, watch),
-        };
-        restored?.manifest
+        let now = || Clock::system().timestamp();
+        match database::connect(config)? {
+            Some(engine) => {
+                backup::restore_remote(directory, name, data, &engine, bucket, now, watch)?.manifest
+            }
+            None => database::install_restored(config, |data| {
+                Ok(backup::restore_with_bucket(directory, name, data, bucket, watch)?.manifest)
+            })?,
+        }
     };
 
     let place = match config.store.postgres {

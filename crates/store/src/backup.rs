@@ -8,6 +8,7 @@
 //! The manifest is written last: an interrupted backup leaves segments without a manifest, which the next one
 //! uses.
 
+mod install;
 mod keys;
 mod objects;
 mod remote;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::restore::NewStore;
 pub use self::{
+    install::install,
     objects::RestoreBucket,
     remote::{CONVERT_FIRST, restore_remote},
     restore::{Restored, Verified, restore, restore_part, restore_with_bucket, verify_backup},

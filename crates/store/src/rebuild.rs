@@ -11,11 +11,11 @@ mod holds;
 mod mailboxes;
 mod spool;
 
-use std::{ops::ControlFlow, time::Duration};
+use std::{mem, ops::ControlFlow, time::Duration};
 
 pub(crate) use self::holds::hold_all_tenants;
 use crate::{
-    engine::{Engine, Group, StoreError},
+    engine::{Engine, Group, StoreError, Write},
     key::{
         Damaged, Key, TableId,
         blob::UPLOADS,
@@ -104,6 +104,8 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
         lost: &|_| {},
     };
     let view = rebuild.view();
+    let mut writer = GroupWriter::new(engine);
+
     for row in ACCOUNT_STATES.all(&view)? {
         let (tenant, id, row) = row?;
         let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
@@ -114,8 +116,11 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
             next_uid_validity: UidValidity::new(row.next_uid_validity.get().saturating_add(advance)),
             ..row
         };
-        rebuild.put(&mailbox::account_state(tenant, id), &state)?;
+        writer.put(mailbox::account_state(tenant, id), &state)?;
     }
+
+    // Mailboxes take the new MODSEQ of their account.
+    writer.flush()?;
     for row in STATES.all(&view)? {
         let (tenant, id, row) = row?;
         let account: Option<AccountState> = rebuild.get(&mailbox::account_state(tenant, row.owner))?;
@@ -126,8 +131,9 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
             vanished_floor: modseq,
             ..row
         };
-        rebuild.put(&MailboxKey::new(tenant, row.owner, id).state(), &state)?;
+        writer.put(MailboxKey::new(tenant, row.owner, id).state(), &state)?;
     }
+
     for row in COLLECTION_STATES.all(&view)? {
         let (tenant, id, row) = row?;
         let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
@@ -137,9 +143,41 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
             floor: modseq,
             ..row
         };
-        rebuild.put(&MailboxKey::new(tenant, row.owner, id).collection_state(), &state)?;
+        writer.put(MailboxKey::new(tenant, row.owner, id).collection_state(), &state)?;
     }
-    Ok(())
+    writer.flush()
+}
+
+/// Writes small records in groups, because a remote engine commits and syncs each group.
+struct GroupWriter<'e> {
+    engine: &'e dyn Engine,
+    writes: Vec<Write>,
+}
+
+impl<'e> GroupWriter<'e> {
+    const GROUP_RECORDS: usize = 1000;
+
+    const fn new(engine: &'e dyn Engine) -> Self {
+        Self {
+            engine,
+            writes: Vec::new(),
+        }
+    }
+
+    fn put<R: Record>(&mut self, key: Key, row: &R) -> Result<(), StoreError> {
+        self.writes.push((key, Some(encode(row).map_err(impossible)?)));
+        if self.writes.len() < Self::GROUP_RECORDS {
+            return Ok(());
+        }
+        self.flush()
+    }
+
+    fn flush(&mut self) -> Result<(), StoreError> {
+        if self.writes.is_empty() {
+            return Ok(());
+        }
+        self.engine.write(Group::new(mem::take(&mut self.writes), false))
+    }
 }
 
 fn advanced(uid_validity: UidValidity) -> UidValidity {

@@ -3,6 +3,7 @@
 use std::{mem, ops::ControlFlow, path::Path};
 
 use bytes::Bytes;
+use message::time::Timestamp;
 
 use super::{
     BackupDir, BackupError, BackupProgress, RestoreBucket, Restored, find,
@@ -12,6 +13,7 @@ use crate::{
     apply::octets_of,
     engine::{Group, Write, remote::RemoteEngine},
     open::{ENCRYPTED_FORMAT, FORMAT, SEALED_FORMAT, remote::restoring_key},
+    rebuild::advance_counters,
     sequence,
 };
 
@@ -22,7 +24,8 @@ const GROUP_BYTES: usize = 1 << 20;
 pub const CONVERT_FIRST: &str =
     "the backup is of another version: restore it without store.postgres, and take a new one from there";
 
-/// Restores a backup into an engine that is empty, or has an interrupted restore. The data directory must be new. Blocks.
+/// Restores a backup into an engine that is empty, or has an interrupted restore. The data directory must be new. The counters
+/// are advanced by the age of the backup. Blocks.
 ///
 /// # Errors
 /// [`BackupError`]; the restore can then be started again.
@@ -32,6 +35,7 @@ pub fn restore_remote(
     data: &Path,
     engine: &dyn RemoteEngine,
     bucket: Option<RestoreBucket<'_>>,
+    now: impl FnOnce() -> Timestamp,
     mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open(dir)?;
@@ -72,7 +76,10 @@ pub fn restore_remote(
         &mut watch,
     )?;
 
-    writes.extend([sequence::write(manifest.sequence), (restoring_key(), None)]);
-    engine.write(Group::new(writes, true))?;
+    engine.write(Group::new(writes, false))?;
+    advance_counters(engine, now().since(manifest.at))?;
+
+    let last = vec![sequence::write(manifest.sequence), (restoring_key(), None)];
+    engine.write(Group::new(last, true))?;
     Ok(Restored { manifest, progress })
 }

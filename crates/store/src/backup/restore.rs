@@ -55,7 +55,8 @@ pub(super) const MAX_FINDINGS: usize = 1000;
 
 pub(super) const CACHE_OCTETS: u64 = 32 << 20;
 
-/// Restores a backup, the newest one unless named, into a new data directory. Blocks.
+/// Restores a backup, the newest one unless named, into a new data directory. For a store that will serve mail clients, call it
+/// through [`install`](super::install). Blocks.
 ///
 /// # Errors
 /// [`BackupError`]; then there is no data directory, and the restoration can be started again.
@@ -242,7 +243,7 @@ pub(super) fn unfinished(data: &Path) -> Layout {
 }
 
 /// Deletes what an interrupted run has left. Fails if another process is still writing it.
-fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
+pub(super) fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
     let layout = unfinished(data);
     if layout.lock.is_file() {
         drop(layout.lock()?);

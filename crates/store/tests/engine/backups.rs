@@ -1,9 +1,9 @@
 //! Backups of a running store: incremental, interrupted, damaged, restored.
 
-use std::{error::Error as _, fs, ops::ControlFlow, time::Duration};
+use std::{error::Error as _, fs, ops::ControlFlow, panic::catch_unwind, path::Path, time::Duration};
 
 use store::{
-    backup::{BackupError, BackupProgress, list, prune, restore, verify_backup},
+    backup::{BackupError, BackupProgress, install, list, prune, restore, verify_backup},
     options::Options,
     read::mailbox,
     store::Store,
@@ -221,4 +221,30 @@ fn a_second_restore_skips_the_uids_that_were_used_after_the_first() {
         [first, second].map(|store| mailbox::state(&store.snapshot(), inbox()).unwrap().unwrap());
     assert!(second.uid_next >= first.uid_next);
     assert!(second.highest_modseq > first.highest_modseq);
+}
+
+#[test]
+fn a_restored_store_gets_its_name_only_with_advanced_uids() {
+    let dir = TempDir::new().unwrap();
+    let [data, backup, new] = ["data", "backup", "new"].map(|name| dir.path().join(name));
+    let store = filled(&data, 3);
+    store.backup(&backup, NOW, go_on).unwrap();
+    propose(&store, (10..20).map(|number| small(&store, number)));
+    propose(&store, (10..20).map(append));
+    let uid_next = |store: &Store| {
+        mailbox::state(&store.snapshot(), inbox())
+            .unwrap()
+            .unwrap()
+            .uid_next
+    };
+    let write = |staged: &Path| restore(&backup, None, staged, go_on).map(|restored| restored.manifest);
+
+    // The clock is read after the last record is written. A panic there cleans up as little as a kill.
+    let killed = catch_unwind(|| install(&new, options(), || panic!("killed"), write));
+    assert!(killed.is_err());
+    assert!(!new.exists());
+
+    install(&new, options(), || NOW, write).unwrap();
+    assert!(uid_next(&open(&new)) >= uid_next(&store));
+    assert!(!dir.path().join("new.unfinished").exists());
 }
