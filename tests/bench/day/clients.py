@@ -11,12 +11,18 @@ from network import HOSTNAME, IMAP_PORT, MX_PORT, SINK_PORT, SUBMISSION_PORT
 
 PASSWORD = "secret"
 
-TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+
+def tls_context(side):
+    """Uses X25519 as most software does, whatever this machine prefers. The Python of Debian 12 does not know that name."""
+    context = ssl.SSLContext(side)
+    with contextlib.suppress(ssl.SSLError):
+        context.set_ecdh_curve("X25519")
+    return context
+
+
+TLS = tls_context(ssl.PROTOCOL_TLS_CLIENT)
 TLS.check_hostname = False
 TLS.verify_mode = ssl.CERT_NONE
-# As most clients do, whatever the configuration of this machine prefers. The Python of Debian 12 does not know this name.
-with contextlib.suppress(ssl.SSLError):
-    TLS.set_ecdh_curve("X25519")
 
 
 def connect(port, source, tls):
@@ -149,8 +155,7 @@ class Sink:
 
     def __init__(self, certificate, key):
         self.headers = []
-        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        self.tls.set_ecdh_curve("X25519")
+        self.tls = tls_context(ssl.PROTOCOL_TLS_SERVER)
         self.tls.load_cert_chain(certificate, key)
         self.tls.num_tickets = 0
 
