@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the spam filter on the SpamAssassin corpus, beside bogofilter and SpamAssassin's Bayes (docs/performance.md).
+"""Measures the spam filter on the SpamAssassin corpus, beside bogofilter and SpamAssassin's Bayes (docs/spam-accuracy.md).
 
     cargo build --release -p spam-classifier --example classify
     tests/filter/evaluate.py target/release/examples/classify CACHE [PART...]

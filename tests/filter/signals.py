@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fits and measures the built-in signals on the corpora of corpora.py (docs/performance.md).
+"""Fits and measures the built-in signals on the corpora of corpora.py (docs/spam-accuracy.md).
 
     cargo build --release -p spam-signals -p spam-classifier --examples
     tests/filter/signals.py target/release/examples CORPORA [PART...]
