@@ -34,7 +34,7 @@ pub(crate) fn open(config: &Config, options: Options) -> anyhow::Result<(Store, 
     }
 }
 
-/// Makes the store that `restore` writes the one of the data directory. Blocks.
+/// Runs `restore` in a staging directory, advances the UIDs, and renames it to the data directory. Blocks.
 pub(crate) fn install_restored(
     config: &Config,
     restore: impl FnOnce(&Path) -> Result<Manifest, BackupError>,

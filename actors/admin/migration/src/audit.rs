@@ -148,7 +148,7 @@ impl ArchiveScan {
                 let blob = blob(&view, tenant, entry.blob)?;
                 let text = match store.blob_reader(tenant, &blob).whole(blob.octets) {
                     Ok(text) => text,
-                    // Its time in the archive has ended since the view began.
+                    // Its retention has expired since the snapshot was taken.
                     Err(_) if !store.snapshot().has(&ARCHIVED.named(tenant, &id))? => continue,
                     Err(why) => return Err(Problem::failed(format!("cannot read message {id}: {why}"))),
                 };

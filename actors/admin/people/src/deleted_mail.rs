@@ -112,7 +112,7 @@ fn lost(
     Ok(found)
 }
 
-/// The sweeper or `mail purge` can remove a message, and with it its text, after it was listed. Blocks.
+/// Whether the sweeper or `mail purge` has purged the message and its body since it was listed. Blocks.
 fn is_forgotten(store: &Store, tenant: TenantId, name: &str) -> Result<bool, Problem> {
     Ok(!store.snapshot().has(&EXPUNGED.named(tenant, name))?)
 }

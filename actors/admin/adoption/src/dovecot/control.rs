@@ -12,7 +12,7 @@ use crate::{
 
 /// How long a session may take to end by itself.
 const GRACE: Duration = Duration::from_millis(1500);
-/// How long Dovecot may take to read its configuration again.
+/// The timeout for `doveadm reload` to take effect.
 const RELOAD_TIME: Duration = Duration::from_secs(60);
 
 impl Dovecot {
@@ -42,7 +42,7 @@ impl Dovecot {
         services
     }
 
-    /// Ends all ways by which mail can change. It may be repeated.
+    /// Stops the services of LMTP and of mail clients, and ends their sessions. Idempotent.
     pub(crate) fn close(&self) -> anyhow::Result<()> {
         let services = self.mail_services();
         let services = Vec::from_iter(services.iter().map(String::as_str));
