@@ -125,7 +125,8 @@ impl Actor for DirectoryKeeper {
 /// Reads the whole directory.
 async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
     let started = Instant::now();
-    let read = move |view: &View| DirectorySnapshot::read(view, settings.of::<Config>());
+    let store = args.node.store.clone();
+    let read = move |view: &View| DirectorySnapshot::read_with(view, Some(&store), settings.of::<Config>());
     let snapshot = args.node.read_until_available(read).await?;
     tracing::info!(
         target: "angarium::directory", domains = snapshot.domains(), accounts = snapshot.accounts(), took = ?started.elapsed(),

@@ -1,5 +1,6 @@
 //! A snapshot of the directory: finds out where mail for an address goes, and who may log in and send.
 
+mod account_reader;
 mod groups;
 mod load;
 mod local_users;

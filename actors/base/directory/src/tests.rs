@@ -277,6 +277,23 @@ async fn no_change_is_missed_while_the_directory_is_read() {
 }
 
 #[tokio::test]
+async fn several_threads_read_the_same_as_one() {
+    let fixture = Fixture::new().await;
+    for number in 3..20 {
+        let create = create_account(DEFAULT_TENANT, number, &format!("user{number}@example.org"));
+        fixture.store.propose(fixture.proposal(create)).await.unwrap();
+    }
+
+    let accounts = Vec::from_iter((3..20).map(account));
+    let view = fixture.store.snapshot();
+    let by_one = DirectorySnapshot::read(&view, &fixture.config);
+    let by_several = DirectorySnapshot::read_with(&view, Some(&fixture.store), &fixture.config);
+    assert!(by_one.accounts() > accounts.len());
+    assert_eq!(by_several.accounts(), by_one.accounts());
+    assert_eq!(described(&by_several, &accounts), described(&by_one, &accounts));
+}
+
+#[tokio::test]
 async fn what_can_be_read_is_served() {
     let disk = BadDisk::default();
     let store = Store::over(disk.clone(), Options::default()).unwrap();

@@ -8,6 +8,7 @@ use message::{
 
 use super::{Page, ReadError, record, undamaged};
 use crate::{
+    apply::Change,
     engine::StoreError,
     key::{
         Damaged, Key, KeyRange, Keyspace, SYSTEM_TENANT, after_prefix,
@@ -107,15 +108,34 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
 
 /// Announces the reads that the directory makes for these accounts.
 pub fn preload_accounts(view: &View, accounts: impl Iterator<Item = (TenantId, AccountId)>) {
-    view.preload(accounts.flat_map(|(tenant, id)| {
-        [
-            mailbox::name(tenant, id, &MailboxName::inbox()),
-            mailbox::account_state(tenant, id),
-            people::profile(tenant, id),
-            script::rules(tenant, id),
-            script::list(tenant, id),
-        ]
+    view.preload(accounts.flat_map(|(tenant, id)| keys_beside_account(tenant, id)));
+}
+
+/// Announces those that it makes after these changes, as far as they may be many.
+pub fn preload_changed(view: &View, changes: &[Change]) {
+    view.preload(changes.iter().flat_map(|change| match change {
+        Change::Account(tenant, id) => {
+            let beside = keys_beside_account(*tenant, *id).into_iter();
+            beside.chain([keys::account(*tenant, *id)]).collect()
+        }
+        Change::Address(tenant, address) => {
+            let name = address.domain().name().map(keys::domain_name).into_iter();
+            name.chain([keys::address(*tenant, &address.lookup_key())])
+                .collect()
+        }
+        Change::Access(key) => vec![key.clone()],
+        _ => Vec::new(),
     }));
+}
+
+fn keys_beside_account(tenant: TenantId, id: AccountId) -> [Key; 5] {
+    [
+        mailbox::name(tenant, id, &MailboxName::inbox()),
+        mailbox::account_state(tenant, id),
+        people::profile(tenant, id),
+        script::rules(tenant, id),
+        script::list(tenant, id),
+    ]
 }
 
 /// Octets of a key that are compared to find the end of an unreadable part.

@@ -1,13 +1,13 @@
 //! Fills a snapshot from the store, and updates it after changes.
 
-use std::sync::Arc;
+use std::{sync::Arc, thread};
 
 use auth::{PasswordHash, ScramVerifier};
 use config::{Config, RouteKind};
 use message::{AccountId, DomainName, EmailAddress, MailboxId, TenantId};
 use store::{
     apply::Change,
-    key::{Partition, SYSTEM_TENANT},
+    key::SYSTEM_TENANT,
     read::{
         ReadError,
         directory::{self, DirectoryRecord},
@@ -21,34 +21,39 @@ use store::{
         state::Limits,
         tenant::{Status, TenantPlan},
     },
+    store::Store,
     view::View,
 };
 
 use super::{
     AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant, KeyCell,
+    account_reader::AccountReader,
 };
 
-/// Enough that each partition has many of them.
-const ACCOUNTS_AT_ONCE: usize = 8192;
+/// Changes whose records are read together.
+const CHANGES_AT_ONCE: usize = 2048;
 
 impl DirectorySnapshot {
     /// Reads the whole directory, as far as it can be read. Blocks.
     pub fn read(view: &View, config: &Config) -> Self {
+        Self::read_with(view, None, config)
+    }
+
+    /// The same, and faster with the store. Some records may then be newer than the view, so the caller must follow the changes.
+    pub(crate) fn read_with(view: &View, store: Option<&Store>, config: &Config) -> Self {
         let mut snapshot = Self::default();
         snapshot.configure(config);
 
-        let mut accounts = Vec::new();
-        let unreadable = directory::everything(view, |record| {
-            match record {
-                DirectoryRecord::Account(tenant, id, account) => accounts.push((tenant, id, account)),
+        thread::scope(|scope| {
+            let mut reader = AccountReader::new(scope, view, store);
+            snapshot.unreadable = directory::everything(view, |record| match record {
+                DirectoryRecord::Account(tenant, id, account) => {
+                    snapshot.insert_accounts(reader.add(tenant, id, account));
+                }
                 other => snapshot.insert(view, other),
-            }
-            if accounts.len() == ACCOUNTS_AT_ONCE {
-                snapshot.insert_accounts(view, &mut accounts);
-            }
+            });
+            snapshot.insert_accounts(reader.finish());
         });
-        snapshot.insert_accounts(view, &mut accounts);
-        snapshot.unreadable = unreadable;
 
         snapshot.access = AccessIndex::read(view);
         if let Err(why) = snapshot.read_policies(view) {
@@ -64,16 +69,14 @@ impl DirectorySnapshot {
         snapshot
     }
 
-    /// Reads the other records of these accounts in the order of their keys, so that neighbours share a read of the disk.
-    fn insert_accounts(&mut self, view: &View, accounts: &mut Vec<(TenantId, AccountId, Account)>) {
-        accounts.sort_by_cached_key(|(tenant, id, _)| (*tenant, Partition::of_account(*id), *id));
-        directory::preload_accounts(view, accounts.iter().map(|(tenant, id, _)| (*tenant, *id)));
-
-        for (tenant, id, account) in accounts.drain(..) {
-            if view.check_available().is_err() {
-                return;
+    fn insert_accounts(&mut self, accounts: impl IntoIterator<Item = (AccountId, DirectoryAccount)>) {
+        for (id, account) in accounts {
+            // The record of its address may be unreadable.
+            let address = account.address.lookup_key();
+            if !self.addresses.contains_key(&address) {
+                self.addresses.insert_mut(address, AddressOwner::Account(id));
             }
-            self.insert(view, DirectoryRecord::Account(tenant, id, account));
+            self.insert_account(id, account);
         }
     }
 
@@ -117,10 +120,13 @@ impl DirectorySnapshot {
     /// Reads changed records again. What is known of a record that cannot be read stays. Blocks.
     pub fn update(&mut self, view: &View, changes: &[Change]) {
         (self.postmasters, self.aliases) = Default::default();
-        for change in changes {
-            if let Err(why) = self.read_again(view, change) {
-                tracing::error!(target: "angarium::directory", ?change, %why, "cannot read a change of the directory");
-                self.unreadable += 1;
+        for changes in changes.chunks(CHANGES_AT_ONCE) {
+            directory::preload_changed(view, changes);
+            for change in changes {
+                if let Err(why) = self.read_again(view, change) {
+                    tracing::error!(target: "angarium::directory", ?change, %why, "cannot read a change of the directory");
+                    self.unreadable += 1;
+                }
             }
         }
     }
@@ -199,12 +205,7 @@ impl DirectorySnapshot {
                     .insert_mut(address.address.lookup_key(), address.owner);
             }
             DirectoryRecord::Account(tenant, id, account) => {
-                // The record of its address may be unreadable.
-                let address = account.address.lookup_key();
-                if !self.addresses.contains_key(&address) {
-                    self.addresses.insert_mut(address, AddressOwner::Account(id));
-                }
-                self.insert_account(id, DirectoryAccount::read(view, tenant, id, account));
+                self.insert_accounts([(id, DirectoryAccount::read(view, tenant, id, account))]);
             }
         }
     }
@@ -266,7 +267,7 @@ impl DirectoryAccount {
         self.suspended.is_none() && origin.is_some_and(|origin| origin.distinguished_name.is_some())
     }
 
-    fn read(view: &View, tenant: TenantId, id: AccountId, account: Account) -> Self {
+    pub(super) fn read(view: &View, tenant: TenantId, id: AccountId, account: Account) -> Self {
         let inbox = match directory::inbox(view, tenant, id) {
             Ok(Some(inbox)) => Some(inbox),
             Ok(None) => {
