@@ -46,10 +46,21 @@ use crate::{
 
 /// The format of backups.
 const FORMAT: u32 = 2;
+/// The same for [`BackupContent::RecordsOnly`]. Versions without those must refuse them: they would take records for objects.
+const RECORDS_ONLY_FORMAT: u32 = 1002;
 const FORMAT_TITLE: &str = "angarium backup format ";
 const SUBDIRECTORIES: [&str; 2] = ["segments", "manifests"];
 /// Octets that a backup leaves free on its disk, which may be the disk of the store.
 const LEAVE_FREE: u64 = 64 << 20;
+
+/// What all backups in a directory have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackupContent {
+    /// Also the objects of the bucket.
+    Everything,
+    /// Only the names of the objects, so that a restored store needs the same bucket.
+    RecordsOnly,
+}
 
 /// One backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,12 +174,13 @@ impl BackupError {
 /// A locked backup directory: `format`, `lock`, `segments/<two digits>/<name>`, `manifests/<name>`, `keys/<name>`.
 struct BackupDir {
     dir: PathBuf,
+    content: BackupContent,
     _lock: Lock,
 }
 
 impl BackupDir {
-    /// Opens a backup directory, or creates one in an empty directory.
-    fn create(dir: &Path) -> Result<Self, BackupError> {
+    /// Opens a backup directory, or creates one for this content in an empty directory.
+    fn create(dir: &Path, content: BackupContent) -> Result<Self, BackupError> {
         let format = dir.join("format");
         if !format.exists() {
             disk::create_dir_all(dir, 0o700).map_err(BackupError::io(dir))?;
@@ -188,14 +200,17 @@ impl BackupDir {
                 let part = dir.join(part);
                 disk::create_dir_all(&part, 0o700).map_err(BackupError::io(&part))?;
             }
-            let line = format!("{FORMAT_TITLE}{FORMAT}\n");
+            let line = match content {
+                BackupContent::Everything => format!("{FORMAT_TITLE}{FORMAT}\n"),
+                BackupContent::RecordsOnly => format!("{FORMAT_TITLE}{RECORDS_ONLY_FORMAT}\n"),
+            };
             disk::write_file(&format, 0o600, line.as_bytes()).map_err(BackupError::io(&format))?;
         }
         Self::open(dir)
     }
 
     fn open(dir: &Path) -> Result<Self, BackupError> {
-        check_format(dir)?;
+        let content = content_of(dir)?;
         let path = dir.join("lock");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false).mode(0o600);
@@ -213,6 +228,7 @@ impl BackupDir {
         })?;
         Ok(Self {
             dir: dir.to_owned(),
+            content,
             _lock: lock,
         })
     }
@@ -242,10 +258,34 @@ impl BackupDir {
     }
 }
 
-fn check_format(dir: &Path) -> Result<(), BackupError> {
+/// Makes sure that the next backups in a directory have this content. Blocks.
+///
+/// # Errors
+/// If it has backups of the other kind, or cannot be created.
+pub fn prepare(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
+    let found = match (content_of(dir), content) {
+        (Ok(found), _) => found,
+        // The backup creates the directory, or says what is wrong with it.
+        (Err(_), BackupContent::Everything) => content,
+        (Err(_), BackupContent::RecordsOnly) => BackupDir::create(dir, content)?.content,
+    };
+
+    let why = match found {
+        _ if found == content => return Ok(()),
+        BackupContent::Everything => "it has whole backups: use another directory with --records-only",
+        BackupContent::RecordsOnly => {
+            "it has backups of records only: add --records-only, or use another directory"
+        }
+    };
+    Err(BackupError::unusable(dir, why))
+}
+
+/// What the backups in a directory have.
+pub fn content_of(dir: &Path) -> Result<BackupContent, BackupError> {
     let path = dir.join("format");
     match disk::read_number(&path, FORMAT_TITLE) {
-        Ok(FORMAT) => Ok(()),
+        Ok(FORMAT) => Ok(BackupContent::Everything),
+        Ok(RECORDS_ONLY_FORMAT) => Ok(BackupContent::RecordsOnly),
         Ok(found) => {
             let why = format!("this version reads backup format {FORMAT}, not {found}");
             Err(BackupError::unusable(&path, why))
@@ -259,7 +299,7 @@ fn check_format(dir: &Path) -> Result<(), BackupError> {
 
 /// The backups in a directory, the oldest first, and the files of backups that are damaged.
 pub fn list(dir: &Path) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
-    check_format(dir)?;
+    content_of(dir)?;
     let mut paths = entries(&dir.join("manifests"))?;
     paths.retain(|path| path.extension().is_none());
     paths.sort_unstable();

@@ -141,6 +141,9 @@ pub struct BackupTake {
     directory: String,
     /// Number of backups to keep there; older ones are deleted
     keep: Option<u32>,
+    /// Leave out the messages that are in the bucket; a restore then needs that bucket
+    #[serde(default)]
+    records_only: bool,
 }
 
 impl Operation for BackupTake {
@@ -151,6 +154,17 @@ impl Operation for BackupTake {
         if self.keep == Some(0) {
             return Err(Problem::usage("--keep: expected at least 1"));
         }
+
+        if !call.is_dry_run {
+            let directory = PathBuf::from(&self.directory);
+            let content = if self.records_only {
+                backup::BackupContent::RecordsOnly
+            } else {
+                backup::BackupContent::Everything
+            };
+            tokio::task::spawn_blocking(move || backup::prepare(&directory, content)).await??;
+        }
+
         let task = MaintenanceTask::Backup {
             dir: self.directory,
             keep: self.keep,

@@ -1,6 +1,6 @@
 //! Puts a restored store into its data directory.
 //!
-//! Mail clients know UIDs that were given out after the backup. So the store gets its name only when its counters are advanced:
+//! Mail clients know UIDs that were given out after the backup. So the store is renamed only when its counters are advanced:
 //! a server that found it earlier, after a kill, would give those UIDs to other messages.
 
 use std::{fs, path::Path};
@@ -9,7 +9,7 @@ use message::time::Timestamp;
 
 use super::{
     BackupError, Manifest,
-    restore::{remove_unfinished, require_empty, unfinished},
+    restore::{create_unfinished, remove_unfinished},
 };
 use crate::{disk, options::Options, store::Store};
 
@@ -23,12 +23,7 @@ pub fn install(
     now: impl FnOnce() -> Timestamp,
     restore: impl FnOnce(&Path) -> Result<Manifest, BackupError>,
 ) -> Result<Manifest, BackupError> {
-    require_empty(data)?;
-    remove_unfinished(data)?;
-    let scratch = unfinished(data);
-    require_empty(&scratch.dir)?;
-    disk::create_dir_all(&scratch.dir, 0o700).map_err(BackupError::io(&scratch.dir))?;
-    let lock = scratch.lock()?;
+    let (scratch, lock) = create_unfinished(data)?;
 
     let staged = scratch.dir.join("data");
     let installed = restore(&staged).and_then(|manifest| {

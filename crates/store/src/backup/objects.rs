@@ -24,14 +24,15 @@ pub(super) fn is_of_bucket(key: &Key) -> bool {
     PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key) || BUCKET_USAGE.has(key)
 }
 
-/// Sets the values of the objects among these records to their content.
+/// Gives the objects among these records their content as a value, unless they have one.
 pub(super) fn download(
     view: &View,
     source: Option<&dyn Bucket>,
     records: &mut [(Key, Option<Bytes>)],
 ) -> Result<(), BackupError> {
     let (mut objects, mut values) = (Vec::new(), Vec::new());
-    for (key, value) in records.iter_mut().filter(|(key, _)| OBJECTS.has(key)) {
+    let is_unread = |(key, value): &&mut (Key, Option<Bytes>)| OBJECTS.has(key) && value.is_none();
+    for (key, value) in records.iter_mut().filter(is_unread) {
         objects.push(Damaged::check(key, &view.get(key)?.unwrap_or_default()).map_err(unreadable)?);
         values.push(value);
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{
-    BackupDir, BackupError, BackupProgress, Manifest, find, keys,
+    BackupContent, BackupDir, BackupError, BackupProgress, Manifest, content_of, find, keys,
     objects::{ObjectRestorer, RestoreBucket},
     segment,
 };
@@ -88,6 +88,10 @@ pub fn restore_part(
     is_wanted: &dyn Fn(&Key) -> bool,
     watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
+    if content_of(dir)? == BackupContent::RecordsOnly {
+        let why = "these backups have only records, and can only be restored as a whole";
+        return Err(BackupError::unusable(dir, why));
+    }
     restore_keys(dir, name, data, None, is_wanted, watch).inspect_err(|_| drop(remove_unfinished(data)))
 }
 
@@ -145,6 +149,9 @@ pub(super) fn read_records(
             }
             if !is_wanted(&record.0) {
                 return Ok(());
+            }
+            if backups.content == BackupContent::RecordsOnly {
+                return Ok(write(record)?);
             }
             Ok(objects.convert(record)?.into_iter().try_for_each(&mut *write)?)
         })?;
@@ -242,6 +249,18 @@ pub(super) fn unfinished(data: &Path) -> Layout {
     Layout::of(Path::new(&name))
 }
 
+/// Creates and locks that directory, if the data directory is empty or missing.
+pub(super) fn create_unfinished(data: &Path) -> Result<(Layout, Lock), BackupError> {
+    require_empty(data)?;
+    remove_unfinished(data)?;
+
+    let layout = unfinished(data);
+    require_empty(&layout.dir)?;
+    disk::create_dir_all(&layout.dir, 0o700).map_err(BackupError::io(&layout.dir))?;
+    let lock = layout.lock()?;
+    Ok((layout, lock))
+}
+
 /// Deletes what an interrupted run has left. Fails if another process is still writing it.
 pub(super) fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
     let layout = unfinished(data);
@@ -256,12 +275,7 @@ impl NewStore {
     /// Begins a store for a data directory that does not exist or is empty. What an interrupted run left is
     /// deleted.
     pub(crate) fn begin(data: &Path) -> Result<Self, BackupError> {
-        require_empty(data)?;
-        remove_unfinished(data)?;
-        let layout = unfinished(data);
-        require_empty(&layout.dir)?;
-        disk::create_dir_all(&layout.dir, 0o700).map_err(BackupError::io(&layout.dir))?;
-        let lock = layout.lock()?;
+        let (layout, lock) = create_unfinished(data)?;
         let engine = FjallEngine::open(&layout.store, CACHE_OCTETS);
         let engine = engine.map_err(|why| BackupError::unusable(&layout.store, why.to_string()))?;
         Ok(Self {

@@ -13,7 +13,7 @@ use message::{
 };
 
 use super::{
-    BackupDir, BackupError, BackupProgress, Manifest, Part, keys, objects,
+    BackupContent, BackupDir, BackupError, BackupProgress, Manifest, Part, keys, objects,
     segment::{self, SegmentWriter},
 };
 use crate::{
@@ -100,7 +100,7 @@ pub fn take(
         ..Manifest::default()
     };
     let mut backup = Backup {
-        target: BackupDir::create(dir)?,
+        target: BackupDir::create(dir, BackupContent::Everything)?,
         view,
         bucket,
         watch,
@@ -164,8 +164,13 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
     }
 
     fn record(&mut self, key: Key) -> Result<(), BackupError> {
+        let has_objects = self.target.content == BackupContent::Everything;
+
         // A restored store must not continue the job that takes this backup.
-        if MAINTENANCE_JOBS.has(&key) || objects::is_of_bucket(&key) || WRAPPED_KEYS.has(&key) {
+        if MAINTENANCE_JOBS.has(&key)
+            || (has_objects && objects::is_of_bucket(&key))
+            || WRAPPED_KEYS.has(&key)
+        {
             return Ok(());
         }
         self.progress.records += 1;
@@ -179,7 +184,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         }
         let (border, value) = match &key {
             key if CHUNKS.has(key) => (CHUNKS_ON_AVERAGE, None),
-            key if OBJECTS.has(key) => (OBJECTS_ON_AVERAGE, None),
+            key if has_objects && OBJECTS.has(key) => (OBJECTS_ON_AVERAGE, None),
             key => (RECORDS, Some(self.read(key)?)),
         };
         if let Some(newest) = self.newest_blobs.as_mut().filter(|_| BLOBS.has(&key))
