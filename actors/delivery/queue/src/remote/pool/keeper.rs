@@ -27,6 +27,8 @@ pub struct State {
     pool: ConnectionPool,
     timer: Timer,
     quits: JoinSet<()>,
+    /// Set while the saved counts of the source addresses could not be read.
+    is_stale: bool,
 }
 
 impl Actor for PoolKeeper {
@@ -36,11 +38,13 @@ impl Actor for PoolKeeper {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, pool: ConnectionPool) -> Result<State, ActorError> {
-        pool.0
-            .warm_up
-            .load(&pool.0.node)
-            .await
-            .map_err(ActorError::because)?;
+        let is_stale = match pool.0.warm_up.load(&pool.0.node).await {
+            Ok(()) => false,
+            // It is restarted when its node stops leading, which an outage of the database causes.
+            Err(_) if pool.0.node.store.is_remote() => true,
+            Err(why) => return Err(ActorError::because(why)),
+        };
+
         if pool.0.node.cluster.is_some() && pool.0.node.is_leading() {
             // Other leaders have saved what they learned meanwhile.
             pool.sites().retain(|_, site| Arc::strong_count(site) > 1);
@@ -52,11 +56,15 @@ impl Actor for PoolKeeper {
             pool,
             timer: ctx.after(SWEEP_INTERVAL, Msg::Sweep),
             quits: JoinSet::new(),
+            is_stale,
         })
     }
 
     async fn handle(ctx: &Context<Msg>, Msg::Sweep: Msg, state: &mut State) -> Result<(), ActorError> {
         while state.quits.try_join_next().is_some() {}
+        if state.is_stale {
+            state.is_stale = state.pool.0.warm_up.load(&state.pool.0.node).await.is_err();
+        }
         if let Some(since) = Instant::now().checked_sub(IDLE_TIME) {
             state.close(since);
         }
