@@ -22,6 +22,8 @@ use membership::{
 use message::address::EmailAddress;
 use object_storage::S3Bucket;
 use parking_lot::Mutex;
+use postgres_cluster::SharedNode;
+use postgres_engine::Sharing;
 pub use runtime::clock::Clock;
 use runtime::{
     admin::AdminContext,
@@ -47,7 +49,7 @@ use store::{
 };
 use supervision::{Address, Running, Settings};
 use tokio::{task::JoinSet, time::Instant};
-use tree::{ServerParts, tree};
+use tree::{ServerParts, tree_with};
 
 use crate::{
     certificate,
@@ -122,6 +124,7 @@ pub struct Server {
     shell: LocalSocket,
     sendmail: Vec<LocalSocket>,
     cluster: Option<ClusterNode>,
+    shared_node: Option<SharedNode>,
     stop: StopRequest,
     /// Turns failures of replication into requests to stop, and follows certificates that are secrets.
     watching: JoinSet<()>,
@@ -152,7 +155,11 @@ impl Server {
     /// When an address or a certificate cannot be used, or an actor does not start.
     pub async fn start_with(mut setup: Setup, store: Store) -> anyhow::Result<Self> {
         let stop = StopRequest::default();
-        let (admin, member) = prepare(&mut setup, store.clone(), &stop).await?;
+        let Prepared {
+            admin,
+            member,
+            shared_node,
+        } = prepare(&mut setup, store.clone(), &stop).await?;
         let (cluster, settings) = member.unzip();
         let (node, config) = (admin.node.clone(), admin.config());
         let ports = ListenerTable::new(Arc::new(certificate::tls_files));
@@ -178,6 +185,9 @@ impl Server {
         admin.explain(setup.loaded.sourced.values.clone());
         let mut subscribers = subscribers(&ports, &http, &shell, &node, &connections);
         subscribers.extend(setup.subscribers);
+        if let Some(node) = shared_node.clone() {
+            subscribers.push(follow(move |config| node.configure(&options(config, false))));
+        }
         let parts = ServerParts {
             node,
             config: Arc::clone(&config),
@@ -199,7 +209,7 @@ impl Server {
             settings,
             stop: stop.clone(),
         };
-        let planned = tree(&parts);
+        let planned = tree_with(&parts, shared_node.as_ref());
         let tree = supervision::start(planned.root, Settings::shared(config))
             .await
             .context("cannot start the supervision tree")?;
@@ -228,6 +238,7 @@ impl Server {
             sendmail: sendmail.into_iter().chain(sendmail_requests).collect(),
             watching,
             cluster,
+            shared_node,
             stop,
             _shell_runtime: shell_runtime,
         })
@@ -328,6 +339,9 @@ impl Server {
         if let Some(cluster) = &self.cluster {
             cluster.begin_shutdown().await;
         }
+        if let Some(node) = &self.shared_node {
+            node.begin_shutdown().await;
+        }
         let deadline = self.tree.settings().of::<Config>().server.drain_deadline;
         let drained = self.tree.drain(Instant::now() + deadline).await;
         self.shell.remove();
@@ -335,6 +349,9 @@ impl Server {
         self.admin.detach();
         if let Some(cluster) = &self.cluster {
             cluster.shutdown().await;
+        }
+        if let Some(node) = &self.shared_node {
+            node.shutdown().await;
         }
         // These tasks have clones of the store, which keep its files open.
         self.watching.shutdown().await;
@@ -381,31 +398,52 @@ impl Reloads {
     }
 }
 
-/// On a member of a cluster, starts replication and puts the shared settings into `setup`. A node alone makes its first writes
-/// instead.
-async fn prepare(
-    setup: &mut Setup,
-    store: Store,
-    stop: &StopRequest,
-) -> anyhow::Result<(AdminContext, Option<(ClusterNode, Arc<MemberSettings>)>)> {
+/// What a server has before its tree starts.
+struct Prepared {
+    admin: AdminContext,
+    member: Option<(ClusterNode, Arc<MemberSettings>)>,
+    shared_node: Option<SharedNode>,
+}
+
+/// On a member of a cluster, starts replication and puts the shared settings into `setup`. A node that shares its databases begins
+/// to follow them. A node alone makes its first writes instead.
+async fn prepare(setup: &mut Setup, store: Store, stop: &StopRequest) -> anyhow::Result<Prepared> {
     let config = &setup.loaded.sourced.config;
     // No actor may take what it cannot decrypt for absent.
     store.sealer().context(LOCKED)?;
 
     let node = Node::new(store, setup.clock, config);
+    if node.store.is_replica() && node.store.is_remote() {
+        let shared = postgres_cluster::start(node, config)
+            .await
+            .map_err(|why| anyhow!(why.message))?;
+        return Ok(Prepared {
+            admin: AdminContext::new(shared.node(), Arc::new(config.clone())),
+            member: None,
+            shared_node: Some(shared),
+        });
+    }
     if node.store.is_replica() {
         let cluster = membership::start::start(node, config, stop.clone()).await?;
         let settings = MemberSettings::start(cluster.clone(), Arc::clone(&setup.loader), &mut setup.loaded);
         setup.loader = settings.clone();
-        let admin = AdminContext::new(cluster.node(), Arc::new(setup.loaded.sourced.config.clone()));
-        return Ok((admin, Some((cluster, settings))));
+        return Ok(Prepared {
+            admin: AdminContext::new(cluster.node(), Arc::new(setup.loaded.sourced.config.clone())),
+            member: Some((cluster, settings)),
+            shared_node: None,
+        });
     }
+
     let admin = AdminContext::new(node, Arc::new(config.clone()));
     tenants::prepare(&admin)
         .await
         .map_err(|why| anyhow!(why.message))?;
     unfinished::end(&admin).await?;
-    Ok((admin, None))
+    Ok(Prepared {
+        admin,
+        member: None,
+        shared_node: None,
+    })
 }
 
 /// Binds the listeners, or uses the sockets that systemd has passed.
@@ -467,13 +505,22 @@ pub async fn add_account(
 /// # Errors
 /// When the directory cannot be created or the store cannot be opened.
 pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(Store, OpenReport)> {
+    open_store_as(config, accept_truncation, Sharing::Alone)
+}
+
+/// The same for a process that may be one of several nodes, if the configuration has `cluster.address`.
+pub(crate) fn open_store_as(
+    config: &Config,
+    accept_truncation: bool,
+    sharing: Sharing,
+) -> anyhow::Result<(Store, OpenReport)> {
     let data = &config.server.data;
     // Other users must not read mail.
     let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
     created.with_context(|| format!("cannot create the data directory {}", data.display()))?;
     crate::old_data::convert(config, accept_truncation)?;
     let bucket = S3Bucket::open(config)?;
-    let (store, report) = crate::database::open(config, options(config, accept_truncation))?;
+    let (store, report) = crate::database::open(config, options(config, accept_truncation), sharing)?;
     if let Some(bucket) = bucket {
         store.set_bucket(Arc::new(bucket));
     }
@@ -482,6 +529,9 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     if store.sealer().is_err() {
         // Callers wait for the key, recover it, or refuse.
         return Ok((store, report));
+    }
+    if sharing == Sharing::Alone {
+        crate::database::start_committers(config, &store)?;
     }
     let lost = |what| eprintln!("angarium: lost in the salvage: {what}");
     store.finish_salvage(&lost).context("cannot finish the salvage")?;

@@ -3,18 +3,20 @@
 use std::{path::Path, time::Duration};
 
 use anyhow::Context as _;
-use config::{Config, SecretReference};
-use postgres_engine::{DatabaseError, PostgresEngine, PostgresOptions};
+use config::{Config, MAIN_SHARD, SecretReference};
+use postgres_engine::{DatabaseError, PostgresEngine, PostgresOptions, SharedDatabase, Sharing};
 use runtime::{clock::Clock, secret::read_secret};
+use shards::{ShardDatabase, ShardedEngine};
 use store::{
     backup::{self, BackupError, Manifest},
+    engine::StoreError,
     open::OpenReport,
     options::Options,
     store::Store,
 };
 
 use crate::{
-    boot::{self, open_store},
+    boot::{self, open_store_as},
     systemd,
 };
 
@@ -24,14 +26,62 @@ const FAILED: &str = "cannot use the database (store.postgres)";
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Opens the store in PostgreSQL, or else in the data directory. Blocks.
-pub(crate) fn open(config: &Config, options: Options) -> anyhow::Result<(Store, OpenReport)> {
+pub(crate) fn open(
+    config: &Config,
+    options: Options,
+    sharing: Sharing,
+) -> anyhow::Result<(Store, OpenReport)> {
     let data = &config.server.data;
+    if let Some(main) = main_options(config)?.filter(|_| config.cluster.address.is_some()) {
+        store::open::remote::check_unused(data)?;
+        return open_shards(config, main, options, sharing);
+    }
+
     match connect(config)? {
         Some(engine) => Ok(Store::open_remote(data, engine, options)?),
         None => {
             Store::open(data, options).with_context(|| format!("cannot open the store in {}", data.display()))
         }
     }
+}
+
+fn open_shards(
+    config: &Config,
+    main: PostgresOptions,
+    options: Options,
+    sharing: Sharing,
+) -> anyhow::Result<(Store, OpenReport)> {
+    let names = Vec::from_iter(config.shards.keys().map(String::as_str));
+    let main = SharedDatabase::open_main(main, sharing, MAIN_SHARD, &names).context(FAILED)?;
+
+    let mut others = Vec::new();
+    for (name, url) in shard_urls(config) {
+        let other = main.open_other(database_options(config, url), name);
+        others.push((name.to_owned(), other.with_context(|| shard_failed(name))?));
+    }
+
+    // If this process is killed before it has advanced the UIDs, the command must be repeated.
+    if options.accept_truncation {
+        for database in others.iter().map(|(_, database)| database).chain([&main]) {
+            database.accept_loss().context(FAILED)?;
+        }
+    }
+
+    let boxed = |(name, database)| (name, Box::new(database) as Box<dyn ShardDatabase>);
+    let engine = ShardedEngine::open(
+        boxed((MAIN_SHARD.to_owned(), main)),
+        others.into_iter().map(boxed).collect(),
+    );
+    let engine = engine.context("cannot use the databases")?;
+    Ok(Store::open_sharded(&config.server.data, engine, options)?)
+}
+
+/// Lets a command change a store that has shards, while no node runs. The store must not be locked. Blocks.
+pub(crate) fn start_committers(config: &Config, store: &Store) -> anyhow::Result<()> {
+    if store.remote_engine::<ShardedEngine>().is_none() {
+        return Ok(());
+    }
+    shards::commit_alone(store, &config.store.placement).context("cannot use the databases")
 }
 
 /// Runs `restore` in a staging directory, advances the UIDs, and renames it to the data directory. Blocks.
@@ -48,20 +98,24 @@ pub(crate) fn connect(config: &Config) -> anyhow::Result<Option<PostgresEngine>>
     if config.store.postgres.is_some() {
         store::open::remote::check_unused(&config.server.data)?;
     }
-    options(config)?
+    main_options(config)?
         .map(PostgresEngine::open)
         .transpose()
         .context(FAILED)
 }
 
-/// Checks that this version can use the database, if there is one. A server may be using it. Blocks.
+/// Checks that this version can use the databases, if there are any. A server may be using them. Blocks.
 pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
-    options(config)?
+    main_options(config)?
         .map_or(Ok(()), PostgresEngine::check)
-        .context(FAILED)
+        .context(FAILED)?;
+    for (name, url) in shard_urls(config) {
+        PostgresEngine::check(database_options(config, url)).with_context(|| shard_failed(name))?;
+    }
+    Ok(())
 }
 
-/// Opens the store when the database answers and no other node has it.
+/// Opens the store when its databases answer, and no process has them to itself.
 pub(crate) async fn wait_and_open(config: &Config) -> anyhow::Result<(Store, OpenReport)> {
     let _extension = systemd::extend_start();
     let copy = config.clone();
@@ -70,10 +124,10 @@ pub(crate) async fn wait_and_open(config: &Config) -> anyhow::Result<(Store, Ope
     let mut logged = String::new();
     loop {
         let copy = config.clone();
-        let why = match tokio::task::spawn_blocking(move || open_store(&copy, false)).await? {
-            Err(why) if why.downcast_ref().is_some_and(DatabaseError::is_temporary) => {
-                why.root_cause().to_string()
-            }
+        let why = match tokio::task::spawn_blocking(move || open_store_as(&copy, false, Sharing::WithNodes))
+            .await?
+        {
+            Err(why) if is_temporary(&why) => why.root_cause().to_string(),
             opened => return opened,
         };
 
@@ -85,20 +139,40 @@ pub(crate) async fn wait_and_open(config: &Config) -> anyhow::Result<(Store, Ope
     }
 }
 
-fn options(config: &Config) -> anyhow::Result<Option<PostgresOptions>> {
-    let Some(setting) = config.store.postgres.clone() else {
+fn is_temporary(why: &anyhow::Error) -> bool {
+    why.downcast_ref().is_some_and(DatabaseError::is_temporary)
+        || matches!(why.downcast_ref(), Some(StoreError::Unavailable(_)))
+}
+
+fn shard_urls(config: &Config) -> impl Iterator<Item = (&str, &str)> {
+    let shards = config.shards.iter();
+    shards.filter_map(|(name, shard)| Some((name.as_str(), shard.postgres.as_deref()?)))
+}
+
+fn shard_failed(name: &str) -> String {
+    format!("cannot use the database (shards.{name}.postgres)")
+}
+
+fn main_options(config: &Config) -> anyhow::Result<Option<PostgresOptions>> {
+    let Some(setting) = &config.store.postgres else {
         return Ok(None);
     };
     store::open::remote::check_dir(&config.server.data)?;
+    Ok(Some(database_options(config, setting)))
+}
 
+/// `setting` is a URL, or a reference to one.
+fn database_options(config: &Config, setting: &str) -> PostgresOptions {
+    let setting = setting.to_owned();
     let url = move || match SecretReference::new(&setting) {
         Some(secret) => read_secret(&secret).map_err(|why| format!("{secret}: {why}")),
         None => Ok(setting.clone()),
     };
-    Ok(Some(PostgresOptions {
+
+    PostgresOptions {
         url: Box::new(url),
         readers: config.store.postgres_connections as usize,
         timeout: config.store.postgres_timeout,
         cache_bytes: config.store.cache.as_bytes(),
-    }))
+    }
 }

@@ -152,7 +152,12 @@ impl Checks<'_> {
             ("bucket.access_key", bucket.access_key.is_some()),
             ("bucket.secret_key", bucket.secret_key.is_some()),
         ] {
-            if bucket.url.is_some() && !is_set {
+            if bucket.aws_role && is_set {
+                self.error(
+                    &[key, "bucket.aws_role"],
+                    "cannot be combined with bucket.aws_role",
+                );
+            } else if bucket.url.is_some() && !bucket.aws_role && !is_set {
                 self.error(&[key, "bucket.url"], "required with bucket.url");
             }
         }

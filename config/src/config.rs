@@ -13,7 +13,7 @@ use crate::{
     sections::{
         alerts::{AlertReceiver, AlertsConfig},
         auth::{AuthConfig, OAuthConfig},
-        cluster::ClusterConfig,
+        cluster::{ClusterConfig, ShardConfig},
         directory::DirectoryConfig,
         inbound::{DnsList, InboundConfig},
         limits::LimitsConfig,
@@ -120,6 +120,8 @@ sections! {
     store: StoreConfig,
     /// Replication between the nodes of a cluster.
     cluster: ClusterConfig,
+    /// Further databases, by name.
+    shards: BTreeMap<String, ShardConfig>,
     /// Object storage for old mail.
     bucket: BucketConfig,
     /// Encryption of the data of messages.
@@ -212,10 +214,20 @@ impl Config {
         }
         let id = self.bucket.access_key.as_deref().and_then(SecretReference::new);
         found.extend(id.map(|id| ("bucket.access_key".to_owned(), id)));
-        let url = self.store.postgres.as_deref().and_then(SecretReference::new);
-        found.extend(url.map(|url| ("store.postgres".to_owned(), url)));
+        for (setting, url) in self.database_urls() {
+            found.extend(url.and_then(SecretReference::new).map(|url| (setting, url)));
+        }
         found.extend(self.certificate_references());
         found
+    }
+
+    /// Each setting that names a database, with its value.
+    pub(crate) fn database_urls(&self) -> impl Iterator<Item = (String, Option<&str>)> {
+        let shards = self.shards.iter();
+        let shards = shards.map(|(name, it)| (format!("shards.{name}.postgres"), it.postgres.as_deref()));
+        [("store.postgres".to_owned(), self.store.postgres.as_deref())]
+            .into_iter()
+            .chain(shards)
     }
 
     /// Each setting that names a certificate or its key, with its value.

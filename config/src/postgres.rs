@@ -1,26 +1,63 @@
-//! What follows from `store.postgres`.
+//! What follows from `store.postgres` and `shards`.
 
 use crate::{
+    Config,
     draft::Draft,
     source::SettingOrigin,
     values::{duration::MINUTE, secret::SecretReference},
 };
 
-const KEY: &str = "store.postgres";
+/// The name of the shard in the database of `store.postgres`.
+pub const MAIN_SHARD: &str = "main";
 
-/// Checks the setting, without repeating its value, and has messages leave the database early.
+/// Checks the settings, without repeating their values, and has messages leave the database early.
 pub(crate) fn apply(draft: &mut Draft) {
-    let Some(value) = &draft.config.store.postgres else {
-        return;
-    };
-
-    if let Some(why) = fault(value) {
-        let origin = draft.origins.get(KEY).cloned();
-        draft.error(origin.unwrap_or(SettingOrigin::Default), KEY, why.to_owned());
+    for (key, why) in faults(&draft.config) {
+        let origin = draft.origins.get(&key).cloned();
+        draft.error(origin.unwrap_or(SettingOrigin::Default), &key, why.to_owned());
     }
-    if !draft.origins.contains_key("store.tier_after") {
+
+    if draft.config.store.postgres.is_some() && !draft.origins.contains_key("store.tier_after") {
         draft.config.store.tier_after = 2 * MINUTE;
     }
+}
+
+fn faults(config: &Config) -> Vec<(String, &'static str)> {
+    let mut faults = Vec::new();
+    for (key, url) in config.database_urls() {
+        let why = match url {
+            Some(url) => fault(url),
+            None if key != "store.postgres" => Some("required"),
+            None => config.cluster.address.map(|_| "required with cluster.address"),
+        };
+        faults.extend(why.map(|why| (key, why)));
+    }
+
+    let mut add = |key: &str, why| faults.push((key.to_owned(), why));
+    match config.cluster.address {
+        None if !config.shards.is_empty() => add("cluster.address", "required with shards"),
+        Some(address) if address.ip().is_unspecified() => {
+            add(
+                "cluster.address",
+                "other nodes cannot reach this address; it belongs in cluster.bind",
+            );
+        }
+        _ => {}
+    }
+    if config.shards.contains_key(MAIN_SHARD) {
+        add(
+            "shards.main.postgres",
+            "the shard \"main\" is that of store.postgres: choose another name",
+        );
+    }
+    let is_shard = |name: &String| name == MAIN_SHARD || config.shards.contains_key(name);
+    if !config.store.placement.iter().all(is_shard) {
+        add(
+            "store.placement",
+            "expected \"main\", or names of the section shards",
+        );
+    }
+    faults
 }
 
 fn fault(value: &str) -> Option<&'static str> {

@@ -76,6 +76,8 @@ fn the_sample_has_the_defaults() {
     config.auth.default_domain = None;
     config.server.sendmail = None;
     config.cluster.bind = None;
+    config.cluster.address = None;
+    config.shards.clear();
     (config.webhooks.url, config.webhooks.secret) = (None, None);
     let bucket = &mut config.bucket;
     (bucket.url, bucket.access_key, bucket.secret_key, bucket.ca_file) = (None, None, None, None);
@@ -730,5 +732,41 @@ fn the_url_of_a_database_has_no_password_and_moves_mail_early() {
             errors.contains("file:/path") && !errors.contains("hidden"),
             "{errors}"
         );
+    }
+}
+
+#[test]
+fn shards_need_a_main_database_and_an_address() {
+    let with = |text: &str| parse(&[Source::file("a.toml", text)], Profile::Development);
+    let node = "store.postgres = 'env:MAIN'\ncluster.address = '192.0.2.1:7000'\n";
+
+    let config = with(&format!(
+        "{node}shards.b.postgres = 'env:B'\nstore.placement = ['b', 'main']"
+    ))
+    .unwrap();
+    assert_eq!(config.secret_references()[1].0, "shards.b.postgres");
+
+    for (text, cause) in [
+        (
+            "cluster.address = '192.0.2.1:7000'".to_owned(),
+            "required with cluster.address",
+        ),
+        (
+            "store.postgres = 'env:MAIN'\nshards.b.postgres = 'env:B'".to_owned(),
+            "required with shards",
+        ),
+        (node.replace("192.0.2.1", "0.0.0.0"), "cluster.bind"),
+        (
+            format!("{node}shards.main.postgres = 'env:B'"),
+            "choose another name",
+        ),
+        (
+            format!("{node}shards.b.postgres = 'postgres://a:hidden@db/b'"),
+            "file:/path",
+        ),
+        (format!("{node}store.placement = ['c']"), "section shards"),
+    ] {
+        let errors = format!("{:?}", with(&text).unwrap_err());
+        assert!(errors.contains(cause) && !errors.contains("hidden"), "{errors}");
     }
 }

@@ -53,7 +53,7 @@ const TASKS: [(&str, &str); 11] = [
         "Organisations and retention",
         "tenant tier retention archive hold",
     ),
-    ("Cluster and monitoring", "cluster alert webhook log otlp"),
+    ("Cluster and monitoring", "cluster shard alert webhook log otlp"),
     ("Diagnosis", "top tree actor stuck crash bench"),
     ("This program", "shell watch completion man version quit"),
 ];
@@ -181,6 +181,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "sieve global" => "Manage the Sieve scripts of the server",
         "suppression" => "Manage the addresses to which users cannot write",
         "task" => "Manage the tasks of an account",
+        "shard" => "Show the databases that several nodes share",
         "tenant" => "Manage the organisations that share this server",
         "tenant policy" => "Manage what happens to mail that fails sender checks",
         "tier" => "Show the sets of limits and features for tenants",

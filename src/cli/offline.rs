@@ -11,6 +11,7 @@ use operation_schema::{
     command::FILE,
     protocol::{self, End, JsonAnswer, Request},
 };
+use postgres_engine::Sharing;
 use runtime::{
     admin::{AdminContext, Call, Changed, Registered},
     clock::Clock,
@@ -145,7 +146,7 @@ async fn complete(
     taken: Option<Timestamp>,
 ) -> anyhow::Result<End<JsonAnswer>> {
     let options = boot::options(&config, false);
-    let (store, _) = database::open(&config, options).context("cannot open the new store")?;
+    let (store, _) = database::open(&config, options, Sharing::Alone).context("cannot open the new store")?;
     maintenance::encryption::set_master_key(&store, &config);
     if let Err(why) = store.check_master_key() {
         answer.result += &format!("; its mail is encrypted, and {why}");
@@ -158,6 +159,7 @@ async fn complete(
         return without_receipt(answer);
     }
 
+    database::start_committers(&config, &store)?;
     let lost = RefCell::new(answer.lost);
     store.finish_salvage(&|what| lost.borrow_mut().push(what))?;
     answer.lost = lost.into_inner();
@@ -197,6 +199,10 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(N
         let (bucket, ids) = (
             S3Bucket::open(config)?,
             IdGenerator::new(Clock::system(), config.server.node),
+        );
+        anyhow::ensure!(
+            bucket.is_some() || backup::content_of(directory)? == backup::BackupContent::Everything,
+            "these backups have only records: set bucket.url as it was when they were taken"
         );
         let new_id = &|| ids.id();
         let bucket = bucket.as_ref().map(|bucket| RestoreBucket { bucket, new_id });

@@ -139,8 +139,8 @@ async fn serve(setup: Setup) -> anyhow::Result<ExitCode> {
         "store opened",
     );
 
-    // An earlier start may have been killed before it printed the password.
-    let is_new = report.sequence == 0;
+    // An earlier start may have been killed before it printed the password. Of several nodes, none is the first.
+    let is_new = report.sequence == 0 && config.cluster.address.is_none();
     let is_first_start = is_new && config.server.profile == Profile::Development;
     if is_first_start {
         // Before anything can fail, because the password is printed only once.

@@ -10,6 +10,10 @@
 //! │   ├── monitor                       publishes whether this node is ready, and whether it leads
 //! │   ├── keeper                        renews the certificate; on the leader, changes the members
 //! │   └── replica_check                 compares the store with those of the other nodes
+//! ├── cluster                           instead, on a node that shares its databases: peers, acceptor, gateway, and
+//! │   ├── monitor                       reports to the other nodes, and publishes whether this one is ready and leads
+//! │   ├── shards/<name>                 claims a shard, and commits the changes of all nodes while it owns it
+//! │   └── keeper                        renews the certificate; on the leader, ends interrupted moves and transactions
 //! ├── secrets                           reads the secrets to which the configuration refers
 //! ├── directory                         in-memory index of domains, accounts and aliases
 //! ├── authenticator                     verifies passwords, slows down guessing
@@ -100,6 +104,7 @@ use membership::{
 };
 use object_storage::Offloader;
 use parking_lot::Mutex;
+use postgres_cluster::SharedNode;
 use queue::{
     remote::pool::{ConnectionPool, keeper::PoolKeeper},
     reports::{self, DailyReporter, ReportKind, dmarc::DmarcCounter, tls::TlsReports},
@@ -189,6 +194,11 @@ pub struct ServerTree {
 
 /// Describes the whole tree. Nothing runs before it is started.
 pub fn tree(parts: &ServerParts) -> ServerTree {
+    tree_with(parts, None)
+}
+
+/// The same for a node that may share its databases with others.
+pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> ServerTree {
     let directory = Directory::default();
     let args = directory::Args {
         node: parts.node.clone(),
@@ -268,6 +278,10 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         .iter()
         .cloned()
         .fold(services, RunningServices::with);
+    let services = shared_node
+        .into_iter()
+        .cloned()
+        .fold(services, RunningServices::with);
     let admin = parts.admin.clone().with(match &parts.log {
         Some(log) => services.with(Arc::clone(log)),
         None => services,
@@ -294,7 +308,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
         directory: directory.clone(),
     };
     let otlp = permanent::<otlp::OtlpExporter>("otlp", admin.clone());
-    let root = root(parts, &reloader_address)
+    let root = root(parts, shared_node, &reloader_address)
         .child(permanent::<secrets::SecretKeeper>("secrets", ()))
         .child(directory_keeper)
         .child(authenticator)
@@ -364,8 +378,16 @@ fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {
 }
 
 /// The cluster is the first child, because every write of the others may need it.
-fn root(parts: &ServerParts, reloader: &Address<reloader::Msg>) -> Supervisor {
+fn root(
+    parts: &ServerParts,
+    shared_node: Option<&SharedNode>,
+    reloader: &Address<reloader::Msg>,
+) -> Supervisor {
     let root = Supervisor::root(Strategy::OneForOne).intensity(5, Duration::from_secs(30));
+    if let Some(node) = shared_node {
+        return root.child(postgres_cluster::branch(node));
+    }
+
     let (Some(cluster), Some(settings)) = (&parts.cluster, parts.settings.clone()) else {
         return root;
     };

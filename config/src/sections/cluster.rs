@@ -14,9 +14,14 @@ use crate::{
 
 section! {
     /// Applies after "angarium cluster init" or "angarium cluster join"; see docs/operate/cluster.md. Use the same times on all nodes.
+    /// With store.postgres, only hostnames, address and bind apply.
     pub struct ClusterConfig: Node {
         /// The server.hostname of every node. They get certificates by ACME, and are in MX and SPF records and MTA-STS policies.
         hostnames: Vec<DomainName> = Vec::new() => Shared;
+
+        /// With store.postgres: the IP address and port at which the other nodes reach this one. All nodes that set it serve the
+        /// databases together. Without it, one node does.
+        address: Option<SocketAddr> = None => Restart;
 
         /// The IP address and port on which this node listens for the others, if that is not the address at which they reach it.
         bind: Option<SocketAddr> = None => Restart;
@@ -29,5 +34,13 @@ section! {
 
         /// How much of the replicated log is kept. A node that has missed more copies the store of another one.
         log_retention: ByteSize = ByteSize::gib(4), ByteSize::mib(1)..=ByteSize::gib(1024) => Restart;
+    }
+}
+
+section! {
+    /// A further database for tenants, beside that of store.postgres, which is the shard "main". All nodes need the same shards.
+    pub struct ShardConfig: Node {
+        /// The URL of the database, or a reference to it, as for store.postgres. Required.
+        postgres: Option<String> = None => Restart;
     }
 }

@@ -23,7 +23,10 @@ section! {
         /// password a reference to a secret, such as "file:/etc/angarium/postgres".
         postgres: Option<String> = None => Restart;
 
-        /// The most connections to PostgreSQL for reads. Writes take one more.
+        /// The shards on which new tenants are placed in turn. If it is empty, all are used.
+        placement: Vec<String> = Vec::new() => Restart;
+
+        /// The most connections to each database for reads. Writes take one more, and with cluster.address up to three.
         postgres_connections: u32 = 64, 16..=1_024 => Restart;
 
         /// How long PostgreSQL may take to answer before clients get temporary errors.
@@ -120,11 +123,14 @@ section! {
         /// The region for which requests are signed.
         region: String = "us-east-1".to_owned() => Restart;
 
-        /// The id of the access key, or a reference to it as to a secret. Required with url.
+        /// The id of the access key, or a reference to it as to a secret. Required with url, unless aws_role is set.
         access_key: Option<String> = None;
 
-        /// Where the secret key is (see the section secrets). Required with url.
+        /// Where the secret key is (see the section secrets). Required with access_key.
         secret_key: Option<SecretReference> = None;
+
+        /// Whether the keys are those of the machine's role in AWS: of an EC2 instance, an ECS task or an EKS pod.
+        aws_role: bool = false => Restart;
 
         /// A PEM file with the authorities of the bucket's certificate, instead of those that browsers trust.
         ca_file: Option<PathBuf> = None => Restart;

@@ -31,6 +31,7 @@ pub mod save;
 pub mod script;
 pub mod settle;
 pub mod spool;
+mod subject;
 pub mod tenant;
 pub mod uploads;
 
@@ -261,7 +262,7 @@ impl Batch {
 
 impl Command {
     /// Encodes the records of the messages that it accepts.
-    fn encode(&mut self, at: Timestamp) {
+    pub(crate) fn encode(&mut self, at: Timestamp) {
         let accept = match self {
             Self::Accept(accept) => Some(accept),
             Self::Settle(settle) => settle.accept.as_mut(),

@@ -12,7 +12,7 @@
 //! and the committer goes on.
 
 mod encryption;
-mod remote;
+pub(crate) mod remote;
 
 use std::{
     sync::{Arc, OnceLock},
@@ -33,6 +33,7 @@ use crate::{
     record,
     sealing::{Sealer, seal_records, unreadable},
     sequence::{self, Mark},
+    shard::StoredValues,
     shared::Core,
 };
 
@@ -64,6 +65,8 @@ pub(crate) struct Batch<'c> {
     pub(crate) octets: usize,
     /// The first failed read of a remote engine.
     outage: OnceLock<StoreError>,
+    /// Is read instead of the engine.
+    pub(crate) source: Option<&'c StoredValues<'c>>,
 }
 
 impl Committer {
@@ -92,7 +95,10 @@ impl Committer {
         batch.writes = self.deferred.clone();
         batch.reserve(tasks.len());
         if let Some(remote) = self.core.engine.remote() {
-            batch.load_for(remote, &tasks);
+            let tasks = tasks.iter().map(|queued| &queued.task);
+            remote::load_for(&self.core, tasks, &|key| remote.cached(key), &|keys| {
+                remote.load(keys).map(drop)
+            });
         }
 
         let mut performed = Vec::with_capacity(tasks.len());
@@ -163,6 +169,7 @@ impl<'c> Batch<'c> {
             sequence,
             octets: 0,
             outage: OnceLock::new(),
+            source: None,
         }
     }
 
@@ -252,6 +259,9 @@ impl<'c> Batch<'c> {
     fn read(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         if let Some(value) = self.writes.get(key) {
             return Ok(value.clone());
+        }
+        if let Some(source) = self.source {
+            return self.core.unseal(key, source(key)?);
         }
         match self.core.engine.remote() {
             Some(remote) => self.read_remote(remote, key),

@@ -256,8 +256,9 @@ pub(crate) const fn partition_of([.., high, low, _]: Prefix) -> Partition {
     Partition(u16::from_be_bytes([high, low]))
 }
 
-/// The tenant of a key.
-pub(crate) fn tenant_of(key: &[u8]) -> Option<TenantId> {
+/// The tenant of a key, unless that is in [`Keyspace::Meta`].
+#[must_use]
+pub fn tenant_of(key: &[u8]) -> Option<TenantId> {
     let tenant = key.first_chunk::<4>()?;
     Some(TenantId::new(u32::from_be_bytes(*tenant)))
 }

@@ -11,7 +11,7 @@
 //! | message data | [`blob`] writes and reads it in compressed chunks |
 //! | encryption | [`blob`] has the keys and encrypts chunks, [`sealing`] the records |
 //! | the disk | [`engine`] is the key-value interface, with fjall behind it; [`open`] and [`upgrade`] run at the start |
-//! | a cluster | [`replica`] has the steps of the committer for a replicated log |
+//! | a cluster | [`replica`] has the steps of the committer for a replicated log, [`shard`] those for shards in databases |
 //! | maintenance | [`verify`], [`backup`], [`salvage`] |
 
 pub mod apply;
@@ -31,6 +31,7 @@ pub mod record;
 pub mod replica;
 pub mod salvage;
 pub mod sealing;
+pub mod shard;
 pub mod simulation;
 pub mod space;
 pub mod statistics;

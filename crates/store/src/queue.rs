@@ -11,11 +11,11 @@ use tokio::sync::{Notify, oneshot};
 use crate::{apply::Outcome, command::Proposal, key::Key, options::Options, propose::ProposeError};
 
 /// The answer to a task: the outcome of a command, if there is one.
-pub(crate) type Reply = Result<Option<Outcome>, ProposeError>;
+pub type Reply = Result<Option<Outcome>, ProposeError>;
 
 /// Something for the committer to do.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Task {
+pub enum Task {
     /// Applies a command.
     Propose(Box<Proposal>),
     /// Looks up the first step of a message's history.
@@ -25,7 +25,12 @@ pub(crate) enum Task {
     /// Writes chunks of a blob that nothing refers to yet, without a sync.
     Write(Vec<(Key, Bytes)>),
     /// Deletes chunks if the mark of their upload still exists.
-    Discard { upload: Key, chunks: Vec<Key> },
+    Discard {
+        /// The key of that mark.
+        upload: Key,
+        /// The keys of all chunks that may have been written.
+        chunks: Vec<Key>,
+    },
     /// Changes nothing, and is answered after all tasks before it.
     Barrier,
     /// Writes the values of these keys again if they are still in clear. For an object, it gives the tenant a key.
@@ -34,10 +39,13 @@ pub(crate) enum Task {
 
 /// A task in the queue.
 #[derive(Debug)]
-pub(crate) struct Queued {
-    pub(crate) task: Task,
-    pub(crate) reply: oneshot::Sender<Reply>,
-    octets: usize,
+pub struct Queued {
+    /// What is asked for.
+    pub task: Task,
+    /// Closed if the caller has stopped waiting.
+    pub reply: oneshot::Sender<Reply>,
+    /// What it counts towards [`Options::max_queue_octets`].
+    pub octets: usize,
 }
 
 impl Task {
@@ -46,7 +54,8 @@ impl Task {
     }
 
     /// Whether the caller has stopped waiting for the reply. Some tasks are done although nobody waits.
-    pub(crate) fn is_withdrawn(&self, reply: &oneshot::Sender<Reply>) -> bool {
+    #[must_use]
+    pub fn is_withdrawn(&self, reply: &oneshot::Sender<Reply>) -> bool {
         reply.is_closed() && !matches!(self, Self::Discard { .. } | Self::Barrier)
     }
 }
@@ -57,6 +66,7 @@ pub(crate) struct Queue {
     filled: Condvar,
     /// The same for a replica, which has no thread.
     notify: Notify,
+    closing: Notify,
 }
 
 #[derive(Debug)]
@@ -84,6 +94,7 @@ impl Queue {
             }),
             filled: Condvar::new(),
             notify: Notify::new(),
+            closing: Notify::new(),
         }
     }
 
@@ -142,6 +153,24 @@ impl Queue {
         }
     }
 
+    /// Waits until there is a task, or the store is being closed.
+    pub(crate) async fn filled_or_ending(&self) {
+        tokio::select! {
+            () = self.filled() => {}
+            () = self.ending() => {}
+        }
+    }
+
+    async fn ending(&self) {
+        loop {
+            let closed = self.closing.notified();
+            if self.is_ending() {
+                return;
+            }
+            closed.await;
+        }
+    }
+
     /// Takes the tasks that share the next sync.
     pub(crate) fn take(&self) -> Vec<Queued> {
         let mut waiting = self.lock();
@@ -162,6 +191,7 @@ impl Queue {
     pub(crate) fn close(&self) {
         self.lock().closed.get_or_insert(ProposeError::Unknown);
         self.filled.notify_one();
+        self.closing.notify_waiters();
     }
 
     /// Whether the store is being closed, or has failed.
@@ -184,6 +214,7 @@ impl Queue {
         waiting.octets = 0;
         let tasks = std::mem::take(&mut waiting.tasks);
         drop(waiting);
+        self.closing.notify_waiters();
         for task in tasks {
             drop(task.reply.send(Err(why.clone())));
         }

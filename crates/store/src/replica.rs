@@ -146,18 +146,7 @@ impl Replica {
         }
         self.write_when_there_is_room(&Group::new(group.writes, false))?;
         core.count_write(group.commands, octets, start, group.sequence);
-
-        // Without the master key this node could not read the next records, and must not serve clients any longer.
-        let sealer = core.sealer().map_err(|why| {
-            core.poison(format!("the cluster has turned encryption on, and {why}"));
-            StoreError::Poisoned(why.to_string())
-        })?;
-        for changes in group.changes {
-            // An empty list makes subscribers read again.
-            let changes = decode_changes(&changes, sealer).unwrap_or_default();
-            drop(core.feed.send(Arc::new(changes)));
-        }
-        Ok(())
+        publish(core, &group.changes)
     }
 
     /// See [`Engine::start_writeback`](crate::engine::Engine::start_writeback).
@@ -299,8 +288,24 @@ impl Evaluation<'_> {
     }
 }
 
+/// Gives encoded changes to the subscribers.
+pub(crate) fn publish(core: &Core, lists: &[Bytes]) -> Result<(), StoreError> {
+    // Without the master key this node could not read the next records, and must not serve clients any longer.
+    let sealer = core.sealer().map_err(|why| {
+        core.poison(format!("the cluster has turned encryption on, and {why}"));
+        StoreError::Poisoned(why.to_string())
+    })?;
+
+    for changes in lists {
+        // An empty list makes subscribers read again.
+        let changes = decode_changes(changes, sealer).unwrap_or_default();
+        drop(core.feed.send(Arc::new(changes)));
+    }
+    Ok(())
+}
+
 /// Changes have subjects and addresses, and are stored in the log.
-fn encode_changes(changes: &[Committed], sealer: Option<&Sealer>) -> Bytes {
+pub(crate) fn encode_changes(changes: &[Committed], sealer: Option<&Sealer>) -> Bytes {
     let clear = encode(changes);
     let Some(sealer) = sealer else { return clear };
 

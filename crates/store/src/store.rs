@@ -1,6 +1,7 @@
 //! The handle to the store: cheap to clone, and safe to use from any thread.
 
 use std::{
+    any::Any,
     ops::ControlFlow,
     path::Path,
     sync::{
@@ -40,6 +41,7 @@ use crate::{
     read::webhook,
     replica::Replica,
     sequence::{self, Mark},
+    shard::ShardLink,
     shared::Core,
     space::{Space, SpaceGauge},
     statistics::Statistics,
@@ -104,21 +106,35 @@ impl Store {
         engine: impl RemoteEngine,
         options: Options,
     ) -> Result<(Self, OpenReport), OpenError> {
-        let opened = open::remote::open(dir, engine, &options)?;
-        let mut report = opened.report;
-        let files = (dir, Arc::new(opened.gauge), opened.lock, opened.mark);
-        let store = Self::start(
-            Box::new(opened.engine),
-            report.sequence,
-            options,
-            Some(files),
-            false,
-        );
-        let store = store.map_err(OpenError::io(dir))?;
+        let (store, mut report) = Self::start_remote(dir, engine, options, false)?;
 
         let discarded = store.discard_uploads(|_| true).map_err(std::io::Error::other);
         report.swept_uploads = discarded.map_err(OpenError::io(dir))?;
         Ok((store, report))
+    }
+
+    /// The same for an engine with [shards](crate::shard), whose committers the caller starts.
+    pub fn open_sharded(
+        dir: &Path,
+        engine: impl RemoteEngine,
+        options: Options,
+    ) -> Result<(Self, OpenReport), OpenError> {
+        Self::start_remote(dir, engine, options, true)
+    }
+
+    fn start_remote(
+        dir: &Path,
+        engine: impl RemoteEngine,
+        options: Options,
+        is_replica: bool,
+    ) -> Result<(Self, OpenReport), OpenError> {
+        let opened = open::remote::open(dir, engine, &options)?;
+        let report = opened.report;
+        let files = (dir, Arc::new(opened.gauge), opened.lock, opened.mark);
+        let engine = Box::new(opened.engine);
+
+        let store = Self::start(engine, report.sequence, options, Some(files), is_replica);
+        Ok((store.map_err(OpenError::io(dir))?, report))
     }
 
     /// A store in memory.
@@ -294,6 +310,24 @@ impl Store {
     #[must_use]
     pub fn replica(&self) -> Replica {
         Replica(Arc::clone(&self.inner.core))
+    }
+
+    /// The interface for the committers of shards.
+    #[must_use]
+    pub fn shard_link(&self) -> ShardLink {
+        ShardLink(Arc::clone(&self.inner.core))
+    }
+
+    /// Gives a store without a committer a thread in its place, which must end when the queue does. [`Self::close`] waits for it.
+    pub fn set_committer(&self, thread: JoinHandle<()>) {
+        self.inner.committer.lock().get_or_insert(thread);
+    }
+
+    /// Its engine, if that is remote and of this type.
+    #[must_use]
+    pub fn remote_engine<E: RemoteEngine>(&self) -> Option<&E> {
+        let engine: &dyn Any = self.inner.core.engine.remote()?;
+        engine.downcast_ref()
     }
 
     pub(crate) fn core(&self) -> &Core {

@@ -19,6 +19,7 @@ use config::{AlertReceiver, Config};
 use futures_util::future::join_all;
 use membership::{member::ClusterNode, operations::is_first_reachable};
 use operation_schema::{Problem, Scopes, words::quoted};
+use postgres_cluster::SharedNode;
 use runtime::{admin::AdminContext, file::read_file};
 use store::{
     command::MAX_SAVED_OCTETS,
@@ -99,10 +100,10 @@ async fn round(checks: &RoutineChecks, context: &AdminContext, config: &Config) 
         let is_current = |keeping| keeping == Keeping::File || Some(keeping) == shared;
         results.ledgers.retain(|keeping, _| is_on && is_current(*keeping));
     }
-    if let (true, Ok(cluster)) = (is_on, context.service::<ClusterNode>()) {
+    if is_on && context.cluster.is_some() {
         // One node of each side of a partition reports. It goes on when one with a lower number returns.
         let ledger = load(checks, context, Keeping::File).await;
-        if ledger.alerts.is_empty() && !is_first_reachable(cluster, context.number()) {
+        if ledger.alerts.is_empty() && !reports_for_its_side(context) {
             quorum.problems.clear();
         }
         report(checks, context, config, (Keeping::File, ledger), &quorum).await;
@@ -114,17 +115,25 @@ async fn round(checks: &RoutineChecks, context: &AdminContext, config: &Config) 
     }
 }
 
+fn reports_for_its_side(context: &AdminContext) -> bool {
+    match context.service::<ClusterNode>() {
+        Ok(member) => is_first_reachable(member, context.number()),
+        Err(_) => context.service().is_ok_and(SharedNode::is_first_reachable),
+    }
+}
+
 /// Runs the checks. Without `with_shared`, only the problems of this node are kept.
 async fn observe(context: &AdminContext, with_shared: bool) -> Observation {
     let mut report = DailyReport::new(context.clock.timestamp());
     let check = async {
+        let mut of_tenants = Ok(());
         if with_shared {
             let shared = context.clone();
-            report = context
-                .read(move |_| tenant::report(&shared, Scopes::ALL))
-                .await?;
+            let read = context.read(move |_| tenant::report(&shared, Scopes::ALL));
+            of_tenants = read.await.map(|found| report = found);
         }
-        server::add_to(&mut report, context).await
+        // Also after a failure, whose cause may be among these: a shard that is down.
+        of_tenants.and(server::add_to(&mut report, context).await)
     };
     let checked = within(CHECK_TIME, check).await;
     if let Err(why) = &checked {

@@ -10,6 +10,7 @@ use operation_schema::{
     text::{duration, size},
     words::quoted,
 };
+use postgres_cluster::SharedNode;
 use runtime::{admin::AdminContext, memory::MemoryUse};
 use store::{record::audit::AuditOutcome, space::Space};
 use supervision::{CrashKind, Running};
@@ -65,11 +66,14 @@ fn add_receivers(report: &mut DailyReport, checks: &RoutineChecks) {
 }
 
 fn add_cluster(report: &mut DailyReport, context: &AdminContext) {
-    let Ok(cluster) = context.service::<ClusterNode>() else {
-        return;
+    let (concerns, command) = match (context.service::<ClusterNode>(), context.service::<SharedNode>()) {
+        (Ok(member), _) => (concerns(member), "cluster status"),
+        (_, Ok(node)) => (postgres_cluster::concerns(node), "shard list"),
+        _ => return,
     };
+
     let kind = AttentionKind::Cluster;
-    for concern in concerns(cluster) {
+    for concern in concerns {
         let kind = if concern.is_of_quorum {
             AttentionKind::Quorum
         } else {
@@ -77,7 +81,7 @@ fn add_cluster(report: &mut DailyReport, context: &AdminContext) {
         };
         let problem = Attention {
             object: concern.member,
-            ..kind.problem(concern.what, &concern.advice, "cluster status")
+            ..kind.problem(concern.what, &concern.advice, command)
         };
         report.found.add(problem.error_if(concern.is_error));
     }

@@ -35,6 +35,7 @@ use people::{
     break_in::*, deleted_mail::*, groups::*, leaver::AccountLeave, public_folders::*, rename::Rename,
     senders::*, sharing::*,
 };
+use postgres_cluster::operations::*;
 use provisioning::{csv::*, operations::*};
 use queue::{
     admin::{changes::*, domains::QueueDomains, messages::*, trace::Trace, trail, webhook::WebhookDelete},
@@ -317,6 +318,7 @@ const TABLE: &[Registered] = &[
     of::<TenantDelete>().delete("/tenants/{tenant}", TenantsWrite, Level::Server),
     of::<TenantLimit>().patch("/tenants/{tenant}", TenantsWrite, Level::Server),
     of::<TenantList>().get("/tenants", TenantsRead, Level::Tenant),
+    of::<TenantMove>().post("/tenants/{tenant}/move", ServerWrite, Level::Server),
     of::<TenantShow>().get("/tenants/{tenant}", TenantsRead, Level::Tenant),
     of::<TenantRestrict>().post("/tenants/{tenant}/restrict", TenantsWrite, Level::Server),
     of::<TenantSuspend>().post("/tenants/{tenant}/suspend", TenantsWrite, Level::Server),
@@ -420,6 +422,8 @@ const TABLE: &[Registered] = &[
     of::<ClusterJoin>(),
     of::<ClusterRemove>(),
     of::<ClusterLeave>(),
+    of::<ShardList>().get("/shards", ServerRead, Level::Server),
+    of::<ShardShow>().get("/shards/{shard}/tenants", ServerRead, Level::Server),
     // Actors
     of::<Tree>().get("/actors", ServerRead, Level::Server),
     of::<ActorShow>().get("/actors/{path}", ServerRead, Level::Server),
@@ -584,7 +588,7 @@ async fn catch_up(context: &AdminContext, operation: &str) {
         .cluster_state(|state| state.leader.is_some() || state.unready.is_none())
         .unwrap_or(false);
     if expects_leader
-        && operation != "cluster status"
+        && !matches!(operation, "cluster status" | "shard list")
         && let Ok(directory) = context.service::<Directory>()
         && let Err(why) = directory.catch_up().await
     {

@@ -117,7 +117,7 @@ impl Node {
         self.reads.run(move || read(&store))
     }
 
-    /// Reads again and again while the database is unavailable: for state in memory, which must miss no change.
+    /// Retries a read while the database is unavailable: for state in memory, which must miss no change.
     ///
     /// # Errors
     /// When `read` panicked.

@@ -18,6 +18,12 @@ use crate::member::ClusterNode;
 
 /// The cluster of a running server.
 pub(crate) fn cluster_of(context: &AdminContext) -> Result<ClusterNode, Problem> {
+    if context.store.is_remote() {
+        return Err(Problem::failed(
+            "this node is not in a cluster of replicas, because its store is in PostgreSQL: see `shard list`",
+        ));
+    }
+
     let cluster = context.service::<ClusterNode>().cloned();
     cluster
         .map_err(|_| Problem::failed("this node is not in a cluster: see `cluster init` and `cluster join`"))

@@ -129,7 +129,8 @@ impl EncryptionReport {
 fn old_data(store: &Store, data: &Path) -> Result<&'static str, Problem> {
     let view = store.snapshot();
     // A member writes this file when its log and its own key are encrypted.
-    let has_clear_log = store.is_replica() && !data.join(CLUSTER_DIR).join("encrypted").exists();
+    let has_clear_log =
+        store.is_replica() && !store.is_remote() && !data.join(CLUSTER_DIR).join("encrypted").exists();
     Ok(if !view.is_sealed()? {
         "clear"
     } else if !view.is_all_encrypted()? {
@@ -174,6 +175,12 @@ impl Operation for EncryptionEnable {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         require_encrypted(context, false).await?;
+        // The owner of another shard could write records in clear after those of its tenants were encrypted.
+        if !context.config().shards.is_empty() {
+            return Err(Problem::failed(
+                "encryption must be turned on before shards are added",
+            ));
+        }
         if !has_format_level(context, MIN_FORMAT_LEVEL).await? {
             return Err(Problem::failed(UPGRADE_FIRST));
         }

@@ -1,7 +1,7 @@
 //! The three requests to S3 that are needed: GET, PUT and DELETE of an object.
 //!
-//! They are little code over the HTTP client that the program has, while `object_store` would add a dozen packages. The
-//! price is that only static keys work.
+//! They are little code over the HTTP client that the program has, while `object_store` would add a dozen packages. The keys
+//! of a role come from `secrets`, which needs them itself.
 
 use std::{
     error::Error,
@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use config::{BucketConfig, BucketUrl, SecretReference, WebhookUrl};
+use config::{BucketConfig, BucketUrl, Config, SecretReference, WebhookUrl};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
     Method, Request, StatusCode,
@@ -23,6 +23,7 @@ use message::time::Timestamp;
 use net::{AwsCredentials, TlsClient, connect_http, file_roots, public_roots};
 use parking_lot::{Mutex, MutexGuard};
 use runtime::{clock::Clock, secret::read_secret};
+use secrets::{AwsKeys, AwsRole};
 use store::blob::BucketError;
 use tokio::{
     net::lookup_host,
@@ -46,6 +47,8 @@ pub(crate) struct S3Client {
     region: String,
     /// `bucket.access_key` and `bucket.secret_key`.
     keys: Mutex<Option<(String, SecretReference)>>,
+    /// Instead of those, with `bucket.aws_role`.
+    role: Option<AwsRole>,
     tls: Option<TlsClient>,
     timeout: Duration,
     idle: Mutex<Vec<Connection>>,
@@ -62,7 +65,9 @@ struct Connection {
 
 impl S3Client {
     /// Reads the authorities, but does not connect.
-    pub(crate) fn new(BucketUrl(url): &BucketUrl, config: &BucketConfig) -> io::Result<Self> {
+    pub(crate) fn new(BucketUrl(url): &BucketUrl, config: &Config) -> io::Result<Self> {
+        let role = config.bucket.aws_role.then(|| AwsRole::new(&config.secrets));
+        let config = &config.bucket;
         let roots = match &config.ca_file {
             Some(path) => file_roots("bucket.ca_file", path).map_err(io::Error::other)?,
             None => public_roots(),
@@ -71,6 +76,7 @@ impl S3Client {
             url: url.clone(),
             region: config.region.clone(),
             keys: Mutex::new(config.access_key.clone().zip(config.secret_key.clone())),
+            role,
             tls: url.has_tls.then(|| TlsClient::new(roots)),
             timeout: config.timeout,
             idle: Mutex::default(),
@@ -88,7 +94,10 @@ impl S3Client {
     /// An object of this size; of a larger one only the beginning. `None` if it or the bucket does not exist.
     pub(crate) async fn get(&self, name: &str, octets: usize) -> Result<Option<Bytes>, BucketError> {
         match self
-            .send(self.request(Method::GET, name, Bytes::new(), now())?, octets)
+            .send(
+                self.request(Method::GET, name, Bytes::new(), now()).await?,
+                octets,
+            )
             .await?
         {
             (StatusCode::NOT_FOUND, _) => Ok(None),
@@ -98,14 +107,14 @@ impl S3Client {
 
     /// Stores an object. S3 refuses that if more than 15 minutes have passed since `begun`.
     pub(crate) async fn put(&self, name: &str, content: Bytes, begun: Timestamp) -> Result<(), BucketError> {
-        let request = self.request(Method::PUT, name, content, begun.min(now()))?;
+        let request = self.request(Method::PUT, name, content, begun.min(now())).await?;
         successful(self.send(request, 0).await?).map(drop)
     }
 
     /// Deletes an object, if it exists.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), BucketError> {
         match self
-            .send(self.request(Method::DELETE, name, Bytes::new(), now())?, 0)
+            .send(self.request(Method::DELETE, name, Bytes::new(), now()).await?, 0)
             .await?
         {
             (StatusCode::NOT_FOUND, body) if error_code(&body).as_deref() == Some("NoSuchKey") => Ok(()),
@@ -113,7 +122,23 @@ impl S3Client {
         }
     }
 
-    fn request(
+    async fn keys(&self) -> Result<AwsKeys, BucketError> {
+        if let Some(role) = &self.role {
+            let keys = timeout(self.timeout, role.keys(&self.region)).await;
+            let keys = keys.unwrap_or_else(|_| Err("no answer within bucket.timeout".to_owned()));
+            return keys.map_err(|why| unavailable(format!("bucket.aws_role: {why}")));
+        }
+
+        let keys = self.keys.lock().clone();
+        let (id, key) = keys.ok_or_else(|| unavailable("the bucket needs keys"))?;
+        Ok(AwsKeys {
+            access_key: SecretReference::new(&id).map_or(Ok(id), |id| secret("access_key", &id))?,
+            secret_key: secret("secret_key", &key)?,
+            token: None,
+        })
+    }
+
+    async fn request(
         &self,
         method: Method,
         name: &str,
@@ -124,13 +149,16 @@ impl S3Client {
         if method == Method::PUT {
             request = request.header(CONTENT_LENGTH, body.len());
         }
+        let keys = self.keys().await?;
+        if let Some(token) = &keys.token {
+            request = request.header("x-amz-security-token", token);
+        }
+
         let request = request.method(method).header(HOST, &self.url.authority);
         let mut request = request.body(body).map_err(unavailable)?;
-        let keys = self.keys.lock().clone();
-        let (id, key) = keys.ok_or_else(|| unavailable("the bucket needs keys"))?;
         let credentials = AwsCredentials {
-            access_key: &SecretReference::new(&id).map_or(Ok(id), |id| secret("access_key", &id))?,
-            secret_key: &secret("secret_key", &key)?,
+            access_key: &keys.access_key,
+            secret_key: &keys.secret_key,
             region: &self.region,
             service: "s3",
         };
@@ -285,7 +313,7 @@ mod tests {
             secret.display()
         );
         let config = config::parse(&[Source::file("test.toml", settings)], Profile::Development).unwrap();
-        let client = S3Client::new(config.bucket.url.as_ref().unwrap(), &config.bucket).unwrap();
+        let client = S3Client::new(config.bucket.url.as_ref().unwrap(), &config).unwrap();
 
         let server = async {
             for answer in [

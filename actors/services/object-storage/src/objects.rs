@@ -69,7 +69,7 @@ impl S3Bucket {
         let Some(url) = &config.bucket.url else {
             return Ok(None);
         };
-        let client = Arc::new(S3Client::new(url, &config.bucket)?);
+        let client = Arc::new(S3Client::new(url, config)?);
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let (handle, (stop, stopped)) = (runtime.handle().clone(), oneshot::channel());
         thread::Builder::new()

@@ -2,13 +2,17 @@
 //!
 //! The engine belongs to the process, like the store. The `writer` has the one connection that writes, and with it the lock of the
 //! database. A `snapshot` is a transaction on a connection of the `readers`.
+//!
+//! A [`SharedDatabase`] is the same database as a shard that several nodes use. It is read in the same way.
 
 mod cache;
 mod connection;
 mod error;
+mod locks;
 mod readers;
 mod scan;
 mod schema;
+mod shared;
 mod snapshot;
 mod statements;
 mod tls;
@@ -26,13 +30,18 @@ use store::{
     key::Key,
 };
 
-pub use self::error::DatabaseError;
 use self::{
     cache::RecordCache,
     connection::Connector,
     readers::Readers,
     snapshot::PostgresSnapshot,
     writer::{Heartbeat, Writer},
+};
+
+pub use self::{
+    error::DatabaseError,
+    locks::Sharing,
+    shared::{NodeRow, SharedDatabase},
 };
 
 /// Gives the URL. It is asked for each new connection, because the password may change.

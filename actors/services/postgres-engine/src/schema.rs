@@ -5,7 +5,7 @@ use store::engine::remote::RECORD_FORMAT;
 use crate::{DatabaseError, connection::Connection};
 
 /// The version of a schema is the number of these that it has had. A released one never changes.
-const MIGRATIONS: [&str; 1] = [include_str!("schema/1.sql")];
+const MIGRATIONS: [&str; 2] = [include_str!("schema/1.sql"), include_str!("schema/2.sql")];
 
 /// The first with `idle_session_timeout`, which takes the lock from a frozen node.
 const MIN_SERVER_VERSION: i32 = 140_000;
@@ -40,6 +40,12 @@ pub(crate) async fn check_durability(connection: &Connection) -> Result<Vec<&'st
     Ok(risks)
 }
 
+pub(crate) fn warn_of(risks: &[&str]) {
+    for why in risks {
+        tracing::warn!(target: "angarium::store", why, "the database could lose accepted mail");
+    }
+}
+
 /// The version of the schema, or 0 without one. Refuses what a later program has written.
 pub(crate) async fn version(connection: &Connection) -> Result<usize, DatabaseError> {
     if connection
@@ -62,6 +68,10 @@ pub(crate) async fn version(connection: &Connection) -> Result<usize, DatabaseEr
         )));
     }
     Ok(version)
+}
+
+pub(crate) async fn is_current(connection: &Connection) -> Result<bool, DatabaseError> {
+    Ok(version(connection).await? == MIGRATIONS.len())
 }
 
 /// Each migration is one transaction. The caller has the lock.

@@ -7,6 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use shards::SortedWrites;
 use store::{
     engine::{Row, SpaceUse},
     key::{Key, Keyspace},
@@ -19,13 +20,10 @@ use crate::{
     scan::{Columns, Direction, Span},
 };
 
-/// New values by key; `None` deletes the key.
-pub(crate) type SortedWrites = BTreeMap<Key, Option<Bytes>>;
-
 /// Writes to all tables, but only if epoch (`$1`) and number of commits (`$2`) are as the writer knows them. It is one statement,
-/// so that a frozen node leaves no transaction open.
+/// so that a frozen node leaves no transaction open. The last parameter is the entry for the log, if there is one.
 static COMMIT: LazyLock<String> = LazyLock::new(|| {
-    let mut sql = "WITH fence AS (UPDATE shard SET commits = commits + 1 WHERE is_only AND epoch = $1 AND commits = $2 RETURNING 1)".to_owned();
+    let mut sql = "WITH fence AS (UPDATE shard SET commits = commits + 1 WHERE is_only AND epoch = $1 AND commits = $2 RETURNING commits)".to_owned();
     for (space, keys) in Keyspace::ALL.into_iter().zip((3..).step_by(3)) {
         let table = space.name();
         let values = keys + 1;
@@ -37,6 +35,11 @@ static COMMIT: LazyLock<String> = LazyLock::new(|| {
             ), delete_{table} AS (DELETE FROM {table} WHERE key = ANY(${deleted}) AND EXISTS (SELECT FROM fence))"
         );
     }
+
+    let entry = 3 + 3 * Keyspace::ALL.len();
+    sql += &format!(
+        ", logged AS (INSERT INTO log (number, entry) SELECT commits, ${entry}::bytea FROM fence WHERE ${entry}::bytea IS NOT NULL)"
+    );
     sql + " SELECT FROM fence"
 });
 
@@ -70,6 +73,7 @@ impl Connection {
         epoch: i64,
         commits: i64,
         writes: &SortedWrites,
+        entry: Option<&[u8]>,
     ) -> Result<bool, DatabaseError> {
         let tables = Keyspace::ALL.map(|space| TableWrites::of(space, writes));
         let mut parameters: Vec<&(dyn ToSql + Sync)> = vec![&epoch, &commits];
@@ -78,6 +82,7 @@ impl Connection {
             parameters.push(&table.values);
             parameters.push(&table.deleted);
         }
+        parameters.push(&entry);
         Ok(!self.query(&COMMIT, &parameters).await?.is_empty())
     }
 

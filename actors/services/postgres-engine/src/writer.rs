@@ -17,14 +17,15 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use shards::SortedWrites;
 use store::engine::{StoreError, remote::StoreLink};
-use tokio_postgres::error::SqlState;
 
 use crate::{
     DatabaseError,
     connection::{Connection, Connector},
+    locks::{Sharing, lock_presence, lock_writer},
     schema,
-    statements::SortedWrites,
+    shared::identity,
 };
 
 /// Between two heartbeats, and two attempts to connect.
@@ -32,10 +33,6 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 const WRITER_SETTINGS: &str =
     "SET idle_session_timeout = '4s'; SET tcp_user_timeout = '10s'; SET statement_timeout = 0";
-
-/// The number is "angarium" in ASCII. The wait is for a connection that is just ending.
-const LOCK: &str =
-    "SET lock_timeout = '1s'; SELECT pg_advisory_lock(x'616e67617269756d'::bigint); SET lock_timeout = 0";
 
 const TAKEN_OVER: &str = "another process has taken over the database, or it was restored to an earlier time";
 
@@ -93,6 +90,7 @@ impl Writer {
             let connection = connector.connect().await?;
             lock(&connection).await?;
             schema::migrate(&connection).await?;
+            identity::require_whole_store(&connection).await?;
             connection.query("UPDATE shard SET owner = $1", &[&owner]).await?;
             next_epoch(connection, owner).await?.ok_or(DatabaseError::Locked)
         })?;
@@ -152,7 +150,10 @@ impl Writer {
         let epoch = self.status.epoch.load(SeqCst);
         let before = self.status.commits.load(SeqCst);
 
-        match self.connector.wait(connection.commit(epoch, before, writes)) {
+        match self
+            .connector
+            .wait(connection.commit(epoch, before, writes, None))
+        {
             Ok(true) => {
                 self.status.commits.store(before + 1, SeqCst);
                 *self.status.refusal.lock() = None;
@@ -270,14 +271,9 @@ impl Writer {
 async fn lock(connection: &Connection) -> Result<(), DatabaseError> {
     let risks = schema::check_durability(connection).await?;
     connection.execute(WRITER_SETTINGS).await?;
-    match connection.client.batch_execute(LOCK).await {
-        Err(why) if why.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => return Err(DatabaseError::Locked),
-        locked => locked?,
-    }
-
-    for why in risks {
-        tracing::warn!(target: "angarium::store", why, "the database could lose accepted mail");
-    }
+    lock_presence(connection, Sharing::Alone).await?;
+    lock_writer(connection).await?;
+    schema::warn_of(&risks);
     Ok(())
 }
 

@@ -1,9 +1,9 @@
-//! AWS Secrets Manager. The variables and their order are those of the SDKs.
+//! AWS Secrets Manager, and the keys of a role for other services. The variables and their order are those of the SDKs.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use config::WebhookUrl;
+use config::{SecretsConfig, WebhookUrl};
 use hyper::{
     Request,
     header::{AUTHORIZATION, CONTENT_TYPE, HOST},
@@ -18,6 +18,48 @@ use crate::client::{
 
 const CONTAINER_HOST: &str = "http://169.254.170.2";
 const INSTANCE_HOST: &str = "http://169.254.169.254";
+
+/// The role that this machine, task or pod has in AWS.
+pub struct AwsRole(ManagerClient);
+
+/// The keys of a role. They expire, so they are asked for with each request.
+pub struct AwsKeys {
+    /// The id of the key.
+    pub access_key: String,
+    /// The key.
+    pub secret_key: String,
+    /// For the field `x-amz-security-token`.
+    pub token: Option<String>,
+}
+
+impl AwsRole {
+    /// It asks nobody yet.
+    #[must_use]
+    pub fn new(config: &SecretsConfig) -> Self {
+        Self(ManagerClient::new(config))
+    }
+
+    /// The keys of the moment. They are fetched again after a minute.
+    ///
+    /// # Errors
+    /// If there is no role, or its service does not answer.
+    pub async fn keys(&self, region: &str) -> std::result::Result<AwsKeys, String> {
+        let read = async {
+            let credentials = self
+                .0
+                .aws
+                .with(log_in(&self.0, region), async |it| Ok(it))
+                .await?;
+            let credentials = json(&credentials)?;
+            Result::Ok(AwsKeys {
+                access_key: text_at(&credentials, &["AccessKeyId"])?,
+                secret_key: text_at(&credentials, &["SecretAccessKey"])?,
+                token: text_at(&credentials, &["Token"]).ok(),
+            })
+        };
+        read.await.map_err(|why| why.to_string())
+    }
+}
 
 /// The current version of a secret, by its name or its ARN.
 pub(crate) async fn read(client: &ManagerClient, name: &str) -> Result<String> {

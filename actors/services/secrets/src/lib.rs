@@ -24,7 +24,10 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-pub use self::list::{SecretList, SecretRow, secret_rows};
+pub use self::{
+    aws::{AwsKeys, AwsRole},
+    list::{SecretList, SecretRow, secret_rows},
+};
 use self::{client::ManagerClient, source::SecretSource};
 
 /// How long the start and a reload wait for new secrets, so that the first deliveries usually have them.

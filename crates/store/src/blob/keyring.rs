@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 
 use super::cipher::{AesKey, EncryptionError, random};
 use crate::{
-    engine::{Engine, Group, StoreError},
+    engine::{Engine, Group, StoreError, Write},
     key::{
         Key, SYSTEM_TENANT,
         encryption::{ENCRYPTION_MARKS, MASTER, RECOVERY, WRAPPED_KEYS, mark, sealed_mark},
@@ -53,6 +53,10 @@ pub(crate) fn key_records(view: &View) -> Result<BTreeMap<Key, Bytes>, StoreErro
     rows.collect()
 }
 
+pub(crate) fn is_key_record(key: &Key) -> bool {
+    WRAPPED_KEYS.has(key) || ENCRYPTION_MARKS.has(key)
+}
+
 /// Whether new chunks must be encrypted. One record is enough, so that the loss of one does not turn encryption off.
 pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> {
     Ok(records(&mark())?.is_some()
@@ -75,12 +79,24 @@ impl Keyring {
 
     /// Writes a group to the engine, and its keys to the copy.
     pub(crate) fn write(&self, engine: &dyn Engine, group: Group) -> Result<(), StoreError> {
-        let keys = group
-            .writes
-            .iter()
-            .filter(|(key, _)| WRAPPED_KEYS.has(key) || ENCRYPTION_MARKS.has(key));
+        let keys = group.writes.iter().filter(|(key, _)| is_key_record(key));
         let keys = Vec::from_iter(keys.cloned());
         engine.write(group)?;
+        self.update(keys);
+        Ok(())
+    }
+
+    /// Replaces the copy, after writes that it has missed.
+    pub(crate) fn reload(&self, view: &View) -> Result<(), StoreError> {
+        let records = key_records(view)?;
+        if let Some(copy) = &self.copy {
+            *copy.write() = records;
+        }
+        Ok(())
+    }
+
+    /// Puts committed [`key_records`] into the copy.
+    pub(crate) fn update(&self, keys: Vec<Write>) {
         if let Some(copy) = self.copy.as_ref().filter(|_| !keys.is_empty()) {
             let mut copy = copy.write();
             for (key, value) in keys {
@@ -90,7 +106,6 @@ impl Keyring {
                 };
             }
         }
-        Ok(())
     }
 
     /// One of the [`key_records`] as it is now.

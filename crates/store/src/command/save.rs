@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
-    key::{Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy},
+    key::{Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy, tenant_of},
     record::{self, Record, RecordError},
 };
 
@@ -73,6 +73,10 @@ impl Save {
         let mut save = Self::delete(table, tenant, name).replacing(record)?;
         save.value = save.expected.clone().flatten();
         Ok(save)
+    }
+
+    pub(super) fn tenant(&self) -> Option<TenantId> {
+        tenant_of(&self.key.bytes)
     }
 
     pub(super) fn octets(&self) -> usize {

@@ -23,9 +23,12 @@ impl Batch<'_> {
             if self.writes.contains_key(key) {
                 continue;
             }
-            let Some(stored) = self.core.engine.get(key)? else {
-                continue;
+            let stored = match self.source {
+                Some(source) => source(key)?,
+                None => self.core.engine.get(key)?,
             };
+            let Some(stored) = stored else { continue };
+
             if OBJECTS.has(key)
                 && let Some((tenant, (blob, _))) = OBJECTS.parse(&key.bytes)
             {

@@ -1,6 +1,6 @@
 //! What the store needs of an engine on another server. Each read is a round trip, and the server may be unavailable for a while.
 
-use std::{error::Error, sync::Arc};
+use std::{any::Any, error::Error, sync::Arc};
 
 use bytes::Bytes;
 use tokio::sync::{broadcast, watch};
@@ -17,8 +17,8 @@ pub const RECORD_FORMAT: u32 = FORMAT;
 /// Commands with longer keys are rejected. An index of PostgreSQL takes about 2,700 bytes.
 pub const MAX_KEY_BYTES: usize = 2600;
 
-/// An engine on another server, which only this process writes to.
-pub trait RemoteEngine: Engine {
+/// An engine on another server. Only this process writes to it, unless it has [shards](crate::shard).
+pub trait RemoteEngine: Engine + Any {
     /// Called once, before the committer starts.
     fn attach(&self, store: StoreLink);
 

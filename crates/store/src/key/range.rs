@@ -29,13 +29,15 @@ impl KeyRange {
     }
 
     /// The part from a key on.
-    pub(crate) fn starting(self, key: Vec<u8>) -> Self {
+    #[must_use]
+    pub fn starting(self, key: Vec<u8>) -> Self {
         let start = self.start.max(key);
         Self { start, ..self }
     }
 
     /// The part after a key, if one is given.
-    pub(crate) fn after(self, key: Option<&[u8]>) -> Self {
+    #[must_use]
+    pub fn after(self, key: Option<&[u8]>) -> Self {
         match key {
             Some(key) => self.starting(successor(key)),
             None => self,
@@ -43,23 +45,28 @@ impl KeyRange {
     }
 
     /// The part before a key.
-    pub(crate) fn before(self, key: Vec<u8>) -> Self {
+    #[must_use]
+    pub fn before(self, key: Vec<u8>) -> Self {
         let end = self.end.into_iter().chain([key]).min();
         Self { end, ..self }
     }
 
     /// The part whose keys begin with these octets.
-    pub(crate) fn within(self, prefix: &[u8]) -> Self {
+    #[must_use]
+    pub fn within(self, prefix: &[u8]) -> Self {
         let end = self.end.into_iter().chain(after_prefix(prefix)).min();
         Self { end, ..self }.starting(prefix.to_vec())
     }
 
     /// The first key after it; `None` if it extends to the end of the keyspace.
-    pub(crate) fn end(&self) -> Option<&[u8]> {
+    #[must_use]
+    pub fn end(&self) -> Option<&[u8]> {
         self.end.as_deref()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Whether no key can be in it.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
         self.end().is_some_and(|end| *end <= *self.start)
     }
 

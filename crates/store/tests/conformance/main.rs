@@ -19,6 +19,7 @@ mod model;
 mod postgres;
 mod run;
 mod salvages;
+mod sharded;
 
 use generator::Seed;
 use proptest::prelude::*;

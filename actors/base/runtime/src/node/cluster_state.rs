@@ -24,7 +24,8 @@ impl Node {
     /// # Errors
     /// When the store cannot be read.
     pub fn has_format_level(&self, level: u32) -> Result<bool, StoreError> {
-        if !self.store.is_replica() {
+        // Every version that can share a database has all levels.
+        if !self.store.is_replica() || self.store.is_remote() {
             return Ok(true);
         }
         let roster = saved(&self.store.snapshot(), &ROSTER, SYSTEM_TENANT, "roster")?;

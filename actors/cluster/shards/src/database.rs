@@ -1,0 +1,87 @@
+//! What a shard needs of its database. All methods that can fail block, for a limited time.
+
+use std::{any::Any, collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use message::id::NodeId;
+use store::{
+    engine::{DiskUse, Snapshot, StoreError},
+    key::Key,
+};
+
+/// New values by key; `None` deletes the key.
+pub type SortedWrites = BTreeMap<Key, Option<Bytes>>;
+
+/// A database with records and a short log, which has an entry for each commit.
+pub trait ShardDatabase: Any + Send + Sync {
+    /// The newest value of a key.
+    fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError>;
+
+    /// A snapshot, which may begin only with its first read.
+    fn snapshot(&self) -> Box<dyn Snapshot>;
+
+    /// What was committed after so many commits; without a number, there are no entries. No failover can lose what it reports.
+    ///
+    /// # Errors
+    /// [`StoreError::Poisoned`] if the database must not be used any more.
+    fn progress(&self, after: Option<u64>) -> Result<Progress, StoreError>;
+
+    /// Begins a new epoch, unless another writer has the lock.
+    fn claim(&self, node: NodeId) -> Result<Option<Arc<dyn ShardWriter>>, StoreError>;
+
+    /// Keeps all nodes from using it, until an administrator accepts that it has lost commits.
+    fn mark_lost(&self, why: &str) -> Result<(), StoreError>;
+
+    /// The space that its records take.
+    fn disk_use(&self) -> Result<DiskUse, StoreError>;
+}
+
+/// The state of a database at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Progress {
+    /// How many there have been.
+    pub commits: u64,
+    /// That of the last claim.
+    pub epoch: u64,
+    /// The node that has made this claim.
+    pub owner: Option<NodeId>,
+    /// Whether a writer has the lock.
+    pub is_locked: bool,
+    /// The first of the entries that were asked for, as far as the log still has them.
+    pub entries: Vec<Bytes>,
+}
+
+/// The right to commit during one epoch. It has the lock until it is dropped, or its process is silent for some seconds.
+pub trait ShardWriter: Send + Sync {
+    /// Its epoch.
+    fn epoch(&self) -> u64;
+
+    /// The number of commits of the database.
+    fn commits(&self) -> u64;
+
+    /// The newest value of a key, if that is known without a round trip.
+    fn cached(&self, key: &Key) -> Option<Option<Bytes>>;
+
+    /// The values of these keys, in one round trip. They are cached.
+    fn load(&self, keys: &[Key]) -> Result<Vec<Option<Bytes>>, StoreError>;
+
+    /// Makes the writes and adds the entry, atomically and durably, unless a later epoch has begun.
+    fn commit(&self, writes: SortedWrites, entry: &[u8]) -> Result<(), CommitError>;
+
+    /// Whether the database has answered so recently that it still has the lock.
+    fn has_lease(&self) -> bool;
+
+    /// Whether it may still commit.
+    fn is_open(&self) -> bool;
+}
+
+/// Why a commit is not confirmed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum CommitError {
+    /// Nothing was written, and the next commit may succeed.
+    #[error("{0}")]
+    Refused(String),
+    /// It may have been made. The writer must not be used again.
+    #[error("{0}")]
+    Lost(String),
+}

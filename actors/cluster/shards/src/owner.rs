@@ -1,0 +1,223 @@
+//! The owner of a shard: takes the batches of all nodes, has its committer commit them in groups, and sends the entries to the others.
+//!
+//! It is valid for one epoch. Whenever it is in doubt it ends, and the next owner's epoch settles what the log has.
+
+mod committer;
+mod group;
+mod locks;
+mod moves;
+pub(crate) mod usage;
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use message::id::NodeId;
+use store::engine::StoreError;
+use tokio::{
+    sync::{
+        broadcast::{self, error::RecvError},
+        mpsc, oneshot,
+    },
+    task::{AbortHandle, JoinSet},
+    time::timeout,
+};
+
+use self::committer::Committer;
+use crate::{
+    LOG, ShardWriter, Shards,
+    handle::blocking,
+    nodes::Message,
+    request::{Batch, Verdict},
+};
+
+/// How long a step waits for a batch.
+const STEP_TIME: Duration = Duration::from_millis(100);
+
+/// Entries that wait for a node. One that misses some reads them from the log.
+const MAX_UNSENT: usize = 256;
+const SEND_BYTES: usize = 4 << 20;
+const SEND_LIMIT: Duration = Duration::from_secs(2);
+
+type Submitted = (Batch, oneshot::Sender<Verdict>);
+
+/// The way to an owner.
+pub(crate) struct Inbox {
+    epoch: u64,
+    /// Each node has one batch at a time.
+    batches: mpsc::UnboundedSender<Submitted>,
+    writer: Weak<dyn ShardWriter>,
+}
+
+/// The ownership of a shard, which ends when this is dropped.
+pub struct Owner {
+    shards: Shards,
+    shard: usize,
+    epoch: u64,
+    /// `None` during a commit, and after a step was cancelled.
+    committer: Option<Committer>,
+    batches: mpsc::UnboundedReceiver<Submitted>,
+    entries: broadcast::Sender<Bytes>,
+    senders: JoinSet<()>,
+    sending_to: HashMap<NodeId, AbortHandle>,
+}
+
+impl Shards {
+    /// Makes this node the owner of a shard, unless another one is.
+    ///
+    /// # Errors
+    /// If its database is unavailable.
+    pub async fn claim(&self, shard: usize) -> Result<Option<Owner>, StoreError> {
+        let this = self.clone();
+        let Some(writer) = blocking(move || this.set.shard(shard).database.claim(this.node)).await? else {
+            return Ok(None);
+        };
+        // Commands depend on keys and marks that earlier entries bring.
+        self.catch_up_with(shard).await?;
+
+        let (sender, batches) = mpsc::unbounded_channel();
+        let inbox = Inbox {
+            epoch: writer.epoch(),
+            batches: sender,
+            writer: Arc::downgrade(&writer),
+        };
+        let this = self.clone();
+        let mut owner = Owner {
+            shards: self.clone(),
+            shard,
+            epoch: writer.epoch(),
+            committer: Some(blocking(move || Committer::new(this, shard, writer)).await?),
+            batches,
+            entries: broadcast::Sender::new(MAX_UNSENT),
+            senders: JoinSet::new(),
+            sending_to: HashMap::new(),
+        };
+        if let Some(slot) = self.inboxes.get(shard) {
+            *slot.lock() = Some(inbox);
+        }
+
+        // The first entry tells all nodes that the batches of earlier epochs are decided.
+        owner.commit(Vec::new()).await?;
+        self.set.shard(shard).health.lock().unowned_since = None;
+        Ok(Some(owner))
+    }
+
+    /// The epoch in which this node owns a shard, if it does.
+    #[must_use]
+    pub fn owned_epoch(&self, shard: usize) -> Option<u64> {
+        let inbox = self.inboxes.get(shard)?.lock();
+        let inbox = inbox.as_ref().filter(|inbox| !inbox.batches.is_closed())?;
+        (inbox.epoch == self.set.shard(shard).position.borrow().epoch).then_some(inbox.epoch)
+    }
+
+    /// Whether the database has confirmed this node as the owner so recently that no other can have taken over.
+    #[must_use]
+    pub fn has_lease(&self, shard: usize) -> bool {
+        let writer = self
+            .inboxes
+            .get(shard)
+            .and_then(|it| it.lock().as_ref()?.writer.upgrade());
+        self.owned_epoch(shard).is_some() && writer.is_some_and(|writer| writer.has_lease())
+    }
+
+    /// Gives a batch to the owner on this node, and waits until that has tried to commit it.
+    pub(crate) async fn submit(&self, shard: usize, batch: Batch) -> Verdict {
+        let (reply, verdict) = oneshot::channel();
+        let is_taken = self.inboxes.get(shard).is_some_and(|inbox| match &*inbox.lock() {
+            Some(inbox) if inbox.epoch == batch.epoch => inbox.batches.send((batch, reply)).is_ok(),
+            _ => false,
+        });
+
+        if !is_taken {
+            return Verdict::NotOwner;
+        }
+        verdict.await.unwrap_or(Verdict::Unknown)
+    }
+}
+
+impl Owner {
+    /// Its epoch.
+    #[must_use]
+    pub const fn epoch(&self) -> u64 {
+        self.epoch
+    }
+
+    /// Commits the batches that wait, or that come within a moment.
+    ///
+    /// # Errors
+    /// Why this node no longer owns the shard.
+    pub async fn step(&mut self) -> Result<(), StoreError> {
+        let mut batches = Vec::new();
+        drop(timeout(STEP_TIME, self.batches.recv_many(&mut batches, usize::MAX)).await);
+
+        if self.shards.owned_epoch(self.shard) != Some(self.epoch) {
+            return Err(StoreError::Unavailable("another node has taken over".to_owned()));
+        }
+        if !self.committer.as_ref().is_some_and(Committer::is_open) {
+            return Err(StoreError::Unavailable("the connection has ended".to_owned()));
+        }
+        if batches.is_empty() {
+            return Ok(());
+        }
+        self.commit(batches).await
+    }
+
+    async fn commit(&mut self, batches: Vec<Submitted>) -> Result<(), StoreError> {
+        self.follow_nodes();
+        let committer = self.committer.take();
+        let mut committer =
+            committer.ok_or_else(|| StoreError::Unavailable("a commit was interrupted".to_owned()))?;
+        let entries = self.entries.clone();
+
+        let commit = move || {
+            // Fails if there are no other nodes.
+            committer.commit_all(batches, &|entry| drop(entries.send(entry)))?;
+            Ok(committer)
+        };
+        self.committer = Some(blocking(commit).await?);
+        Ok(())
+    }
+
+    /// Has a task for each other node.
+    fn follow_nodes(&mut self) {
+        let nodes = self.shards.nodes.all();
+        for (_, task) in self.sending_to.extract_if(|node, _| !nodes.contains(node)) {
+            task.abort();
+        }
+        while self.senders.try_join_next().is_some() {}
+
+        for node in nodes {
+            self.sending_to.entry(node).or_insert_with(|| {
+                let entries = self.entries.subscribe();
+                self.senders
+                    .spawn(send_entries(self.shards.clone(), self.shard, node, entries))
+            });
+        }
+    }
+}
+
+async fn send_entries(shards: Shards, shard: usize, node: NodeId, mut entries: broadcast::Receiver<Bytes>) {
+    loop {
+        let mut unsent = match entries.recv().await {
+            Ok(entry) => vec![entry],
+            Err(RecvError::Lagged(_)) => continue,
+            Err(RecvError::Closed) => return,
+        };
+        while unsent.iter().map(Bytes::len).sum::<usize>() < SEND_BYTES
+            && let Ok(entry) = entries.try_recv()
+        {
+            unsent.push(entry);
+        }
+
+        if shards.nodes.is_reachable(node)
+            && let Err(why) = shards
+                .send(node, shard, &Message::Entries(unsent), SEND_LIMIT)
+                .await
+        {
+            tracing::debug!(target: LOG, %node, %why, "cannot send entries; the node will read them from the log");
+        }
+    }
+}

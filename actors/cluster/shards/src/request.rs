@@ -1,0 +1,140 @@
+//! What the owner of a shard is asked to do, and what it answers. Nodes send these by their place in the lists: add new ones at the end.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use message::id::TenantId;
+use serde::{Deserialize, Serialize};
+use store::{
+    engine::{StoreError, Write},
+    key::Key,
+    shard::{Reply, Task},
+};
+
+use crate::{
+    log::{Origin, decode},
+    records::{Decision, Lock, LockMode, TransactionId},
+};
+
+/// The requests of one node, in their order.
+#[derive(Clone, Debug)]
+pub(crate) struct Batch {
+    pub(crate) origin: Origin,
+    /// It is evaluated only in this one.
+    pub(crate) epoch: u64,
+    pub(crate) requests: Vec<Arc<Request>>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// A task of the store, for the shard that has its tenant.
+    Task(Arc<Task>),
+    /// One for what each shard has for itself.
+    Local(Arc<Task>),
+    /// Lends keys to a transaction, and returns their values.
+    Lock(TransactionId, Lock),
+    /// Commits a task with the keys that other shards have lent. `epoch` was current before they did.
+    Decide {
+        id: TransactionId,
+        epoch: u64,
+        task: Arc<Task>,
+        loans: Vec<Loan>,
+    },
+    /// Makes the writes of a transaction, and ends its lock.
+    Unlock(TransactionId, Vec<Write>),
+    /// Returns the decision. Without one, there never will be.
+    Abort(TransactionId),
+    /// Deletes the decision, and publishes its changes.
+    Forget(TransactionId),
+    /// A step of the move with this number.
+    Move(TenantId, u32, MoveStep),
+}
+
+/// A locked key of another shard.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Loan {
+    pub(crate) shard: String,
+    pub(crate) key: Key,
+    pub(crate) mode: LockMode,
+    pub(crate) value: Option<Bytes>,
+}
+
+/// In the order of a move. Each is refused unless the tenant's residence has the stage for it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum MoveStep {
+    /// At the source: begins the move to this shard.
+    Leave(String),
+    /// At the target: makes room for the records from this shard.
+    Expect(String),
+    /// At the target: writes records.
+    Import(Vec<Write>),
+    /// At the source: deletes these lists of changed keys, and shows that the move goes on.
+    Copied(Vec<Key>),
+    /// At the source: makes writes wait. The number names the attempt.
+    Hold(u64),
+    /// At the source: decides the move, if that attempt still holds the writes.
+    Send(u64),
+    /// At the target: takes the tenant.
+    Arrive,
+    /// At the source: lets go of it.
+    Release,
+    /// At the source: ends a move that is not decided.
+    Cancel,
+    /// The same if no step has come for long.
+    CancelIfSilent,
+    /// At the target: ends a cancelled move.
+    Discard,
+    /// Deletes records that a move has left.
+    Purge(Vec<Key>),
+    /// There are no further ones.
+    Purged,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Response {
+    /// The answer to a task.
+    Reply(Reply),
+    /// Nothing was done, because a key is locked or the tenant's writes are held.
+    Busy,
+    /// Nothing was done, because another shard has the tenant.
+    Elsewhere,
+    /// Nothing was done, because the task needs keys of other shards.
+    Spans,
+    /// The step does not fit the stage of the move.
+    Outdated,
+    Done,
+    Values(Vec<Option<Bytes>>),
+    Decided(Reply, Decision),
+    Decision(Option<Decision>),
+}
+
+/// What the owner says of a batch. Its responses are in the log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Verdict {
+    Committed,
+    /// It is not committed, and never will be.
+    Refused(String),
+    /// This node does not have the shard in that epoch.
+    NotOwner,
+    /// Only the log can tell.
+    Unknown,
+}
+
+impl Request {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
+        let mut request = decode(bytes)?;
+        if let Self::Task(task) | Self::Local(task) | Self::Decide { task, .. } = &mut request
+            && let Some(task) = Arc::get_mut(task)
+        {
+            task.complete();
+        }
+        Ok(request)
+    }
+
+    pub(crate) const fn task(&self) -> Option<&Arc<Task>> {
+        match self {
+            Self::Task(task) | Self::Local(task) | Self::Decide { task, .. } => Some(task),
+            _ => None,
+        }
+    }
+}

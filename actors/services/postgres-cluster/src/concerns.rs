@@ -1,0 +1,88 @@
+//! What needs attention, for `shard list`, `today` and the alerts.
+
+use membership::operations::ClusterConcern;
+use runtime::cluster::Cluster as _;
+use shards::{GRACE, MAIN, OtherNodes as _};
+
+use crate::{
+    node::SharedNode,
+    roster::{Member, NodeStage},
+};
+
+/// What needs attention as this node sees it, the most urgent first.
+#[must_use]
+pub fn concerns(node: &SharedNode) -> Vec<ClusterConcern> {
+    let roster = node.roster();
+    let of_shards = node.shards.indexes().filter_map(|shard| of_shard(node, shard));
+    let others = roster.0.iter().filter(|member| member.number != node.number());
+    of_shards
+        .chain(others.filter_map(|member| of_member(node, member)))
+        .collect()
+}
+
+fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
+    let name = node.shards.name(shard);
+    let status = node.shards.status(shard);
+    let is_leaderless = shard == MAIN && node.led_at.lock().elapsed() > GRACE;
+
+    let (what, advice) = if status.outage.is_some() || status.silent_for > GRACE {
+        let why = status.outage.as_deref().unwrap_or("it does not answer");
+        (
+            format!("The database of the shard {name} is unavailable"),
+            format!("Reason: {why}"),
+        )
+    } else if is_leaderless || status.unowned_for.is_some_and(|time| time > GRACE) {
+        let advice = "Check the network between the nodes, and the synchronous standby of its database.";
+        (
+            format!("The shard {name} has no owner that this node can reach"),
+            advice.to_owned(),
+        )
+    } else {
+        return None;
+    };
+
+    Some(ClusterConcern {
+        what,
+        advice,
+        is_error: true,
+        is_of_quorum: shard == MAIN,
+        member: (shard != MAIN).then(|| name.to_owned()),
+    })
+}
+
+fn of_member(node: &SharedNode, member: &Member) -> Option<ClusterConcern> {
+    let Member {
+        name,
+        address,
+        report,
+        ..
+    } = member;
+    let mut shards = node.shards.indexes().map(|shard| node.shards.name(shard));
+
+    let (what, advice) = match report.stage {
+        NodeStage::Starting | NodeStage::Stopping | NodeStage::Stopped => return None,
+        NodeStage::Running if !member.is_alive() => (
+            "has ended without notice, or cannot reach the database".to_owned(),
+            "Its shards have other owners. It is forgotten after an hour.",
+        ),
+        NodeStage::Running if !node.others.is_reachable(member.number) => (
+            format!("does not answer at {address}"),
+            "Check cluster.address and the network.",
+        ),
+        NodeStage::Running => {
+            let lacking = shards.find(|shard| !report.shards.iter().any(|it| it == shard))?;
+            (
+                format!("lacks the shard {lacking}"),
+                "Configure that there, and restart the node.",
+            )
+        }
+    };
+
+    Some(ClusterConcern {
+        what: format!("The node {name} {what}"),
+        advice: advice.to_owned(),
+        is_error: false,
+        is_of_quorum: false,
+        member: Some(name.clone()),
+    })
+}

@@ -1,0 +1,132 @@
+//! Cleans up. On every node it renews the certificate, and ends what its earlier process has left in the audit log. On the leader it
+//! ends interrupted transactions and moves, and discards abandoned uploads.
+//!
+//! Supervised by `/cluster` (permanent). Nothing is lost when it dies: each step follows from the current state.
+
+use std::time::Duration;
+
+use message::id::BlobId;
+use operation_schema::Problem;
+use runtime::cluster::Cluster as _;
+use shards::{MAIN, Tidier};
+use supervision::{Actor, ActorError, Context, Timer};
+use tokio::{task::JoinSet, time::sleep};
+
+use crate::{LOG, authority, node::SharedNode};
+
+const INTERVAL: Duration = Duration::from_millis(400);
+
+/// Between two rounds of the slow work, and after one has failed.
+const CHORE_INTERVAL: Duration = Duration::from_hours(1);
+const RETRY: Duration = Duration::from_secs(30);
+
+/// The first round waits until the shards have owners.
+const FIRST_CHORE: Duration = Duration::from_secs(5);
+
+/// No client takes so long for a message.
+const MAX_UPLOAD_TIME: Duration = Duration::from_hours(24);
+
+pub(crate) struct Tick;
+
+pub(crate) struct Keeper;
+
+pub(crate) struct State {
+    node: SharedNode,
+    /// Only on the leader.
+    tidier: Option<Tidier>,
+    chores: JoinSet<()>,
+    timer: Timer,
+}
+
+impl Actor for Keeper {
+    const CLASS: &'static str = "shard_keeper";
+    type Msg = Tick;
+    type Args = SharedNode;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Tick>, node: SharedNode) -> Result<State, ActorError> {
+        Ok(State {
+            chores: JoinSet::from_iter([do_chores(node.clone())]),
+            node,
+            tidier: None,
+            timer: ctx.after(INTERVAL, Tick),
+        })
+    }
+
+    async fn handle(ctx: &Context<Tick>, _: Tick, state: &mut State) -> Result<(), ActorError> {
+        if state.chores.try_join_next().is_some() {
+            return Err(ActorError::because("the task that cleans up has ended"));
+        }
+
+        let shards = &state.node.shards;
+        if shards.owned_epoch(MAIN).is_some() {
+            state
+                .tidier
+                .get_or_insert_with(|| Tidier::new(shards.clone()))
+                .round()
+                .await;
+        } else {
+            state.tidier = None;
+        }
+        state.timer = ctx.after(INTERVAL, Tick);
+        Ok(())
+    }
+}
+
+async fn do_chores(node: SharedNode) {
+    let mut pause = FIRST_CHORE;
+    loop {
+        sleep(pause).await;
+        pause = CHORE_INTERVAL;
+
+        for (what, result) in [
+            ("renew the certificate", renew_certificate(&node).await),
+            (
+                "complete the audit log",
+                runtime::unfinished::end(&node.node())
+                    .await
+                    .map_err(Problem::from),
+            ),
+            ("discard abandoned uploads", discard_uploads(&node).await),
+        ] {
+            if let Err(why) = result {
+                tracing::warn!(target: LOG, %why, "cannot {what}");
+                pause = RETRY;
+            }
+        }
+    }
+}
+
+/// A new one costs less than keeping track of the old one's age.
+async fn renew_certificate(node: &SharedNode) -> Result<(), Problem> {
+    let authority = authority::read(&node.node).await?;
+    let authority = authority.ok_or_else(|| Problem::failed("the authority of the nodes is missing"))?;
+    Ok(node
+        .peers
+        .set_identity(&authority.issue(node.number(), node.node.clock.timestamp())?)?)
+}
+
+async fn discard_uploads(node: &SharedNode) -> Result<(), Problem> {
+    if node.shards.owned_epoch(MAIN).is_none() {
+        return Ok(());
+    }
+
+    let roster = node.roster();
+    let now = node.node.clock.timestamp();
+    let is_abandoned = move |upload: BlobId| {
+        let first_id = roster
+            .member(upload.id().node())
+            .and_then(|writer| writer.report.first_id);
+        first_id.is_some_and(|first| upload.id() < first)
+            || now.since(upload.id().timestamp()) > MAX_UPLOAD_TIME
+    };
+
+    let uploads = node
+        .node
+        .try_read(move |store| store.discard_uploads(is_abandoned))
+        .await?;
+    if uploads > 0 {
+        tracing::info!(target: LOG, uploads, "discarding unfinished uploads");
+    }
+    Ok(())
+}

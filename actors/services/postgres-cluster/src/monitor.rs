@@ -1,0 +1,110 @@
+//! Exchanges reports with the other nodes, publishes the state of this one to the rest of the server, logs changes, and sets the
+//! metrics.
+//!
+//! Supervised by `/cluster` (permanent). Nothing is lost when it dies.
+
+use std::time::Duration;
+
+use runtime::cluster::{Cluster as _, NodeState};
+use shards::{MAIN, OtherNodes as _};
+use supervision::{Actor, ActorError, Context, Inspection, Timer};
+use tokio::{task::JoinSet, time::sleep};
+
+use crate::{LOG, node::SharedNode};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(crate) struct Tick;
+
+pub(crate) struct Monitor;
+
+pub(crate) struct State {
+    node: SharedNode,
+    last: NodeState,
+    /// A task of its own, because it may wait for the database.
+    reporter: JoinSet<()>,
+    timer: Timer,
+}
+
+impl Actor for Monitor {
+    const CLASS: &'static str = "shard_monitor";
+    type Msg = Tick;
+    type Args = SharedNode;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Tick>, node: SharedNode) -> Result<State, ActorError> {
+        Ok(State {
+            reporter: JoinSet::from_iter([report(node.clone())]),
+            node,
+            last: NodeState::default(),
+            timer: ctx.after(Duration::ZERO, Tick),
+        })
+    }
+
+    async fn handle(ctx: &Context<Tick>, _: Tick, state: &mut State) -> Result<(), ActorError> {
+        if state.reporter.try_join_next().is_some() {
+            return Err(ActorError::because(
+                "the task that reports to the other nodes has ended",
+            ));
+        }
+
+        state.node.publish();
+        let now = state.node.state().borrow().clone();
+        log_changes(&state.node, &state.last, &now);
+        set_metrics(&state.node, &now);
+
+        state.last = now;
+        state.timer = ctx.after(INTERVAL, Tick);
+        Ok(())
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        Inspection::default()
+            .with("nodes", state.last.members.len())
+            .with("unready", state.last.unready.clone())
+    }
+}
+
+async fn report(node: SharedNode) {
+    loop {
+        sleep(REPORT_INTERVAL).await;
+        if let Err(why) = node.exchange_reports().await {
+            // The follower of the main shard reports an outage.
+            tracing::debug!(target: LOG, %why, "cannot report to the other nodes");
+        }
+    }
+}
+
+fn log_changes(node: &SharedNode, before: &NodeState, now: &NodeState) {
+    if now.members != before.members {
+        let names = Vec::from_iter(now.members.iter().map(|(_, name)| name.as_str()));
+        tracing::info!(target: LOG, nodes = names.join(","), "members changed");
+    }
+    if let Some(leader) = now.leader.filter(|_| now.leader != before.leader) {
+        tracing::info!(target: LOG, leader = node.roster().name(leader), "new leader");
+    }
+    match &now.unready {
+        _ if now.unready == before.unready => {}
+        Some(why) => tracing::warn!(target: LOG, why, "this node takes no sessions"),
+        None => tracing::info!(target: LOG, "this node takes sessions again"),
+    }
+}
+
+fn set_metrics(node: &SharedNode, state: &NodeState) {
+    let roster = node.roster();
+    let others = roster.0.iter().filter(|member| member.number != node.number());
+    let unreachable = others
+        .filter(|member| !node.others.is_reachable(member.number))
+        .count();
+
+    telemetry::CLUSTER_NODES_MEMBERS.set(roster.0.len() as u64);
+    telemetry::CLUSTER_NODES_UNREACHABLE.set(unreachable as u64);
+    telemetry::CLUSTER_NODES_SPARE.set(roster.0.len().saturating_sub(unreachable + 1) as u64);
+    telemetry::CLUSTER_NODE_LEADING.set(state.leading.is_some().into());
+    telemetry::CLUSTER_NODE_READY.set(state.unready.is_none().into());
+
+    let main = node.shards.status(MAIN);
+    telemetry::CLUSTER_LOG_TERM.set(main.epoch);
+    telemetry::CLUSTER_LOG_APPLIED.set(main.commits);
+}

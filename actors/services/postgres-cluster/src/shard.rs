@@ -1,0 +1,173 @@
+//! The actor of a shard. Every node has one for each shard. It claims the shard when that is free, commits the changes of all nodes
+//! while it owns it, and releases it if another node should.
+//!
+//! Supervised by `/cluster/shards` (permanent). When it dies, its lock ends, and any node claims the shard. No answer is lost: they are
+//! in the log.
+
+use std::{sync::atomic::Ordering::SeqCst, time::Duration};
+
+use runtime::cluster::Cluster as _;
+use shards::{MAIN, Owner};
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer};
+use tokio::{task::JoinSet, time::Instant};
+
+use crate::{
+    LOG,
+    balance::{claim_delay, should_release},
+    node::SharedNode,
+};
+
+/// How often a node that does not own the shard looks whether it is free, and an owner whether it should release it.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// The wait after a claim has failed, and after a release, in which the next owner takes over.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A shard is not released for the sake of balance before this time.
+const MIN_TENURE: Duration = Duration::from_secs(5);
+
+pub(crate) struct ShardActor;
+
+/// Sent by the actor itself: take the next step.
+pub(crate) struct Step;
+
+pub(crate) struct State {
+    node: SharedNode,
+    shard: usize,
+    tenure: Option<Tenure>,
+    /// `None` once the actor drains.
+    timer: Option<Timer>,
+}
+
+struct Tenure {
+    owner: Owner,
+    since: Instant,
+    checked: Instant,
+    /// Set once the shard is to be released. The task waits for the leader's deliveries, which need further commits.
+    handover: Option<JoinSet<()>>,
+}
+
+impl Actor for ShardActor {
+    const CLASS: &'static str = "shard";
+    type Msg = Step;
+    type Args = (SharedNode, usize);
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Step>, (node, shard): Self::Args) -> Result<State, ActorError> {
+        Ok(State {
+            node,
+            shard,
+            tenure: None,
+            timer: Some(ctx.after(Duration::ZERO, Step)),
+        })
+    }
+
+    async fn handle(ctx: &Context<Step>, _: Step, state: &mut State) -> Result<(), ActorError> {
+        if state.timer.is_none() {
+            return Ok(());
+        }
+
+        let pause = match state.tenure.take() {
+            Some(tenure) => state.commit(tenure).await,
+            None => state.claim().await,
+        };
+        // A timer would add a millisecond to each commit.
+        if !pause.is_zero() || ctx.address().cast(Step).is_err() {
+            state.timer = Some(ctx.after(pause, Step));
+        }
+        Ok(())
+    }
+
+    async fn drain(_: &Context<Step>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
+        state.timer = None;
+        Ok(Drained::Now)
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        let status = state.node.shards.status(state.shard);
+        Inspection::default()
+            .with("owner", status.owner.map(|owner| state.node.roster().name(owner)))
+            .with("epoch", status.epoch)
+            .with("commits", status.commits)
+    }
+}
+
+impl State {
+    /// Returns the pause before the next step.
+    async fn claim(&mut self) -> Duration {
+        let (node, shard) = (&self.node, self.shard);
+        let status = node.shards.status(shard);
+        let is_due = |free_for| free_for >= claim_delay(node.number(), &node.candidates(shard));
+        if status.outage.is_some() || !status.unowned_for.is_some_and(is_due) {
+            return INTERVAL;
+        }
+
+        let name = node.shards.name(shard);
+        let owner = match node.shards.claim(shard).await {
+            Ok(Some(owner)) => owner,
+            Ok(None) => return INTERVAL,
+            Err(why) => {
+                tracing::warn!(target: LOG, shard = name, %why, "cannot take over the shard");
+                return PAUSE;
+            }
+        };
+
+        tracing::info!(target: LOG, shard = name, epoch = owner.epoch(), "this node owns the shard");
+        if shard == MAIN {
+            node.is_handing_over.store(false, SeqCst);
+        }
+        node.publish();
+        self.tenure = Some(Tenure {
+            owner,
+            since: Instant::now(),
+            checked: Instant::now(),
+            handover: None,
+        });
+        Duration::ZERO
+    }
+
+    /// Returns the pause before the next step.
+    async fn commit(&mut self, mut tenure: Tenure) -> Duration {
+        let name = self.node.shards.name(self.shard);
+        if let Err(why) = tenure.owner.step().await {
+            tracing::warn!(target: LOG, shard = name, %why, "this node has lost the shard");
+            drop(tenure);
+            self.node.publish();
+            return INTERVAL;
+        }
+
+        if let Some(handover) = &mut tenure.handover {
+            if handover.try_join_next().is_some() || handover.is_empty() {
+                tracing::info!(target: LOG, shard = name, "released the shard for another node");
+                return PAUSE;
+            }
+        } else if tenure.checked.elapsed() >= INTERVAL {
+            tenure.checked = Instant::now();
+            tenure.handover = self.should_release(tenure.since).then(|| self.begin_handover());
+        }
+
+        self.tenure = Some(tenure);
+        Duration::ZERO
+    }
+
+    fn should_release(&self, since: Instant) -> bool {
+        let shards = &self.node.shards;
+        let last_owned = shards
+            .indexes()
+            .rfind(|shard| shards.owned_epoch(*shard).is_some());
+        let is_spare = self.shard != MAIN && last_owned == Some(self.shard) && since.elapsed() >= MIN_TENURE;
+        should_release(self.node.number(), &self.node.candidates(self.shard), is_spare)
+    }
+
+    /// The next leader must not send a message that this one is just completing.
+    fn begin_handover(&self) -> JoinSet<()> {
+        if self.shard != MAIN {
+            return JoinSet::new();
+        }
+
+        self.node.is_handing_over.store(true, SeqCst);
+        self.node.publish();
+        let node = self.node.node.clone();
+        JoinSet::from_iter([async move { node.finish_sending().await }])
+    }
+}

@@ -1,0 +1,261 @@
+//! A database as a shard that several nodes use.
+//!
+//! One connection follows the log, and so notices an outage. A node that owns the shard has a `writer` too. In the main shard, a
+//! third connection keeps the table of the `nodes`.
+
+pub(crate) mod identity;
+mod nodes;
+mod writer;
+
+use std::sync::{Arc, LazyLock, atomic::Ordering::SeqCst};
+
+use bytes::Bytes;
+use message::id::NodeId;
+use parking_lot::Mutex;
+use shards::{Progress, ShardDatabase, ShardWriter};
+use store::{
+    engine::{DiskUse, Snapshot, StoreError},
+    key::Key,
+};
+
+pub use self::nodes::NodeRow;
+use self::{identity::Identity, writer::EpochWriter};
+use crate::{
+    DatabaseError, PostgresOptions,
+    connection::{Connection, Connector},
+    locks::{Sharing, WRITER, lock_presence, lock_writer},
+    readers::Readers,
+    schema,
+    snapshot::PostgresSnapshot,
+    writer::Status,
+};
+
+/// A frozen node must not keep a command out for ever.
+const FOLLOWER_SETTINGS: &str = "SET idle_session_timeout = '15s'; SET statement_timeout = 0";
+
+/// The shared lock ends with the statement, and is granted only if no writer has the exclusive one.
+static PROGRESS: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "SELECT cluster, name, loss, commits, epoch, owner, NOT pg_try_advisory_xact_lock_shared({WRITER}) AS is_locked,
+            ARRAY(SELECT entry FROM log WHERE number > $1 ORDER BY number LIMIT 64) AS entries
+        FROM shard WHERE is_only"
+    )
+});
+
+/// A commit whose connection has ended is visible even if the standby lacks it. This one waits for the standby, which then has
+/// all earlier ones too.
+const CONFIRM: &str = "SELECT pg_logical_emit_message(true, 'angarium', '')";
+
+/// The database of one shard.
+pub struct SharedDatabase {
+    connector: Arc<Connector>,
+    readers: Arc<Readers>,
+    status: Arc<Status>,
+    identity: Identity,
+    sharing: Sharing,
+    cache_bytes: u64,
+    follower: Mutex<Option<Connection>>,
+    reporter: Mutex<Option<Connection>>,
+}
+
+impl SharedDatabase {
+    /// Opens the main shard, and creates or migrates its schema. Blocks.
+    ///
+    /// # Errors
+    /// Also if it is another shard, or has shards that are not among `others`.
+    pub fn open_main(
+        options: PostgresOptions,
+        sharing: Sharing,
+        name: &str,
+        others: &[&str],
+    ) -> Result<Self, DatabaseError> {
+        Self::open(options, sharing, async |connection| {
+            identity::of_main(connection, name, others).await
+        })
+    }
+
+    /// Opens a further shard of this main one. A new shard must be an empty database. Blocks.
+    ///
+    /// # Errors
+    /// Also if the database is not that shard.
+    pub fn open_other(&self, options: PostgresOptions, name: &str) -> Result<Self, DatabaseError> {
+        let known = self.on_follower(async |main| identity::other_shards(main).await)?;
+        let is_known = known.iter().any(|it| it == name);
+        let wanted = Identity {
+            cluster: self.identity.cluster.clone(),
+            name: name.to_owned(),
+        };
+
+        let adopt = async |connection: &Connection| identity::of_other(connection, wanted, is_known).await;
+        let other = Self::open(options, self.sharing, adopt)?;
+        if !is_known {
+            self.on_follower(async |main| identity::add_shard(main, name).await)?;
+        }
+        Ok(other)
+    }
+
+    fn open(
+        options: PostgresOptions,
+        sharing: Sharing,
+        identify: impl AsyncFnOnce(&Connection) -> Result<Identity, DatabaseError>,
+    ) -> Result<Self, DatabaseError> {
+        let connector = Arc::new(Connector::new(options.url, options.timeout)?);
+        let (follower, identity) = connector.wait(async {
+            let follower = connect_follower(&connector, sharing).await?;
+            schema::warn_of(&schema::check_durability(&follower).await?);
+            if !schema::is_current(&follower).await? {
+                let migrator = connector.connect().await?;
+                lock_writer(&migrator).await?;
+                schema::migrate(&migrator).await?;
+            }
+
+            let identity = identify(&follower).await?;
+            Ok((follower, identity))
+        })?;
+
+        let status = Arc::new(Status::default());
+        Ok(Self {
+            readers: Arc::new(Readers::new(
+                Arc::clone(&connector),
+                Arc::clone(&status),
+                options.readers,
+            )?),
+            connector,
+            status,
+            identity,
+            sharing,
+            cache_bytes: options.cache_bytes,
+            follower: Mutex::new(Some(follower)),
+            reporter: Mutex::default(),
+        })
+    }
+
+    /// Lets nodes use it again after it has lost commits. Blocks.
+    ///
+    /// # Errors
+    /// If it does not answer.
+    pub fn accept_loss(&self) -> Result<(), DatabaseError> {
+        self.on_follower(async |it| it.execute("UPDATE shard SET loss = NULL").await)
+    }
+
+    fn on_follower<T>(
+        &self,
+        query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,
+    ) -> Result<T, DatabaseError> {
+        self.on(
+            &self.follower,
+            connect_follower(&self.connector, self.sharing),
+            query,
+        )
+    }
+
+    /// Connects if there is no connection. After a failure that is closed, because its state is not known.
+    fn on<T>(
+        &self,
+        slot: &Mutex<Option<Connection>>,
+        connect: impl Future<Output = Result<Connection, DatabaseError>>,
+        query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,
+    ) -> Result<T, DatabaseError> {
+        let mut slot = slot.lock();
+        let open = slot.take().filter(|it| !it.client.is_closed());
+        let (connection, answer) = self.connector.wait(async {
+            let connection = match open {
+                Some(connection) => connection,
+                None => connect.await?,
+            };
+            let answer = query(&connection).await?;
+            Ok((connection, answer))
+        })?;
+
+        *slot = Some(connection);
+        Ok(answer)
+    }
+
+    /// The inner error says why the database must not be used.
+    async fn read_progress(
+        &self,
+        connection: &Connection,
+        after: Option<u64>,
+    ) -> Result<Result<Progress, String>, DatabaseError> {
+        let first = after.map_or(i64::MAX, u64::cast_signed);
+        let Some(row) = connection.query(&PROGRESS, &[&first]).await?.pop() else {
+            return Ok(Err("the table `shard` is empty".to_owned()));
+        };
+        if let Err(why) = identity::check(&row, &self.identity)? {
+            return Ok(Err(why));
+        }
+
+        let entries: Vec<&[u8]> = row.try_get("entries")?;
+        let progress = Progress {
+            commits: row.try_get::<_, i64>("commits")?.cast_unsigned(),
+            epoch: row.try_get::<_, i64>("epoch")?.cast_unsigned(),
+            owner: u16::try_from(row.try_get::<_, i64>("owner")?)
+                .ok()
+                .map(NodeId::new),
+            is_locked: row.try_get("is_locked")?,
+            entries: entries.into_iter().map(Bytes::copy_from_slice).collect(),
+        };
+        if after.is_none_or(|after| progress.commits > after) {
+            connection.execute(CONFIRM).await?;
+        }
+        Ok(Ok(progress))
+    }
+}
+
+async fn connect_follower(connector: &Connector, sharing: Sharing) -> Result<Connection, DatabaseError> {
+    let connection = connector.connect().await?;
+    connection.execute(FOLLOWER_SETTINGS).await?;
+    lock_presence(&connection, sharing).await?;
+    Ok(connection)
+}
+
+impl ShardDatabase for SharedDatabase {
+    fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
+        self.readers.query(async |connection| connection.get(key).await)
+    }
+
+    fn snapshot(&self) -> Box<dyn Snapshot> {
+        Box::new(PostgresSnapshot::new(Arc::clone(&self.readers)))
+    }
+
+    fn progress(&self, after: Option<u64>) -> Result<Progress, StoreError> {
+        let result = self.on_follower(async |it| self.read_progress(it, after).await);
+        *self.status.outage.lock() = match &result {
+            Ok(checked) => checked.as_ref().err().cloned(),
+            Err(why) => Some(why.to_string()),
+        };
+
+        let progress = result?.map_err(StoreError::Poisoned)?;
+        self.status
+            .commits
+            .fetch_max(progress.commits.cast_signed(), SeqCst);
+        // An epoch without a commit is not confirmed, and a failover may take it back.
+        if progress.commits > after.unwrap_or(0) {
+            self.status.epoch.store(progress.epoch.cast_signed(), SeqCst);
+        }
+        Ok(progress)
+    }
+
+    fn claim(&self, node: NodeId) -> Result<Option<Arc<dyn ShardWriter>>, StoreError> {
+        match EpochWriter::claim(self, node) {
+            Ok(writer) => {
+                self.status.epoch.store(writer.epoch().cast_signed(), SeqCst);
+                Ok(Some(Arc::new(writer)))
+            }
+            Err(DatabaseError::Locked) => Ok(None),
+            Err(why) => Err(why.into()),
+        }
+    }
+
+    fn mark_lost(&self, why: &str) -> Result<(), StoreError> {
+        // Without waiting for a standby, which a database that has just failed over may lack.
+        let sql = "UPDATE shard SET loss = $1 WHERE set_config('synchronous_commit', 'local', true) <> ''";
+        self.on_follower(async |it| it.query(sql, &[&why]).await)?;
+        Ok(())
+    }
+
+    fn disk_use(&self) -> Result<DiskUse, StoreError> {
+        let spaces = self.readers.query(async |connection| connection.sizes().await)?;
+        Ok(DiskUse { spaces, journals: 0 })
+    }
+}
