@@ -9,6 +9,7 @@ import { facts, Item, loaded, Notice, Section } from '../shared/parts';
 import { redraw } from '../shared/redraw';
 import { attempt } from '../shared/toast';
 import { Page } from './page';
+import { Shards } from './shards';
 
 type Job = NonNullable<Answer<'maintenance'>['now']>;
 
@@ -228,6 +229,7 @@ export default function Store() {
         {damaged > 0 && (
           <Notice level="error">{plural(damaged, 'record')} could not be read. Check the store to learn which.</Notice>
         )}
+        <Shards />
         <div class="columns">
           <div>
             <Backups />
