@@ -420,9 +420,26 @@ def the_chart_renders_valid_objects_and_settings(work):
     assert plain == (PACKAGING / "kubernetes.yaml").read_text().strip(), "render packaging/kubernetes.yaml again, as docs/start/install.md shows"
 
 
+def the_chart_renders_nodes_that_share_databases(work):
+    template = ["helm", "template", "angarium", PACKAGING / "helm/angarium", "--set", MANIFEST_VALUES]
+    shared = "nodes=5,postgres.url=postgresql://db/main,postgres.shards.east=postgresql://db/east"
+    objects = list(yaml.safe_load_all(run(*template, "--set", shared)))
+    for it in objects:
+        kubernetes_validate.validate(it, kubernetes_validate.latest_version(), strict=True)
+    assert sorted(it["kind"] for it in objects) == ["ConfigMap", "PodDisruptionBudget", "Service", "Service", "StatefulSet"]
+
+    by_kind = {it["kind"]: it for it in objects}
+    ip, address = by_kind["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["env"]
+    variable = f"{address['name']}={address['value']}".replace(f"$({ip['name']})", "192.0.2.1")
+    (work / "shared.toml").write_text(by_kind["ConfigMap"]["data"]["angarium.toml"])
+    run("env", variable, work / "angarium", "check", "config", "--config", work / "shared.toml")
+    assert "needs postgres.url" in run(*template, "--set", "postgres.shards.east=postgresql://db/east", fails=True)
+
+
 def main():
     given, root = pathlib.Path(sys.argv[1]), pathlib.Path(os.environ["DEBIAN_ROOT"])
     of_files = [the_bill_of_materials_lists_what_is_linked, the_package_has_the_man_page_and_completions, the_chart_renders_valid_objects_and_settings]
+    of_files.append(the_chart_renders_nodes_that_share_databases)
     in_podman = [the_image_runs_without_privileges, three_containers_with_the_settings_of_the_chart_form_a_cluster]
     in_debian = [the_debian_package_from_installation_to_purge, setup_can_be_repeated_after_a_failure, the_ansible_role_installs_once]
     in_debian.append(the_package_adopts_the_postfix_and_dovecot_of_debian)

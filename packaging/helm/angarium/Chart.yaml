@@ -1,6 +1,6 @@
 apiVersion: v2
 name: angarium
-description: A self-hosted mail server, as one node or as a cluster of three
+description: A self-hosted mail server, as one node, a cluster of three, or any number of nodes over PostgreSQL
 type: application
 # A release replaces both with the version of the program.
 version: 1.0.0

@@ -2,7 +2,15 @@
 hostname: ""
 
 # 1 or 3. Three nodes are a cluster that survives the failure of one. Do not scale automatically: each node is a voter.
+# With postgres.url, any number, which can be changed at any time.
 nodes: 1
+
+# With a URL, the store is in PostgreSQL, and the nodes keep no mail (docs/operate/scaling.md). Set [bucket] in config too.
+postgres:
+  # Such as file:/run/secrets/angarium/postgres, with secretName.
+  url: ""
+  # Further databases by name, such as { east: "file:/run/secrets/angarium/east" }.
+  shards: {}
 
 image:
   # Required: where you have copied the image of the release to.
@@ -30,6 +38,7 @@ listeners:
 ipv6: false
 
 # Further sections of the configuration, in TOML. Settings of [server], [http], [cluster], [acme] and [tls] go into env.
+# With postgres.url, so do those of [store].
 config: ""
 
 # Environment variables of the container, such as { name: ANGARIUM__SERVER__MAX_CONNECTIONS, value: "1000" }.

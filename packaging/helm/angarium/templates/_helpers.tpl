@@ -3,6 +3,11 @@ app.kubernetes.io/name: angarium
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* Not empty if the nodes replicate the store themselves. */}}
+{{- define "angarium.isCluster" -}}
+{{- if and (gt (int .Values.nodes) 1) (not .Values.postgres.url) }}true{{ end }}
+{{- end }}
+
 {{- define "angarium.config" -}}
 [server]
 hostname = {{ required "hostname is required" .Values.hostname | quote }}
@@ -15,6 +20,16 @@ bind = ["0.0.0.0:9090"{{ if .Values.ipv6 }}, "[::]:9090"{{ end }}]
 # Only used once this node is a member of a cluster.
 [cluster]
 bind = "0.0.0.0:2480"
+{{- with .Values.postgres.url }}
+
+[store]
+postgres = {{ quote . }}
+{{- end }}
+{{- range $name, $url := .Values.postgres.shards }}
+
+[shards.{{ $name }}]
+postgres = {{ quote $url }}
+{{- end }}
 {{ if .Values.tls.secretName }}
 [tls]
 certificate = "/run/secrets/tls/tls.crt"

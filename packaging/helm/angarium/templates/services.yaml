@@ -28,7 +28,7 @@ spec:
   selector: {{- include "angarium.labels" . | nindent 4 }}
   ports:
     - { name: metrics, port: 9090 }
-{{- if gt (int .Values.nodes) 1 }}
+{{- if include "angarium.isCluster" . }}
 {{- range until (int .Values.nodes) }}
 ---
 # Members know each other by IP addresses that must never change, so this Service stays like the volume.

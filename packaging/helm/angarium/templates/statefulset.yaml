@@ -1,5 +1,11 @@
-{{- if not (has (toString .Values.nodes) (list "1" "3")) }}{{ fail "nodes must be 1 or 3" }}{{ end }}
-{{- $isCluster := gt (int .Values.nodes) 1 -}}
+{{- if not (or .Values.postgres.url (has (toString .Values.nodes) (list "1" "3"))) }}{{ fail "nodes must be 1 or 3, unless postgres.url is set" }}{{ end }}
+{{- if and .Values.postgres.shards (not .Values.postgres.url) }}{{ fail "postgres.shards needs postgres.url" }}{{ end }}
+{{- $isCluster := include "angarium.isCluster" . }}
+{{- $env := .Values.env }}
+{{- if .Values.postgres.url }}
+{{- $ip := dict "name" "POD_IP" "valueFrom" (dict "fieldRef" (dict "fieldPath" "status.podIP")) }}
+{{- $env = concat (list $ip (dict "name" "ANGARIUM__CLUSTER__ADDRESS" "value" "$(POD_IP):2480")) $env }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -34,6 +40,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{- include "angarium.labels" . | nindent 18 }}
+      {{- else if .Values.postgres.url }}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "angarium.labels" . | nindent 14 }}
       {{- end }}
       securityContext:
         runAsNonRoot: true
@@ -47,7 +60,7 @@ spec:
       containers:
         - name: angarium
           image: {{ required "image.repository is required" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-          env: {{ toJson .Values.env }}
+          env: {{ toJson $env }}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false
@@ -99,7 +112,7 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources: { requests: { storage: {{ .Values.storage.size }} } }
-{{- if $isCluster }}
+{{- if gt (int .Values.nodes) 1 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
