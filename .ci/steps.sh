@@ -26,6 +26,7 @@ operations     run      main     restarts, mailing lists, forwarding, personal d
 people         run      main     the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
 adoption       run      main     angarium adopt with Postfix and Dovecot: clients keep their caches, under load and with kills
 postgres       run      main     the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
+shards         run      main     nodes that share databases: moves, outages, the console, and ledger through each fault
 console        run      main     the app and the console in Chromium
 firefox        run      main     the main stories of the app in Firefox
 pages          run      idle     types, ESLint, format and catalogues of the pages
@@ -252,6 +253,17 @@ step_postgres() {
     need_conda seaweedfs weed
     need_clients
     WEED=$(command -v weed) interop interop/postgres{,_faults}.py
+}
+
+step_shards() {
+    need_debian "${TOOLS[@]}" postgresql
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) interop interop/shards{,_faults}.py
+
+    need_npm console
+    need_page_tools
+    tests/interop/database.py node tests/web/stories/shards.mjs
 }
 
 step_postgres_e2e() {

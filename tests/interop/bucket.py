@@ -5,6 +5,7 @@ Usage: bucket.py PROGRAM. $WEED is the program of SeaweedFS.
 """
 
 import base64
+import http.server
 import imaplib
 import json
 import os
@@ -16,13 +17,16 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
+from unittest import mock
 
 from encryption import is_readable, noise
 from server import PASSWORD, Server, run_checks, until
 from webdav import Dav
 
 ALICE = "alice@example.org"
+STORED = pathlib.Path(__file__).resolve().parents[1] / "stored"
 # SeaweedFS needs fixed ports, so it gets a loopback address of its own.
 HOST = f"127.83.{random.randrange(256)}.{random.randrange(1, 255)}"
 BUCKET = f"https://{HOST}:8333/mail"
@@ -50,11 +54,11 @@ class Site:
         command = [os.environ.get("WEED", "weed"), "-logtostderr", *options.split()]
         self.weed = subprocess.Popen(command, stdout=open("weed.log", "w"), stderr=subprocess.STDOUT)
 
-    def s3(self, method, path):
+    def s3(self, method, path, *options):
         """A request that curl signs."""
         command = f"""curl -sf --noproxy * --max-time 60 --cacert s3.pem --aws-sigv4 aws:amz:us-east-1:s3 --user mail:{self.secret}
             -H x-amz-content-sha256:UNSIGNED-PAYLOAD -X {method} {BUCKET}{path}"""
-        return subprocess.run(command.split(), capture_output=True, encoding="latin-1")
+        return subprocess.run([*command.split(), *options], capture_output=True, encoding="latin-1")
 
     def objects(self):
         listing = self.s3("GET", "")
@@ -156,6 +160,51 @@ def a_restored_copy_has_objects_of_its_own(site):
     assert site.objects() == original
 
 
+def a_backup_of_records_uses_the_objects_of_the_original(site):
+    site.restart()
+    original = site.objects()
+    site.server.shell("backup", os.path.abspath("records"), "--records-only")
+    assert sum(path.stat().st_size for path in pathlib.Path("records").rglob("*")) < sum(SIZES) / 10
+    site.server.shell("backup", "verify", os.path.abspath("records"))
+
+    restore = [site.program, "restore", "records", "--data", "light/data"]
+    assert "set bucket.url" in subprocess.run(restore, capture_output=True, text=True).stderr
+    subprocess.run([*restore, *(f"--set={setting}" for setting in site.settings())], check=True, stdout=subprocess.DEVNULL)
+    site.restart("light")
+    assert site.has_all_mail() and site.objects() == original
+
+
+def a_stored_backup_of_records_opens(site):
+    subprocess.run(["tar", "--extract", "--one-top-level=stored", "--file", STORED / "records-only.tar.gz"], check=True)
+    for path in filter(pathlib.Path.is_file, pathlib.Path("stored/bucket").rglob("*")):
+        site.s3("PUT", f"/stored/{path.relative_to('stored/bucket')}", "--upload-file", path).check_returncode()
+
+    url = f"{BUCKET}/stored"
+    settings = [f"--set={setting}" for setting in site.settings(url=url)]
+    subprocess.run([site.program, "restore", "stored/backup", "--data", "stored/data", *settings], check=True, stdout=subprocess.DEVNULL)
+    site.restart("stored", url=url)
+    assert site.imap().fetch("1", "BODY.PEEK[]")[1][0][1] == b"Subject: stored\r\n\r\ntext\r\n"
+    assert site.status()["objects"] == 1
+
+
+def the_keys_of_a_role_come_from_the_container_service(site):
+    class Service(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            keys = {"AccessKeyId": "mail", "SecretAccessKey": site.secret}
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + json.dumps(keys).encode())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Service) as service:
+        threading.Thread(target=service.serve_forever, daemon=True).start()
+        # The machine that runs the tests may have a role of its own.
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+        url = f"http://127.0.0.1:{service.server_port}"
+        environment |= {"AWS_CONTAINER_CREDENTIALS_FULL_URI": url, "AWS_EC2_METADATA_SERVICE_ENDPOINT": url}
+        with mock.patch.dict(os.environ, environment, clear=True):
+            site.restart(access_key=None, secret_key=None, aws_role="true")
+        assert site.has_all_mail()
+        service.shutdown()
+
+
 def the_backup_outlives_the_objects(site):
     site.restart()
     site.delete_all_mail()
@@ -190,6 +239,9 @@ CHECKS = [
     mail_is_read_again_after_the_bucket_was_frozen,
     a_salvaged_store_reads_the_objects,
     a_restored_copy_has_objects_of_its_own,
+    a_backup_of_records_uses_the_objects_of_the_original,
+    a_stored_backup_of_records_opens,
+    the_keys_of_a_role_come_from_the_container_service,
     the_backup_outlives_the_objects,
     encrypted_mail_is_not_readable_in_the_bucket,
 ]

@@ -1,14 +1,17 @@
 """A server that may have to wait for its database, so that starting it does not block."""
 
 import contextlib
+import http.server
 import imaplib
 import json
+import os
 import pathlib
 import re
 import select
 import smtplib
 import subprocess
 import tempfile
+import threading
 
 from server import PASSWORD, until
 
@@ -62,6 +65,10 @@ class Node(contextlib.AbstractContextManager):
         self.process.kill()
         self.process.wait()
 
+    def stop(self):
+        self.process.terminate()
+        assert self.process.wait(180) == 0, self.log()
+
     def log(self):
         return (self.directory / "log").read_text()
 
@@ -71,19 +78,54 @@ class Node(contextlib.AbstractContextManager):
     def smtp(self):
         return smtplib.SMTP(*self.addresses["mx"], local_hostname="client.example", timeout=180)
 
-    def send(self, subject, body="text", client=None):
-        (client or self.smtp()).sendmail("a@client.example", ALICE, f"From: <a@client.example>\nSubject: {subject}\n\n{body}\n")
+    def send(self, subject, body="text", client=None, to=ALICE):
+        (client or self.smtp()).sendmail("a@client.example", to, f"From: <a@client.example>\nSubject: {subject}\n\n{body}\n")
 
-    def imap(self):
-        client = imaplib.IMAP4(*self.addresses["imap"], timeout=180)
-        client.login(ALICE, PASSWORD)
+    def submission(self, user):
+        client = smtplib.SMTP(*self.addresses["submission"], local_hostname="client.example", timeout=180)
+        client.starttls()
+        client.login(user, PASSWORD)
         return client
 
-    def inbox(self, count):
+    def imap(self, user=ALICE):
+        client = imaplib.IMAP4(*self.addresses["imap"], timeout=180)
+        client.login(user, PASSWORD)
+        return client
+
+    def inbox(self, count, user=ALICE):
         """Waits for so many messages, and returns UIDVALIDITY and all of them with their UIDs and flags."""
-        with self.imap() as client:
+        with self.imap(user) as client:
             until(f"{count} messages", lambda: int(client.select()[1][0]) == count)
             client.select()
             result, data = client.fetch("1:*", "(UID FLAGS BODY.PEEK[])")
             assert result == "OK", data
             return client.response("UIDVALIDITY")[1], [item for item in data if isinstance(item, tuple)]
+
+
+class Alerts(http.server.HTTPServer):
+    """Stands for Slack."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.server.received += self.rfile.read(int(self.headers["Content-Length"]))
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\nok")
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), self.Handler)
+        self.received = b""
+        os.environ["CHAT_URL"] = f"http://127.0.0.1:{self.server_port}/"
+        self.settings = ["alerts.interval=500ms", "notify.chat.kind=slack", "notify.chat.url=env:CHAT_URL"]
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+
+
+def smtp_code(action, *arguments):
+    try:
+        action(*arguments)
+    except smtplib.SMTPResponseException as error:
+        return error.smtp_code
+    except smtplib.SMTPServerDisconnected:
+        return None
+    return 250

@@ -7,19 +7,16 @@ Usage: postgres.py PROGRAM
 import base64
 import contextlib
 import gzip
-import http.server
 import os
 import pathlib
 import random
-import smtplib
 import subprocess
 import sys
 import tempfile
-import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from database import PORT, Postgres
-from database_node import ALICE, Node
+from database_node import ALICE, Alerts, Node, smtp_code
 from relay import Relay
 from server import run_checks, until
 
@@ -28,39 +25,10 @@ STORED = pathlib.Path(__file__).resolve().parents[1] / "stored"
 LARGE = base64.encodebytes(random.randbytes(1_500_000)).decode()
 
 
-class Alerts(http.server.HTTPServer):
-    """Stands for Slack."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            self.server.received += self.rfile.read(int(self.headers["Content-Length"]))
-            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\nok")
-
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), self.Handler)
-        self.received = b""
-        os.environ["CHAT_URL"] = f"http://127.0.0.1:{self.server_port}/"
-        self.settings = ["alerts.interval=500ms", "notify.chat.kind=slack", "notify.chat.url=env:CHAT_URL"]
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def __exit__(self, *_):
-        self.shutdown()
-
-
 def started(url, *settings):
     node = Node(PROGRAM, url, *settings)
     node.shell("account", "add", ALICE)
     return node.start()
-
-
-def smtp_code(action, *arguments):
-    try:
-        action(*arguments)
-    except smtplib.SMTPResponseException as error:
-        return error.smtp_code
-    except smtplib.SMTPServerDisconnected:
-        return None
-    return 250
 
 
 def encrypted_mail_moves_in_and_out_with_its_uids(postgres):
