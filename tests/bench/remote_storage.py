@@ -27,9 +27,9 @@ OBJECTS = 3000
 
 
 class OnPostgres(Angarium):
-    def __init__(self, program, postgres):
+    def __init__(self, name, program, postgres, *settings):
         relay = Relay(postgres.address, delay=0.0005)
-        super().__init__("PostgreSQL", program, [f"store.postgres=postgresql://admin@{relay.name}/mail"])
+        super().__init__(name, program, [f"store.postgres=postgresql://admin@{relay.name}/mail", *settings])
         self.postgres = postgres
 
     def start(self, accounts=USERS):
@@ -104,7 +104,8 @@ def main():
         others.append(Angarium("before", options.before, []))
     figures = collections.defaultdict(lambda: collections.defaultdict(list))
     with Postgres() as postgres:
-        ours = OnPostgres(options.program, postgres)
+        ours = OnPostgres("a shard", options.program, postgres, "cluster.address=127.0.0.1:0")
+        others.insert(0, OnPostgres("PostgreSQL for one node", options.program, postgres))
         for benchmark in engine, offloading:
             measure(benchmark, [ours, *others], options.rounds, figures)
     print("\n".join(table(figures, ours, others)))

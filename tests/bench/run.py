@@ -68,6 +68,8 @@ COMMANDS = {
     "io_uring": 'tests/bench/io_uring.py "$ANGARIUM"',
     "scale": 'tests/bench/scale.py "$ANGARIUM"',
     "remote": 'tests/bench/remote_storage.py "$ANGARIUM"',
+    "shards": 'tests/bench/sharding.py "$ANGARIUM"',
+    "accounts": 'tests/bench/sharding.py "$ANGARIUM" --accounts 1000000',
     "tenants": 'python3 tests/bench/tenants.py "$ANGARIUM"',
     "import": 'tests/bench/mbox_import.py "$ANGARIUM"',
     "directory": 'tests/bench/directory.py "$ANGARIUM"',
