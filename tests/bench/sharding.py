@@ -20,6 +20,7 @@ from database import Postgres
 
 TENANTS = 4
 MESSAGES = 8000
+SESSIONS = 50
 
 
 class Sharded(Angarium):
@@ -32,7 +33,7 @@ class Sharded(Angarium):
     def start(self, accounts=True):
         if accounts:
             for name in self.shards:
-                self.postgres.sql(f"DROP DATABASE IF EXISTS {name} (FORCE); CREATE DATABASE {name}")
+                self.postgres.sql(f"SET client_min_messages = warning; DROP DATABASE IF EXISTS {name} (FORCE); CREATE DATABASE {name}")
         super().start([])
 
     def add_tenant(self, number):
@@ -62,23 +63,25 @@ def cost(server):
         server.add_tenant(tenant)
         server.import_accounts(tenant, [0])
 
-    def deliver(count):
+    def deliver(count, sessions):
         stored = sum(server.totals("messages"))
-        result = server.send(f"-s 50 -n {count} -u {TENANTS} -r u0@t%d.test")
+        result = server.send(f"-s {sessions} -n {count} -u {TENANTS} -r u0@t%d.test")
         until("all mail is delivered", lambda: sum(server.totals("messages")) == stored + count)
         return result
 
-    deliver(1000)
-    database, size = server.database_cpu_ms(), server.database_bytes()
-    result = deliver(MESSAGES)
-    database = (server.database_cpu_ms() - database) / MESSAGES
+    deliver(1000, SESSIONS)
+    size = server.database_bytes()
+    for name, sessions in ("in all", SESSIONS), ("for each shard", SESSIONS * len(server.shards)):
+        before = server.database_cpu_ms()
+        result = deliver(MESSAGES, sessions)
+        database = (server.database_cpu_ms() - before) / MESSAGES
+        yield f"{SESSIONS} sessions {name}: CPU time of a message in the node, ms", result["cpu_ms"]
+        yield f"{SESSIONS} sessions {name}: in PostgreSQL, ms", database
+        yield f"{SESSIONS} sessions {name}: in both, ms", result["cpu_ms"] + database
 
-    yield "accepted, messages/s", result["rate"]
-    yield "CPU time of a message in the node, ms", result["cpu_ms"]
-    yield "in PostgreSQL, ms", database
-    yield "in both, ms", result["cpu_ms"] + database
-    yield "the largest share of a shard in the messages, %", 100 * max(server.totals("messages")) / (MESSAGES + 1000)
-    yield "records of a message before vacuum, without its body, bytes", (server.database_bytes() - size) / MESSAGES
+    messages = server.totals("messages")
+    yield "the largest share of a shard in the messages, %", 100 * max(messages) / sum(messages)
+    yield "records of a message before vacuum, without its body, bytes", (server.database_bytes() - size) / (2 * MESSAGES)
 
 
 def start(server, accounts):

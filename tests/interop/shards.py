@@ -129,6 +129,14 @@ def users_of_two_shards_write_to_each_other(postgres):
         assert is_sound(nodes[0])
 
 
+def new_tenants_are_placed_in_turn(postgres):
+    with Site(postgres, "store.placement=[]") as site:
+        node = site.node().start()
+        for number in range(12):
+            node.shell("tenant", "add", f"t{number}")
+        assert [it["tenants"] for it in node.shell("shard", "list")["shards"]] == [1 + 6, 6]
+
+
 def nodes_come_and_go(postgres):
     with Site(postgres) as site:
         [first] = site.start(1)
@@ -340,6 +348,7 @@ def a_failover_that_loses_mail_stops_all_nodes(postgres):
 CHECKS = [
     any_node_serves_any_user,
     users_of_two_shards_write_to_each_other,
+    new_tenants_are_placed_in_turn,
     nodes_come_and_go,
     a_tenant_moves_while_it_gets_mail,
     encrypted_mail_moves_in_and_out_with_its_uids,

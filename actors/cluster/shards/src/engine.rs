@@ -127,7 +127,9 @@ impl Engine for ShardedEngine {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         match KeyHome::of(key) {
             KeyHome::Tenant(tenant) if *key != sequence_key() => {
-                self.0.shard(self.0.guess(tenant)).database.get(key)
+                let shard = self.0.shard(self.0.guess(tenant));
+                let cached = shard.leased_writer().and_then(|writer| writer.cached(key));
+                cached.map_or_else(|| shard.database.get(key), Ok)
             }
             _ => self.snapshot().get(key),
         }

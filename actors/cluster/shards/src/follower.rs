@@ -1,7 +1,10 @@
 //! Applies the entries of a shard on this node, in their order. The owner sends them; what is lost on the way is read from the log.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering::SeqCst},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
     time::Duration,
 };
 
@@ -15,7 +18,7 @@ use tokio::{
 };
 
 use crate::{
-    LOG, MAIN, Progress, ShardDatabase, Shards,
+    LOG, MAIN, Progress, ShardDatabase, ShardWriter, Shards,
     handle::blocking,
     log::{Entry, decode},
 };
@@ -29,6 +32,8 @@ pub(crate) struct Shard {
     pub(crate) database: Box<dyn ShardDatabase>,
     pub(crate) position: watch::Sender<Position>,
     pub(crate) health: Mutex<Health>,
+    /// That of the last claim of this node.
+    pub(crate) writer: Mutex<Option<Weak<dyn ShardWriter>>>,
     /// Held while an entry is applied.
     applying: Mutex<()>,
     /// How many reads of the log have begun.
@@ -83,10 +88,17 @@ impl Shard {
             database,
             position: watch::Sender::new(position),
             health: Mutex::new(health),
+            writer: Mutex::default(),
             applying: Mutex::default(),
             reads: AtomicU64::new(0),
             last_read: tokio::sync::Mutex::new((0, Ok(()))),
         })
+    }
+
+    /// The writer of this node, while no other one can have taken over.
+    pub(crate) fn leased_writer(&self) -> Option<Arc<dyn ShardWriter>> {
+        let writer = self.writer.lock().as_ref()?.upgrade();
+        writer.filter(|writer| writer.has_lease())
     }
 
     fn commits(&self) -> u64 {

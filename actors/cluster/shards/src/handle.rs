@@ -48,6 +48,8 @@ pub struct ShardParts {
     pub(crate) nodes: Arc<dyn OtherNodes>,
     /// The shards for new tenants.
     pub(crate) placement: Vec<usize>,
+    /// The place in it for the next one.
+    pub(crate) turn: Mutex<Option<usize>>,
     pub(crate) lanes: Lanes,
     /// For each shard, the way to its owner on this node.
     pub(crate) inboxes: Vec<Mutex<Option<Inbox>>>,
@@ -112,6 +114,7 @@ impl Shards {
             process: rand::random(),
             nodes,
             placement,
+            turn: Mutex::default(),
             lanes: Lanes::new(set.indexes().len(), &store.options()),
             inboxes: set.indexes().map(|_| Mutex::default()).collect(),
             subscribers_heard: Mutex::default(),

@@ -8,11 +8,7 @@ mod locks;
 mod moves;
 pub(crate) mod usage;
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use message::id::NodeId;
@@ -28,7 +24,7 @@ use tokio::{
 
 use self::committer::Committer;
 use crate::{
-    LOG, ShardWriter, Shards,
+    LOG, Shards,
     handle::blocking,
     nodes::Message,
     request::{Batch, Verdict},
@@ -49,7 +45,6 @@ pub(crate) struct Inbox {
     epoch: u64,
     /// Each node has one batch at a time.
     batches: mpsc::UnboundedSender<Submitted>,
-    writer: Weak<dyn ShardWriter>,
 }
 
 /// The ownership of a shard, which ends when this is dropped.
@@ -82,8 +77,8 @@ impl Shards {
         let inbox = Inbox {
             epoch: writer.epoch(),
             batches: sender,
-            writer: Arc::downgrade(&writer),
         };
+        *self.set.shard(shard).writer.lock() = Some(Arc::downgrade(&writer));
         let this = self.clone();
         let mut owner = Owner {
             shards: self.clone(),
@@ -116,11 +111,7 @@ impl Shards {
     /// Whether the database has confirmed this node as the owner so recently that no other can have taken over.
     #[must_use]
     pub fn has_lease(&self, shard: usize) -> bool {
-        let writer = self
-            .inboxes
-            .get(shard)
-            .and_then(|it| it.lock().as_ref()?.writer.upgrade());
-        self.owned_epoch(shard).is_some() && writer.is_some_and(|writer| writer.has_lease())
+        self.owned_epoch(shard).is_some() && self.set.shard(shard).leased_writer().is_some()
     }
 
     /// Gives a batch to the owner on this node, and waits until that has tried to commit it.

@@ -172,11 +172,11 @@ impl Shards {
             return;
         };
 
-        match (response, self.place_for(task)) {
-            (Response::Reply(reply @ Ok(_)), Some((tenant, shard))) => {
+        match (response, created_tenant(task)) {
+            (Response::Reply(reply @ Ok(_)), Some(tenant)) => {
                 let this = self.clone();
                 self.spawn(async move {
-                    this.place(tenant, shard).await;
+                    this.place(tenant).await;
                     caller.answer(reply);
                 });
             }
@@ -191,31 +191,44 @@ impl Shards {
         }
     }
 
-    /// The tenant that a task creates, and its shard, if it is not there yet.
-    fn place_for(&self, task: &Task) -> Option<(TenantId, usize)> {
-        let Task::Propose(proposal) = task else {
-            return None;
-        };
-        let first = match &proposal.command {
-            Command::Batch(Batch(commands)) => commands.first()?,
-            command => command,
-        };
-        let Command::CreateTenant(created) = first else {
-            return None;
-        };
-
-        let turn = (created.tenant.get().checked_sub(1)? as usize).checked_rem(self.placement.len())?;
-        let shard = *self.placement.get(turn)?;
-        let must_move = created.tenant != DEFAULT_TENANT && shard != self.shard_of(created.tenant);
-        must_move.then_some((created.tenant, shard))
-    }
-
     /// A new tenant begins in the main shard, where its name is claimed, and moves while it is empty.
-    async fn place(&self, tenant: TenantId, shard: usize) {
+    async fn place(&self, tenant: TenantId) {
+        let Some(shard) = self
+            .next_place(tenant)
+            .filter(|shard| *shard != self.shard_of(tenant))
+        else {
+            return;
+        };
+
         let shard = self.name(shard);
         if let Err(why) = self.move_tenant(tenant, shard, &|_| {}).await {
             tracing::warn!(target: LOG, %tenant, shard, %why, "cannot place a new tenant; it stays where it is until `tenant move`");
         }
+    }
+
+    /// The turns of a process begin with the number of its first tenant, which is random, so that not all begin with one shard.
+    fn next_place(&self, tenant: TenantId) -> Option<usize> {
+        let mut next = self.turn.lock();
+        let turn = next.unwrap_or_else(|| tenant.get().saturating_sub(DEFAULT_TENANT.get()) as usize);
+        *next = Some(turn + 1);
+        self.placement
+            .get(turn.checked_rem(self.placement.len())?)
+            .copied()
+    }
+}
+
+/// The tenant that a task creates. The default one stays in the main shard.
+fn created_tenant(task: &Task) -> Option<TenantId> {
+    let Task::Propose(proposal) = task else {
+        return None;
+    };
+    let first = match &proposal.command {
+        Command::Batch(Batch(commands)) => commands.first()?,
+        command => command,
+    };
+    match first {
+        Command::CreateTenant(created) if created.tenant != DEFAULT_TENANT => Some(created.tenant),
+        _ => None,
     }
 }
 

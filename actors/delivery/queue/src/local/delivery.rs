@@ -288,7 +288,14 @@ impl State {
             let is_in_memory = spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY;
             if is_in_memory && deaths == 0 && !matches!(view.recipient.route, Route::Discard) {
                 // After an error it is read again on the thread pool, which reports the error.
-                text = node.store.blob_chunk(self.args.tenant, spooled.blob.id, 0).ok();
+                let (tenant, blob) = (self.args.tenant, spooled.blob.id);
+                let read = move |store: &Store| store.blob_chunk(tenant, blob, 0).ok();
+                // Another node may have received it, and a database may not answer.
+                text = if node.store.is_remote() {
+                    node.read(read).await?
+                } else {
+                    read(&node.store)
+                };
             }
             view
         } else {
