@@ -32,6 +32,8 @@ USERS = [f"u{number}@{tenant}.example" for number in range(2) for tenant in TENA
 TIMEOUT = 5
 # Every commit has this key.
 COMMIT = b"sequence"
+# How a session ends that still waits for a database or the bucket ten seconds after its client has given up.
+CLIENT_GONE = "killed: still busy after its companion has ended"
 
 
 class Shard:
@@ -285,8 +287,9 @@ def run(site, options):
         fault(site, shard)
         site.wait_until_healthy()
         site.wait_for_mail()
-        crashes = [crash for node in site.nodes for crash in node.shell("crash", "list")]
+        crashes = [crash for node in site.nodes for crash in node.shell("crash", "list") if crash["error"] != CLIENT_GONE]
         assert not crashes, f"after {fault.__name__} ({shard}): {crashes}"
+        assert site.bucket.weed.poll() is None, f"SeaweedFS has ended: {pathlib.Path('weed.log').read_text()[-3000:]}"
         print(f"ok     {number}: {fault.__name__} ({shard}), {time.monotonic() - started:.1f} s", flush=True)
         if time.monotonic() > deadline:
             break
