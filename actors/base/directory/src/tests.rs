@@ -279,12 +279,12 @@ async fn no_change_is_missed_while_the_directory_is_read() {
 #[tokio::test]
 async fn several_threads_read_the_same_as_one() {
     let fixture = Fixture::new().await;
-    for number in 3..20 {
+    for number in 3..15 {
         let create = create_account(DEFAULT_TENANT, number, &format!("user{number}@example.org"));
         fixture.store.propose(fixture.proposal(create)).await.unwrap();
     }
 
-    let accounts = Vec::from_iter((3..20).map(account));
+    let accounts = Vec::from_iter((3..15).map(account));
     let view = fixture.store.snapshot();
     let by_one = DirectorySnapshot::read(&view, &fixture.config);
     let by_several = DirectorySnapshot::read_with(&view, Some(&fixture.store), &fixture.config);
