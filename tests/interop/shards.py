@@ -140,12 +140,12 @@ def new_tenants_are_placed_in_turn(postgres):
 def nodes_come_and_go(postgres):
     with Site(postgres) as site:
         [first] = site.start(1)
-        assert owned_by(first) == ["main", "east"]
+        until("the node has both shards", lambda: owned_by(first) == ["main", "east"])
         second = site.node().start()
         until("the new node has a shard", lambda: owned_by(second) == ["east"])
 
         first.stop()
-        assert owned_by(second) == ["main", "east"]
+        until("it has both", lambda: owned_by(second) == ["main", "east"])
         wait_until_healthy(second, 1)
         second.send("alone", to=BOB)
         second.inbox(1, BOB)

@@ -149,7 +149,7 @@ impl Shards {
         if let Some(mut tasks) = tasks {
             tasks.shutdown().await;
         }
-        self.lanes.clear();
+        self.lanes.close();
     }
 
     /// Follows a reload of the limits on waiting commands.

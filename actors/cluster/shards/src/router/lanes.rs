@@ -38,6 +38,8 @@ struct State {
     /// The lane of each tenant that has had tasks.
     routes: HashMap<TenantId, usize>,
     parked: HashMap<TenantId, Vec<Waiting>>,
+    /// Nothing takes requests any more, but a move may still be running.
+    is_closed: bool,
 }
 
 #[derive(Default)]
@@ -100,6 +102,7 @@ impl Lanes {
             lanes: (0..shards).map(|_| Lane::default()).collect(),
             routes: HashMap::new(),
             parked: HashMap::new(),
+            is_closed: false,
         };
         Self {
             state: Mutex::new(state),
@@ -136,7 +139,7 @@ impl Lanes {
 
         let is_full = lane.waiting.len() >= state.limits.max_queue
             || (lane.bytes > 0 && lane.bytes + waiting.bytes > state.limits.max_queue_octets);
-        if is_full && waiting.bytes > 0 {
+        if state.is_closed || (is_full && waiting.bytes > 0) {
             waiting.fail(ProposeError::Overloaded);
             return;
         }
@@ -246,8 +249,9 @@ impl Lanes {
         self.fail(lane.unwrap_or_default().waiting, &ProposeError::Overloaded);
     }
 
-    /// Drops all requests.
-    pub(crate) fn clear(&self) {
+    /// Fails all requests, and later ones too.
+    pub(crate) fn close(&self) {
+        self.state.lock().is_closed = true;
         let parked = mem::take(&mut self.state.lock().parked);
         self.fail(parked.into_values().flatten(), &ProposeError::Overloaded);
         (0..self.filled.len()).for_each(|shard| self.refuse(shard));
