@@ -14,7 +14,7 @@ const settings = () => ['cluster.address=127.0.0.1:0', `store.postgres=${databas
 
 story('see the shards, and move a tenant', async (tab, server) => {
   const cells = (shard) => tab.page.getByRole('row').filter({ hasText: shard }).getByRole('cell');
-  await server.post('/tenants', { name: 'acme' });
+  await server.post('/tenants', { tenant: 'acme' });
   await tab.logIn();
   await tab.visit('Store');
   await tab.see(/^localhost$/, cells('east').nth(1));
