@@ -21,10 +21,7 @@ story('see the shards, and move a tenant', async (tab, server) => {
   await tab.see(/^0$/, cells('east').nth(2));
   await tab.see(/Running · owns main, east/);
 
-  await tab.click('Move a tenant');
-  await tab.dialog.getByLabel('Tenant').fill('acme');
-  await tab.dialog.getByLabel('To the shard').selectOption('east');
-  await tab.dialog.getByRole('button', { name: 'Move' }).click();
+  await tab.act('Move a tenant', { Tenant: 'acme', 'To the shard': 'east' });
   await tab.see(/Done: move the tenant acme from the shard main to east/);
   await tab.see(/^1$/, cells('east').nth(2));
   await tab.check();
