@@ -116,17 +116,23 @@ async fn move_old(
 
 /// The objects for one step. Blocks.
 fn pack(node: &Node, search: &mut MovableSearch) -> Result<Vec<LoadedObject>, StoreError> {
-    let (view, mut objects, mut octets) = (node.store.snapshot(), Vec::new(), 0);
+    let (view, mut names, mut octets) = (node.store.snapshot(), Vec::new(), 0);
     search.preload(&view, 2 * STEP_OBJECTS);
-    while objects.len() < STEP_OBJECTS
+    while names.len() < STEP_OBJECTS
         && octets < STEP_OCTETS
         && let Some(name) = search.next(&view, node.ids.id())?
     {
-        match LoadedObject::pack(&view, name) {
-            Ok(object) => {
-                octets += object.record().octets;
-                objects.push(object);
-            }
+        octets += LoadedObject::estimate(&view, name);
+        names.push(name);
+    }
+
+    LoadedObject::preload(&view, &names);
+    let mut objects = Vec::new();
+    for name in names {
+        let packed = LoadedObject::pack(&view, name);
+        view.check_available()?;
+        match packed {
+            Ok(object) => objects.push(object),
             Err(why) => {
                 tracing::error!(target: "angarium::store", %why, "cannot move a message to the bucket: run `check store`")
             }

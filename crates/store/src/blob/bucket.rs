@@ -67,6 +67,24 @@ pub struct LoadedObject {
 }
 
 impl LoadedObject {
+    /// About the size that an object would have without compression; 0 if its blob cannot be read.
+    #[must_use]
+    pub fn estimate(view: &View, name: ObjectName) -> u64 {
+        blob_row(view, name).map_or(0, |row| {
+            let chunks = chunks_from(name.first, &row).len() as u64;
+            row.octets * chunks / u64::from(row.chunks.max(1))
+        })
+    }
+
+    /// Announces the reads that [`Self::pack`] makes for these objects.
+    pub fn preload(view: &View, names: &[ObjectName]) {
+        view.preload(names.iter().flat_map(|&name| {
+            let numbers = blob_row(view, name).map_or(0..0, |row| chunks_from(name.first, &row));
+            let chunks = numbers.map(move |number| blob::chunk(name.tenant, name.blob, number));
+            chunks.chain([blob::blob(name.tenant, name.blob)])
+        }));
+    }
+
     /// Makes an object of local chunks, unless they are damaged. Blocks.
     pub fn pack(view: &View, name: ObjectName) -> Result<Self, BlobError> {
         let (tenant, id, chunk) = (name.tenant, name.blob, name.first);
@@ -124,4 +142,8 @@ impl LoadedObject {
         let content = content.map_err(|_| BucketError::Wrong(self.record.name))?;
         Ok(self.record.chunks().zip(content.chunks).collect())
     }
+}
+
+fn blob_row(view: &View, name: ObjectName) -> Option<BlobRow> {
+    undamaged(view, &blob::blob(name.tenant, name.blob)).ok()?
 }
