@@ -57,30 +57,34 @@ export function Shards() {
         <Notice level="error">{problem}</Notice>
       ))}
       <div class="columns">
-        <Section title="Shards" action={shards.length > 1 && <MoveTenant shards={shards} />}>
-          <table class="plain figures">
-            <thead>
-              <tr>
-                <th>Shard</th>
-                <th>Owner</th>
-                <th>Tenants</th>
-                <th>Size</th>
-              </tr>
-            </thead>
-            <tbody>
-              {shards.map((shard) => (
-                <ShardRow {...shard} />
+        <div>
+          <Section title="Shards" action={shards.length > 1 && <MoveTenant shards={shards} />}>
+            <table class="plain figures">
+              <thead>
+                <tr>
+                  <th>Shard</th>
+                  <th>Owner</th>
+                  <th>Tenants</th>
+                  <th>Size</th>
+                </tr>
+              </thead>
+              <tbody>
+                {shards.map((shard) => (
+                  <ShardRow {...shard} />
+                ))}
+              </tbody>
+            </table>
+          </Section>
+        </div>
+        <div>
+          <Section title="Nodes">
+            <ul class="items">
+              {nodes.map((node) => (
+                <NodeItem {...node} />
               ))}
-            </tbody>
-          </table>
-        </Section>
-        <Section title="Nodes">
-          <ul class="items">
-            {nodes.map((node) => (
-              <NodeItem {...node} />
-            ))}
-          </ul>
-        </Section>
+            </ul>
+          </Section>
+        </div>
       </div>
     </>
   );

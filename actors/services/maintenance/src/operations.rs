@@ -362,7 +362,9 @@ impl Operation for SpaceShow {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<StoreSpace, Problem> {
         let measure = |store: &store::store::Store| {
-            Ok::<_, Problem>((store.disk_use(), store.statistics().free_octets))
+            // The disk of a node says nothing about that of its database.
+            let free = store.statistics().free_octets.filter(|_| !store.is_remote());
+            Ok::<_, Problem>((store.disk_use(), free))
         };
         let (disk, free) = context.read(measure).await?;
         let rows = disk.spaces.iter().map(|space| KeyspaceRow {
