@@ -10,6 +10,7 @@ import gzip
 import os
 import pathlib
 import random
+import re
 import subprocess
 import sys
 import tempfile
@@ -50,6 +51,7 @@ def encrypted_mail_moves_in_and_out_with_its_uids(postgres):
         node.send("confidential")
         mail = node.inbox(3)
         assert node.shell("check", "store")["findings"] == []
+        assert node.shell("space")["free_on_disk"] is None
         node.shell("backup", os.path.abspath("out"))
         subprocess.run(node.command("check", "upgrade"), check=True, capture_output=True)
         Node(PROGRAM, url).refuses("account list", "has it open")
@@ -88,6 +90,29 @@ def a_database_of_the_first_schema_opens(postgres):
         node.send("new")
         node.inbox(3)
         assert node.shell("check", "store")["findings"] == []
+
+
+def a_download_reads_many_messages_in_each_query(postgres):
+    url = postgres.create("download")
+    postgres.sql("ALTER DATABASE download SET log_statement = 'all'")
+
+    def reads_of_chunks():
+        return len(re.findall(r"value FROM blob WHERE key =", (postgres.data / "log").read_text()))
+
+    with started(url) as node:
+        smtp = node.smtp()
+        for number in range(150):
+            # Twenty of these are more than is read together, and each has two chunks.
+            node.send(number, LARGE[: 200_000 if 70 <= number < 90 else number], smtp)
+        node.inbox(150)
+        node.stop()
+
+        with node.start().imap() as client:
+            client.select()
+            alone = [client.fetch(str(number), "BODY.PEEK[]")[1][0] for number in range(1, 151)]
+            before = reads_of_chunks()
+            assert client.fetch("1:*", "BODY.PEEK[]")[1][::2] == alone
+            assert 20 < reads_of_chunks() - before < 50
 
 
 def certificates_and_passwords_are_checked(_):
@@ -210,6 +235,7 @@ CHECKS = [
     encrypted_mail_moves_in_and_out_with_its_uids,
     an_interrupted_restore_is_not_served_and_can_be_repeated,
     a_database_of_the_first_schema_opens,
+    a_download_reads_many_messages_in_each_query,
     certificates_and_passwords_are_checked,
     an_unsafe_or_newer_database_is_named_at_the_start,
     the_sender_learns_what_became_of_a_commit_without_a_reply,

@@ -127,6 +127,10 @@ pub trait MessageSource {
     fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>>;
     /// Opens a message.
     fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>>;
+    /// Opens the first of these messages, as many as are faster to open together; possibly none.
+    fn open_ahead(&self, _mailbox: MailboxRef, _uids: &[u32]) -> Vec<Arc<dyn MessageContent>> {
+        Vec::new()
+    }
     /// Announces that these messages will be opened next.
     fn prefetch(&self, _mailbox: MailboxRef, _uids: &[u32]) {}
     /// What a block of the search index of the mailbox's owner knows about these keys.

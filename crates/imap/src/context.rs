@@ -11,7 +11,7 @@ use crate::{
     flags,
     namespace::Namespace,
     numbers::{NumberSet, SequenceSet},
-    prefetch::Prefetch,
+    prefetch::{OpenedAhead, Prefetch},
     session::{AfterTurn, ImapServer, QueuedReply},
     string::{put, untagged},
     view::MailboxView,
@@ -183,6 +183,7 @@ impl CommandContext<'_> {
             done: 0,
             current: None,
             prefetch: Prefetch::default(),
+            opened: OpenedAhead::default(),
             failure: None,
         }))
     }

@@ -15,7 +15,7 @@ use crate::{
     failure::{ImapError, Result},
     flags,
     numbers::NumberSet,
-    prefetch::Prefetch,
+    prefetch::{OpenedAhead, Prefetch},
     string::{put, string},
     view::{MailboxView, MessageRow},
 };
@@ -43,6 +43,7 @@ pub(crate) struct FetchReplies {
     pub(crate) done: u32,
     pub(crate) current: Option<PartialReply>,
     pub(crate) prefetch: Prefetch,
+    pub(crate) opened: OpenedAhead,
     /// Why a message was left out.
     pub(crate) failure: Option<ImapError>,
 }
@@ -90,13 +91,12 @@ impl FetchReplies {
                 if out.len() >= TURN_OCTETS || octets_read >= TURN_READ_OCTETS {
                     return Ok(false);
                 }
-                if is_download && self.prefetch.has_run_out(row.uid) {
-                    let rest = self.uids.within(row.uid..=u32::MAX);
-                    let rest = rest.flat_map(|range| view.range(range));
-                    self.prefetch.announce(self.mailbox, rest, backend);
+                let mut message = OpenMessage::new(self.mailbox, row, summaries.next().flatten());
+                if is_download {
+                    self.read_ahead(row.uid, backend);
+                    message.content = self.opened.take(row.uid);
                 }
 
-                let message = OpenMessage::new(self.mailbox, row, summaries.next().flatten());
                 let mut reply = PartialReply {
                     message,
                     items: 0,
@@ -112,6 +112,21 @@ impl FetchReplies {
             if batch.len() < BATCH || 2 * out.len() - start > TURN_OCTETS {
                 return Ok(batch.len() < BATCH);
             }
+        }
+    }
+
+    /// Prepares the download of this message and of those after it, unless that was done.
+    fn read_ahead(&mut self, uid: u32, backend: &dyn Backend) {
+        let rest = || {
+            self.uids
+                .within(uid..=u32::MAX)
+                .flat_map(|range| self.view.range(range))
+        };
+        if self.prefetch.has_run_out(uid) {
+            self.prefetch.announce(self.mailbox, rest(), backend);
+        }
+        if self.opened.has_run_out(uid) {
+            self.opened.open(self.mailbox, rest(), backend);
         }
     }
 

@@ -1,7 +1,9 @@
-//! Announces the messages that a command will open, so that the disk can read them all at once.
+//! Announces the messages that a command will open, so that the disk or the database can read them all at once.
+
+use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
-    backend::{MailboxRef, MessageSource},
+    backend::{MailboxRef, MessageContent, MessageSource},
     view::MessageRow,
 };
 
@@ -32,5 +34,41 @@ impl Prefetch {
             backend.prefetch(mailbox, &uids);
             self.last_uid = last;
         }
+    }
+}
+
+/// Messages that a command has opened before their turn.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OpenedAhead {
+    by_uid: BTreeMap<u32, Arc<dyn MessageContent>>,
+    last_uid: u32,
+}
+
+impl OpenedAhead {
+    /// Whether this message is past all that were tried.
+    pub(crate) const fn has_run_out(&self, uid: u32) -> bool {
+        uid > self.last_uid
+    }
+
+    /// Opens the first of these messages, if the backend gains by it.
+    pub(crate) fn open<'v>(
+        &mut self,
+        mailbox: MailboxRef,
+        rows: impl Iterator<Item = &'v MessageRow>,
+        backend: &dyn MessageSource,
+    ) {
+        let uids = Vec::from_iter(rows.take(WINDOW).map(|row| row.uid));
+        if let [_, .., last] = uids[..] {
+            self.by_uid = uids
+                .iter()
+                .copied()
+                .zip(backend.open_ahead(mailbox, &uids))
+                .collect();
+            self.last_uid = self.by_uid.last_key_value().map_or(last, |(uid, _)| *uid);
+        }
+    }
+
+    pub(crate) fn take(&mut self, uid: u32) -> Option<Arc<dyn MessageContent>> {
+        self.by_uid.remove(&uid)
     }
 }

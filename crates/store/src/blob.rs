@@ -24,7 +24,7 @@ pub use self::{
     key_changes::NewRecoveryKey,
     keyring::MasterKeySource,
     pending::PendingBlob,
-    reader::BlobReader,
+    reader::{BlobReader, LocatedChunk},
     writer::BlobWriter,
 };
 pub(crate) use self::{

@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod beginning;
 pub mod bucket;
 pub mod bulk;
 pub mod collection;

@@ -17,7 +17,10 @@ use tokio::sync::{broadcast, watch};
 
 use crate::{
     apply::{Outcome, Writes},
-    blob::{BlobError, BlobReader, BlobRef, BlobWriter, Bucket, EncryptionError, Keyring, MasterKeySource},
+    blob::{
+        BlobError, BlobReader, BlobRef, BlobWriter, Bucket, EncryptionError, Keyring, LocatedChunk,
+        MasterKeySource,
+    },
     command::{Command, Proposal},
     committer::Committer,
     disk::Lock,
@@ -387,6 +390,11 @@ impl Store {
     /// Reads one chunk of a blob. A caller that knows the size of the message need not look up the blob first. Blocks.
     pub fn blob_chunk(&self, tenant: TenantId, id: BlobId, number: u32) -> Result<bytes::Bytes, BlobError> {
         self.inner.core.chunk(tenant, id, number)
+    }
+
+    /// Reads a chunk that was looked up before. Blocks.
+    pub fn read_chunk(&self, chunk: LocatedChunk) -> Result<bytes::Bytes, BlobError> {
+        self.inner.core.read_chunk(chunk.address, chunk.location)
     }
 
     /// Sets the bucket from which chunks are read that were moved there. Only the first call has an effect.

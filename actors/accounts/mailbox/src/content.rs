@@ -1,6 +1,9 @@
 //! Reads stored messages: their summaries, the search index, and their octets from any offset.
 
-use std::{fmt::Display, sync::Arc};
+use std::{
+    fmt::Display,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
 use imap::{
@@ -11,8 +14,12 @@ use indexer::SearchIndex;
 use message::{BlobId, TenantId};
 use search::{BlockMatches, TextKey};
 use store::{
+    blob::BlobError,
     key::mailbox::MailboxKey,
-    read::{mailbox, record},
+    read::{
+        beginning::{Beginning, beginnings},
+        mailbox, record,
+    },
     record::mailbox::{MailboxMessage, MessageSummary, Uid},
     store::Store,
     view::View,
@@ -66,6 +73,27 @@ impl MessageSource for TenantMessages<'_> {
         )?))
     }
 
+    fn open_ahead(&self, mailbox: MailboxRef, uids: &[u32]) -> Vec<Arc<dyn MessageContent>> {
+        if !self.store.is_remote() {
+            return Vec::new();
+        }
+
+        let (key, uids) = (
+            self.key(mailbox),
+            Vec::from_iter(uids.iter().copied().map(Uid::new)),
+        );
+        let found = beginnings(&self.store.snapshot(), key, &uids);
+        let located = |(beginning, uid)| -> Arc<dyn MessageContent> {
+            Arc::new(LocatedMessage {
+                beginning,
+                store: self.store.clone(),
+                place: (key, uid),
+                opened: OnceLock::new(),
+            })
+        };
+        found.into_iter().zip(uids).map(located).collect()
+    }
+
     fn prefetch(&self, mailbox: MailboxRef, uids: &[u32]) {
         let messages = uids.iter().map(|uid| (self.key(mailbox), Uid::new(*uid)));
         mailbox::prefetch(&self.store.snapshot(), messages);
@@ -113,12 +141,49 @@ impl StoredMessage {
     }
 
     fn chunk(&self, number: u32) -> Result<Bytes> {
-        // It may have been expunged just now.
-        let explain = |why| find(&self.store.snapshot(), self.place).and_then(|_| Err(unavailable(why)));
         self.store
             .blob_chunk(self.place.0.tenant, self.blob, number)
-            .or_else(explain)
+            .map_err(|why| explain(&self.store, self.place, why))
     }
+}
+
+/// A message that was looked up together with others. Its first read opens it, so that only this one waits for the bucket.
+#[derive(Debug)]
+struct LocatedMessage {
+    beginning: Beginning,
+    store: Store,
+    place: (MailboxKey, Uid),
+    opened: OnceLock<Result<StoredMessage>>,
+}
+
+impl LocatedMessage {
+    fn open(&self) -> Result<StoredMessage> {
+        let Beginning { prefix, blob, first } = self.beginning.clone();
+        let first = self.store.read_chunk(first);
+        Ok(StoredMessage {
+            prefix,
+            first: first.map_err(|why| explain(&self.store, self.place, why))?,
+            blob,
+            store: self.store.clone(),
+            place: self.place,
+        })
+    }
+}
+
+impl MessageContent for LocatedMessage {
+    fn read(&self, offset: u64) -> Result<Bytes> {
+        match self.opened.get_or_init(|| self.open()) {
+            Ok(message) => message.read(offset),
+            Err(why) => Err(why.clone()),
+        }
+    }
+}
+
+/// What the client is told of a chunk that cannot be read. The message may have been expunged just now.
+fn explain(store: &Store, place: (MailboxKey, Uid), why: BlobError) -> ImapError {
+    find(&store.snapshot(), place)
+        .err()
+        .unwrap_or_else(|| unavailable(why))
 }
 
 fn find(snapshot: &View, (key, uid): (MailboxKey, Uid)) -> Result<MailboxMessage> {

@@ -235,6 +235,11 @@ impl MessageSource for StoreBackend {
         self.messages()?.content(mailbox, uid)
     }
 
+    fn open_ahead(&self, mailbox: MailboxRef, uids: &[u32]) -> Vec<Arc<dyn MessageContent>> {
+        self.messages()
+            .map_or_else(|_| Vec::new(), |messages| messages.open_ahead(mailbox, uids))
+    }
+
     fn prefetch(&self, mailbox: MailboxRef, uids: &[u32]) {
         if let Ok(messages) = self.messages() {
             messages.prefetch(mailbox, uids);

@@ -76,16 +76,21 @@ impl BlobReader {
 
 impl Core {
     pub(crate) fn chunk(&self, tenant: TenantId, id: BlobId, chunk: u32) -> Result<Bytes, BlobError> {
-        let stored = match self.engine.get(&blob::chunk(tenant, id, chunk))? {
-            Some(stored) => stored,
-            None => {
-                // A snapshot has either the chunk or its object, even while the chunk is moved.
-                let found = locate(&self.engine.snapshot().into(), (tenant, id, chunk))?;
-                let has_space =
-                    |octets| self.gauge.as_ref().map(|gauge| gauge.space(octets)) != Some(Space::Low);
-                found.read(self.bucket.get().map(|bucket| &**bucket), chunk, has_space)?
-            }
+        let location = match self.engine.get(&blob::chunk(tenant, id, chunk))? {
+            Some(stored) => ChunkLocation::Local(stored),
+            // A snapshot has either the chunk or its object, even while the chunk is moved.
+            None => locate(&self.engine.snapshot().into(), (tenant, id, chunk))?,
         };
+        self.read_chunk((tenant, id, chunk), location)
+    }
+
+    pub(crate) fn read_chunk(
+        &self,
+        (tenant, id, chunk): ChunkAddress,
+        location: ChunkLocation,
+    ) -> Result<Bytes, BlobError> {
+        let has_space = |octets| self.gauge.as_ref().map(|gauge| gauge.space(octets)) != Some(Space::Low);
+        let stored = location.read(self.bucket.get().map(|bucket| &**bucket), chunk, has_space)?;
 
         // An old chunk can be encrypted by the write that creates its key. The copy in memory follows a moment later.
         let records = |key: &Key| match self.key_record(key)? {
@@ -96,7 +101,15 @@ impl Core {
     }
 }
 
+/// A chunk that was looked up in a view. [`Store::read_chunk`](crate::store::Store::read_chunk) reads it without that view.
+#[derive(Clone, Debug)]
+pub struct LocatedChunk {
+    pub(crate) address: ChunkAddress,
+    pub(crate) location: ChunkLocation,
+}
+
 /// Where a chunk is.
+#[derive(Clone, Debug)]
 pub(crate) enum ChunkLocation {
     Local(Bytes),
     Object(StoredObject),

@@ -181,13 +181,19 @@ pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>
 pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid)>) {
     let messages = Vec::from_iter(messages);
     if let Some(bucket) = &view.bucket {
-        view.preload(messages.iter().map(|(key, uid)| key.message(*uid)));
-        let object = |&(key, uid): &(MailboxKey, Uid)| {
-            let row = message(view, key, uid).ok()??;
-            super::bucket::object(view, key.tenant, row.blob(), 0).ok()?
-        };
+        let blob_of =
+            |&(key, uid): &(MailboxKey, Uid)| Some((key.tenant, message(view, key, uid).ok()??.blob()));
+        let rows = messages.iter().map(|(key, uid)| key.message(*uid));
+        view.preload(rows.clone());
+        let objects = messages
+            .iter()
+            .map_while(blob_of)
+            .map(|(tenant, id)| crate::key::bucket::object(tenant, id, 0));
+        view.preload(objects.chain(rows));
+
         // Mail moves by age, so the messages after a local one are mostly local too.
-        bucket.prefetch(&mut messages.iter().map_while(object));
+        let object = |(tenant, id)| super::bucket::object(view, tenant, id, 0).ok()?;
+        bucket.prefetch(&mut messages.iter().map_while(blob_of).map_while(object));
     }
 
     let keys = messages.into_iter().flat_map(|(key, uid)| {
