@@ -41,6 +41,7 @@ clippy         run      idle     cargo clippy
 documentation  run      idle     cargo doc
 api            release  main     the REST API against its description, with generated requests
 postgres-e2e   release  main     the end-to-end tests with their stores in PostgreSQL
+shards-e2e     release  main     the same on a node with two shards
 secrets        release  main     secrets from Vault and from an imitation of AWS
 monitoring     release  main     alerts, also at Prometheus, and traces at a collector
 dist           release  main     the dist build, and the first steps of the README with that program
@@ -266,10 +267,19 @@ step_shards() {
     tests/interop/database.py node tests/web/stories/shards.mjs
 }
 
-step_postgres_e2e() {
+# Runs the end-to-end tests that these files do not list.
+e2e_on_postgres() {
     local skipped
-    mapfile -t skipped < <(sed -n 's/^[^#]/--skip=&/p' tests/e2e/only-on-fjall.txt)
+    mapfile -t skipped < <(sed -n 's/^[^#]/--skip=&/p' "$@")
     test_on_postgres --test e2e -- "${skipped[@]}"
+}
+
+step_postgres_e2e() {
+    e2e_on_postgres tests/e2e/only-on-fjall.txt
+}
+
+step_shards_e2e() {
+    TEST_SHARDS=1 e2e_on_postgres tests/e2e/{only-on-fjall,not-on-shards}.txt
 }
 
 step_console() {

@@ -508,8 +508,15 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     open_store_as(config, accept_truncation, Sharing::Alone)
 }
 
-/// The same for a process that may be one of several nodes, if the configuration has `cluster.address`.
-pub(crate) fn open_store_as(
+/// The same for a [`Server`], which shares the databases with other nodes if the configuration has `cluster.address`.
+///
+/// # Errors
+/// Those of [`open_store`].
+pub fn open_store_to_serve(config: &Config) -> anyhow::Result<(Store, OpenReport)> {
+    open_store_as(config, false, Sharing::WithNodes)
+}
+
+fn open_store_as(
     config: &Config,
     accept_truncation: bool,
     sharing: Sharing,

@@ -16,7 +16,7 @@ use store::{
 };
 
 use crate::{
-    boot::{self, open_store_as},
+    boot::{self, open_store_to_serve},
     systemd,
 };
 
@@ -124,9 +124,7 @@ pub(crate) async fn wait_and_open(config: &Config) -> anyhow::Result<(Store, Ope
     let mut logged = String::new();
     loop {
         let copy = config.clone();
-        let why = match tokio::task::spawn_blocking(move || open_store_as(&copy, false, Sharing::WithNodes))
-            .await?
-        {
+        let why = match tokio::task::spawn_blocking(move || open_store_to_serve(&copy)).await? {
             Err(why) if is_temporary(&why) => why.root_cause().to_string(),
             opened => return opened,
         };

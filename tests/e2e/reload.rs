@@ -226,7 +226,7 @@ fn subscriber(gate: &Gate) -> ConfigSubscriber {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn actors_that_crash_during_a_reload_start_with_the_new_settings() -> Result<()> {
     let (home, gate) = (Home::new(&["smtp.max_errors=20"]).await?, Gate::default());
-    let node = Node::start_with(&home, home.open_store().await?, vec![subscriber(&gate)]).await?;
+    let node = Node::start_with(&home, home.open_store_to_serve().await?, vec![subscriber(&gate)]).await?;
     // Starts the queue.
     node.smtp().await?.deliver("alice@example.org", "\r\n").await?;
     node.has("alice", 1).await?;

@@ -99,12 +99,16 @@ async fn a_backup_of_a_running_server_can_be_restored() -> Result<()> {
         ("backup copies", "segments"),
         ("backup verify copies", " 0 findings"),
         ("space", "journals"),
-        ("space reclaim --json", "\"receipt\""),
-        ("maintenance", "now\t-"),
     ] {
         let output = program.run(line).await?;
         assert!(output.contains(expected), "{line}: {output}");
     }
+    if program.home.is_in_postgres() {
+        program.fails("space reclaim", 1, "autovacuum").await?;
+    } else {
+        assert!(program.run("space reclaim --json").await?.contains("\"receipt\""));
+    }
+    assert!(program.run("maintenance").await?.contains("now\t-"));
     assert_eq!(
         program.json("backup list copies").await?["items"]
             .as_array()

@@ -7,7 +7,7 @@ use std::{
 };
 
 use angarium::{
-    boot::{add_account, open_store},
+    boot::{add_account, open_store, open_store_to_serve},
     sources::{Overrides, Sources},
 };
 use anyhow::Context;
@@ -15,11 +15,10 @@ use config::Config;
 use message::address::EmailAddress;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::{clock::Clock, node::Node};
-use store::{store::Store, view::View};
+use store::{open::OpenReport, store::Store, view::View};
 use tempfile::TempDir;
-use testdb::TestDatabase;
 
-use crate::{DEADLINE, until};
+use crate::{DEADLINE, databases::Databases, until};
 
 /// The name of every server, and the domain of its accounts.
 pub const DOMAIN: &str = "example.org";
@@ -58,8 +57,8 @@ pub struct Home {
     directory: Arc<TempDir>,
     data: PathBuf,
     settings: Arc<Mutex<Vec<String>>>,
-    /// Has the store, if the environment names a server.
-    database: Option<Arc<TestDatabase>>,
+    /// Have the store, if the environment names a server.
+    databases: Option<Arc<Databases>>,
 }
 
 impl Home {
@@ -70,7 +69,7 @@ impl Home {
             data: directory.path().join("data"),
             directory: Arc::new(directory),
             settings: Arc::default(),
-            database: TestDatabase::create()?.map(Arc::new),
+            databases: Databases::create()?.map(Arc::new),
         };
         home.set(&SETTINGS);
         if std::env::var_os(ENCRYPTION_VARIABLE).is_some() {
@@ -139,10 +138,10 @@ impl Home {
         Ok(fs::rename(new, self.path().join("angarium.toml"))?)
     }
 
-    /// Uses another data directory, of this name, and another database if it has one.
+    /// Uses another data directory, of this name, and other databases if it has any.
     #[expect(clippy::expect_used, reason = "the same server has created the first one")]
     pub fn use_data(&mut self, name: &str) {
-        self.database = TestDatabase::create().expect("a database").map(Arc::new);
+        self.databases = Databases::create().expect("a database").map(Arc::new);
         self.data = self.path().join(name);
     }
 
@@ -151,16 +150,18 @@ impl Home {
     pub fn sources(&self) -> Sources {
         let file = self.path().join("angarium.toml");
         let mut settings = self.settings().clone();
-        settings.extend(
-            self.database
-                .iter()
-                .map(|it| format!("store.postgres={}", it.url())),
-        );
+        settings.extend(self.databases.iter().flat_map(|it| it.settings()));
         Sources::from(Overrides {
             config: file.exists().then_some(file),
             data: Some(self.data.clone()),
             set: settings,
         })
+    }
+
+    /// Whether the store is in PostgreSQL.
+    #[must_use]
+    pub const fn is_in_postgres(&self) -> bool {
+        self.databases.is_some()
     }
 
     /// The configuration.
@@ -194,18 +195,18 @@ impl Home {
 
     /// Opens the store while no server runs.
     pub async fn open_store(&self) -> anyhow::Result<Store> {
+        let config = self.config()?;
+        when_unlocked(|| open_store(&config, false)).await
+    }
+
+    /// Opens the store for a server.
+    pub async fn open_store_to_serve(&self) -> anyhow::Result<Store> {
         Self::open_store_of(&self.config()?).await
     }
 
-    /// Opens the store of a configuration while no server runs.
+    /// Opens the store of a configuration for a server.
     pub(crate) async fn open_store_of(config: &Config) -> anyhow::Result<Store> {
-        // A test that starts a program holds the lock for a moment: between fork and exec it has every open file.
-        let opened = until(DEADLINE, async || match open_store(config, false) {
-            Ok((store, _)) => Ok(Some(store)),
-            Err(why) if format!("{why:#}").contains("has it open") => Ok(None),
-            Err(why) => Err(why),
-        });
-        opened.await?.context("the store stays locked")
+        when_unlocked(|| open_store_to_serve(config)).await
     }
 
     /// Changes the store while no server runs.
@@ -244,4 +245,14 @@ impl Home {
     fn settings(&self) -> MutexGuard<'_, Vec<String>> {
         self.settings.lock()
     }
+}
+
+/// A test that starts a program holds the lock for a moment: between fork and exec it has every open file.
+async fn when_unlocked(open: impl Fn() -> anyhow::Result<(Store, OpenReport)>) -> anyhow::Result<Store> {
+    let opened = until(DEADLINE, async || match open() {
+        Ok((store, _)) => Ok(Some(store)),
+        Err(why) if format!("{why:#}").contains("has it open") => Ok(None),
+        Err(why) => Err(why),
+    });
+    opened.await?.context("the store stays locked")
 }

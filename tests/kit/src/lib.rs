@@ -6,6 +6,7 @@
 mod addresses;
 mod client;
 mod cluster;
+mod databases;
 mod home;
 mod http;
 mod imap;

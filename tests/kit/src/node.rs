@@ -78,14 +78,14 @@ impl Node {
 
     /// Starts a server.
     pub async fn start(home: &Home) -> anyhow::Result<Self> {
-        Self::start_with(home, home.open_store().await?, Vec::new()).await
+        Self::start_with(home, home.open_store_to_serve().await?, Vec::new()).await
     }
 
     /// Starts a server whose wall clock runs from this time on, also for what it does at its start.
     pub async fn start_at(home: &Home, time: Timestamp) -> anyhow::Result<Self> {
         let now = Clock::system().timestamp();
         let offset = time.as_millis().cast_signed() - now.as_millis().cast_signed();
-        Self::start_with_offset(home, home.open_store().await?, Vec::new(), offset).await
+        Self::start_with_offset(home, home.open_store_to_serve().await?, Vec::new(), offset).await
     }
 
     /// Starts a server over an open store, and with more subscribers to its configuration.
