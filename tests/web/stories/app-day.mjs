@@ -10,7 +10,8 @@ const JONAS = 'jonas@localhost';
 
 /** A zone in which it is about noon, so that no story runs into the next day. */
 const HOURS_WEST = new Date().getUTCHours() - 12;
-const timezoneId = `Etc/GMT${HOURS_WEST < 0 ? '' : '+'}${HOURS_WEST}`;
+// Firefox does not know Etc/GMT+0.
+const timezoneId = HOURS_WEST === 0 ? 'UTC' : `Etc/GMT${HOURS_WEST < 0 ? '' : '+'}${HOURS_WEST}`;
 
 const visit = (mail, name) => activate(mail.page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }));
 
