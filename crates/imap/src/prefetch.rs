@@ -29,8 +29,7 @@ impl Prefetch {
         rows: impl Iterator<Item = &'v MessageRow>,
         backend: &dyn MessageSource,
     ) {
-        let uids = Vec::from_iter(rows.take(WINDOW).map(|row| row.uid));
-        if let [_, .., last] = uids[..] {
+        if let Some((uids, last)) = window(rows) {
             backend.prefetch(mailbox, &uids);
             self.last_uid = last;
         }
@@ -57,8 +56,7 @@ impl OpenedAhead {
         rows: impl Iterator<Item = &'v MessageRow>,
         backend: &dyn MessageSource,
     ) {
-        let uids = Vec::from_iter(rows.take(WINDOW).map(|row| row.uid));
-        if let [_, .., last] = uids[..] {
+        if let Some((uids, last)) = window(rows) {
             self.by_uid = uids
                 .iter()
                 .copied()
@@ -70,5 +68,14 @@ impl OpenedAhead {
 
     pub(crate) fn take(&mut self, uid: u32) -> Option<Arc<dyn MessageContent>> {
         self.by_uid.remove(&uid)
+    }
+}
+
+/// The UIDs of the next messages, and the last of them. `None` if there are fewer than two.
+fn window<'v>(rows: impl Iterator<Item = &'v MessageRow>) -> Option<(Vec<u32>, u32)> {
+    let uids = Vec::from_iter(rows.take(WINDOW).map(|row| row.uid));
+    match uids[..] {
+        [_, .., last] => Some((uids, last)),
+        _ => None,
     }
 }
