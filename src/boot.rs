@@ -508,10 +508,10 @@ pub fn open_store(config: &Config, accept_truncation: bool) -> anyhow::Result<(S
     open_store_as(config, accept_truncation, Sharing::Alone)
 }
 
-/// The same for a [`Server`], which shares the databases with other nodes if the configuration has `cluster.address`.
+/// Opens the store for a [`Server`]. With `cluster.address`, other nodes can use its databases at the same time. Blocks.
 ///
 /// # Errors
-/// Those of [`open_store`].
+/// When the directory cannot be created or the store cannot be opened.
 pub fn open_store_to_serve(config: &Config) -> anyhow::Result<(Store, OpenReport)> {
     open_store_as(config, false, Sharing::WithNodes)
 }

@@ -2,7 +2,7 @@
 
 use testdb::TestDatabase;
 
-/// If this variable is set too, the server is a node with two shards, and its tenants are not in `main`.
+/// With this variable and `TEST_POSTGRES`, the server gets a second shard, on which all tenants are placed.
 const SHARDS_VARIABLE: &str = "TEST_SHARDS";
 
 pub(crate) struct Databases {

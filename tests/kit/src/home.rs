@@ -57,7 +57,7 @@ pub struct Home {
     directory: Arc<TempDir>,
     data: PathBuf,
     settings: Arc<Mutex<Vec<String>>>,
-    /// Have the store, if the environment names a server.
+    /// Its PostgreSQL databases, if `TEST_POSTGRES` is set.
     databases: Option<Arc<Databases>>,
 }
 

@@ -78,11 +78,10 @@ impl MessageSource for TenantMessages<'_> {
             return Vec::new();
         }
 
-        let (key, uids) = (
-            self.key(mailbox),
-            Vec::from_iter(uids.iter().copied().map(Uid::new)),
-        );
+        let key = self.key(mailbox);
+        let uids = Vec::from_iter(uids.iter().copied().map(Uid::new));
         let found = beginnings(&self.store.snapshot(), key, &uids);
+
         let located = |(beginning, uid)| -> Arc<dyn MessageContent> {
             Arc::new(LocatedMessage {
                 beginning,

@@ -116,8 +116,11 @@ async fn move_old(
 
 /// The objects for one step. Blocks.
 fn pack(node: &Node, search: &mut MovableSearch) -> Result<Vec<LoadedObject>, StoreError> {
-    let (view, mut names, mut octets) = (node.store.snapshot(), Vec::new(), 0);
+    let view = node.store.snapshot();
     search.preload(&view, 2 * STEP_OBJECTS);
+
+    let mut names = Vec::new();
+    let mut octets = 0;
     while names.len() < STEP_OBJECTS
         && octets < STEP_OCTETS
         && let Some(name) = search.next(&view, node.ids.id())?
