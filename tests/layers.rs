@@ -27,8 +27,8 @@ const OTHER_NAMES: [(&str, &str); 8] = [
     ("actors/protocols/jmap/groupware", "jmap-groupware"),
     ("actors/protocols/jmap/mail", "jmap-mail"),
     ("actors/protocols/jmap/submission", "jmap-submission"),
-    ("tests/dns", "testdns"),
-    ("tests/kit", "testkit"),
+    ("tests/support/dns", "testdns"),
+    ("tests/support/kit", "testkit"),
 ];
 
 /// Crates that do I/O, start tasks or read a clock: protocols and formats do without them.

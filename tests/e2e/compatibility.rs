@@ -1,4 +1,4 @@
-//! The promises of `docs/operate/upgrading.md`: what version 1.0 offers and has written is in `tests/version-1`, and must stay usable.
+//! The promises of `docs/operate/upgrading.md`: what version 1.0 offers and has written is in `tests/stored/version-1`, and must stay usable.
 
 use std::{collections::BTreeMap, fs};
 
@@ -9,8 +9,11 @@ use testkit::{Node, run};
 
 use crate::has;
 
-const INTERFACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/version-1/interface.txt");
-const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/version-1/backup");
+const INTERFACE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/stored/version-1/interface.txt"
+);
+const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/version-1/backup");
 
 /// Commands that are not in the table of operations.
 const OTHER_COMMANDS: &str = "serve,setup,shell,check config,check upgrade,restore,salvage,cluster recover";
@@ -52,7 +55,7 @@ fn requires_less(now: &str, before: &str) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "adds what is new to tests/version-1/interface.txt, before a release"]
+#[ignore = "adds what is new to tests/stored/version-1/interface.txt, before a release"]
 async fn write_the_interface() -> Result<()> {
     let lines = interface()
         .await?
@@ -62,7 +65,7 @@ async fn write_the_interface() -> Result<()> {
     Ok(fs::write(INTERFACE, lines.collect::<String>())?)
 }
 
-/// `tests/version-1/backup.sh` has made it.
+/// `tests/stored/version-1/backup.sh` has made it.
 #[tokio::test]
 async fn a_backup_of_version_1_is_restored() -> Result<()> {
     let program = crate::program(&[])?;

@@ -1,4 +1,4 @@
-//! The promises of `docs/reference/old-spellings.md`. What commit 7957ae25 offered and answered is in `tests/before-1.0`.
+//! The promises of `docs/reference/old-spellings.md`. What commit 7957ae25 offered and answered is in `tests/stored/before-1.0`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,9 +13,12 @@ use testkit::{Client, PASSWORD, Process, Program, eventually, retry, run};
 
 use crate::has;
 
-const INTERFACE: &str = include_str!("../before-1.0/interface.txt");
-const SESSION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/before-1.0/session.txt");
-const CONFIGURATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/before-1.0/angarium.toml");
+const INTERFACE: &str = include_str!("../stored/before-1.0/interface.txt");
+const SESSION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/before-1.0/session.txt");
+const CONFIGURATION: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/tests/stored/before-1.0/angarium.toml"
+);
 
 /// The members of the old JSON that have no successor, by verb. The documentation lists the same.
 const LOST: [(&str, &str); 6] = [
@@ -66,7 +69,7 @@ async fn every_old_command_and_option_works() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "writes the answers of OLD_PROGRAM, a build of commit 7957ae25, to tests/before-1.0/session.txt"]
+#[ignore = "writes the answers of OLD_PROGRAM, a build of commit 7957ae25, to tests/stored/before-1.0/session.txt"]
 async fn record_the_old_answers() -> Result<()> {
     let program = Program::new(&std::env::var("OLD_PROGRAM")?, &[])?;
     for listener in ["imap", "imaps", "sieve", "web"] {

@@ -1,4 +1,4 @@
-//! Stores in the repository: `tests/golden-store` has the current format, `tests/previous-store` the one before. What was
+//! Stores in the repository: `tests/stored/golden-store` has the current format, `tests/stored/previous-store` the one before. What was
 //! read from them when they were written is in their files `records`.
 
 use std::{
@@ -51,7 +51,7 @@ use crate::{
 
 fn stored(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../tests")
+        .join("../../tests/stored")
         .join(name)
 }
 
@@ -414,7 +414,7 @@ fn line<I: KeyPart + Debug, R: Record + Debug>(
 }
 
 #[test]
-#[ignore = "writes tests/golden-store, which only a new format may change"]
+#[ignore = "writes tests/stored/golden-store, which only a new format may change"]
 fn write_the_golden_store() {
     let dir = tempfile::tempdir().unwrap();
     let seeds = every_kind();

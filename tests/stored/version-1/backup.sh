@@ -1,7 +1,7 @@
 #!/bin/sh
 # Has made the directory `backup` beside it, with version 1.0. It is here to show what that contains: never make it again.
 #
-#     tests/version-1/backup.sh PROGRAM NEW-DIRECTORY
+#     tests/stored/version-1/backup.sh PROGRAM NEW-DIRECTORY
 set -eu
 program=$(realpath "$1") backup=$(realpath -m "$2") work=$(mktemp -d)
 cd "$work"
