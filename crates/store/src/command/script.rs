@@ -1,7 +1,7 @@
 //! Commands on Sieve scripts and rules. The store knows no Sieve: the caller has compiled them.
 
 use message::id::{AccountId, TenantId};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use super::require_account;
 use crate::{
@@ -118,9 +118,22 @@ pub struct SetMailRules {
     /// The account.
     pub account: AccountId,
     /// What the caller has read.
+    #[serde(serialize_with = "with_all_fields")]
     pub old: MailRules,
     /// What replaces it.
+    #[serde(serialize_with = "with_all_fields")]
     pub new: MailRules,
+}
+
+/// The record leaves out an empty last field. In a command more follows, which another node would read as that field.
+fn with_all_fields<S: Serializer>(record: &MailRules, serializer: S) -> Result<S::Ok, S::Error> {
+    let MailRules {
+        rules,
+        vacation,
+        source,
+        disabled_vacation,
+    } = record;
+    (rules, vacation, source, disabled_vacation).serialize(serializer)
 }
 
 impl SetMailRules {
