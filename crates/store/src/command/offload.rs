@@ -61,7 +61,10 @@ fn replace(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Reject
     if !tx.exists(&bucket::pending(&object.name))? {
         return Err(Rejected::Stale("the upload was abandoned"));
     }
-    release_object(bucket::used(&object.name), tx)?;
+    // The object of a deleted blob stands for its chunks until they are reaped.
+    if tx.exists(&blob::blob(object.name.tenant, object.name.blob))? {
+        release_object(bucket::used(&object.name), tx)?;
+    }
     finish(object, tx)
 }
 
