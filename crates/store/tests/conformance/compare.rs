@@ -1,9 +1,12 @@
 //! Compares everything that can be read from a store with the model.
 
+mod collections;
+mod tables;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use message::{
-    id::{AccountId, BlobId, TenantId},
+    id::{AccountId, TenantId},
     time::Timestamp,
 };
 use store::{
@@ -14,8 +17,9 @@ use store::{
         spool, trail,
     },
     record::{
+        blob::BlobRow,
         directory::{Address, AddressOwner},
-        mailbox::{BlobTombstone, MailboxTombstone, ModSeq, SystemFlags, Uid},
+        mailbox::{BlobTombstone, MailboxTombstone, ModSeq, Rights, SystemFlags, Uid},
         spool::{Destination, RecipientState},
     },
     store::Store,
@@ -23,7 +27,10 @@ use store::{
     view::View,
 };
 
-use crate::model::{Account, Mailbox, Model};
+use crate::{
+    model::{Account, Mailbox, Model},
+    run::{Row, dump_view},
+};
 
 /// More rows than there are.
 const ALL: usize = 100_000;
@@ -31,6 +38,11 @@ const END: Timestamp = Timestamp::from_millis(u64::MAX >> 16);
 
 pub(crate) fn compare(store: &Store, model: &Model) {
     let snapshot = store.snapshot();
+    let mut findings = Vec::new();
+    let summary = verify(&snapshot, |finding| findings.push(finding.to_string())).unwrap();
+    assert_eq!(findings, Vec::<String>::new());
+    assert!(summary.records > 0);
+
     compare_directory(&snapshot, model);
     for ((tenant, account), expected) in &model.accounts {
         compare_account(&snapshot, *tenant, *account, expected);
@@ -40,10 +52,12 @@ pub(crate) fn compare(store: &Store, model: &Model) {
     compare_rest(&snapshot, model);
     compare_bans(&snapshot, model);
     compare_audit(&snapshot, model);
-    let mut findings = Vec::new();
-    let summary = verify(&snapshot, |finding| findings.push(finding.to_string())).unwrap();
-    assert_eq!(findings, Vec::<String>::new());
-    assert!(summary.records > 0);
+
+    let rows = dump_view(&snapshot);
+    compare_blobs(&rows, model);
+    tables::compare_tables(&rows, model);
+    collections::compare_collections(&snapshot, &rows, model);
+
     assert_eq!(store.statistics().damaged_records, 0);
 }
 
@@ -139,9 +153,8 @@ fn compare_addresses(snapshot: &View, tenant: TenantId, model: &Model) {
         addresses.insert(address.address.lookup_key(), address.owner);
     };
     directory::addresses(snapshot, tenant, each).unwrap();
-    let accounts = model.accounts.iter().filter(|((of, _), _)| *of == tenant);
-    let accounts =
-        accounts.map(|((_, id), account)| (account.address.lookup_key(), AddressOwner::Account(*id)));
+    let accounts = model.listed_accounts(tenant);
+    let accounts = accounts.map(|(id, account)| (account.address.lookup_key(), AddressOwner::Account(id)));
     let aliases = model.aliases.iter().filter(|((of, _), _)| *of == tenant);
     let aliases = aliases.map(|((_, key), targets)| (key.clone(), AddressOwner::Alias(targets.clone())));
     let lists = model.lists.iter().filter(|((of, _), _)| *of == tenant);
@@ -150,9 +163,9 @@ fn compare_addresses(snapshot: &View, tenant: TenantId, model: &Model) {
 
     let mut accounts = BTreeMap::new();
     directory::accounts(snapshot, tenant, |entry| drop(accounts.insert(entry.id, entry))).unwrap();
-    let expected = model.accounts.iter().filter(|((of, _), _)| *of == tenant);
-    for ((_, id), account) in expected {
-        let entry = accounts.remove(id).expect("the account is there");
+    let expected = model.listed_accounts(tenant);
+    for (id, account) in expected {
+        let entry = accounts.remove(&id).expect("the account is there");
         assert_eq!(
             (&entry.account.address, &entry.account.password),
             (&account.address, &account.password)
@@ -249,7 +262,10 @@ fn compare_properties(snapshot: &View, tenant: TenantId, user: AccountId, model:
         compare_metadata(None, &account.metadata);
         for (&id, mailbox) in &account.mailboxes {
             compare_metadata(Some(id), &mailbox.metadata);
-            shared.extend(mailbox.acl.get(&user).map(|rights| (id, *rights)));
+            let rights = model.rights(&MailboxKey::new(tenant, owner, id), user);
+            if owner != user && rights != Rights::NONE {
+                shared.push((id, rights));
+            }
         }
     }
     let found = mailbox::shared_with(snapshot, tenant, user).unwrap();
@@ -512,30 +528,34 @@ fn compare_rest(snapshot: &View, model: &Model) {
         archive.extend(rows.map(|(id, it)| ((tenant, id), (it.blob, it.accounts))));
     }
     assert_eq!(archive, model.archive);
-    compare_blobs(snapshot, model);
+
+    for (node, job) in &model.maintenance_jobs {
+        let key = key::directory::maintenance_job(*node);
+        assert_eq!(read::record(snapshot, &key).unwrap(), *job);
+    }
 }
 
-fn compare_blobs(snapshot: &View, model: &Model) {
-    let rows = Vec::from_iter(
-        snapshot
-            .rows(key::KeyRange::all(Keyspace::Blob))
-            .map(Result::unwrap),
-    );
-    let there: BTreeSet<BlobId> = rows
+fn compare_blobs(rows: &[Row], model: &Model) {
+    let references = model.references();
+    assert!(references.keys().eq(model.blobs.keys()));
+    let blobs = model
+        .blobs
         .iter()
-        .filter_map(|(key, _)| key::blob::BLOBS.parse(key))
-        .map(|(_, blob)| blob)
-        .collect();
-    assert_eq!(there, model.references().into_keys().collect());
-    let kept: u64 = model.chunks.values().map(|(_, chunks)| u64::from(*chunks)).sum();
-    let left: u64 = model
-        .deleted_blobs
-        .values()
-        .map(|(_, chunks)| u64::from(*chunks))
-        .sum();
+        .map(|(id, (tenant, blob))| ((*tenant, *id), BlobRow::new(blob, references[id])));
+    tables::compare_table(rows, &key::blob::BLOBS, blobs);
+
+    let bucket = &model.bucket;
+    let kept: u32 = model.blobs.values().map(|(_, blob)| blob.chunks).sum();
+    let left: u32 = model.deleted_blobs.values().map(|(_, chunks)| chunks).sum();
+    let offloaded: u32 = bucket.used.values().map(|object| object.blob.chunks).sum();
+    let chunks = (kept + left - offloaded) as usize;
+    let objects = bucket.pending.len() + bucket.used.len() + bucket.unused.len();
+    let counters = tables::records(rows, &key::bucket::BUCKET_USAGE).len();
+
+    let found = rows.iter().filter(|(space, ..)| *space == Keyspace::Blob).count();
     assert_eq!(
-        rows.len() as u64,
-        there.len() as u64 + kept + left,
+        found,
+        model.blobs.len() + chunks + objects + counters,
         "blob rows and chunks"
     );
 }

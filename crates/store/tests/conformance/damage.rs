@@ -14,7 +14,7 @@ use store::{
 };
 
 use crate::{
-    generator::Seed,
+    generator::{ACCEPT_LARGE_MESSAGE, Draw, REMOVE_MESSAGE, Seed, Subject},
     run::{Row, Runner, dump},
 };
 
@@ -89,26 +89,30 @@ pub(crate) fn rows() -> Vec<Row> {
 }
 
 /// Commands that leave a record of every kind. More are added as long as they add a kind and remove none.
-pub(crate) fn every_kind() -> Vec<Seed> {
+pub(crate) fn every_kind() -> Vec<Draw> {
     let mut rng = rand::rngs::SmallRng::seed_from_u64(7);
     // A large message that is removed again leaves the rarest kind, the tombstone of a blob.
-    let mut seeds = vec![[7, 0, 1, 7, 251, 1], [25, 1, 0, 2, 0, 0]];
+    let mut seeds = vec![ACCEPT_LARGE_MESSAGE, REMOVE_MESSAGE];
     let mut found = BTreeSet::from([(Keyspace::Mailbox, b'y')]);
     let kinds = KINDS
         .iter()
         .flat_map(|(space, kinds)| kinds.bytes().map(|kind| (*space, kind)));
     let kinds: BTreeSet<_> = kinds.collect();
+
+    let mut best = Runner::new(crate::memory());
+    best.run(&seeds);
     for _ in 0..400 {
-        let mut more: Vec<Seed> = seeds.clone();
-        more.extend((0..60).map(|_| rng.random::<Seed>()));
-        let mut runner = Runner::new(crate::memory());
+        let more = Vec::from_iter((0..60).map(|_| (Subject::Mail, rng.random::<Seed>())));
+        let mut runner = best.fork();
         runner.compares_rejected = false;
         runner.run(&more);
         let rows = dump(&runner.store).into_iter();
         let now = rows.map(|(space, key, _)| (space, key[PREFIX_OCTETS - 1]));
         let now: BTreeSet<_> = now.filter(|kind| kinds.contains(kind)).collect();
         if now.len() > found.len() && now.is_superset(&found) {
-            (seeds, found) = (more, now);
+            seeds.extend(more);
+            found = now;
+            best = runner;
         }
         if found == kinds {
             return seeds;

@@ -2,12 +2,24 @@
 
 mod audit;
 mod ban;
+mod batch;
+mod blob;
+mod collection;
 mod credential;
 mod deliver;
+mod directory;
+mod events;
+mod expunged;
+mod filter;
 mod imap;
 mod mailbox;
+mod messages;
+mod outbox;
+mod people;
 mod pick;
+mod plan;
 mod retention;
+mod saved;
 
 use std::{sync::Arc, time::Duration};
 
@@ -38,6 +50,52 @@ use pick::{address, domain, flags, limits, nth, pick_account, pick_alias, pick_r
 /// The random numbers for one command.
 pub(crate) type Seed = [u8; 6];
 
+/// What one command is made from.
+pub(crate) type Draw = (Subject, Seed);
+
+/// In an empty spool, these two leave the tombstone of a blob.
+pub(crate) const ACCEPT_LARGE_MESSAGE: Draw = (Subject::Mail, [7, 0, 1, 7, 251, 1]);
+pub(crate) const REMOVE_MESSAGE: Draw = (Subject::Mail, [25, 1, 0, 2, 0, 0]);
+
+/// A group of commands that build on each other.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Subject {
+    /// The directory, the spool and mailboxes, which the other subjects need.
+    Mail,
+    Directory,
+    Credentials,
+    Collections,
+    Messages,
+    DeletedMail,
+    Outbox,
+    Blobs,
+    Batches,
+    Filters,
+    Events,
+    Records,
+    People,
+    Plans,
+}
+
+impl Subject {
+    pub(crate) const ALL: [Self; 14] = [
+        Self::Mail,
+        Self::Directory,
+        Self::Credentials,
+        Self::Collections,
+        Self::Messages,
+        Self::DeletedMail,
+        Self::Outbox,
+        Self::Blobs,
+        Self::Batches,
+        Self::Filters,
+        Self::Events,
+        Self::Records,
+        Self::People,
+        Self::Plans,
+    ];
+}
+
 /// A command, and the message that it accepts.
 #[derive(Clone)]
 pub(crate) struct Action {
@@ -45,11 +103,18 @@ pub(crate) struct Action {
     pub(crate) body: Option<Vec<u8>>,
 }
 
+impl Action {
+    /// The chunks of a rejected message are gone, and an upload does not begin again after its later steps.
+    fn can_be_repeated(&self) -> bool {
+        self.body.is_none() && !matches!(self.proposal.command, Command::Offload(Offload::Begin(_)))
+    }
+}
+
 /// The time of the first command.
 pub(crate) const START: Timestamp = Timestamp::from_millis(1_700_000_000_000);
 
 /// Generates commands.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Generator {
     steps: u64,
     ids: u64,
@@ -58,9 +123,9 @@ pub(crate) struct Generator {
 
 impl Generator {
     /// The next command.
-    pub(crate) fn next(&mut self, seed: Seed, model: &Model) -> Action {
+    pub(crate) fn next(&mut self, draw: Draw, model: &Model) -> Action {
         self.steps += 1;
-        let action = self.generate(seed, model);
+        let action = self.generate(draw, model);
         self.actions.push(action.clone());
         action
     }
@@ -99,7 +164,27 @@ impl Generator {
         commands.into_iter().map(|command| self.action(command)).collect()
     }
 
-    fn generate(&mut self, seed: Seed, model: &Model) -> Action {
+    fn generate(&mut self, (subject, seed): Draw, model: &Model) -> Action {
+        let command = match subject {
+            Subject::Mail => return self.mail(seed, model),
+            Subject::Directory => self.directory(seed, model),
+            Subject::Credentials => self.credentials(seed, model),
+            Subject::Collections => self.collection(seed, model),
+            Subject::Messages => self.messages(seed, model),
+            Subject::DeletedMail => self.deleted_mail(seed, model),
+            Subject::Outbox => self.outbox(seed, model),
+            Subject::Blobs => self.blob(seed, model),
+            Subject::Batches => self.compound(seed, model),
+            Subject::Filters => self.filter(seed, model),
+            Subject::Events => self.event(seed, model),
+            Subject::Records => self.record(seed, model),
+            Subject::People => self.people(seed, model),
+            Subject::Plans => self.plan(seed, model),
+        };
+        self.action(command)
+    }
+
+    fn mail(&mut self, seed: Seed, model: &Model) -> Action {
         let [kind, a, b, c, d, _] = seed;
         let tenant = if a < 230 {
             DEFAULT_TENANT
@@ -190,8 +275,7 @@ impl Generator {
     fn again(&mut self, which: u8) -> Action {
         let back = usize::from(which) % self.actions.len().clamp(1, 20);
         match self.actions.iter().rev().nth(back) {
-            // The chunks of a rejected message are gone.
-            Some(action) if action.body.is_none() => action.clone(),
+            Some(action) if action.can_be_repeated() => action.clone(),
             _ => self.action(Command::LimitTenant(LimitTenant {
                 tenant: DEFAULT_TENANT,
                 limits: Limits::default(),

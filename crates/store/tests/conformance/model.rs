@@ -3,13 +3,27 @@
 
 mod audit;
 mod ban;
+mod batch;
+mod blob;
+mod bulk;
+mod collection;
 mod directory;
+mod events;
+mod expunged;
 mod import;
+mod items;
 mod job;
 mod mailbox;
+mod mirror;
+mod outbox;
+mod people;
+mod plan;
 mod properties;
 mod retention;
+mod saved;
+mod script;
 mod spool;
+mod training;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,27 +31,45 @@ use bytes::Bytes;
 use message::{
     address::{DomainName, EmailAddress},
     envelope::{MailOptions, RecipientOptions},
-    id::{AccountId, BlobId, CommandId, MailboxId, MessageId, ReceiptId, TenantId, ThreadId},
+    id::{AccountId, BlobId, CommandId, MailboxId, MessageId, NodeId, ReceiptId, TenantId, ThreadId},
     time::Timestamp,
 };
 use store::{
-    apply::{Appended, Outcome},
+    apply::{Appended, Change, Outcome},
     blob::BlobRef,
     command::*,
+    key::{Key, mailbox::MailboxKey},
     record::{
         audit::AuditEntry,
         ban::{Ban, Network},
+        bulk::BulkStep,
+        collection::ItemContent,
         directory::{AppPassword, DkimKey, Password},
+        expunged::ExpungedMessage,
         list::MailingList,
-        mailbox::{Flags, MailboxName, MessageSummary, Rights, SpecialUse, SystemFlags, Uid, UidValidity},
-        retention::{LegalHolds, RetentionPolicy},
+        mailbox::{
+            Flags, Keyword, MailboxName, MessageSummary, Rights, SpecialUse, SystemFlags, Uid, UidValidity,
+        },
+        maintenance::MaintenanceJob,
+        outbox::{Outbox, SubmittedEnvelope},
+        people::{FormerMembership, Profile},
+        script::MailRules,
         spool::{Pause, Priority, RecipientNumber, RecipientState, Route},
         state::{Limits, Usage},
+        tenant::{DayUsage, Erasure, TenantPlan},
+        webhook::Webhook,
     },
 };
 
+pub(crate) use collection::Collection;
+
 /// The name of the variant of [`Rejected`](store::apply::Rejected) that is expected.
 pub(crate) type Refusal = &'static str;
+
+pub(crate) type Owner = (TenantId, AccountId);
+
+/// A reader's own `\Seen`, or no flag, by the document number of a message.
+pub(crate) type SeenMarks = BTreeMap<u32, SystemFlags>;
 
 #[derive(Clone, Default)]
 pub(crate) struct Model {
@@ -60,11 +92,27 @@ pub(crate) struct Model {
     pub(crate) deleted_mailboxes: BTreeMap<MailboxId, DeletedMailbox>,
     /// Deleted blobs that still have chunks, with their number.
     pub(crate) deleted_blobs: BTreeMap<BlobId, (TenantId, u32)>,
-    /// All blobs, with the number of their chunks.
-    pub(crate) chunks: BTreeMap<BlobId, (TenantId, u32)>,
+    pub(crate) blobs: BTreeMap<BlobId, (TenantId, BlobRef)>,
+    pub(crate) bucket: blob::Bucket,
+    /// With their sizes, the oldest first.
+    pub(crate) uploads: BTreeMap<Owner, Vec<(BlobId, u64)>>,
     pub(crate) decoy_key: Option<[u8; 32]>,
-    policies: BTreeMap<TenantId, RetentionPolicy>,
-    holds: BTreeMap<TenantId, LegalHolds>,
+    /// What `Save` has written.
+    pub(crate) saved: BTreeMap<Key, Bytes>,
+    pub(crate) plans: BTreeMap<TenantId, TenantPlan>,
+    pub(crate) days: BTreeMap<(TenantId, String), DayUsage>,
+    pub(crate) erasures: BTreeMap<TenantId, Erasure>,
+    pub(crate) webhooks: BTreeMap<TenantId, Vec<Webhook>>,
+    pub(crate) trainings: BTreeMap<Owner, training::Training>,
+    /// The last command for each node.
+    pub(crate) maintenance_jobs: BTreeMap<NodeId, Option<MaintenanceJob>>,
+    pub(crate) bulk_steps: BTreeMap<(CommandId, u32), BulkStep>,
+    pub(crate) expunged: BTreeMap<(TenantId, String), ExpungedMessage>,
+    /// By the owner of the messages, and their reader.
+    pub(crate) own_seen: BTreeMap<(Owner, AccountId), SeenMarks>,
+    pub(crate) deleted_collections: BTreeMap<MailboxKey, Collection>,
+    /// What the last command must tell subscribers. Only commands that may have no other effect are listed.
+    pub(crate) announced: Vec<Change>,
     /// The data of archived messages, and the accounts whose holds apply to them.
     pub(crate) archive: BTreeMap<(TenantId, String), (BlobId, Vec<AccountId>)>,
 }
@@ -74,7 +122,8 @@ pub(crate) type TrailPlace = (MessageId, Option<RecipientNumber>, u32);
 #[derive(Clone, Copy)]
 pub(crate) struct Step {
     pub(crate) tenant: TenantId,
-    pub(crate) command: CommandId,
+    /// The command that has settled the attempt.
+    pub(crate) command: Option<CommandId>,
     pub(crate) appended: Option<Appended>,
 }
 
@@ -103,6 +152,15 @@ pub(crate) struct Account {
     pub(crate) mailboxes: BTreeMap<MailboxId, Mailbox>,
     pub(crate) subscriptions: BTreeSet<MailboxName>,
     pub(crate) metadata: Metadata,
+    pub(crate) profile: Profile,
+    /// When it has left the directory, and with it these mailing lists.
+    pub(crate) retired: Option<(Timestamp, Vec<FormerMembership>)>,
+    pub(crate) scripts: BTreeMap<String, String>,
+    pub(crate) active_script: Option<String>,
+    pub(crate) rules: Option<MailRules>,
+    pub(crate) outbox: Option<Outbox>,
+    pub(crate) envelopes: BTreeMap<MessageId, SubmittedEnvelope>,
+    pub(crate) collections: BTreeMap<MailboxId, Collection>,
 }
 
 /// By the user of a private entry, and name.
@@ -165,6 +223,8 @@ pub(crate) struct DeletedMailbox {
     pub(crate) owner: AccountId,
     pub(crate) messages: BTreeMap<Uid, BlobId>,
     pub(crate) vanished: BTreeSet<u64>,
+    /// The mailbox as it was, if its messages can come back.
+    kept: Option<Mailbox>,
 }
 
 impl Mailbox {
@@ -178,6 +238,23 @@ impl Mailbox {
     pub(crate) fn count(&self, has: fn(SystemFlags) -> bool) -> u32 {
         let messages = self.messages.values();
         messages.filter(|message| has(message.flags.system)).count() as u32
+    }
+
+    /// Flags with their keywords as this mailbox spells them.
+    fn spelled(&self, flags: &Flags) -> Flags {
+        let keywords = self.keywords.iter().map(|text| Keyword::new(text).unwrap());
+        Flags::new(
+            flags.system,
+            keywords.filter(|keyword| flags.keywords().contains(keyword)),
+        )
+    }
+
+    /// The messages that a command names, by their UIDs or as the last one.
+    fn named(&self, uids: &[Uid]) -> Vec<Uid> {
+        let has_last = uids.contains(&LAST_UID);
+        let all = self.messages.keys().copied();
+        all.filter(|uid| uids.contains(uid) || has_last && uid.get() + 1 == self.next_uid)
+            .collect()
     }
 
     /// Adds keywords that are new to the mailbox.
@@ -196,23 +273,28 @@ impl Mailbox {
 
 impl Account {
     pub(crate) fn usage(&self) -> Usage {
+        let items = Usage {
+            octets: self.collections.values().map(Collection::bytes).sum(),
+            messages: 0,
+        };
         self.mailboxes
             .values()
-            .fold(Usage::default(), |sum, mailbox| sum.plus(mailbox.usage()))
+            .fold(items, |sum, mailbox| sum.plus(mailbox.usage()))
     }
 }
 
 impl Model {
     pub(crate) fn apply(&mut self, proposal: &Proposal) -> Result<Outcome, Refusal> {
+        self.announced.clear();
         if let Some(outcome) = self.results.get(&proposal.id) {
             return Ok(outcome.clone());
         }
         let mut next = self.clone();
-        let outcome = next.change(proposal)?;
+        let outcome = next.change(&proposal.command, proposal)?;
         if proposal.command.keeps_result() {
             next.results.insert(proposal.id, outcome.clone());
         }
-        next.delete_blobs();
+        next.delete_blobs(proposal.at);
         *self = next;
         Ok(outcome)
     }
@@ -223,7 +305,16 @@ impl Model {
     }
 
     pub(crate) fn account_count(&self, tenant: TenantId) -> u32 {
-        self.accounts.keys().filter(|(of, _)| *of == tenant).count() as u32
+        self.listed_accounts(tenant).count() as u32
+    }
+
+    /// The accounts in the directory: all but the retired ones.
+    pub(crate) fn listed_accounts(&self, tenant: TenantId) -> impl Iterator<Item = (AccountId, &Account)> {
+        let listed = self
+            .accounts
+            .iter()
+            .filter(move |((of, _), account)| *of == tenant && account.retired.is_none());
+        listed.map(|((_, id), account)| (*id, account))
     }
 
     pub(crate) fn domain_count(&self, tenant: TenantId) -> u32 {
@@ -244,14 +335,28 @@ impl Model {
             .values()
             .flat_map(|deleted| deleted.messages.values().copied());
         let archived = self.archive.values().map(|(blob, _)| *blob);
-        for blob in spooled.chain(kept).chain(deleted_mailboxes).chain(archived) {
+        let expunged = self.expunged.values().map(|message| message.blob);
+        let uploaded = self.uploads.values().flatten().map(|(blob, _)| *blob);
+        let messages = spooled.chain(kept).chain(deleted_mailboxes).chain(archived);
+        for blob in messages.chain(expunged).chain(uploaded) {
             *references.entry(blob).or_default() += 1;
+        }
+
+        let collections = self
+            .collections()
+            .into_values()
+            .chain(self.deleted_collections.values());
+        for item in collections.flat_map(|collection| collection.items.values()) {
+            if let ItemContent::Blob(blob) = &item.content {
+                *references.entry(blob.id).or_default() += 1;
+            }
         }
         references
     }
 
-    fn change(&mut self, proposal: &Proposal) -> Result<Outcome, Refusal> {
-        match &proposal.command {
+    /// Applies the command of a proposal, or one that it contains.
+    fn change(&mut self, command: &Command, proposal: &Proposal) -> Result<Outcome, Refusal> {
+        match command {
             Command::CreateTenant(command) => self.create_tenant(command),
             Command::DeleteTenant(command) => self.delete_tenant(command),
             Command::LimitTenant(command) => {
@@ -268,7 +373,8 @@ impl Model {
             Command::CreateAccount(command) => self.create_account(command, proposal.at),
             Command::DeleteAccount(command) => self.delete_account(command),
             Command::SetPassword(command) => {
-                let account = self.account(command.tenant, command.account)?;
+                let account = self.listed_account(command.tenant, command.account)?;
+                account.profile.invitation = None;
                 account.password.clone_from(&command.password);
                 Ok(Outcome::Done)
             }
@@ -289,14 +395,7 @@ impl Model {
             }
             Command::RenameAccount(command) => self.rename_account(command),
             Command::SuspendAccount(command) => self.suspend(command, proposal.at),
-            Command::ResumeAccount(command) => {
-                let account = self.account(command.tenant, command.account)?;
-                account
-                    .suspended
-                    .take()
-                    .map(|_| Outcome::Done)
-                    .ok_or("NotSuspended")
-            }
+            Command::ResumeAccount(command) => self.resume(command),
             Command::CreateAlias(command) => self.create_alias(command),
             Command::DeleteAlias(command) => {
                 let place = (command.tenant, command.address.lookup_key());
@@ -308,19 +407,19 @@ impl Model {
             Command::Deliver(command) => self.deliver(command, proposal),
             Command::Append(command) => self.append(command, proposal),
             Command::ImportMessages(command) => self.import(command, proposal.at),
-            Command::CopyMessages(command) => self.copy(command, proposal.at),
+            Command::CopyMessages(command) => self.copy(command, proposal.at).map(Outcome::Copied),
             Command::Subscribe(command) => self.subscribe(command),
             Command::SetAcl(command) => self.set_acl(command),
             Command::SetMetadata(command) => self.set_metadata(command),
             Command::MarkRecent(command) => self.mark_recent(command),
             Command::Settle(command) => self.settle(command, proposal),
-            Command::Remove(command) => self.remove(command, proposal.id),
-            Command::ChangeFlags(command) => self.change_flags(command, proposal.at),
+            Command::Remove(command) => self.remove(command),
+            Command::ChangeFlags(command) => self.change_flags(command, None, proposal.at),
             Command::Expunge(command) => self.expunge(command, proposal.at),
             Command::CreateMailbox(command) => self.create_mailbox(command),
             Command::RenameMailbox(command) => self.rename(command),
             Command::DeleteMailbox(command) => self.delete_mailbox(command),
-            Command::Reap(command) => self.reap(command),
+            Command::Reap(command) => self.reap(command, proposal.at),
             Command::Sweep(command) => self.sweep(command),
             Command::Ban(command) => self.ban(command, proposal.at),
             Command::Unban(command) => self.unban(command),
@@ -330,14 +429,60 @@ impl Model {
                 Ok(Outcome::Done)
             }
             Command::WriteAuditEntry(command) => self.record(command),
-            Command::Save(command) if self.save_retention(command) => Ok(Outcome::Done),
+            Command::Save(command) => self.save(command),
             Command::ExpireArchived(command) => Ok(self.expire_archived(command)),
-            _ => panic!("a command that the model does not know"),
+            Command::SetPlan(command) => self.set_plan(command),
+            Command::RecordUsage(command) => self.record_usage(command, proposal.at),
+            Command::Erase(command) => self.erase(command, proposal.at),
+            Command::SetWebhook(command) => self.set_webhook(command),
+            Command::Emit(command) => self.emit(command, proposal),
+            Command::ChangeScripts(command) => self.change_scripts(command),
+            Command::SetMailRules(command) => self.set_mail_rules(command),
+            Command::Train(command) => self.train(command, proposal.id),
+            Command::SetMaintenanceJob(command) => self.set_maintenance_job(command),
+            Command::Offload(command) => self.offload(command, proposal.at),
+            Command::ChangeUploads(command) => self.change_uploads(command, proposal.at),
+            Command::Batch(command) => self.batch(command, proposal),
+            Command::IfUnchanged(command) => self.if_unchanged(command, proposal),
+            Command::RequireMessage(command) => self.require_message(command),
+            Command::RequireEmpty(command) => self.require_empty(command),
+            Command::CreateCollection(command) => self.create_collection(command),
+            Command::ChangeCollection(command) => self.change_collection(command),
+            Command::PutItem(command) => self.put_item(command, proposal.at),
+            Command::RemoveItem(command) => self.remove_item(command, proposal.at),
+            Command::MoveItem(command) => self.move_item(command, proposal.at),
+            Command::ChangeOutbox(command) => self.change_outbox(command, proposal.at),
+            Command::Bulk(command) => self.bulk(command, proposal.at),
+            Command::SetProfile(command) => self.set_profile(command),
+            Command::Rehash(command) => self.rehash(command),
+            Command::RetireAccount(command) => self.retire(command, proposal.at),
+            Command::UndeleteAccount(command) => self.undelete(command),
+            Command::SetAlias(command) => self.set_alias(command),
+            Command::ChangeOwnFlags(command) => self.change_own_flags(command, proposal.at),
+            Command::Unexpunge(command) => self.unexpunge(command, proposal.at),
+            Command::ForgetExpunged(command) => self.forget_expunged(command),
+            Command::AlignMailbox(command) => self.align_mailbox(command),
+            Command::PlaceMessages(command) => self.place_messages(command, proposal.at),
+            Command::ExpungeForGood(command) => self.expunge_for_good(&command.0, proposal.at),
+            &Command::WakeAccount(WakeAccount { tenant, account }) => {
+                self.announced.push(Change::CollectionList { tenant, account });
+                Ok(Outcome::Done)
+            }
+            _ => panic!("the model does not know {command:?}"),
         }
     }
 
     pub(super) fn account(&mut self, tenant: TenantId, account: AccountId) -> Result<&mut Account, Refusal> {
         self.accounts.get_mut(&(tenant, account)).ok_or("NoSuchAccount")
+    }
+
+    /// An account that is not retired.
+    fn listed_account(&mut self, tenant: TenantId, account: AccountId) -> Result<&mut Account, Refusal> {
+        let account = self.account(tenant, account)?;
+        if account.retired.is_some() {
+            return Err("NoSuchAccount");
+        }
+        Ok(account)
     }
 }
 
@@ -364,4 +509,17 @@ impl Account {
         self.mailboxes.insert(new.id, mailbox);
         UidValidity::new(validity)
     }
+}
+
+/// Limits are numbers here, not the store's constants, so that a change of one is noticed.
+fn at_most(size: usize, limit: usize) -> Result<(), Refusal> {
+    if size > limit {
+        return Err("TooLarge");
+    }
+    Ok(())
+}
+
+/// The fields of a struct as a tuple, as they travel between nodes.
+fn private_fields<T: serde::de::DeserializeOwned>(value: &impl serde::Serialize) -> T {
+    postcard::from_bytes(&postcard::to_stdvec(value).unwrap()).unwrap()
 }

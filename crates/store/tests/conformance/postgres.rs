@@ -13,7 +13,8 @@ use store::{
 use testdb::TestDatabase;
 
 use crate::{
-    generator::Seed,
+    coverage::{Coverage, with_every_command},
+    generator::Draw,
     options,
     run::{self, Runner},
 };
@@ -50,27 +51,42 @@ fn put(engine: &dyn Engine, key: &Key, value: &'static str) -> Result<(), StoreE
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_store_is_like_the_model_with_any_cache_and_groups() {
-    let mut rng = SmallRng::seed_from_u64(62);
-    for cache in [CACHE, 4096] {
-        let store = |database: &TestDatabase| Store::over(open(database, cache), options()).unwrap();
-        let first = database();
-        let seeds: Vec<Seed> = (0..300).map(|_| rng.random()).collect();
-        let mut runner = Runner::new(store(&first));
-        let actions = runner.run(&seeds);
-        runner.check();
-        let records = run::dump(&runner.store);
+    let mut number = 0;
+    with_every_command(|draws| {
+        number += 1;
+        compare_with_model(draws, number)
+    });
+}
 
-        let second = database();
-        let grouped = store(&second);
-        run::run_in_groups(&grouped, &actions, &[1, 40, 7]);
-        assert_eq!(run::dump(&grouped), records);
+fn compare_with_model(draws: &[Draw], number: u32) -> Coverage {
+    // Each sequence meets both caches: one with single commands, the other with groups.
+    let [cache, other_cache] = if number.is_multiple_of(2) {
+        [CACHE, 4096]
+    } else {
+        [4096, CACHE]
+    };
+    let store = |database: &TestDatabase, cache| Store::over(open(database, cache), options()).unwrap();
 
-        let model = runner.into_model();
-        let mut runner = Runner::with(store(&first), model);
-        assert_eq!(run::dump(&runner.store), records);
-        runner.check();
-        runner.reap_everything();
-    }
+    let first = database();
+    let mut runner = Runner::new(store(&first, cache));
+    // It reads the whole database for each refusal.
+    runner.compares_rejected = number.is_multiple_of(3);
+    let actions = runner.run(draws);
+    runner.check();
+    let coverage = runner.coverage.clone();
+    let records = run::dump(&runner.store);
+
+    let second = database();
+    let grouped = store(&second, other_cache);
+    run::run_in_groups(&grouped, &actions, &[1, 40, 7]);
+    run::assert_same(&run::dump(&grouped), &records);
+
+    let model = runner.into_model();
+    let mut runner = Runner::with(store(&first, cache), model);
+    run::assert_same(&run::dump(&runner.store), &records);
+    runner.check();
+    runner.reap_everything();
+    coverage
 }
 
 #[test]

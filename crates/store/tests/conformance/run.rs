@@ -1,13 +1,14 @@
 //! Gives commands to a store and to the model.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{collections::HashMap, io::Write as _};
 
 use bytes::Bytes;
 use message::id::CommandId;
 use store::{
-    command::{Command, Proposal, Settle},
+    command::{Command, Proposal},
+    engine::{Engine as _, Group, memory::MemoryEngine},
     feed::Feed,
-    key::{KeyRange, Keyspace},
+    key::{Key, KeyRange, Keyspace},
     propose::{Answer, ProposeError},
     read::job::next_reap,
     store::Store,
@@ -17,22 +18,27 @@ use tokio::runtime::Runtime;
 
 use crate::{
     compare,
-    generator::{Action, Generator, Seed, about},
+    coverage::Coverage,
+    generator::{Action, Draw, Generator, about},
     model::Model,
 };
 
 /// A store and the model.
 pub(crate) struct Runner {
     pub(crate) store: Store,
-    model: Model,
+    pub(crate) model: Model,
     generator: Generator,
     proposed: Proposed,
-    /// How often commands had each outcome.
-    pub(crate) seen: BTreeMap<String, u32>,
+    pub(crate) coverage: Coverage,
     runtime: Runtime,
     /// Whether it is checked that rejected commands change nothing, which takes most of the time.
     pub(crate) compares_rejected: bool,
+    /// What was stored after the last command, if that was rejected.
+    records: Option<StoredRecords>,
 }
+
+/// The keys and values of each keyspace.
+type StoredRecords = Vec<Vec<(Bytes, Bytes)>>;
 
 /// Accepted messages: a repetition must refer to the same blob.
 type Proposed = HashMap<CommandId, Proposal>;
@@ -52,9 +58,25 @@ impl Runner {
             model,
             generator: Generator::default(),
             proposed: Proposed::new(),
-            seen: BTreeMap::new(),
+            coverage: Coverage::default(),
             runtime: runtime(),
             compares_rejected: true,
+            records: None,
+        }
+    }
+
+    /// A copy in memory, which goes on independently.
+    pub(crate) fn fork(&self) -> Self {
+        let engine = MemoryEngine::default();
+        let writes = dump(&self.store)
+            .into_iter()
+            .map(|(space, key, value)| (Key::new(space, key), Some(value)));
+        engine.write(Group::new(writes.collect(), false)).unwrap();
+
+        let store = Store::over(engine, crate::options()).unwrap();
+        Self {
+            generator: self.generator.clone(),
+            ..Self::with(store, self.model.clone())
         }
     }
 
@@ -63,14 +85,19 @@ impl Runner {
     }
 
     /// Proposes commands one after another; returns them with those of the setup.
-    pub(crate) fn run(&mut self, seeds: &[Seed]) -> Vec<Action> {
+    pub(crate) fn run(&mut self, draws: &[Draw]) -> Vec<Action> {
         let mut actions = Generator::default().setup();
-        for seed in seeds {
-            let action = self.generator.next(*seed, &self.model);
+        for draw in draws {
+            let action = self.generator.next(*draw, &self.model);
             actions.push(action.clone());
             self.step(action);
         }
         actions
+    }
+
+    pub(crate) fn propose(&mut self, command: Command) {
+        let action = self.generator.propose(command);
+        self.step(action);
     }
 
     /// Compares everything that can be read with the model.
@@ -78,13 +105,12 @@ impl Runner {
         compare::compare(&self.store, &self.model);
     }
 
-    /// Removes what is left of deleted mailboxes and blobs.
+    /// Removes what is left of deleted mailboxes, collections and blobs.
     pub(crate) fn reap_everything(&mut self) {
         let tenants: Vec<_> = self.model.tenants.keys().copied().collect();
         for tenant in tenants {
             while let Some(reap) = next_reap(&self.store.snapshot(), tenant).unwrap() {
-                let action = self.generator.propose(Command::Reap(reap));
-                self.step(action);
+                self.propose(Command::Reap(reap));
             }
         }
         self.check();
@@ -100,29 +126,45 @@ impl Runner {
             self.model.deleted_blobs.values().all(|(tenant, _)| gone(*tenant)),
             "chunks are left"
         );
+        assert!(
+            self.model.deleted_collections.keys().all(|key| gone(key.tenant)),
+            "deleted collections are left"
+        );
+    }
+
+    fn stored_records(&self) -> Option<StoredRecords> {
+        if !self.compares_rejected {
+            return None;
+        }
+        let snapshot = self.store.snapshot();
+        let spaces = Keyspace::with_tables().map(|space| snapshot.stored_rows(KeyRange::all(space)));
+        Some(spaces.map(|rows| rows.map(Result::unwrap).collect()).collect())
     }
 
     fn step(&mut self, action: Action) {
-        let before = self.compares_rejected.then(|| dump(&self.store));
+        // Reading all records is slow. For a command without a message, it waits until the model expects a refusal.
+        let mut before = self.records.take();
+        if action.body.is_some() {
+            before = before.or_else(|| self.stored_records());
+        }
         let proposal = self
             .runtime
             .block_on(write(&self.store, &action, &mut self.proposed));
         let expected = self.model.apply(&proposal);
+        if expected.is_err() {
+            before = before.or_else(|| self.stored_records());
+        }
+
         // As in a cluster, where commands, answers and changes travel between nodes.
         let forwarded = Proposal::new(proposal.id, proposal.at, transmitted(&proposal.command));
         let mut changes = self.store.changes();
         let answer = transmitted(&self.runtime.block_on(self.store.propose(forwarded)));
-        if let Some(Feed::Committed(group)) = changes.ready() {
+        let mut announced = Vec::new();
+        while let Some(Feed::Committed(group)) = changes.ready() {
             assert_eq!(transmitted(&group), group);
+            announced.extend(group.iter().flat_map(|committed| committed.changes.clone()));
         }
-        if answer.is_err() {
-            self.runtime.block_on(discard(&self.store, &proposal));
-            assert!(
-                before.is_none_or(|before| dump(&self.store) == before),
-                "a rejected command changed something: {:?}",
-                proposal.command
-            );
-        }
+
         match (&answer, &expected) {
             (Ok(outcome), Ok(expected)) => assert_eq!(outcome, expected, "{:?}", proposal.command),
             (Err(ProposeError::Rejected(why)), Err(expected)) => {
@@ -130,14 +172,26 @@ impl Runner {
             }
             _ => panic!("{:?} gave {answer:?}, expected {expected:?}", proposal.command),
         }
+        if answer.is_err() {
+            self.runtime.block_on(discard(&self.store, &proposal));
+            self.records = self.stored_records();
+            assert!(
+                self.records == before,
+                "a rejected command changed something: {:?}",
+                proposal.command
+            );
+        }
+        for change in &self.model.announced {
+            assert!(
+                announced.contains(change),
+                "{change:?} is not among {announced:?}"
+            );
+        }
+
         let kept = self.runtime.block_on(self.store.outcome(proposal.id));
         assert_eq!(kept.unwrap().as_ref(), self.model.results.get(&proposal.id));
         let end = expected.as_ref().map_or_else(|refusal| *refusal, |_| "Ok");
-        let mut command = variant(&proposal.command);
-        if let Command::Settle(Settle { accept: Some(_), .. }) = &proposal.command {
-            command.push_str("+Accept");
-        }
-        *self.seen.entry(format!("{command} {end}")).or_default() += 1;
+        self.coverage.note(&proposal.command, end);
         if let Some(accept) = proposal.command.accepted() {
             let (tenant, message) = (accept.spooled.tenant, accept.spooled.message);
             let step = self.model.trail.get(&(message, None, 0));
@@ -204,6 +258,16 @@ pub(crate) fn dump_view(snapshot: &View) -> Vec<Row> {
     rows.collect()
 }
 
+/// Compares two dumps, and shows only the records that differ.
+#[track_caller]
+pub(crate) fn assert_same(left: &[Row], right: &[Row]) {
+    if left != right {
+        let only_left = Vec::from_iter(left.iter().filter(|row| !right.contains(row)));
+        let only_right = Vec::from_iter(right.iter().filter(|row| !left.contains(row)));
+        panic!("the records differ: {only_left:?} and {only_right:?}");
+    }
+}
+
 /// Writes the message that is accepted, and completes the proposal.
 async fn write(store: &Store, action: &Action, proposed: &mut Proposed) -> Proposal {
     let proposal = &action.proposal;
@@ -236,9 +300,13 @@ pub(crate) fn runtime() -> Runtime {
 }
 
 /// The name of a variant.
-fn variant(why: &impl std::fmt::Debug) -> String {
-    format!("{why:?}")
-        .chars()
-        .take_while(char::is_ascii_alphanumeric)
+pub(crate) fn variant(value: &impl std::fmt::Debug) -> String {
+    // The fields may be whole messages. Formatting fails, and so ends, when the buffer is full.
+    let mut start = [0; 32];
+    drop(write!(start.as_mut_slice(), "{value:?}"));
+    start
+        .into_iter()
+        .take_while(u8::is_ascii_alphanumeric)
+        .map(char::from)
         .collect()
 }

@@ -9,7 +9,8 @@ use store::store::Store;
 use tokio::{runtime::Runtime, time::sleep};
 
 use crate::{
-    generator::Seed,
+    coverage::{Coverage, with_every_command},
+    generator::Draw,
     memory, options,
     run::{self, Runner},
 };
@@ -39,24 +40,28 @@ fn start(runtime: &Runtime) -> (Store, Shards) {
 
 #[test]
 fn the_store_is_like_the_model_while_its_tenants_move() {
-    let mut rng = SmallRng::seed_from_u64(62);
-    for _ in 0..6 {
-        let runtime = Runtime::new().unwrap();
-        let (store, shards) = start(&runtime);
-        let mut sharded = Runner::new(store);
-        let mut whole = Runner::new(memory());
+    with_every_command(compare_while_moving);
+}
 
-        for _ in 0..12 {
-            let tenant = TenantId::new(if rng.random() { 1 } else { rng.random_range(1..4) });
-            let moved = runtime.block_on(shards.move_tenant(tenant, SHARDS[rng.random_range(0..3)], &|_| {}));
-            assert!(matches!(moved, Ok(_) | Err(MoveError::Refused(_))), "{moved:?}");
+fn compare_while_moving(draws: &[Draw]) -> Coverage {
+    let (_, [seed, ..]) = draws[0];
+    let mut rng = SmallRng::seed_from_u64(seed.into());
+    let runtime = Runtime::new().unwrap();
+    let (store, shards) = start(&runtime);
+    let mut sharded = Runner::new(store);
+    let mut whole = Runner::new(memory());
+    whole.compares_rejected = false;
 
-            let seeds: Vec<Seed> = (0..25).map(|_| rng.random()).collect();
-            sharded.run(&seeds);
-            whole.run(&seeds);
-            sharded.check();
-            assert_eq!(run::dump(&sharded.store), run::dump(&whole.store));
-        }
-        sharded.reap_everything();
+    for part in draws.chunks(25) {
+        let tenant = TenantId::new(if rng.random() { 1 } else { rng.random_range(1..4) });
+        let moved = runtime.block_on(shards.move_tenant(tenant, SHARDS[rng.random_range(0..3)], &|_| {}));
+        assert!(matches!(moved, Ok(_) | Err(MoveError::Refused(_))), "{moved:?}");
+
+        sharded.run(part);
+        whole.run(part);
+        sharded.check();
+        run::assert_same(&run::dump(&sharded.store), &run::dump(&whole.store));
     }
+    sharded.reap_everything();
+    sharded.coverage
 }

@@ -9,7 +9,7 @@ use store::{
 
 use super::{
     Generator, Seed,
-    imap::DATA,
+    imap::data,
     pick::{flags, name},
 };
 use crate::model::Model;
@@ -27,8 +27,7 @@ impl Generator {
             subscribed: false,
         });
         let filings = Vec::from_iter((0..b % 3).map(|number| {
-            let mut sealed = DATA.clone();
-            sealed.blob.id = self.new_id().into();
+            let sealed = data(self.new_id().into());
             Filing {
                 edited: (number > 0 || d > 128).then(|| Arc::new(sealed.into())),
                 summary: MessageSummary {
@@ -47,8 +46,7 @@ impl Generator {
         }));
         let sent = Vec::from_iter((0..c % 3).map(|_| {
             let spooled = Arc::unwrap_or_clone(self.accept(append.tenant, seed, model).0.spooled);
-            let mut sealed = DATA.clone();
-            sealed.blob.id = spooled.blob.id;
+            let sealed = data(spooled.blob.id);
             (
                 Accept::new(spooled, sealed.clone(), "", "250"),
                 Arc::new(sealed.into()),

@@ -17,7 +17,7 @@ use super::{
 use crate::model::Model;
 
 /// The data of imported messages. It has one chunk, which is part of the command.
-pub(super) static DATA: LazyLock<SealedBlob> = LazyLock::new(|| {
+static DATA: LazyLock<SealedBlob> = LazyLock::new(|| {
     let mut writer = crate::memory().blob_writer(DEFAULT_TENANT, BlobId::from_bytes([0; 16]));
     crate::run::runtime()
         .block_on(writer.push(&[b'x'; 9000]))
@@ -25,21 +25,28 @@ pub(super) static DATA: LazyLock<SealedBlob> = LazyLock::new(|| {
     writer.seal()
 });
 
+pub(super) fn data(id: BlobId) -> SealedBlob {
+    let mut sealed = DATA.clone();
+    sealed.blob.id = id;
+    sealed
+}
+
 impl Generator {
+    pub(super) fn new_message(&mut self, number: u8, [_, _, _, c, d, e]: Seed) -> NewMessage {
+        let sealed = data(self.new_id().into());
+        NewMessage {
+            blob: Arc::new(sealed.into()),
+            flags: flags(d.rotate_left(number.into())),
+            internal_date: Timestamp::from_secs(e.into()),
+            thread: (number > 0).then(|| ThreadId::new(c.into())),
+            parsed: Parsed::Partly,
+            summary: (number != 1).then(|| vec![d].into()),
+        }
+    }
+
     pub(super) fn import(&mut self, seed: Seed, model: &Model) -> Command {
-        let [_, _, _, c, d, e] = seed;
-        let messages = (0..c % 4).map(|number| {
-            let mut sealed = DATA.clone();
-            sealed.blob.id = self.new_id().into();
-            NewMessage {
-                blob: Arc::new(sealed.into()),
-                flags: flags(d.rotate_left(number.into())),
-                internal_date: Timestamp::from_secs(e.into()),
-                thread: (number > 0).then(|| ThreadId::new(c.into())),
-                parsed: Parsed::Partly,
-                summary: (number != 1).then(|| vec![d].into()),
-            }
-        });
+        let [_, _, _, c, d, _] = seed;
+        let messages = (0..c % 4).map(|number| self.new_message(number, seed));
         Command::ImportMessages(ImportMessages {
             mailbox: pick_mailbox(seed, model).0,
             messages: messages.collect(),
@@ -102,7 +109,7 @@ pub(super) fn property(kind: u8, seed: Seed, model: &Model) -> Command {
 }
 
 /// A mailbox with messages, if there is one.
-fn filled(seed: Seed, model: &Model) -> MailboxKey {
+pub(super) fn filled(seed: Seed, model: &Model) -> MailboxKey {
     let mut filled = Vec::new();
     for (&(tenant, owner), account) in &model.accounts {
         let mailboxes = account

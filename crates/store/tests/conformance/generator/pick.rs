@@ -5,16 +5,16 @@ use message::{
     id::{AccountId, MailboxId, MessageId, TenantId},
 };
 use store::{
-    command::DEFAULT_TENANT,
+    command::{Command, DEFAULT_TENANT, LimitAccount, LimitTenant},
     key::mailbox::MailboxKey,
     record::{
-        mailbox::{Flags, Keyword, MailboxName, SystemFlags},
+        mailbox::{Flags, Keyword, MailboxName, SystemFlags, Uid},
         spool::RecipientNumber,
         state::Limits,
     },
 };
 
-use super::Seed;
+use super::{Seed, imap::filled};
 use crate::model::{Model, Recipient};
 
 pub(super) fn pick_account(
@@ -44,6 +44,17 @@ pub(super) fn pick_mailbox(seed: Seed, model: &Model) -> (MailboxKey, Option<&cr
         },
         mailbox.map(|(_, mailbox)| mailbox),
     )
+}
+
+/// Mostly a message that exists.
+pub(super) fn pick_message(seed: Seed, model: &Model) -> (MailboxKey, Uid) {
+    if seed[1] > 230 {
+        return (pick_mailbox(seed, model).0, Uid::new(1));
+    }
+    let key = filled(seed, model);
+    let account = model.accounts.get(&(key.tenant, key.account));
+    let uid = account.and_then(|it| nth(it.mailboxes[&key.mailbox].messages.keys(), seed[4]));
+    (key, uid.copied().unwrap_or(Uid::new(1)))
 }
 
 pub(super) type Picked<'m> = (TenantId, MessageId, RecipientNumber, Option<&'m Recipient>);
@@ -84,6 +95,43 @@ pub(super) fn limits(number: u8, octets: u64) -> Limits {
             messages: Some(5),
         },
         _ => Limits::default(),
+    }
+}
+
+/// Sets the quota of an account or tenant near to its usage, or lifts one that is set.
+pub(super) fn tight_quota(seed: Seed, model: &Model) -> Command {
+    let [_, _, _, c, d, _] = seed;
+    let ((tenant, account), known) = pick_account(seed, model);
+    if let Some(known) = known.filter(|_| c < 170) {
+        let limits = toggled(known.limits, known.usage().octets, d);
+        return Command::LimitAccount(LimitAccount {
+            tenant,
+            account,
+            limits,
+        });
+    }
+    let limits = toggled(model.tenants[&tenant].limits, model.usage(tenant).octets, d);
+    Command::LimitTenant(LimitTenant {
+        tenant,
+        limits,
+        max_accounts: None,
+    })
+}
+
+fn toggled(limits: Limits, used: u64, number: u8) -> Limits {
+    let near = [used / 2, used + 128, used + 9000, used + 18_000][usize::from(number % 4)];
+    Limits {
+        octets: limits.octets.is_none().then_some(near),
+        messages: None,
+    }
+}
+
+/// Mostly one of a few short texts; else one as long as the limit, or a byte longer.
+pub(super) fn text(number: u8, limit: usize) -> String {
+    match number {
+        246.. => "x".repeat(limit + 1),
+        236.. => "x".repeat(limit),
+        _ => format!("text {}", number % 5),
     }
 }
 

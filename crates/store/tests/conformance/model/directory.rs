@@ -6,7 +6,12 @@ use message::{address::EmailAddress, id::TenantId, time::Timestamp};
 use store::{
     apply::Outcome,
     command::*,
-    record::directory::{DkimKey, MAX_APP_PASSWORDS, MAX_DKIM_KEYS, MAX_IDENTITIES},
+    key::{mailbox::MailboxKey, outbox::PREFERENCES},
+    record::{
+        directory::{DkimKey, MAX_APP_PASSWORDS, MAX_DKIM_KEYS, MAX_IDENTITIES},
+        outbox::UndoStatus,
+        tenant::Resource,
+    },
 };
 
 use super::{Account, Model, Refusal, Tenant};
@@ -45,12 +50,21 @@ impl Model {
             return Err("NotEmpty");
         }
         self.tenants.remove(&command.tenant);
+        self.webhooks.remove(&command.tenant);
         Ok(Outcome::Done)
     }
 
     pub(super) fn create_domain(&mut self, command: &CreateDomain) -> Result<Outcome, Refusal> {
         if !self.tenants.contains_key(&command.tenant) {
             return Err("NoSuchTenant");
+        }
+        self.check_active(command.tenant)?;
+        if self.is_used_up(
+            command.tenant,
+            Resource::Domains,
+            self.domain_count(command.tenant),
+        ) {
+            return Err("TenantLimit");
         }
         if self.domains.contains_key(command.name.as_str()) {
             return Err("Exists");
@@ -138,12 +152,8 @@ impl Model {
         if names.len() != command.mailboxes.len() {
             return Err("Exists");
         }
-        let accounts = self.account_count(command.tenant);
-        let tenant = self.tenants.get(&command.tenant).ok_or("NoSuchTenant")?;
-        if tenant.max_accounts.is_some_and(|most| accounts >= most) {
-            return Err("TenantLimit");
-        }
-        let floor = tenant.floor;
+        self.check_room_for_account(command.tenant)?;
+        let floor = self.tenants[&command.tenant].floor;
         if self
             .addresses(command.tenant)
             .contains(&command.address.lookup_key())
@@ -168,6 +178,14 @@ impl Model {
             mailboxes: BTreeMap::new(),
             subscriptions: BTreeSet::new(),
             metadata: BTreeMap::new(),
+            profile: Default::default(),
+            retired: None,
+            scripts: BTreeMap::new(),
+            active_script: None,
+            rules: None,
+            outbox: None,
+            envelopes: BTreeMap::new(),
+            collections: BTreeMap::new(),
         };
         for mailbox in &command.mailboxes {
             account.add(mailbox);
@@ -190,9 +208,22 @@ impl Model {
         {
             return Err("Stale");
         }
+
         for (id, mailbox) in account.mailboxes {
             self.leave_tombstone(command.tenant, command.account, id, mailbox);
         }
+        for (id, collection) in account.collections {
+            let key = MailboxKey::new(command.tenant, command.account, id);
+            self.deleted_collections.insert(key, collection);
+        }
+        for mut submission in account.outbox.unwrap_or_default().submissions {
+            if submission.status == UndoStatus::Pending {
+                self.withdraw(place, &mut submission);
+            }
+        }
+        self.saved
+            .remove(&PREFERENCES.named(command.tenant, &command.account.to_string()));
+
         let tenant = self.tenants.get_mut(&command.tenant).unwrap();
         tenant.floor = tenant.floor.max(account.next_validity);
         self.accounts.remove(&place);
@@ -208,7 +239,7 @@ impl Model {
 
     pub(super) fn rename_account(&mut self, command: &RenameAccount) -> Result<Outcome, Refusal> {
         let (tenant, from, to) = (command.tenant, command.from.lookup_key(), command.to.lookup_key());
-        if self.account(tenant, command.account)?.address != command.from {
+        if self.listed_account(tenant, command.account)?.address != command.from {
             return Err("Stale");
         }
         if command.from == command.to {
@@ -216,7 +247,10 @@ impl Model {
         }
         self.owns(tenant, &command.to)?;
         if from != to {
-            let own = self.aliases.get(&(tenant, to.clone()));
+            let own = self
+                .aliases
+                .get(&(tenant, to.clone()))
+                .filter(|targets| !targets.is_empty());
             let own = own.is_some_and(|targets| targets.iter().all(|target| target.lookup_key() == from));
             if !own && self.addresses(tenant).contains(&to) {
                 return Err("Exists");
@@ -247,14 +281,14 @@ impl Model {
             }
             targets.clone_from(&alias.after);
         }
-        self.account(tenant, command.account)?
+        self.listed_account(tenant, command.account)?
             .address
             .clone_from(&command.to);
         Ok(Outcome::Done)
     }
 
     pub(super) fn suspend(&mut self, command: &SuspendAccount, at: Timestamp) -> Result<Outcome, Refusal> {
-        let account = self.account(command.tenant, command.account)?;
+        let account = self.listed_account(command.tenant, command.account)?;
         let since = match account.suspended {
             Some((_, refuses)) if refuses == command.refuses_mail => return Err("Exists"),
             Some((since, _)) => since,
@@ -268,6 +302,7 @@ impl Model {
         if command.targets.is_empty() {
             return Err("NotPermitted");
         }
+        self.check_active(command.tenant)?;
         if self
             .addresses(command.tenant)
             .contains(&command.address.lookup_key())
@@ -282,6 +317,21 @@ impl Model {
         Ok(Outcome::Done)
     }
 
+    pub(super) fn set_alias(&mut self, command: &SetAlias) -> Result<Outcome, Refusal> {
+        let place = (command.tenant, command.address.lookup_key());
+        self.check_active(command.tenant)?;
+        if command.before.is_none() && self.addresses(command.tenant).contains(&place.1) {
+            return Err("Exists");
+        }
+        if command.before.as_ref() != self.aliases.get(&place) {
+            return Err("Stale");
+        }
+        self.owns(command.tenant, &command.address)?;
+
+        self.aliases.insert(place, command.after.clone());
+        Ok(Outcome::Done)
+    }
+
     pub(super) fn set_list(&mut self, command: &SetList) -> Result<Outcome, Refusal> {
         let place = (command.tenant, command.address.lookup_key());
         if command.before.is_none() && self.addresses(command.tenant).contains(&place.1) {
@@ -289,6 +339,9 @@ impl Model {
         }
         if command.before.as_ref() != self.lists.get(&place) {
             return Err("Stale");
+        }
+        if command.before.is_none() {
+            self.check_active(command.tenant)?;
         }
         self.owns(command.tenant, &command.address)?;
         self.lists.insert(place, command.after.clone());
@@ -303,7 +356,7 @@ impl Model {
         if new.name.is_empty() {
             return Err("NotPermitted");
         }
-        let account = self.account(command.tenant, command.account)?;
+        let account = self.listed_account(command.tenant, command.account)?;
         if account.app_passwords.contains_key(&new.name) {
             return Err("Exists");
         }
@@ -315,18 +368,18 @@ impl Model {
     }
 
     pub(super) fn remove_app_password(&mut self, command: &RemoveAppPassword) -> Result<Outcome, Refusal> {
-        let account = self.account(command.tenant, command.account)?;
+        let account = self.listed_account(command.tenant, command.account)?;
         let removed = account.app_passwords.remove(&command.name);
         removed.map(|_| Outcome::Done).ok_or("NoSuchAppPassword")
     }
 
     pub(super) fn add_identity(&mut self, command: &AddIdentity) -> Result<Outcome, Refusal> {
-        self.account(command.tenant, command.account)?;
+        self.listed_account(command.tenant, command.account)?;
         let name = command.identity.domain().ok_or("NoSuchDomain")?;
         if self.domains.get(name.as_str()) != Some(&command.tenant) {
             return Err("NoSuchDomain");
         }
-        let account = self.account(command.tenant, command.account)?;
+        let account = self.listed_account(command.tenant, command.account)?;
         let text = command.identity.to_string().to_lowercase();
         if account.identities.contains(&text) {
             return Err("Exists");
@@ -339,7 +392,7 @@ impl Model {
     }
 
     pub(super) fn remove_identity(&mut self, command: &RemoveIdentity) -> Result<Outcome, Refusal> {
-        let account = self.account(command.tenant, command.account)?;
+        let account = self.listed_account(command.tenant, command.account)?;
         if account
             .identities
             .remove(&command.identity.to_string().to_lowercase())
@@ -351,7 +404,7 @@ impl Model {
     }
 
     pub(super) fn addresses(&self, tenant: TenantId) -> BTreeSet<String> {
-        let accounts = self.accounts.iter().filter(|((of, _), _)| *of == tenant);
+        let accounts = self.listed_accounts(tenant);
         let logins = accounts.map(|(_, account)| account.address.lookup_key());
         let aliases = self
             .aliases

@@ -3,43 +3,18 @@
 use message::{id::ThreadId, mailbox::*, time::Timestamp};
 use store::{
     apply::{Appended, Copied, Outcome},
-    command::{CopyMessages, Expunge, ImportMessages},
+    command::{CopyMessages, Expunge, ImportMessages, NewMessage},
     key::mailbox::MailboxKey,
     record::mailbox::MessageSummary,
 };
 
-use super::{Message, Model, Refusal};
+use super::{Message, Model, Refusal, at_most};
 
 impl Model {
     pub(super) fn import(&mut self, command: &ImportMessages, at: Timestamp) -> Result<Outcome, Refusal> {
         let mut first = None;
         for new in &command.messages {
-            let blob = &new.blob.sealed.blob;
-            if self
-                .chunks
-                .insert(blob.id, (command.mailbox.tenant, blob.chunks))
-                .is_some()
-            {
-                return Err("Exists");
-            }
-            let message = Message {
-                message: blob.id.id().into(),
-                blob: blob.id,
-                size: blob.octets,
-                flags: new.flags.clone(),
-                modseq: 0,
-                changed: 0,
-                internal_date: new.internal_date,
-                saved: at,
-                thread: new.thread.unwrap_or(ThreadId::new(blob.id.id().tail())),
-                document: None,
-                summary: MessageSummary {
-                    prefix: bytes::Bytes::new(),
-                    parsed: new.parsed,
-                    summary: new.summary.clone(),
-                },
-            };
-            first.get_or_insert(self.add_message(&command.mailbox, message)?);
+            first.get_or_insert(self.import_message(&command.mailbox, new, at)?);
         }
         let first = first.ok_or("NotPermitted")?;
         if let Some((mailbox, uid)) = command.replace {
@@ -53,13 +28,42 @@ impl Model {
         Ok(Outcome::Appended(first))
     }
 
-    pub(super) fn copy(&mut self, command: &CopyMessages, at: Timestamp) -> Result<Outcome, Refusal> {
+    pub(super) fn import_message(
+        &mut self,
+        key: &MailboxKey,
+        new: &NewMessage,
+        at: Timestamp,
+    ) -> Result<Appended, Refusal> {
+        let blob = &new.blob.sealed.blob;
+        self.add_blob(key.tenant, blob)?;
+
+        let message = Message {
+            message: blob.id.id().into(),
+            blob: blob.id,
+            size: blob.octets,
+            flags: new.flags.clone(),
+            modseq: 0,
+            changed: 0,
+            internal_date: new.internal_date,
+            saved: at,
+            thread: new.thread.unwrap_or(ThreadId::new(blob.id.id().tail())),
+            document: None,
+            summary: MessageSummary {
+                prefix: bytes::Bytes::new(),
+                parsed: new.parsed,
+                summary: new.summary.clone(),
+            },
+        };
+        self.add_message(key, message)
+    }
+
+    pub(super) fn copy(&mut self, command: &CopyMessages, at: Timestamp) -> Result<Copied, Refusal> {
+        at_most(command.uids.len(), 512)?;
         let (from, to) = (command.from, command.to);
         if from.tenant != to.tenant {
             return Err("NotPermitted");
         }
-        let mut source = self.existing(&from)?.clone();
-        source.messages.retain(|uid, _| command.uids.contains(uid));
+        let source = self.existing(&from)?.clone();
         let uid_validity = UidValidity::new(self.existing(&to)?.validity);
         let usages = |model: &Self| {
             (
@@ -69,13 +73,9 @@ impl Model {
         };
         let before = usages(self);
         let mut uids = Vec::new();
-        for (uid, message) in source.messages {
-            // Keywords are copied in the spelling of the source.
-            let keywords = source.keywords.iter().map(|text| Keyword::new(text).unwrap());
-            let mut flags = Flags::new(
-                message.flags.system,
-                keywords.filter(|keyword| message.flags.keywords().contains(keyword)),
-            );
+        for uid in source.named(&command.uids) {
+            let message = source.messages[&uid].clone();
+            let mut flags = source.spelled(&message.flags);
             let [seen, deleted] = [SystemFlags::SEEN, SystemFlags::DELETED].map(|flag| Flags::new(flag, []));
             let others = flags.without(&seen).without(&deleted);
             for (right, these) in [('s', seen), ('t', deleted), ('w', others)] {
@@ -98,11 +98,16 @@ impl Model {
         }
         let after = usages(self);
         self.check_quotas(&to, after.0 != before.0, after.1 != before.1)?;
-        Ok(Outcome::Copied(Copied { uid_validity, uids }))
+        Ok(Copied { uid_validity, uids })
     }
 
-    fn take(&mut self, mailbox: MailboxKey, uids: Vec<Uid>, at: Timestamp) -> Result<Outcome, Refusal> {
-        self.expunge(
+    pub(super) fn take(
+        &mut self,
+        mailbox: MailboxKey,
+        uids: Vec<Uid>,
+        at: Timestamp,
+    ) -> Result<Outcome, Refusal> {
+        self.expunge_for_good(
             &Expunge {
                 mailbox,
                 uids,

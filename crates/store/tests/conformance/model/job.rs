@@ -1,22 +1,24 @@
 //! Removal of what is deleted or old, in the model.
 
-use message::id::{AccountId, MailboxId, TenantId};
+use message::{
+    id::{AccountId, MailboxId, TenantId},
+    mailbox::Uid,
+    time::Timestamp,
+};
 use store::{
     apply::Outcome,
     command::{Reap, ReapStep, Sweep, SweepRows},
-    key::trail::TrailKey,
+    key::{mailbox::MailboxKey, trail::TrailKey},
     record::mailbox::ModSeq,
 };
 
 use super::{DeletedMailbox, Mailbox, Model, Refusal};
 
 impl Model {
-    pub(super) fn reap(&mut self, command: &Reap) -> Result<Outcome, Refusal> {
+    pub(super) fn reap(&mut self, command: &Reap, at: Timestamp) -> Result<Outcome, Refusal> {
         let finished = match &command.step {
             ReapStep::Messages { mailbox, uids, .. } => {
-                if let Some(deleted) = self.deleted_mailboxes.get_mut(mailbox) {
-                    deleted.messages.retain(|uid, _| !uids.contains(uid));
-                }
+                self.reap_messages(*mailbox, uids, at);
                 self.is_reaped(*mailbox)
             }
             ReapStep::Vanished { mailbox, modseqs, .. } => {
@@ -29,13 +31,33 @@ impl Model {
             }
             // No blob here has more chunks than one step removes.
             ReapStep::Chunks(blob) => {
-                self.deleted_blobs.remove(blob);
+                if self.deleted_blobs.remove(blob).is_some() {
+                    self.bucket.release(*blob, at);
+                }
                 true
             }
-            // The model has no collections: the crate `groupware` has its own.
-            ReapStep::Collection(..) => true,
+            ReapStep::Collection(id, records) => self.reap_collection(*id, records)?,
         };
         Ok(Outcome::Reaped { finished })
+    }
+
+    fn reap_messages(&mut self, mailbox: MailboxId, uids: &[Uid], at: Timestamp) {
+        let Some(deleted) = self.deleted_mailboxes.get_mut(&mailbox) else {
+            return;
+        };
+        let reaped: Vec<_> = deleted
+            .messages
+            .extract_if(.., |uid, _| uids.contains(uid))
+            .collect();
+
+        let key = MailboxKey::new(deleted.tenant, deleted.owner, mailbox);
+        if let Some(kept) = deleted.kept.clone()
+            && self.accounts.contains_key(&(key.tenant, key.account))
+        {
+            for (uid, _) in reaped {
+                self.keep(&key, &kept, uid, at);
+            }
+        }
     }
 
     pub(super) fn sweep(&mut self, command: &Sweep) -> Result<Outcome, Refusal> {
@@ -59,8 +81,11 @@ impl Model {
                         || spool.contains_key(&message)
                 });
             }
-            // The model has no webhooks and no collections.
-            SweepRows::WebhookAttempts(_) | SweepRows::RemovedItems { .. } => {}
+            // The model has no attempts of webhooks.
+            SweepRows::WebhookAttempts(_) => {}
+            SweepRows::RemovedItems { collection, modseqs } => {
+                self.sweep_removed_items(collection, modseqs, command.before)?;
+            }
             SweepRows::Bans(networks) => self.bans.retain(|network, ban| {
                 let lapsed = ban.until.is_some_and(|until| until < command.before);
                 !lapsed || !networks.contains(network)
@@ -105,6 +130,7 @@ impl Model {
                 owner,
                 messages,
                 vanished,
+                kept: self.keeps_expunged().then_some(mailbox),
             },
         );
         self.is_reaped(id);
@@ -118,22 +144,5 @@ impl Model {
             self.deleted_mailboxes.remove(&mailbox);
         }
         empty
-    }
-
-    /// Deletes blobs without references. The chunks of large ones stay until they are reaped.
-    pub(super) fn delete_blobs(&mut self) {
-        let references = self.references();
-        let lost: Vec<_> = self
-            .chunks
-            .keys()
-            .filter(|blob| !references.contains_key(blob))
-            .copied()
-            .collect();
-        for blob in lost {
-            let (tenant, chunks) = self.chunks.remove(&blob).unwrap();
-            if chunks > 16 {
-                self.deleted_blobs.insert(blob, (tenant, chunks));
-            }
-        }
     }
 }

@@ -5,22 +5,43 @@ use std::collections::BTreeSet;
 use message::time::Timestamp;
 use store::{
     apply::{Expunged, FlagsChanged, Outcome},
-    command::{ChangeFlags, CreateMailbox, DeleteMailbox, Expunge, FlagChange, RenameMailbox},
+    command::{
+        ChangeFlags, ChangeOwnFlags, CreateMailbox, DeleteMailbox, Expunge, FlagChange, RenameMailbox,
+    },
     key::mailbox::MailboxKey,
-    record::mailbox::{MailboxName, ModSeq},
+    record::mailbox::{MailboxName, ModSeq, SystemFlags, Uid},
 };
 
-use super::{Mailbox, Model, Refusal};
+use super::{Mailbox, Message, Model, Refusal, SeenMarks};
 
 impl Model {
-    pub(super) fn change_flags(&mut self, command: &ChangeFlags, at: Timestamp) -> Result<Outcome, Refusal> {
+    pub(super) fn change_own_flags(
+        &mut self,
+        command: &ChangeOwnFlags,
+        at: Timestamp,
+    ) -> Result<Outcome, Refusal> {
+        let key = command.change.mailbox;
+        let place = ((key.tenant, key.account), command.reader);
+        let mut marks = self.own_seen.remove(&place).unwrap_or_default();
+
+        let outcome = self.change_flags(&command.change, Some(&mut marks), at)?;
+        if !marks.is_empty() {
+            self.own_seen.insert(place, marks);
+        }
+        Ok(outcome)
+    }
+
+    pub(super) fn change_flags(
+        &mut self,
+        command: &ChangeFlags,
+        mut marks: Option<&mut SeenMarks>,
+        at: Timestamp,
+    ) -> Result<Outcome, Refusal> {
         let (account_modseq, mailbox) = self.mailbox(&command.mailbox)?;
         let modseq = *account_modseq + 1;
         let mut outcome = FlagsChanged::default();
-        for uid in command.uids.iter().copied().collect::<BTreeSet<_>>() {
-            let Some(message) = mailbox.messages.get_mut(&uid) else {
-                continue;
-            };
+        for uid in mailbox.named(&command.uids) {
+            let message = mailbox.messages.get_mut(&uid).unwrap();
             if command
                 .unchanged_since
                 .is_some_and(|since| message.modseq > since.get())
@@ -28,20 +49,35 @@ impl Model {
                 outcome.modified.push(uid);
                 continue;
             }
-            let flags = match &command.change {
-                FlagChange::Add(more) => message.flags.with(more),
-                FlagChange::Remove(less) => message.flags.without(less),
+
+            let document = message.document.unwrap();
+            let mut shown = message.flags.clone();
+            if let Some(mark) = marks.as_ref().and_then(|marks| marks.get(&document)) {
+                shown.system = shown.system.without(SystemFlags::SEEN).with(*mark);
+            }
+            let mut flags = match &command.change {
+                FlagChange::Add(more) => shown.with(more),
+                FlagChange::Remove(less) => shown.without(less),
                 FlagChange::Replace(flags) => flags.clone(),
             };
-            if message.flags.system.deleted() && flags != message.flags {
+            if flags == shown {
+                continue;
+            }
+
+            if let Some(marks) = &mut marks {
+                marks.insert(document, only_seen(flags.system));
+                flags.system = flags
+                    .system
+                    .without(SystemFlags::SEEN)
+                    .with(only_seen(message.flags.system));
+            }
+            if message.flags.system.deleted() {
                 mailbox.vanished.insert(modseq, (at, Vec::new()));
             }
-            if flags != message.flags {
-                message.flags = flags;
-                message.modseq = modseq;
-                message.changed = modseq;
-                outcome.changed.push(uid);
-            }
+            message.flags = flags;
+            message.modseq = modseq;
+            message.changed = modseq;
+            outcome.changed.push(uid);
         }
         if !outcome.changed.is_empty() {
             mailbox.highest = modseq;
@@ -54,7 +90,7 @@ impl Model {
         Ok(Outcome::FlagsChanged(outcome))
     }
 
-    pub(super) fn expunge(&mut self, command: &Expunge, at: Timestamp) -> Result<Outcome, Refusal> {
+    pub(super) fn expunge_for_good(&mut self, command: &Expunge, at: Timestamp) -> Result<Outcome, Refusal> {
         let (account_modseq, mailbox) = self.mailbox(&command.mailbox)?;
         let mut uids = Vec::new();
         for uid in command.uids.iter().copied().collect::<BTreeSet<_>>() {
@@ -151,10 +187,28 @@ impl Model {
         Ok(Outcome::Done)
     }
 
+    pub(super) fn message(&self, key: &MailboxKey, uid: Uid) -> Option<&Message> {
+        let account = self.accounts.get(&(key.tenant, key.account))?;
+        account.mailboxes.get(&key.mailbox)?.messages.get(&uid)
+    }
+
+    pub(super) fn has_undeleted(&self, key: &MailboxKey, uid: Uid) -> bool {
+        self.message(key, uid)
+            .is_some_and(|message| !message.flags.system.deleted())
+    }
+
     /// A mailbox and the MODSEQ of its account.
     pub(super) fn mailbox(&mut self, key: &MailboxKey) -> Result<(&mut u64, &mut Mailbox), Refusal> {
         let account = self.account(key.tenant, key.account)?;
         let mailbox = account.mailboxes.get_mut(&key.mailbox).ok_or("NoSuchMailbox")?;
         Ok((&mut account.modseq, mailbox))
+    }
+}
+
+fn only_seen(flags: SystemFlags) -> SystemFlags {
+    if flags.unseen() {
+        SystemFlags::NONE
+    } else {
+        SystemFlags::SEEN
     }
 }

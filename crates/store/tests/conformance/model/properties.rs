@@ -5,6 +5,7 @@ use store::{
     apply::Outcome,
     command::{MarkRecent, SetAcl, SetMetadata, Subscribe},
     key::mailbox::MailboxKey,
+    record::people::ANYONE,
 };
 
 use super::{Mailbox, Model, Refusal};
@@ -22,7 +23,9 @@ impl Model {
         let rights = acl.entry(command.grantee).or_default();
         *rights = rights.without(command.remove).with(command.add);
         acl.retain(|_, rights| *rights != Rights::NONE);
-        self.account(command.mailbox.tenant, command.grantee)?;
+        if command.grantee != ANYONE {
+            self.account(command.mailbox.tenant, command.grantee)?;
+        }
         if command.grantee == command.mailbox.account {
             return Err("NotPermitted");
         }
@@ -30,6 +33,15 @@ impl Model {
     }
 
     pub(super) fn set_metadata(&mut self, command: &SetMetadata) -> Result<Outcome, Refusal> {
+        let groups = self
+            .accounts
+            .iter()
+            .filter(|(_, account)| account.profile.group.is_some());
+        let groups: Vec<_> = groups
+            .map(|((_, id), _)| Some(*id))
+            .chain([Some(ANYONE)])
+            .collect();
+
         let account = self.account(command.tenant, command.account)?;
         let mut users = vec![None, Some(command.account)];
         let metadata = match command.mailbox {
@@ -42,7 +54,9 @@ impl Model {
             None if command.special_use.is_some() => return Err("NotPermitted"),
             None => &mut account.metadata,
         };
-        if !users.contains(&Some(command.user)) {
+        // The store does not ask who is a member of a group.
+        let has_group = command.mailbox.is_some() && users.iter().any(|user| groups.contains(user));
+        if !has_group && !users.contains(&Some(command.user)) {
             return Err("NotPermitted");
         }
         for (name, value) in command.entries.clone() {
@@ -50,7 +64,7 @@ impl Model {
             metadata.remove(&place);
             metadata.extend(value.map(|value| (place, value)));
         }
-        metadata.retain(|(user, _), _| users.contains(user));
+        metadata.retain(|(user, _), _| has_group || users.contains(user));
         Ok(Outcome::Done)
     }
 

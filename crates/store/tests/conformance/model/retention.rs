@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use message::{
     envelope::{Notify, RecipientOptions},
     id::{AccountId, TenantId},
@@ -10,14 +9,13 @@ use message::{
 };
 use store::{
     apply::Outcome,
-    command::{Accept, ExpireArchived, Save},
+    command::{Accept, ExpireArchived},
     key::{
-        Key,
         retention::{LEGAL_HOLDS, RETENTION_POLICIES},
+        tenant::ONLY,
     },
     record::{
-        decode,
-        retention::ArchiveRoute,
+        retention::{ArchiveRoute, LegalHold, LegalHolds, RetentionPolicy},
         spool::{RecipientNumber, RecipientState, Route},
     },
 };
@@ -25,20 +23,13 @@ use store::{
 use super::{Model, Recipient};
 
 impl Model {
-    /// Saves a policy or legal holds; false for other records.
-    pub(super) fn save_retention(&mut self, save: &Save) -> bool {
-        let octets = postcard::to_stdvec(save).unwrap();
-        let (key, value): (Key, Option<Bytes>) = postcard::from_bytes(&octets).unwrap();
-        if let Some((tenant, _)) = RETENTION_POLICIES.parse(&key.bytes) {
-            self.policies.insert(tenant, decode(&value.unwrap()).unwrap());
-        } else if let Some((tenant, _)) = LEGAL_HOLDS.parse(&key.bytes) {
-            self.holds.insert(tenant, decode(&value.unwrap()).unwrap());
-        }
-        RETENTION_POLICIES.parse(&key.bytes).is_some() || LEGAL_HOLDS.parse(&key.bytes).is_some()
+    pub(super) fn holds(&self, tenant: TenantId) -> Vec<LegalHold> {
+        let LegalHolds(holds) = self.saved(&LEGAL_HOLDS.named(tenant, ONLY)).unwrap_or_default();
+        holds
     }
 
     pub(super) fn is_held(&self, tenant: TenantId, accounts: &[AccountId]) -> bool {
-        let mut holds = self.holds.get(&tenant).into_iter().flat_map(|holds| &holds.0);
+        let mut holds = self.holds(tenant).into_iter();
         holds.any(|hold| hold.account.as_ref().is_none_or(|(id, _)| accounts.contains(id)))
     }
 
@@ -50,14 +41,18 @@ impl Model {
         for recipient in &spooled.recipients {
             if let Route::Local(account) = recipient.route {
                 accounts.push(account);
-                let known = self.accounts.get(&(tenant, account));
+                let known = self
+                    .accounts
+                    .get(&(tenant, account))
+                    .filter(|it| it.retired.is_none());
                 to.extend(known.map(|it| it.address.to_string()));
             }
             if !matches!(recipient.route, Route::Members { .. }) {
                 to.extend([recipient.address.to_string(), recipient.original.clone()]);
             }
         }
-        let Some(policy) = self.policies.get(&tenant).filter(|_| !to.is_empty()) else {
+        let policy: Option<RetentionPolicy> = self.saved(&RETENTION_POLICIES.named(tenant, ONLY));
+        let Some(policy) = policy.filter(|_| !to.is_empty()) else {
             return;
         };
         if policy.is_archiving && !(command.is_sharing() && accounts.is_empty()) {

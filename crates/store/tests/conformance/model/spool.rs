@@ -1,6 +1,6 @@
 //! The spool in the model.
 
-use message::id::{CommandId, MessageId, TenantId};
+use message::id::{MessageId, TenantId};
 use std::collections::BTreeSet;
 use store::{
     apply::{Appended, Outcome},
@@ -29,15 +29,13 @@ impl Model {
         {
             return Ok(Outcome::Done);
         }
-        if command.is_sharing() {
-            let is_ours = self
-                .chunks
-                .get(&spooled.blob.id)
-                .is_some_and(|(of, _)| *of == spooled.tenant);
-            is_ours.then_some(()).ok_or("Broken")?;
-        } else if self.chunks.contains_key(&spooled.blob.id) {
-            return Err("Exists");
+        if !command.is_sharing() {
+            self.add_blob(spooled.tenant, &spooled.blob)?;
+        } else if !self.has_blob(spooled.tenant, spooled.blob.id) {
+            return Err("Broken");
         }
+        self.count_message(spooled, proposal.at)?;
+
         let recipients = spooled.recipients.iter().zip(0..).map(|(addressee, number)| {
             let route = addressee.route.clone();
             let state = RecipientState::Due(spooled.due);
@@ -59,11 +57,10 @@ impl Model {
             recipients: recipients.collect(),
         };
         self.spool.insert(spooled.message, entry);
-        self.chunks
-            .insert(spooled.blob.id, (spooled.tenant, spooled.blob.chunks));
+
         let step = Step {
             tenant: spooled.tenant,
-            command: proposal.id,
+            command: None,
             appended: None,
         };
         self.trail.insert(first, step);
@@ -107,7 +104,7 @@ impl Model {
         self.check_quotas(&key, true, true)?;
         let step = Step {
             tenant: command.tenant,
-            command: proposal.id,
+            command: None,
             appended: Some(appended),
         };
         self.trail.insert(place, step);
@@ -155,7 +152,7 @@ impl Model {
                 (message, Some(recipient), number),
                 Step {
                     tenant,
-                    command: proposal.id,
+                    command: (number > 0 && appended.is_none()).then_some(proposal.id),
                     appended,
                 },
             );
@@ -173,7 +170,7 @@ impl Model {
     ) -> Result<(), Refusal> {
         let edited = filing.edited.as_ref().map(|edited| &edited.sealed.blob);
         let blob = edited.unwrap_or(&self.spool[&command.message].blob).clone();
-        self.chunks.insert(blob.id, (command.tenant, blob.chunks));
+        self.blobs.insert(blob.id, (command.tenant, blob.clone()));
         let id = if copies.is_empty() {
             command.message
         } else {
@@ -204,7 +201,7 @@ impl Model {
         let place = (command.message, Some(command.recipient), command.attempt);
         match self.trail.get(&place) {
             Some(step) if step.tenant != command.tenant => {}
-            Some(step) if step.command == proposal.id => return Ok(Outcome::Done),
+            Some(step) if step.command == Some(proposal.id) => return Ok(Outcome::Done),
             Some(_) => return Err("Stale"),
             None => {}
         }
@@ -218,7 +215,7 @@ impl Model {
         }
         let step = Step {
             tenant: command.tenant,
-            command: proposal.id,
+            command: Some(proposal.id),
             appended: None,
         };
         self.trail.insert(place, step);
@@ -243,7 +240,7 @@ impl Model {
         Ok(Outcome::Done)
     }
 
-    pub(super) fn remove(&mut self, command: &Remove, id: CommandId) -> Result<Outcome, Refusal> {
+    pub(super) fn remove(&mut self, command: &Remove) -> Result<Outcome, Refusal> {
         let spooled = self
             .spool
             .get(&command.message)
@@ -257,17 +254,21 @@ impl Model {
             return Err("NoSuchRecipient");
         }
         for number in listed {
-            let recipient = &spooled.recipients[&number];
-            let place = (command.message, Some(number), recipient.attempts + 1);
-            let step = Step {
-                tenant: command.tenant,
-                command: id,
-                appended: None,
-            };
-            self.trail.insert(place, step);
-            self.done(command.message, number);
+            self.remove_recipient(command.message, number);
         }
         Ok(Outcome::Done)
+    }
+
+    pub(super) fn remove_recipient(&mut self, message: MessageId, number: RecipientNumber) {
+        let spooled = &self.spool[&message];
+        let place = (message, Some(number), spooled.recipients[&number].attempts + 1);
+        let step = Step {
+            tenant: spooled.tenant,
+            command: None,
+            appended: None,
+        };
+        self.trail.insert(place, step);
+        self.done(message, number);
     }
 
     pub(super) fn waiting(
