@@ -3,7 +3,10 @@
 //! Supervised by `/` (permanent). The configuration in use belongs to the process and is not lost with it. A reload that has begun to
 //! switch is finished even if the reloader dies; its caller learns that the outcome is unknown.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
 
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
@@ -136,6 +139,13 @@ impl From<Loaded> for InUse {
 impl Loader for Mutex<InUse> {
     fn load(&self) -> Result<Loaded, Vec<String>> {
         Ok(self.lock().loaded.clone())
+    }
+}
+
+/// The same for the lock that version 1.0 had.
+impl Loader for std::sync::Mutex<InUse> {
+    fn load(&self) -> Result<Loaded, Vec<String>> {
+        Ok(self.lock().unwrap_or_else(PoisonError::into_inner).loaded.clone())
     }
 }
 
