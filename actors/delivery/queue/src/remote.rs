@@ -17,6 +17,7 @@ mod replies;
 mod shaping;
 mod site;
 pub(crate) mod target;
+mod uncommitted;
 mod warm_up;
 
 pub use target::RouteFacts;

@@ -117,7 +117,11 @@ impl Delivery {
         messages: Vec<MessageId>,
         queue: &Address<Msg>,
     ) -> Result<DeliverySummary, ActorError> {
-        let (count, permit) = (messages.len(), self.node.send_permit().await);
+        // A queue that has died may have sent some of them.
+        self.pool.uncommitted().wait_for(&messages).await;
+
+        let count = messages.len();
+        let permit = self.node.send_permit().await;
         let (mut mails, pause) = self.read(messages).await?;
         let mut read = Instant::now();
         let mut progress = Progress {

@@ -19,6 +19,7 @@ use super::{
     replies::is_throttled,
     site::{Permit, Site},
     target::{NextHop, RouteFacts, Target, Unreachable},
+    uncommitted::UncommittedResults,
     warm_up::WarmUp,
 };
 
@@ -37,6 +38,7 @@ struct PoolParts {
     node: Node,
     connector: Mutex<Option<ConnectorOf>>,
     sites: Mutex<HashMap<String, Arc<Site>>>,
+    uncommitted: UncommittedResults,
     warm_up: WarmUp,
     web: WebClients,
 }
@@ -74,9 +76,15 @@ impl ConnectionPool {
             node,
             connector: Mutex::default(),
             sites: Mutex::default(),
+            uncommitted: UncommittedResults::default(),
             warm_up: WarmUp::default(),
             web: WebClients::default(),
         }))
+    }
+
+    /// They are kept here, because the pool outlives the queues.
+    pub(super) fn uncommitted(&self) -> &UncommittedResults {
+        &self.0.uncommitted
     }
 
     /// A connection to a target, as soon as its site takes another one. `None` if too many queues wait for that. With `is_forced`

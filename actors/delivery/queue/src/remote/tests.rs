@@ -1,6 +1,7 @@
 //! The queue of a domain with a mail server and a DNS server on loopback.
 
 mod cluster;
+mod slow_disk;
 
 use std::net::SocketAddr;
 

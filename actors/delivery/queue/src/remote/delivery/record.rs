@@ -64,7 +64,8 @@ impl Delivery {
     fn propose(&self, settle: &Settle) -> impl Future<Output = Answer> + Send + use<> {
         let command = Command::Settle(settle.clone());
         let proposal = Proposal::new(self.node.ids.id(), self.node.clock.timestamp(), command);
-        self.node.store.propose(proposal)
+        let answer = self.node.store.propose(proposal);
+        self.pool.uncommitted().track(settle.message, answer)
     }
 
     /// Waits for the commands of a message, and notes whether it needs another delivery.

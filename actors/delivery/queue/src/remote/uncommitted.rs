@@ -1,0 +1,57 @@
+//! The results of attempts that the store has not committed yet.
+//!
+//! A delivery sends its next message while the store syncs, so a slow disk leaves many results waiting. If the queue dies then,
+//! they must not be withdrawn, and its successor must not read the spool before they are in it. Either would send those messages again.
+
+use std::collections::{HashMap, hash_map::Entry};
+
+use message::id::MessageId;
+use store::propose::{Answer, ProposeError};
+use tokio::sync::watch;
+
+/// How many results wait for each message. It outlives the queues; clones share it.
+#[derive(Clone, Default)]
+pub(super) struct UncommittedResults(watch::Sender<HashMap<MessageId, usize>>);
+
+impl UncommittedResults {
+    /// Waits for the answer of the store in a task of its own, which goes on if the returned future is dropped.
+    pub(super) fn track<F>(
+        &self,
+        message: MessageId,
+        answer: F,
+    ) -> impl Future<Output = Answer> + Send + use<F>
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        self.0
+            .send_modify(|counts| *counts.entry(message).or_default() += 1);
+
+        let results = self.clone();
+        let task = tokio::spawn(async move {
+            let answer = answer.await;
+            results.remove_one(message);
+            answer
+        });
+        async move { task.await.unwrap_or(Err(ProposeError::Unknown)) }
+    }
+
+    /// Waits until the store has answered for all results of these messages.
+    pub(super) async fn wait_for(&self, messages: &[MessageId]) {
+        let mut changes = self.0.subscribe();
+        // This cannot fail, because `self` keeps the channel open.
+        let _ = changes
+            .wait_for(|counts| messages.iter().all(|message| !counts.contains_key(message)))
+            .await;
+    }
+
+    fn remove_one(&self, message: MessageId) {
+        self.0.send_modify(|counts| {
+            if let Entry::Occupied(mut count) = counts.entry(message) {
+                *count.get_mut() -= 1;
+                if *count.get() == 0 {
+                    count.remove();
+                }
+            }
+        });
+    }
+}
