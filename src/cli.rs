@@ -25,10 +25,11 @@ mod serve;
 mod setup;
 mod shell;
 
-use std::{ffi::OsString, io, path::Path, process::ExitCode};
+use std::{ffi::OsString, io, path::Path, process::ExitCode, sync::LazyLock};
 
 use ::shell::client;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use parking_lot::Mutex;
 
 use self::commands::{Installation, perform, watch};
 use crate::{
@@ -156,8 +157,11 @@ fn is_output_closed(why: &anyhow::Error) -> bool {
 /// # Errors
 /// What is wrong with the line.
 pub fn parse_line(line: &str) -> Result<operation_schema::protocol::Request, String> {
+    // Describing all operations takes far longer than parsing a line.
+    static SHELL: LazyLock<Mutex<clap::Command>> = LazyLock::new(|| Mutex::new(arguments::of_shell()));
+
     let words = operation_schema::words::split(line).map_err(|why| why.message)?;
-    let matches = arguments::of_shell().try_get_matches_from(words);
+    let matches = SHELL.lock().try_get_matches_from_mut(words);
     let matches = matches.map_err(|why| why.to_string())?;
     let (invocation, _) = arguments::invocation(&matches).ok_or("not an operation")?;
     Ok(invocation.request)

@@ -237,7 +237,8 @@ async fn fill(stream: &mut BufReader<Box<dyn ClientStream>>) -> anyhow::Result<&
 fn without_stuffed_dots(text: &[u8]) -> Vec<u8> {
     let mut lines = Vec::with_capacity(text.len());
     let mut rest = text;
-    while let Some(at) = memmem::find(rest, b"\r\n.") {
+    let stuffed_dot = memmem::Finder::new(b"\r\n.");
+    while let Some(at) = stuffed_dot.find(rest) {
         let (line, behind) = rest.split_at(at + 2);
         lines.extend_from_slice(line);
         rest = behind.get(1..).unwrap_or_default();

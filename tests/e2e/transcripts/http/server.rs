@@ -1,11 +1,11 @@
 //! The program under test, the mail server that gets what it sends, and the requests that are not HTTP.
 
-use std::{cell::RefCell, collections::BTreeMap, net::SocketAddr};
+use std::{collections::BTreeMap, net::SocketAddr};
 
 use anyhow::{Context, Result, bail, ensure};
 use operation_schema::protocol::VERSION;
 use serde_json::{Value, json};
-use testkit::{Imap, MailServer, PASSWORD, Process, Program, Shell, message_id, retry};
+use testkit::{Imap, MailServer, PASSWORD, Process, Program, Shell, message_id, request, retry};
 
 use super::{response::Response, steps::first_word, text::from_bytes};
 
@@ -25,11 +25,7 @@ impl Server {
         let smart_host = MailServer::start(0, refuse).await?;
 
         let dns = format!("outbound.dns={dns}");
-        let program = crate::program(&[
-            &dns,
-            "listeners.mx.xclient_from=127.0.0.0/8",
-            "auth.scram_iterations=4096",
-        ])?;
+        let program = crate::program(&[&dns, "listeners.mx.xclient_from=127.0.0.0/8"])?;
         let route = MailServer::settings(smart_host.port);
         program.home.set(&route.each_ref().map(String::as_str));
 
@@ -155,18 +151,4 @@ impl Server {
         }
         Response::of_json("ok", true, &self.sent.clone().into())
     }
-}
-
-/// What is sent for a command line. Parsing one takes longer than running it, and most are the same in many transcripts.
-fn request(line: &str) -> Result<String> {
-    thread_local! {
-        static PARSED: RefCell<BTreeMap<String, String>> = RefCell::default();
-    }
-
-    PARSED.with_borrow_mut(|parsed| {
-        if !parsed.contains_key(line) {
-            parsed.insert(line.to_owned(), testkit::request(line)?);
-        }
-        Ok(parsed[line].clone())
-    })
 }

@@ -33,7 +33,7 @@ pub const MASTER_KEY: &str = "a master key that only tests ever use";
 const ENCRYPTION_VARIABLE: &str = "TEST_ENCRYPTION";
 
 /// Ports that the system chooses, cheap passwords and little disk space; the rest is as a user has it.
-const SETTINGS: [&str; 15] = [
+const SETTINGS: [&str; 16] = [
     "server.profile=development",
     "server.hostname=example.org",
     "listeners.mx.bind=127.0.0.1:0",
@@ -46,6 +46,7 @@ const SETTINGS: [&str; 15] = [
     "listeners.web.bind=127.0.0.1:0",
     "auth.argon2_memory=64KiB",
     "auth.argon2_iterations=1",
+    "auth.scram_iterations=4096",
     "auth.failure_delay=0s",
     "store.reserve=1MiB",
     "store.reserve_file=0B",

@@ -3,16 +3,20 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 /// The longest wait of a test: a busy machine may be slow, and only a failure takes so long.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The first checks follow one another at once, so that what takes microseconds can be measured.
+/// For this long the first checks follow one another at once, so that what takes microseconds can be measured.
+const EAGER_TIME: Duration = Duration::from_millis(2);
+
+/// The most checks in that time. A paused clock moves only when the test sleeps.
 const EAGER_CHECKS: u32 = 64;
 
-/// Between the checks after those.
-const INTERVAL: Duration = Duration::from_millis(1);
+/// Later pauses are a tenth of the time waited, within these bounds: a test that waits must leave the CPU to others.
+const MIN_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Between two attempts of [`retry`], each of which makes work for a server.
 const RETRY: Duration = Duration::from_millis(50);
@@ -22,22 +26,22 @@ pub async fn until<T>(
     limit: Duration,
     mut check: impl AsyncFnMut() -> anyhow::Result<Option<T>>,
 ) -> anyhow::Result<Option<T>> {
-    let end = Instant::now() + limit;
-    let mut ticks = interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let start = Instant::now();
     let mut checks = 0;
     loop {
         if let Some(found) = check().await? {
             return Ok(Some(found));
         }
-        if Instant::now() >= end {
+        let waited = start.elapsed();
+        if waited >= limit {
             return Ok(None);
         }
+
         checks += 1;
-        if checks < EAGER_CHECKS {
+        if checks < EAGER_CHECKS && waited < EAGER_TIME {
             tokio::task::yield_now().await;
         } else {
-            ticks.tick().await;
+            pause((waited / 10).clamp(MIN_INTERVAL, MAX_INTERVAL)).await;
         }
     }
 }
