@@ -1,4 +1,4 @@
-//! A short run of every scenario, always with the same seed. `ANGARIUM_CHAOS_SECONDS` makes them longer.
+//! A short run of every scenario. `ANGARIUM_CHAOS_SECONDS` makes them longer, and `TEST_SEED` gives them another seed.
 
 use std::{env, time::Duration};
 
@@ -8,14 +8,10 @@ use chaos::{RunPlan, Scenario, run_all};
 fn check(name: &str) -> anyhow::Result<()> {
     let program = env!("CARGO_BIN_EXE_chaos").into();
     let scenario = Scenario::ALL.iter().find(|scenario| scenario.name == name);
+    let seed = env::var("TEST_SEED").map_or(Ok(1), |seed| seed.parse())?;
     let plan = match env::var("ANGARIUM_CHAOS_SECONDS") {
-        Ok(seconds) => RunPlan::full(
-            program,
-            rand::random::<u16>().into(),
-            Duration::from_secs(seconds.parse()?),
-            0,
-        ),
-        Err(_) => RunPlan::short(program, 1),
+        Ok(seconds) => RunPlan::full(program, seed, Duration::from_secs(seconds.parse()?), 0),
+        Err(_) => RunPlan::short(program, seed),
     };
     ensure!(
         run_all(&[*scenario.context("no such scenario")?], &plan)?,

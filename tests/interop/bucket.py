@@ -22,13 +22,13 @@ import time
 from unittest import mock
 
 from encryption import is_readable, noise
-from server import PASSWORD, Server, run_checks, until
+from server import PASSWORD, Server, own_loopback, run_checks, until
 from webdav import Dav
 
 ALICE = "alice@example.org"
 STORED = pathlib.Path(__file__).resolve().parents[1] / "stored"
 # SeaweedFS needs fixed ports, so it gets a loopback address of its own.
-HOST = f"127.83.{random.randrange(256)}.{random.randrange(1, 255)}"
+HOST = own_loopback()
 BUCKET = f"https://{HOST}:8333/mail"
 SIZES = [random.randrange(20_000) for _ in range(200)] + [300_000, 7_000_000]
 MESSAGES = [b"Subject: old\r\n\r\n" + base64.encodebytes(random.randbytes(size)).replace(b"\n", b"\r\n") for size in SIZES]

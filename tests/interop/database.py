@@ -8,14 +8,13 @@ import contextlib
 import glob
 import os
 import pathlib
-import random
 import shutil
 import subprocess
 import sys
 import tempfile
 import urllib.parse
 
-from server import until
+from server import own_loopback, until
 
 # Debian has the programs of the server outside of PATH.
 os.environ["PATH"] = ":".join([*sorted(glob.glob("/usr/lib/postgresql/*/bin"), reverse=True), os.environ["PATH"]])
@@ -31,7 +30,7 @@ class Postgres(contextlib.AbstractContextManager):
     """A server that trusts the role `admin`, and asks others for a password. It needs a fixed port, so it has its own address."""
 
     def __init__(self, standby_of=None, syncs=True, **settings):
-        self.host = f"127.84.{random.randrange(256)}.{random.randrange(1, 255)}"
+        self.host = own_loopback()
         self.address = (self.host, PORT)
         self.url = f"postgresql://admin@{self.host}:{PORT}"
         self.environment = os.environ | ({} if syncs else {"LD_PRELOAD": "libeatmydata.so"})

@@ -20,7 +20,7 @@ import sys
 import tempfile
 import time
 
-from server import PASSWORD, Server, run_checks, until
+from server import PASSWORD, Server, own_loopback, run_checks, until
 
 ALICE = "alice@example.org"
 
@@ -252,7 +252,7 @@ def a_kill_during_activation_loses_nothing(site):
 
 def nothing_is_readable_in_a_cluster(site):
     one, two = site.other("one").restart(ALICE), site.other("two")
-    host = f"127.84.{random.randrange(256)}.{random.randrange(1, 255)}"
+    host = own_loopback()
     one.server.end()
     one.run("cluster", "init", "--name", "one", "--address", f"{host}:2480")
     token = one.restart().run("cluster", "token")["token"]

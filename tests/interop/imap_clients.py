@@ -411,7 +411,7 @@ def main():
                     with account.client:
                         check(account)
                     passed += 1
-                    print(f"ok     {name} in {time.monotonic() - started:.1f} s", flush=True)
+                    print(f"ok     {name} <{time.monotonic() - started:.1f}s>", flush=True)
                 except Exception:  # one failure must not hide the others
                     failed += 1
                     log = pathlib.Path(directory, "log").read_text()[-600:]

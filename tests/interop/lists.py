@@ -18,7 +18,7 @@ import threading
 
 import dkim
 from nameserver import TXT, serve_dns, strings
-from server import PASSWORD, Server, run_checks, until
+from server import PASSWORD, Server, run_checks, stay_within_a_day, until
 
 ANN, BOB, CAROL, DAVE = "ann@example.org", "bob@example.org", "carol@acme.example", "dave@example.org"
 # Mail from far.test passes SPF if it comes from the first address.
@@ -238,6 +238,7 @@ def moderators_approve_and_reject(server):
 
 
 def the_rest_waits_at_the_limit_of_the_tenant(server):
+    stay_within_a_day()
     server.shell("tenant", "add", "small")
     server.shell("domain", "add", "small.example", "--tenant", "small")
     server.shell("tenant", "limit", "small", "--sent", "3")

@@ -23,7 +23,7 @@ import bucket
 from database import Postgres
 from database_node import Node
 from relay import Relay
-from server import PASSWORD, until
+from server import PASSWORD, SEED, until
 
 USERS = [f"u{number}@example.org" for number in range(4)]
 TIMEOUT = 5
@@ -178,7 +178,7 @@ def main():
     parser.add_argument("program", type=os.path.abspath)
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault happens")
     parser.add_argument("--rate", type=int, default=20, help="messages per second")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=SEED)
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), contextlib.ExitStack() as stack:

@@ -1,8 +1,11 @@
 """Starts Angarium for a test script, on ports that the system chooses."""
 
 import json
+import os
 import pathlib
+import random
 import re
+import secrets
 import select
 import ssl
 import subprocess
@@ -10,6 +13,22 @@ import time
 import traceback
 
 PASSWORD = "secret"
+
+# Scripts make the same choices in each run, unless this variable changes.
+SEED = int(os.environ.get("TEST_SEED", "1"))
+random.seed(SEED)
+
+
+def own_loopback():
+    """An address for a server that needs a fixed port. It does not follow the seed, because scripts run side by side."""
+    return f"127.{100 + secrets.randbelow(100)}.{secrets.randbelow(256)}.{1 + secrets.randbelow(254)}"
+
+
+def stay_within_a_day():
+    """Lets midnight UTC pass if it is near, because daily counts begin again then."""
+    left = 86400 - time.time() % 86400
+    if left < 120:
+        time.sleep(left)
 
 
 def until(what, check, seconds=180):
@@ -25,9 +44,10 @@ def run_checks(checks, subject):
     """Calls each function with the subject, also after a failure. Returns the exit code."""
     failed = 0
     for check in checks:
+        started = time.monotonic()
         try:
             check(subject)
-            print("ok    ", check.__name__)
+            print(f"ok     {check.__name__} <{time.monotonic() - started:.1f}s>")
         except Exception:
             failed += 1
             print("FAILED", check.__name__, traceback.format_exc())

@@ -48,11 +48,11 @@ serve() {
 
 # Runs a command under a name; it must succeed.
 check() {
-    local name=$1
+    local name=$1 started=$SECONDS
     shift
     if "$@" >"$WORK/output" 2>&1; then
         PASSED=$((PASSED + 1))
-        echo "ok     $name"
+        echo "ok     $name <$((SECONDS - started))s>"
     else
         FAILED=$((FAILED + 1))
         echo "FAILED $name"

@@ -23,7 +23,7 @@ import bucket
 from database import Postgres
 from database_node import Node, smtp_code
 from relay import Relay
-from server import PASSWORD, until
+from server import PASSWORD, SEED, own_loopback, until
 
 SHARDS = ["main", "east"]
 # Each shard keeps the tenant with its name. The third one moves.
@@ -62,7 +62,7 @@ class Member(Node):
 
     def __init__(self, program, shards, settings):
         # It needs a fixed port, so it has its own address.
-        bind = (f"127.85.{random.randrange(256)}.{random.randrange(1, 255)}", 22480)
+        bind = (own_loopback(), 22480)
         self.from_nodes = Relay(bind)
         self.fronts = {"mx": Relay(), "imap": Relay()}
         self.links = {name: [Relay(server.address) for server in shard.servers] for name, shard in shards.items()}
@@ -291,7 +291,8 @@ def run(site, options):
         assert not crashes, f"after {fault.__name__} ({shard}): {crashes}"
         assert site.bucket.weed.poll() is None, f"SeaweedFS has ended: {pathlib.Path('weed.log').read_text()[-3000:]}"
         print(f"ok     {number}: {fault.__name__} ({shard}), {time.monotonic() - started:.1f} s", flush=True)
-        if time.monotonic() > deadline:
+        if time.monotonic() > deadline and number < len(faults):
+            print(f"SKIPPED: the last {len(faults) - number} faults, because the time is over")
             break
     sender.terminate()
     assert sender.wait() == 0, "ledger send has failed"
@@ -314,7 +315,7 @@ def main():
     parser.add_argument("--only", nargs="+", choices=[fault.__name__ for fault in FAULTS], metavar="FAULT")
     parser.add_argument("--minutes", type=float, default=25, help="no fault begins after this time")
     parser.add_argument("--rate", type=int, default=10, help="messages per second")
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=SEED)
     options = parser.parse_args()
 
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), contextlib.ExitStack() as stack:

@@ -11,7 +11,6 @@ import gzip
 import http.server
 import json
 import pathlib
-import random
 import re
 import smtplib
 import socket
@@ -28,7 +27,7 @@ import rotel
 from google.protobuf import json_format
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from server import PASSWORD, Server, run_checks, until
+from server import PASSWORD, Server, own_loopback, run_checks, until
 
 ALICE, BOB, SUBJECT = "alice@localhost", "bob@localhost", "Salaries"
 NOTHING = None
@@ -254,7 +253,7 @@ def the_next_leader_continues(program):
     collector = stand_in(NOTHING)
     settings = settings_for(collector.port, "otlp.timeout=5m", "cluster.election_timeout=3s")
     with contextlib.ExitStack() as stack:
-        nodes, addresses = [], [f"{host}:{free_port(host)}" for host in (f"127.{random.randrange(128, 255)}.0.{n}" for n in (1, 2, 3))]
+        nodes, addresses = [], [f"{host}:{free_port(host)}" for host in (own_loopback() for _ in range(3))]
         for name, address in zip(("one", "two", "three"), addresses):
             directory = stack.enter_context(tempfile.TemporaryDirectory())
             stopped = types.SimpleNamespace(program=program, data=pathlib.Path(directory) / "data")

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::ensure;
-use testkit::{pause, until};
+use testkit::{DEADLINE, pause, until};
 
 use crate::{load::Tolerance, run::Run};
 
@@ -24,9 +24,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     while Instant::now() < end {
         pause(run.between(PAUSE.0, PAUSE.1)).await;
         let (history, before) = (Arc::clone(&run.history), run.history.accepted());
-        let accepted = until(Duration::from_secs(10), async || {
-            Ok((history.accepted() > before).then_some(()))
-        });
+        let accepted = until(DEADLINE, async || Ok((history.accepted() > before).then_some(())));
         ensure!(accepted.await?.is_some(), "no message is accepted any more");
         let recovery = node.kill(QUEUE).await?;
         run.fault(recovery);

@@ -8,7 +8,7 @@ use std::sync::{
 use anyhow::ensure;
 use parking_lot::Mutex;
 use supervision::Running;
-use testkit::{RECOVERY, pause, until};
+use testkit::{DEADLINE, pause, until};
 
 use crate::{
     accounts::domain,
@@ -65,9 +65,10 @@ pub(super) async fn kill_at(
     // Local mail must not be affected.
     load.senders(1, 0..1, Tolerance::Nothing, &mut run.rng);
     pause(run.effort.time).await;
-    load.stop().await?;
-    let killed = until(RECOVERY, async || Ok((kills.load(Relaxed) > 0).then_some(())));
+    // A slow machine may not have sent enough by now.
+    let killed = until(DEADLINE, async || Ok((kills.load(Relaxed) > 0).then_some(())));
     ensure!(killed.await?.is_some(), "the queue was never killed");
+    load.stop().await?;
     set(None);
     let kills = kills.load(Relaxed);
     check_destinations(&run.home, &run.history, &mut [other], kills * CONNECTIONS).await?;

@@ -3,10 +3,7 @@
 //!
 //! What makes the message crash is the record of its account in the data directory, which is damaged before the start.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
 use anyhow::Context;
 use message::id::{AccountId, MessageId};
@@ -25,7 +22,7 @@ use store::{
         state::AccountState,
     },
 };
-use testkit::{Home, message_id, until};
+use testkit::{DEADLINE, Home, message_id, until};
 
 use crate::{
     accounts::address,
@@ -63,7 +60,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     run.history.set(message.number, Outcome::Held);
     run.fault(None);
     mail_flows(run, MESSAGES, end).await?;
-    let held = until(Duration::from_secs(20), async || {
+    let held = until(DEADLINE, async || {
         let (crashes, is_held) = crashes(&process.log()?, poison)?;
         Ok(is_held.then_some(crashes))
     });

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Context;
-use testkit::{pause, until};
+use testkit::{DEADLINE, pause, until};
 use tokio::{net::UdpSocket, time::timeout};
 
 use crate::{checks::Violation, load::Tolerance, run::Run};
@@ -56,9 +56,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
 async fn mail_flows(run: &mut Run, most: Duration) -> anyhow::Result<()> {
     let (history, before) = (Arc::clone(&run.history), run.history.accepted());
     pause(run.between(Duration::ZERO, most)).await;
-    let accepted = until(Duration::from_secs(10), async || {
-        Ok((history.accepted() > before).then_some(()))
-    });
+    let accepted = until(DEADLINE, async || Ok((history.accepted() > before).then_some(())));
     match accepted.await? {
         Some(()) => Ok(()),
         None => Err(Violation("no message is accepted any more".to_owned()).into()),

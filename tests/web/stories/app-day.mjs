@@ -8,10 +8,9 @@ import { jmapClient, mailStory, USER } from '../webmail.mjs';
 
 const JONAS = 'jonas@localhost';
 
-/** A zone in which it is about noon, so that no story runs into the next day. */
-const HOURS_WEST = new Date().getUTCHours() - 12;
-// Firefox does not know Etc/GMT+0.
-const timezoneId = HOURS_WEST === 0 ? 'UTC' : `Etc/GMT${HOURS_WEST < 0 ? '' : '+'}${HOURS_WEST}`;
+/** The browser's clock begins at noon of this day, whenever the story runs. */
+const DAY = '2036-03-12';
+const timezoneId = 'Europe/Berlin';
 
 const visit = (mail, name) => activate(mail.page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }));
 
@@ -40,8 +39,7 @@ async function plan(mail, server) {
   await mail.submit({ Title: 'Fit the handrail' });
   await mail.see('Fit the handrail', mail.page.getByRole('main'));
 
-  const day = new Intl.DateTimeFormat('sv', { timeZone: timezoneId }).format(Date.now());
-  await server.shell('event', 'add', USER, 'Dentist', `${day}T17:00`, '--zone', timezoneId);
+  await server.shell('event', 'add', USER, 'Dentist', `${DAY}T17:00`, '--zone', timezoneId);
   await mail.see('Dentist');
   await mail.check();
 }
@@ -72,6 +70,7 @@ async function searchAll(mail, { page } = mail) {
 
 async function day(mail, server) {
   await server.addAccount(JONAS);
+  await mail.page.clock.setSystemTime(`${DAY}T12:00:00+01:00`);
   await mail.start();
   await readAndAnswer(mail, server);
   if (await mail.list.isHidden()) await mail.click('Back to the list');

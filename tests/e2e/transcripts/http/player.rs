@@ -1,6 +1,10 @@
 //! Takes the steps of a transcript, one after the other.
 
-use std::{collections::BTreeMap, mem::take, time::Instant};
+use std::{
+    collections::BTreeMap,
+    mem::take,
+    time::{Duration, Instant, UNIX_EPOCH},
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
@@ -122,6 +126,7 @@ impl<'t> Player<'t> {
             }
             "@set" => self.server.program.home.set(&[&step.rest]),
             "@data" => self.server.program.home.use_data(name),
+            "@same-day" => stay_within_a_day().await?,
             "@stop" => self.server.stop().await?,
             "@kill" => self.server.kill().await?,
             word if word.ends_with(':') => {
@@ -321,4 +326,15 @@ impl<'t> Player<'t> {
         }
         Ok(Response::of_json("end", false, &Value::Null))
     }
+}
+
+/// Lets midnight UTC pass if it is near, because daily counts begin again then.
+async fn stay_within_a_day() -> Result<()> {
+    const DAY_SECONDS: u64 = 24 * 60 * 60;
+
+    let left = Duration::from_secs(DAY_SECONDS - UNIX_EPOCH.elapsed()?.as_secs() % DAY_SECONDS);
+    if left < DEADLINE * 2 {
+        pause(left).await;
+    }
+    Ok(())
 }
