@@ -18,7 +18,7 @@ SKIPPED_STATUS=77
 
 # Ends the step, for this reason.
 skip() {
-    echo "SKIPPED: $1"
+    printf '\nSKIPPED: %s\n' "$1"
     exit "$SKIPPED_STATUS"
 }
 
@@ -93,7 +93,7 @@ copy_sources() {
     need_debian rsync:rsync || return
 
     export CARGO_SOURCES=$CACHE/sources
-    rsync --recursive --links --perms --checksum --delete --exclude=/target --exclude=node_modules ./ "$CARGO_SOURCES"
+    rsync --recursive --links --perms --checksum --delete --exclude={/target,/angarium-data} --exclude=node_modules ./ "$CARGO_SOURCES"
 }
 
 cargo() (
@@ -179,6 +179,7 @@ need_page_tools() {
     need_node
     printf '%s\n' v20.19 "$(node --version)" | sort --version-sort --check=quiet || need_conda nodejs node
     install_once ui "$(cat ui/package{,-lock}.json | sha256sum)" install_npm ui
+    [ ! ui/node_modules -ef "$CACHE/ui/node_modules" ] || return 0
     if [ -L ui/node_modules ] || [ ! -e ui/node_modules ]; then
         ln --symbolic --force --no-dereference "$CACHE/ui/node_modules" ui/node_modules
     fi

@@ -3,61 +3,81 @@
 
 source .ci/needs.sh
 
-# Name, command, lane, description. In a whole run the lanes `build` and `install` come first, at the same time. Then `main`
-# runs, whose steps often wait, and beside it `idle` with the lowest priority. A step with a server under load belongs in `main`.
+# Name, command, stage, description. .ci/run takes its stages in turn, and several steps of a stage at a time, in this order: put
+# long ones first. .ci/release takes one step at a time.
 # shellcheck disable=SC2034 # runner.sh reads it
 STEPS='
-build          run      build    compiles the tests and the programs that other steps use
-downloads      run      install  installs what the steps of .ci/run need
-tests          run      main     cargo test --workspace
-power-cuts     run      main     the store after 50 simulated power cuts
-cluster        run      main     each fault once in a cluster of three processes
-ledger         run      main     no accepted mail is lost to kills, power cuts and a full disk
-spam           run      main     the accuracy of the spam filter
-mail           run      main     SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
-filters        run      main     sender authentication, scanners, Sieve, ACME and events with other programs
-irregular      run      main     irregular mail, sendmail, DNS resolvers and old TLS
-imap           run      main     IMAP clients
-groupware      run      main     CalDAV, CardDAV, WebDAV and ActiveSync clients
-jmap           run      main     JMAP clients, and the export of all mail
-attacks        run      main     hostile clients beside honest ones
-bucket         run      main     object storage in SeaweedFS
-operations     run      main     restarts, mailing lists, forwarding, personal data and encryption
-people         run      main     the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
-adoption       run      main     angarium adopt with Postfix and Dovecot: clients keep their caches, under load and with kills
-postgres       run      main     the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
-shards         run      main     nodes that share databases: moves, outages, the console, and ledger through each fault
-console        run      main     the app and the console in Chromium
-firefox        run      main     the main stories of the app in Firefox
-pages          run      idle     types, ESLint, format and catalogues of the pages
-format         run      idle     cargo fmt
-ruff           run      idle     lints Python files that are not exempt
-mypy           run      idle     checks the types of those that are not tests
-shellcheck     run      idle     lints shell scripts that are not exempt
-licences       run      idle     cargo deny: licences, bans and sources; the licences of the packages of npm
-defects        run      idle     the patches with planted defects still apply
-release        run      idle     cargo build --release, and the first steps of the README with that program
-clippy         run      idle     cargo clippy
-documentation  run      idle     cargo doc
-api            release  main     the REST API against its description, with generated requests
-postgres-e2e   release  main     the end-to-end tests with their stores in PostgreSQL
-shards-e2e     release  main     the same on a node with two shards
-secrets        release  main     secrets from Vault and from an imitation of AWS
-monitoring     release  main     alerts, also at Prometheus, and traces at a collector
-dist           release  main     the dist build, and the first steps of the README with that program
-deb            release  main     the first steps with the program of the Debian package
-packages       release  main     the packages in a booted Debian and in Podman
-cargo-install  release  main     cargo install of the last commit, and the first steps with that program
+build            run      build    compiles the tests and the programs that other steps use
+downloads        run      build    installs what the steps of .ci/run need
+clippy           run      build    cargo clippy
+tests            run      tests    cargo test --workspace
+format           run      tests    cargo fmt
+ruff             run      tests    lints Python files that are not exempt
+mypy             run      tests    checks the types of those that are not tests
+shellcheck       run      tests    lints shell scripts that are not exempt
+licences         run      tests    cargo deny: licences, bans and sources; the licences of the packages of npm
+defects          run      tests    the patches with planted defects still apply
+runner           run      tests    the runner of these steps notices each kind of failure
+console          run      servers  the main stories of the app and the console in Chromium
+postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
+shards           run      servers  nodes that share databases: moves, outages, the console, and ledger through four faults
+adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
+attacks          run      servers  hostile clients beside honest ones
+cluster          run      servers  six faults in a cluster of three processes
+irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
+imap             run      servers  IMAP clients
+pages            run      servers  types, ESLint, format and catalogues of the pages
+people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
+mail             run      servers  SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
+operations       run      servers  restarts, mailing lists, forwarding, personal data and encryption
+groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients
+filters          run      servers  sender authentication, scanners, Sieve, ACME and events with other programs
+bucket           run      servers  object storage in SeaweedFS
+firefox          run      servers  a day with the app in Firefox
+jmap             run      servers  JMAP clients, and the export of all mail
+ledger           run      servers  no accepted mail is lost to kills, power cuts and a full disk
+power-cuts       run      servers  the store after 50 simulated power cuts
+spam             run      servers  the accuracy of the spam filter
+first-steps      run      servers  the first steps of the README
+soak             release  -        cargo test --workspace with a new seed, more rounds, more kills and more data
+model            release  -        the store against its model with five new seeds, on each engine
+cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
+database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
+adoption-all     release  -        angarium adopt from mdbox, and with kills
+clients-all      release  -        IMAP clients also against Dovecot; attacks and irregular mail with a new seed
+console-all      release  -        all stories of the app and the console in Chromium
+api              release  -        the REST API against its description, with generated requests
+postgres-e2e     release  -        the end-to-end tests with their stores in PostgreSQL
+shards-e2e       release  -        the same on a node with two shards
+secrets          release  -        secrets from Vault and from an imitation of AWS
+monitoring       release  -        alerts, also at Prometheus, and traces at a collector
+documentation    release  -        cargo doc
+rust-api         release  -        the public Rust items of 1.0.0 are kept, and the check finds planted breaks
+rust-api-latest  release  -        those of the latest release are kept
+release          release  -        cargo build --release, and the first steps of the README with that program
+dist-libraries   release  -        the first half of the dist build
+dist             release  -        its second half, and the first steps with that program
+deb              release  -        the first steps with the program of the Debian package
+packages         release  -        the packages in a booted Debian and in Podman
+cargo-install    release  -        cargo install of the last commit, and the first steps with that program
 '
 
-# Runs these scripts of tests/ against the server. Each starts a server of its own, so all run at the same time.
+# Runs these scripts of tests/ against the server; a name may be followed by arguments. Each starts a server of its own, so all run
+# at the same time.
 interop() {
-    local script logs failed=()
+    local script words logs failed=()
     local -A running
     logs=$(mktemp --directory --tmpdir="$RUN")
 
+    # At the time limit, this shows how far each has come.
+    trap 'tail --verbose --lines=40 "$logs"/*; exit 143' TERM
+
     for script in "$@"; do
-        "tests/$script" "$ANGARIUM" >"$logs/${script//\//-}" 2>&1 &
+        read -r -a words <<<"$script"
+        (
+            TIMEFORMAT="tests/$script <%1Rs>"
+            time "tests/${words[0]}" "$ANGARIUM" "${words[@]:1}"
+        ) >"$logs/${script//\//-}" 2>&1 &
         running[$script]=$!
     done
 
@@ -66,8 +86,24 @@ interop() {
         echo "tests/$script"
         cat "$logs/${script//\//-}"
     done
+    trap - TERM
     [ "${#failed[@]}" -eq 0 ] || fail "failed: ${failed[*]}"
 }
+
+# Runs a file of tests/web.
+stories() {
+    node --test-reporter=spec "tests/web/$1"
+}
+
+# Gives all that the step runs a random seed, or the one in TEST_SEED. Only for steps of .ci/release.
+use_new_seed() {
+    export TEST_SEED=${TEST_SEED:-$RANDOM}
+    export FUZZ_SEED=$TEST_SEED MODEL_SEED=$TEST_SEED PROPTEST_RNG_SEED=$TEST_SEED
+    echo "TEST_SEED=$TEST_SEED"
+}
+
+# With these options, `cargo test` prints the time of each test.
+TIMED=(--config 'target."cfg(unix)".runner=".ci/timed-test"')
 
 # Prints the files that are not exempt from linting and have this extension, or a shebang with one of these interpreters.
 linted_files() {
@@ -120,12 +156,8 @@ step_downloads() {
     need_conda seaweedfs weed
 }
 
-# With a new seed and more effort than `cargo test` has without these variables.
 step_tests() {
     need_tools
-    export FUZZ_SEED=$(($(date +%s) % 100000)) FUZZ_ROUNDS=2000
-    export ANGARIUM_TEST_SPACE_OCTETS=1000000000 ANGARIUM_CHAOS_SECONDS=4
-    echo "FUZZ_SEED=$FUZZ_SEED"
 
     # These tests pass without running, and cargo hides what they say about it.
     unshare --map-root-user --net true || echo "SKIPPED: tests that need a network namespace, which this machine forbids"
@@ -133,20 +165,45 @@ step_tests() {
         echo "SKIPPED: tests that need root or a loop device"
     fi
 
-    cargo test --workspace --locked --no-fail-fast
+    cargo test --workspace --locked --no-fail-fast "${TIMED[@]}"
+}
+
+step_soak() {
+    use_new_seed
+    export FUZZ_ROUNDS=2000 ANGARIUM_TEST_SPACE_OCTETS=1000000000 ANGARIUM_CHAOS_SECONDS=4
+    step_tests
+}
+
+step_model() {
+    use_new_seed
+    export MODEL_SEEDS=5
+    need_node
+    cargo test --workspace --locked "${TIMED[@]}" --test conformance
+    test_on_postgres --test conformance -- --ignored postgres
 }
 
 step_power_cuts() {
     need_tools
     need_programs
-    "$PROGRAMS/chaos" power-cuts --cuts 50
+    "$PROGRAMS/chaos" power-cuts --cuts 50 --seed "${TEST_SEED:-1}"
 }
 
-step_cluster() {
+# Runs `chaos cluster` with these options.
+cluster_faults() {
     need_tools
     unshare --map-root-user --net --pid --fork --mount-proc nft add table probe || skip "this machine has no namespaces or no nftables"
     need_programs
-    "$PROGRAMS/chaos" cluster "$ANGARIUM" --rate 15
+    "$PROGRAMS/chaos" cluster "$ANGARIUM" --rate 15 --seed "${TEST_SEED:-1}" "$@"
+}
+
+step_cluster() {
+    cluster_faults --only kill,freeze,partition,full_disk,power_cut_of_all,lose_store
+}
+
+step_cluster_all() {
+    use_new_seed
+    step_power_cuts
+    cluster_faults
 }
 
 # With syncs ignored, ledger must find lost mail.
@@ -196,10 +253,17 @@ step_irregular() {
     interop differential/irregular.py interop/{sendmail.py,resolvers.py,old_tls.py}
 }
 
-# Alone, because its browser and thousands of messages would slow the others down.
 step_imap() {
     need_clients
+    tests/interop/imap_clients.py "$ANGARIUM" angarium
+}
+
+step_clients_all() {
+    use_new_seed
+    need_clients
     tests/interop/imap_clients.py "$ANGARIUM"
+    tests/differential/irregular.py "$ANGARIUM"
+    step_attacks
 }
 
 step_groupware() {
@@ -239,14 +303,20 @@ step_people() {
 step_adoption() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
-    interop interop/adoption{,_faults,_remote}.py
+    interop 'interop/adoption.py maildir' interop/adoption_remote.py
+}
+
+step_adoption_all() {
+    [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
+    need_clients
+    interop 'interop/adoption.py mdbox' interop/adoption_faults.py
 }
 
 # Runs `cargo test` with these arguments, and a PostgreSQL server for its stores.
 test_on_postgres() (
     need_debian "${TOOLS[@]}" postgresql
     cd "${CARGO_SOURCES:-.}" || exit
-    tests/interop/database.py cargo test --workspace --locked "$@"
+    tests/interop/database.py cargo test --workspace --locked "${TIMED[@]}" "$@"
 )
 
 step_postgres() {
@@ -260,11 +330,19 @@ step_shards() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/shards{,_faults}.py
+    WEED=$(command -v weed) interop interop/shards.py 'interop/shards_faults.py --only killed_owner lost_reply failover interrupted_move'
 
     need_npm console
     need_page_tools
-    tests/interop/database.py node tests/web/stories/shards.mjs
+    tests/interop/database.py node --test-reporter=spec tests/web/stories/shards.mjs
+}
+
+step_database_faults() {
+    use_new_seed
+    need_debian "${TOOLS[@]}" postgresql
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) interop interop/{postgres,shards}_faults.py
 }
 
 # Runs the end-to-end tests that these files do not list.
@@ -282,12 +360,21 @@ step_shards_e2e() {
     TEST_SHARDS=1 e2e_on_postgres tests/e2e/{only-on-fjall,not-on-shards}.txt
 }
 
-step_console() {
+need_chromium() {
     need_peers
     need_npm console
     need_page_tools
     need_programs
-    node tests/web/all.mjs
+}
+
+step_console() {
+    need_chromium
+    stories main.mjs
+}
+
+step_console_all() {
+    need_chromium
+    stories all.mjs
 }
 
 step_firefox() {
@@ -295,7 +382,7 @@ step_firefox() {
     need_npm firefox
     need_page_tools
     need_programs
-    FIREFOX=$(command -v firefox-esr) node tests/web/stories/app-day.mjs
+    FIREFOX=$(command -v firefox-esr) stories stories/app-day.mjs
 }
 
 step_pages() {
@@ -337,9 +424,19 @@ step_licences() {
     cargo deny --locked --log-level error check licenses bans sources
 }
 
+step_runner() {
+    .ci/test-runner.sh
+}
+
 step_defects() {
     need_tools
     chaos/defects/run.py --verify
+}
+
+step_first_steps() {
+    need_tools
+    need_programs
+    tests/interop/first_steps.sh "$ANGARIUM"
 }
 
 step_release() {
@@ -349,11 +446,24 @@ step_release() {
 }
 
 step_clippy() {
+    need_node
     cargo clippy --workspace --locked --all-targets -- -D warnings
 }
 
 step_documentation() {
+    need_node
     RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --locked --no-deps
+}
+
+step_rust_api() {
+    need_debian python3:python3 rsync:rsync
+    .ci/rust-api/test.py
+    .ci/rust-api/check.py 89d9491d "$CACHE/rust-api"
+}
+
+step_rust_api_latest() {
+    need_debian python3:python3 rsync:rsync
+    .ci/rust-api/check.py 84412482 "$CACHE/rust-api"
 }
 
 step_api() {
@@ -374,6 +484,12 @@ step_monitoring() {
     need_debian prometheus:promtool
     need_clients otlp
     interop interop/{alerts.py,traces.py}
+}
+
+step_dist_libraries() {
+    [ -z "${ANGARIUM_PROGRAMS:-}" ] || skip "ANGARIUM_PROGRAMS is set"
+    need_node
+    without_warnings cargo build --locked --profile dist --lib
 }
 
 step_dist() {

@@ -256,6 +256,7 @@ def signature(kind: str, body: Json, path: str) -> Json:
         return {
             "async": body["header"]["is_async"],
             "unsafe": body["header"]["is_unsafe"],
+            "abi": body["header"]["abi"],
             "method": "self" in dict(inputs),
             "takes": [input_type for _, input_type in inputs],
             "returns": body["sig"]["output"],

@@ -104,7 +104,11 @@ def main() -> None:
     parser.add_argument("cache", type=Path, help="a directory for this check alone; it is created")
     arguments = parser.parse_args()
 
-    commit = git("rev-parse", "--verify", f"{arguments.release}^{{commit}}").decode().strip()
+    try:
+        commit = git("rev-parse", "--verify", "--quiet", f"{arguments.release}^{{commit}}").decode().strip()
+    except subprocess.CalledProcessError:
+        sys.exit(f"cannot check: this clone has no commit {arguments.release}; a shallow one needs git fetch --unshallow")
+
     releases = tomllib.loads(KNOWN_BREAKS.read_text())
     cache = arguments.cache.resolve()
     if commit not in releases:

@@ -15,6 +15,7 @@ CASES = [
     ("pub fn unit() {}", "pub fn unit(_: ()) {}", ["changed: old::unit"]),
     ("pub fn bound<T>() {}", "pub fn bound<T: Copy>() {}", ["changed: old::bound"]),
     ("pub fn waits() {}", "pub async fn waits() {}", ["changed: old::waits"]),
+    ("pub fn foreign() {}", 'pub extern "C" fn foreign() {}', ["changed: old::foreign"]),
     ("pub const fn early() {}", "pub fn early() {}", ["lost: const fn old::early"]),
     ("pub const LIMIT: u8 = 1;", "pub const LIMIT: u16 = 1;", ["changed: old::LIMIT"]),
     ("#[doc(hidden)] pub type Hidden = u8;", "pub type Hidden = u16;", ["changed: old::Hidden"]),
