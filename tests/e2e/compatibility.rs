@@ -1,11 +1,11 @@
-//! The promises of `docs/operate/upgrading.md`: what version 1.0 offers and has written is in `tests/stored/version-1`, and must stay usable.
+//! The promises of `docs/operate/upgrading.md`: what version 1 offers and has written is in `tests/stored/version-1`, and must
+//! stay usable.
 
-use std::{collections::BTreeMap, fs};
+mod offered;
+
+use std::{collections::BTreeMap, env, fs};
 
 use anyhow::Result;
-use operation_schema::command::Field;
-use serde_json::Value;
-use testkit::{Node, run};
 
 use crate::has;
 
@@ -15,54 +15,61 @@ const INTERFACE: &str = concat!(
 );
 const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/version-1/backup");
 
-/// Commands that are not in the table of operations.
-const OTHER_COMMANDS: &str = "serve,setup,shell,check config,check upgrade,restore,salvage,cluster recover";
+const UPDATE: &str = "UPDATE_INTERFACE=1 cargo test --workspace --test e2e compatibility";
 
 /// Words by what they describe. A later version may have more of both.
 type Interface = BTreeMap<String, Vec<String>>;
 
 #[tokio::test]
 async fn the_interface_of_version_1_is_kept() -> Result<()> {
-    let (current, mut missing) = (interface().await?, Vec::new());
-    for line in fs::read_to_string(INTERFACE)?.lines() {
-        let (subject, words) = line.split_once('\t').unwrap();
-        let is_kept = |word: &&str| {
-            current
-                .get(subject)
-                .is_some_and(|kept| kept.iter().any(|it| it == word || requires_less(it, word)))
-        };
-        let lost = words.split(' ').filter(|word| !is_kept(word));
-        missing.extend(lost.map(|word| format!("{subject}: {word}")));
+    let promised = parse(&fs::read_to_string(INTERFACE)?);
+    let offered = offered::interface().await?;
+
+    // This comes first, so that an update cannot take a promise back.
+    let broken = broken_promises(&promised, &offered);
+    assert!(broken.is_empty(), "removed or changed: {broken:#?}");
+
+    if env::var_os("UPDATE_INTERFACE").is_some() {
+        return Ok(fs::write(INTERFACE, format(&offered))?);
     }
-    assert!(missing.is_empty(), "removed or changed: {missing:#?}");
+    let new = additions(&promised, &offered);
+    assert!(
+        new.is_empty(),
+        "not in interface.txt: {new:#?}\nTo promise these, run: {UPDATE}"
+    );
     Ok(())
 }
 
-/// A request that was complete still is if one of its fields has become optional.
-fn requires_less(now: &str, before: &str) -> bool {
-    let fields = |word: &str| {
-        Some(
-            word.strip_prefix("required(")?
-                .strip_suffix(')')?
-                .split_terminator(',')
-                .map(str::to_owned)
-                .collect::<Vec<_>>(),
-        )
-    };
-    fields(now)
-        .zip(fields(before))
-        .is_some_and(|(now, before)| before.starts_with(&now))
-}
+#[test]
+fn each_kind_of_change_is_noticed() {
+    let promised = parse("add\trequired(a,b) .a:string\n");
+    let cases: [(&str, &[&str], &[&str]); 7] = [
+        ("add\trequired(a,b) .a:string", &[], &[]),
+        ("", &["add: required(a,b)", "add: .a:string"], &[]),
+        (
+            "add\trequired(a,b) .a:integer",
+            &["add: .a:string"],
+            &["add: .a:integer"],
+        ),
+        (
+            "add\trequired(a,b,c) .a:string",
+            &["add: required(a,b)"],
+            &["add: required(a,b,c)"],
+        ),
+        ("add\trequired(a) .a:string", &[], &["add: required(a)"]),
+        ("add\trequired(a,b) .a:string .c:string", &[], &["add: .c:string"]),
+        (
+            "add\trequired(a,b) .a:string\nlist\t--json",
+            &[],
+            &["list: --json"],
+        ),
+    ];
 
-#[tokio::test]
-#[ignore = "adds what is new to tests/stored/version-1/interface.txt, before a release"]
-async fn write_the_interface() -> Result<()> {
-    let lines = interface()
-        .await?
-        .into_iter()
-        .filter(|(_, words)| !words.is_empty());
-    let lines = lines.map(|(subject, words)| format!("{subject}\t{}\n", words.join(" ")));
-    Ok(fs::write(INTERFACE, lines.collect::<String>())?)
+    for (text, broken, new) in cases {
+        let offered = parse(text);
+        assert_eq!(broken_promises(&promised, &offered), broken, "{text}");
+        assert_eq!(additions(&promised, &offered), new, "{text}");
+    }
 }
 
 /// `tests/stored/version-1/backup.sh` has made it.
@@ -89,106 +96,59 @@ async fn a_backup_of_version_1_is_restored() -> Result<()> {
     Ok(())
 }
 
-async fn interface() -> Result<Interface> {
-    let mut all = Interface::new();
-    add_commands(&mut all).await?;
-    add_routes(&mut all).await?;
-    // Other tests keep these two files equal to the code.
-    let mut section = "";
-    for line in include_str!("../../config/angarium.toml").lines() {
-        let line = line.strip_prefix('#').unwrap_or(line);
-        if line.starts_with('[') {
-            section = line;
-        } else if let Some((key, _)) = line.split_once(" = ").filter(|(key, _)| !key.contains(' ')) {
-            all.entry(format!("settings {section}"))
-                .or_default()
-                .push(key.to_owned());
-        }
-    }
-    for line in include_str!("../../docs/reference/metrics.md").lines() {
-        let cells: Vec<_> = line
-            .split('|')
-            .map(|cell| cell.trim_matches([' ', '`']))
-            .collect();
-        if let ["", statsd, prometheus, kind, ..] = cells[..]
-            && prometheus.starts_with("angarium_")
-        {
-            all.insert(
-                format!("metric {statsd}"),
-                vec![prometheus.to_owned(), kind.to_owned()],
-            );
-        }
-    }
-    Ok(all)
+fn broken_promises(promised: &Interface, offered: &Interface) -> Vec<String> {
+    missing(promised, offered, |before, now| {
+        now == before || requires_less(now, before)
+    })
 }
 
-async fn add_commands(all: &mut Interface) -> Result<()> {
-    let commands = shell::table::OPERATIONS.iter().map(|it| it.command);
-    for command in commands.filter(|it| !it.spec.is_hidden) {
-        let fields = command.fields();
-        let names = |is_chosen: fn(&Field) -> bool| {
-            let chosen = fields.iter().filter(|field| is_chosen(field));
-            chosen.map(|field| &*field.name).collect::<Vec<_>>().join(",")
-        };
-        // One word each, so that neither a further required field nor another order passes.
-        let mut takes = vec![
-            format!("arguments({})", names(|field| field.is_argument)),
-            format!("required({})", names(|field| field.is_required)),
-        ];
-        let mut answers = Vec::new();
-        add_fields("", &command.request(), &mut takes);
-        add_fields("", &command.answer(), &mut answers);
-        all.insert(format!("request of {}", command.spec.name), takes);
-        all.insert(format!("answer of {}", command.spec.name), answers);
-    }
-    let program = crate::program(&[])?;
-    for command in OTHER_COMMANDS.split(',') {
-        let words: Vec<_> = command.split(' ').chain(["--help"]).collect();
-        let help = String::from_utf8(run(program.bare(&words), "").await?.stdout)?;
-        let options = help.lines().filter(|line| line.trim_start().starts_with('-'));
-        let options = options.filter_map(|line| line.split([' ', '[']).find(|word| word.starts_with("--")));
-        all.insert(
-            format!("options of {command}"),
-            options.map(str::to_owned).collect(),
-        );
-    }
-    Ok(())
+fn additions(promised: &Interface, offered: &Interface) -> Vec<String> {
+    missing(offered, promised, |now, before| now == before)
 }
 
-/// The fields of a route are those of its command.
-async fn add_routes(all: &mut Interface) -> Result<()> {
-    let node = Node::new(&[]).await?;
-    let description = node.web()?.get("/api/v1/openapi.json").await?.expect(200)?;
-    for (path, methods) in description["paths"].as_object().unwrap() {
-        for (method, route) in methods.as_object().unwrap() {
-            let statuses = route["responses"].as_object().unwrap().keys();
-            let mut words = vec![route["operationId"].as_str().unwrap().to_owned()];
-            words.extend(statuses.filter(|status| status.starts_with('2')).cloned());
-            all.insert(format!("route {path} {method}"), words);
+/// The words of `wanted` for which `found` has no match under the same subject.
+fn missing(wanted: &Interface, found: &Interface, matches: fn(&str, &str) -> bool) -> Vec<String> {
+    let mut missing = Vec::new();
+    for (subject, words) in wanted {
+        let candidates = found.get(subject).map(Vec::as_slice).unwrap_or_default();
+        for word in words {
+            if !candidates.iter().any(|candidate| matches(word, candidate)) {
+                missing.push(format!("{subject}: {word}"));
+            }
         }
     }
-    node.stop().await
+    missing
 }
 
-/// Adds a word for each field of a JSON schema, with its types, and one for each of its fixed values.
-fn add_fields(path: &str, schema: &Value, words: &mut Vec<String>) {
-    let list = |key: &str| schema[key].as_array().into_iter().flatten();
-    let types: Vec<_> = list("type")
-        .chain([&schema["type"]])
-        .filter_map(Value::as_str)
-        .collect();
-    if !types.is_empty() && types != ["object"] {
-        words.push(format!("{path}:{}", types.join("|")));
+/// A request that was complete still is if one of its fields has become optional.
+fn requires_less(now: &str, before: &str) -> bool {
+    match (required_fields(now), required_fields(before)) {
+        (Some((object, now)), Some((same, before))) => object == same && before.starts_with(&now),
+        _ => false,
     }
-    let values = list("enum").chain([&schema["const"]]).filter_map(Value::as_str);
-    words.extend(values.map(|value| format!("{path}={}", value.replace(' ', "_"))));
-    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
-        add_fields(&format!("{path}.{name}"), field, words);
+}
+
+/// The object and the fields in a word such as `.rule:required(name,action)`.
+fn required_fields(word: &str) -> Option<(&str, Vec<&str>)> {
+    let (object, fields) = word.strip_suffix(')')?.split_once("required(")?;
+    Some((object, fields.split_terminator(',').collect()))
+}
+
+fn parse(text: &str) -> Interface {
+    let mut interface = Interface::new();
+    for line in text.lines() {
+        let (subject, words) = line.split_once('\t').unwrap();
+        interface.insert(subject.to_owned(), words.split(' ').map(str::to_owned).collect());
     }
-    if let Some(items) = schema.get("items") {
-        add_fields(&format!("{path}[]"), items, words);
+    interface
+}
+
+fn format(interface: &Interface) -> String {
+    let mut text = String::new();
+    for (subject, words) in interface {
+        if !words.is_empty() {
+            text += &format!("{subject}\t{}\n", words.join(" "));
+        }
     }
-    for choice in ["anyOf", "oneOf", "allOf"].into_iter().flat_map(list) {
-        add_fields(path, choice, words);
-    }
+    text
 }
