@@ -14,6 +14,7 @@ import random
 import re
 import secrets
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -25,11 +26,29 @@ from encryption import is_readable, noise
 from server import PASSWORD, Server, own_loopback, run_checks, until
 from webdav import Dav
 
+
+def reserve_ports():
+    """Returns the first of four ports that no other script uses, and a socket that reserves them while it is open.
+
+    The parts of SeaweedFS talk over sockets in /tmp that are named by the port alone. Two instances with the same ports would reach
+    each other's parts, whatever their addresses.
+    """
+    reservation = socket.socket(socket.AF_UNIX)
+    for port in range(11400, 11800, 4):
+        try:
+            reservation.bind(f"\0angarium-seaweedfs-{port}")
+            return port, reservation
+        except OSError:
+            continue
+    raise SystemExit("all ports for SeaweedFS are reserved")
+
+
 ALICE = "alice@example.org"
 STORED = pathlib.Path(__file__).resolve().parents[1] / "stored"
 # SeaweedFS needs fixed ports, so it gets a loopback address of its own.
 HOST = own_loopback()
-BUCKET = f"https://{HOST}:8333/mail"
+PORT, RESERVATION = reserve_ports()
+BUCKET = f"https://{HOST}:{PORT}/mail"
 SIZES = [random.randrange(20_000) for _ in range(200)] + [300_000, 7_000_000]
 MESSAGES = [b"Subject: old\r\n\r\n" + base64.encodebytes(random.randbytes(size)).replace(b"\n", b"\r\n") for size in SIZES]
 FILE, FILE_PATH = random.randbytes(300_000), f"/dav/files/{ALICE}/old"
@@ -49,7 +68,8 @@ class Site:
             -subj /CN=s3 -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:FALSE"""
         subprocess.run(certificate.split(), check=True, capture_output=True)
         options = f"""server -dir=. -ip={HOST} -ip.bind={HOST} -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=32
-            -volume.port=8380 -volume.minFreeSpace=1MiB -filer.localSocket=filer.sock -s3 -s3.localSocket=s3.sock
+            -s3.port={PORT} -master.port={PORT + 1} -volume.port={PORT + 2} -filer.port={PORT + 3}
+            -volume.minFreeSpace=1MiB -filer.localSocket=filer.sock -s3 -s3.localSocket=s3.sock
             -s3.port.iceberg=0 -s3.config=s3.json -s3.cert.file=s3.pem -s3.key.file=key.pem"""
         command = [os.environ.get("WEED", "weed"), "-logtostderr", *options.split()]
         self.weed = subprocess.Popen(command, stdout=open("weed.log", "w"), stderr=subprocess.STDOUT)
@@ -59,6 +79,14 @@ class Site:
         command = f"""curl -sf --noproxy * --max-time 60 --cacert s3.pem --aws-sigv4 aws:amz:us-east-1:s3 --user mail:{self.secret}
             -H x-amz-content-sha256:UNSIGNED-PAYLOAD -X {method} {BUCKET}{path}"""
         return subprocess.run([*command.split(), *options], capture_output=True, encoding="latin-1")
+
+    def create(self):
+        try:
+            until("the bucket exists", lambda: self.s3("PUT", "").returncode == 0 or self.weed.poll() is not None)
+            assert self.weed.poll() is None, "SeaweedFS has ended"
+        except AssertionError:
+            print(pathlib.Path("weed.log").read_text()[-3000:])
+            raise
 
     def objects(self):
         listing = self.s3("GET", "")
@@ -252,8 +280,7 @@ def main(program):
         os.chdir(directory)
         site = Site(program)
         try:
-            until("the bucket is created", lambda: site.s3("PUT", "").returncode == 0 or site.weed.poll() is not None)
-            assert site.weed.poll() is None, pathlib.Path("weed.log").read_text()
+            site.create()
             return run_checks(CHECKS, site)
         finally:
             for process in filter(None, [site.weed, site.server and site.server.process]):

@@ -45,7 +45,7 @@ class Site:
             server.set("synchronous_standby_names", "*")
         self.primary.create("mail")
         self.links = [Relay(self.primary.address), Relay(self.standby.address)]
-        until("the bucket exists", lambda: self.bucket.s3("PUT", "").returncode == 0)
+        self.bucket.create()
 
         url = f"postgresql://admin@{self.links[0].name},{self.links[1].name}/mail"
         settings = [*self.bucket.settings(timeout="2s", delete_after="1h"), f"store.postgres_timeout={TIMEOUT}s", "queue.retry=1s"]

@@ -86,7 +86,7 @@ class Site:
         stack.callback(self.bucket.weed.wait)
         stack.callback(self.bucket.weed.kill)
         self.shards = {name: Shard(stack) for name in SHARDS}
-        until("the bucket exists", lambda: self.bucket.s3("PUT", "").returncode == 0)
+        self.bucket.create()
 
         settings = [*self.bucket.settings(timeout="2s", delete_after="1h"), f"store.postgres_timeout={TIMEOUT}s", "queue.retry=1s"]
         self.nodes = [stack.enter_context(Member(program, self.shards, [*settings, 'store.placement=["main"]'])) for _ in range(3)]
