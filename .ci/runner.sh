@@ -183,7 +183,7 @@ summarise() {
 check_table() {
     local unmatched
     unmatched=$(comm -3 <(compgen -A function step_ | sed 's/^step_//; s/_/-/g' | sort) \
-        <({ steps_of run 'build|tests|servers' && steps_of release -; } | sort) | xargs)
+        <({ steps_of run 'build|tests|servers|alone' && steps_of release -; } | sort) | xargs)
     [ -z "$unmatched" ] || fail "$0: each step needs a function and one valid line in .ci/steps.sh: $unmatched"
 }
 
@@ -248,6 +248,7 @@ main() {
         run_stage build 2
         run_stage tests 2
         run_stage servers "$JOBS"
+        run_stage alone 1
     else
         run_in_turn "${all[@]}"
     fi

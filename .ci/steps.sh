@@ -22,7 +22,6 @@ console          run      servers  the main stories of the app and the console i
 postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
 shards           run      servers  nodes that share databases: moves, outages, the console, and ledger through four faults
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
-attacks          run      servers  hostile clients beside honest ones
 cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
 imap             run      servers  IMAP clients
@@ -39,6 +38,7 @@ ledger           run      servers  no accepted mail is lost to kills, power cuts
 power-cuts       run      servers  the store after 50 simulated power cuts
 spam             run      servers  the accuracy of the spam filter
 first-steps      run      servers  the first steps of the README
+attacks          run      alone    hostile clients beside honest ones
 soak             release  -        cargo test --workspace with a new seed, more rounds, more kills and more data
 model            release  -        the store against its model with five new seeds, on each engine
 cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
@@ -276,6 +276,7 @@ step_jmap() {
     interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/export.py
 }
 
+# Alone, because the hostile tenant gets only the CPU time that is left over.
 step_attacks() {
     need_clients
     tests/attacks/run.py "$ANGARIUM" --crowd 2

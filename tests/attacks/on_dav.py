@@ -51,11 +51,12 @@ def expansion(client):
 def recurrence(client):
     dav, ages = dav_of(client), ("19700101T000000Z", "99990101T000000Z")
     assert dav("PUT", dav.calendar + "a", event("a", "RRULE:FREQ=SECONDLY", start="19700101T000000Z"), 403).all("c:max-instances")
+    # This one comes first: a report is truncated after 20 seconds, which the next can take on a busy machine.
+    dav("PUT", dav.calendar + "a", event("a", "RRULE:FREQ=HOURLY", "DESCRIPTION:" + "a" * 500_000), 201)
     assert dav("PUT", dav.calendar + "b", event("b", "RRULE:FREQ=SECONDLY;BYMONTH=2;BYMONTHDAY=30")).status in (201, 403)
-    dav("PUT", dav.calendar + "c", event("c", "RRULE:FREQ=HOURLY", "DESCRIPTION:" + "a" * 500_000), 201)
     expand = f'<d:prop><c:calendar-data><c:expand start="{ages[0]}" end="{ages[1]}"/></c:calendar-data></d:prop>'
     answer = dav.report(dav.calendar, "c:calendar-query", expand + in_range(*ages))
-    assert "c" in answer.members(507) and answer.all("c:max-instances"), answer.text[:600]
+    assert "a" in answer.members(507) and answer.all("c:max-instances"), answer.text[:600]
     assert dav.report(dav.calendar, "c:free-busy-query", f'<c:time-range start="{ages[0]}" end="{ages[1]}"/>', None).status in (200, 403)
 
 
