@@ -246,7 +246,7 @@ main() {
     if [ "$command" = run ]; then
         # In the first two stages, cargo uses all cores.
         run_stage build 2
-        run_stage tests 2
+        run_stage tests 1
         run_stage servers "$JOBS"
         run_stage alone 1
     else

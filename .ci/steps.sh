@@ -10,14 +10,14 @@ STEPS='
 build            run      build    compiles the tests and the programs that other steps use
 downloads        run      build    installs what the steps of .ci/run need
 clippy           run      build    cargo clippy
+format           run      build    cargo fmt
+ruff             run      build    lints Python files that are not exempt
+mypy             run      build    checks the types of those that are not tests
+shellcheck       run      build    lints shell scripts that are not exempt
+licences         run      build    cargo deny: licences, bans and sources; the licences of the packages of npm
+defects          run      build    the patches with planted defects still apply
+runner           run      build    the runner of these steps notices each kind of failure
 tests            run      tests    cargo test --workspace
-format           run      tests    cargo fmt
-ruff             run      tests    lints Python files that are not exempt
-mypy             run      tests    checks the types of those that are not tests
-shellcheck       run      tests    lints shell scripts that are not exempt
-licences         run      tests    cargo deny: licences, bans and sources; the licences of the packages of npm
-defects          run      tests    the patches with planted defects still apply
-runner           run      tests    the runner of these steps notices each kind of failure
 console          run      servers  the main stories of the app and the console in Chromium
 postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
 shards           run      servers  nodes that share databases: moves, outages, the console, and ledger through four faults
