@@ -175,11 +175,15 @@ async fn start(home: &Home, transcript: &Transcript, listener: &str) -> Result<N
 /// Transcripts that are played at the same time, each with a server of its own, which often waits for the disk.
 const PARALLEL: usize = 4;
 
+async fn play_each(directory: &str, play: impl AsyncFn(String, Transcript) -> Result<()>) -> Result<()> {
+    stream::iter(transcripts(directory)?.into_iter().map(Ok))
+        .try_for_each_concurrent(PARALLEL, |(name, transcript)| play(name, transcript))
+        .await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn smtp() -> Result<()> {
-    stream::iter(transcripts("transcripts")?.into_iter().map(Ok))
-        .try_for_each_concurrent(PARALLEL, |(name, transcript)| play_smtp(name, transcript))
-        .await
+    play_each("transcripts", play_smtp).await
 }
 
 async fn play_smtp(name: String, transcript: Transcript) -> Result<()> {
@@ -222,62 +226,65 @@ async fn play_smtp(name: String, transcript: Transcript) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pop3() -> Result<()> {
+    play_each("transcripts/pop3", play_pop3).await
+}
+
+async fn play_pop3(name: String, transcript: Transcript) -> Result<()> {
     let ada = format!("ada@{DOMAIN}");
-    for (name, transcript) in transcripts("transcripts/pop3")? {
-        let home = Home::empty(&[])?;
-        home.add_accounts(["ada".to_owned()]).await?;
-        let mut mailbox: Vec<_> = directives(&transcript, "message")
-            .into_iter()
-            .map(|(_, text)| text)
-            .collect();
-        home.with_store(async |store| {
-            for text in &mailbox {
-                crate::queue::append(store, &ada, text).await?;
-            }
-            Ok(())
-        })
-        .await?;
-        let node = start(&home, &transcript, "pop3").await?;
-        play(&name, &transcript, node.connect("pop3").await?, &node).await?;
-        node.stop().await?;
-        let node = Node::start(&home).await?;
-        let removed = directives(&transcript, "removed")
-            .into_iter()
-            .flat_map(|(numbers, _)| numbers);
-        let mut removed = removed.map(str::parse).collect::<Result<Vec<usize>, _>>()?;
-        removed.sort();
-        for number in removed.into_iter().rev() {
-            mailbox.remove(number - 1);
+    let home = Home::empty(&[])?;
+    home.add_accounts(["ada".to_owned()]).await?;
+    let mut mailbox: Vec<_> = directives(&transcript, "message")
+        .into_iter()
+        .map(|(_, text)| text)
+        .collect();
+    home.with_store(async |store| {
+        for text in &mailbox {
+            crate::queue::append(store, &ada, text).await?;
         }
-        let found = node.messages(&ada, PASSWORD, mailbox.len()).await;
-        for (found, text) in found.with_context(|| name.clone())?.iter().zip(mailbox) {
-            assert!(found.starts_with(text), "{name}: {}", found.escape_ascii());
-        }
-        node.stop().await?;
+        Ok(())
+    })
+    .await?;
+    let node = start(&home, &transcript, "pop3").await?;
+    play(&name, &transcript, node.connect("pop3").await?, &node).await?;
+    node.stop().await?;
+    let node = Node::start(&home).await?;
+    let removed = directives(&transcript, "removed")
+        .into_iter()
+        .flat_map(|(numbers, _)| numbers);
+    let mut removed = removed.map(str::parse).collect::<Result<Vec<usize>, _>>()?;
+    removed.sort();
+    for number in removed.into_iter().rev() {
+        mailbox.remove(number - 1);
     }
-    Ok(())
+    let found = node.messages(&ada, PASSWORD, mailbox.len()).await;
+    for (found, text) in found.with_context(|| name.clone())?.iter().zip(mailbox) {
+        assert!(found.starts_with(text), "{name}: {}", found.escape_ascii());
+    }
+    node.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn imap() -> Result<()> {
-    for (name, transcript) in transcripts("transcripts/imap")? {
-        let node = Node::new(&[]).await?;
-        play(&name, &transcript, node.connect("imap").await?, &node)
-            .await
-            .context(name)?;
-        node.stop().await?;
-    }
-    Ok(())
+    play_each("transcripts/imap", play_imap).await
+}
+
+async fn play_imap(name: String, transcript: Transcript) -> Result<()> {
+    let node = Node::new(&[]).await?;
+    play(&name, &transcript, node.connect("imap").await?, &node)
+        .await
+        .context(name)?;
+    node.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn managesieve() -> Result<()> {
-    for (name, transcript) in transcripts("transcripts/managesieve")? {
-        let home = Home::empty(&[])?;
-        home.add_accounts(["ada".to_owned()]).await?;
-        let node = start(&home, &transcript, "sieve").await?;
-        play(&name, &transcript, node.connect("sieve").await?, &node).await?;
-        node.stop().await?;
-    }
-    Ok(())
+    play_each("transcripts/managesieve", play_managesieve).await
+}
+
+async fn play_managesieve(name: String, transcript: Transcript) -> Result<()> {
+    let home = Home::empty(&[])?;
+    home.add_accounts(["ada".to_owned()]).await?;
+    let node = start(&home, &transcript, "sieve").await?;
+    play(&name, &transcript, node.connect("sieve").await?, &node).await?;
+    node.stop().await
 }

@@ -1,6 +1,6 @@
 //! A few seeds of the simulation.
 
-use std::process::Command;
+use std::{process::Command, thread};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
@@ -19,7 +19,10 @@ fn simulate(arguments: &[&str]) -> Result<String> {
 
 #[test]
 fn a_seed_has_one_event_log_whether_or_not_it_is_printed() -> Result<()> {
-    let (quiet, logged) = (simulate(&["seed", "1"])?, simulate(&["seed", "1", "--log"])?);
+    let quiet = thread::spawn(|| simulate(&["seed", "1"]));
+    let logged = simulate(&["seed", "1", "--log"])?;
+    let quiet = quiet.join().unwrap()?;
+
     assert_eq!(logged.lines().last().context("no result")?, quiet.trim_end());
     Ok(())
 }
