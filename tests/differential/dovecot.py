@@ -5,8 +5,7 @@ import shutil
 import socket
 import subprocess
 
-from postfix import free_port
-from server import PASSWORD, until
+from server import PASSWORD, free_port, until
 
 CONFIGURATION = """
 base_dir = {directory}/run

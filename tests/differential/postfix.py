@@ -7,8 +7,9 @@ example.org with a few mailboxes, no relay. What was changed beside that has its
 import os
 import pathlib
 import shutil
-import socket
 import subprocess
+
+from server import free_port
 
 MAIN = """
 compatibility_level = 3.6
@@ -71,12 +72,6 @@ virtual unix - n n - - virtual
 anvil unix - - n - 1 anvil
 postlog unix-dgram n - n - 1 postlogd
 """
-
-
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
 
 
 class Postfix:

@@ -16,7 +16,6 @@ import pathlib
 import re
 import shlex
 import smtplib
-import socket
 import socketserver
 import ssl
 import subprocess
@@ -26,7 +25,7 @@ import threading
 import time
 import urllib.request
 
-from server import Server, run_checks, until
+from server import Server, free_port, run_checks, until
 
 RULES = pathlib.Path(__file__).resolve().parents[2] / "docs/prometheus/alerts.yml"
 SECRET = "s3cr3t-of-receivers"
@@ -58,11 +57,6 @@ class Mail(socketserver.StreamRequestHandler):
                 text = b"".join(iter(self.rfile.readline, b".\r\n"))
                 self.server.got["mail"].append(email.message_from_bytes(text, policy=email.policy.default))
             self.wfile.write(planned.pop(0) if planned and line.startswith(b"RCPT") else b"250 ok\r\n")
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return listener.getsockname()[1]
 
 
 class World(contextlib.ExitStack):

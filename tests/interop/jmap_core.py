@@ -9,6 +9,7 @@ import http.server
 import json
 import os
 import queue
+import random
 import smtplib
 import ssl
 import subprocess
@@ -154,7 +155,7 @@ def subscriptions(server):
 
 def kill(server):
     """Must be the last check."""
-    client, content = user(server, "kill"), os.urandom(700_000)
+    client, content = user(server, "kill"), random.randbytes(700_000)
     subscribe(client, "/restart")
     blob = client.upload(content)["blobId"]
     server.process.kill()

@@ -8,7 +8,7 @@ import imaplib
 import io
 import json
 import mailbox
-import os
+import random
 import smtplib
 import socketserver
 import subprocess
@@ -122,7 +122,7 @@ def an_export_has_everything(server):
         imap.append("Work/2026", r"(\Seen Urgent)", None, b"Subject: Filed\r\n\r\nText\r\n")
     server.shell("sieve", "put", BOB, "mine", input="keep;")
     server.shell("contact", "add", BOB, "--last-name", "Keller")
-    basic, content = "Basic " + base64.b64encode(f"{BOB}:{PASSWORD}".encode()).decode(), os.urandom(400_000)
+    basic, content = "Basic " + base64.b64encode(f"{BOB}:{PASSWORD}".encode()).decode(), random.randbytes(400_000)
     assert rest(server, basic, "MKCOL", f"/dav/files/{BOB}/Plans")[0] == 201
     assert rest(server, basic, "PUT", f"/dav/files/{BOB}/Plans/a.bin", content, "application/octet-stream")[0] == 201
     path = server.data.parent / "bob.zip"

@@ -17,11 +17,11 @@ import sys
 import tempfile
 
 import dkim
-from server import PASSWORD, Server, run_checks, until
+from server import PASSWORD, Server, free_port, run_checks, until
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
 sys.path.append(str(TESTS / "differential"))
-from postfix import Postfix, free_port  # noqa: E402
+from postfix import Postfix  # noqa: E402
 
 ALICE = "alice@sender.example"
 

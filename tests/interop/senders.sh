@@ -8,7 +8,7 @@ serve alice@example.org bob@example.org
 
 body=$(for number in $(seq 300); do printf '.%s begins with a dot and is line %s\n' "$number" "$number"; done)
 printf 'From: a@client.example\r\nTo: alice@example.org\r\nSubject: from a file\r\n\r\n%s\r\n' "${body//$'\n'/$'\r\n'}" >"$WORK/message"
-head -c 3000000 /dev/urandom >"$WORK/attachment"
+python3 -c 'import random, sys; sys.stdout.buffer.write(random.Random(1).randbytes(3_000_000))' >"$WORK/attachment"
 
 swaks=(swaks --server 127.0.0.1 --port "$MX" --from a@client.example --helo client.example --timeout 30)
 check 'swaks in clear' "${swaks[@]}" --to alice@example.org --header 'Subject: in clear' --body "$body"

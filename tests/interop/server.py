@@ -7,6 +7,7 @@ import random
 import re
 import secrets
 import select
+import socket
 import ssl
 import subprocess
 import time
@@ -22,6 +23,14 @@ random.seed(SEED)
 def own_loopback():
     """An address for a server that needs a fixed port. It does not follow the seed, because scripts run side by side."""
     return f"127.{100 + secrets.randbelow(100)}.{secrets.randbelow(256)}.{1 + secrets.randbelow(254)}"
+
+
+def free_port(host="127.0.0.1"):
+    """A TCP port for a server that cannot take port 0. It must bind with SO_REUSEADDR, as most do."""
+    with socket.create_server((host, 0)) as listener, socket.create_connection(listener.getsockname()):
+        # This leaves the port in TIME_WAIT, so for a minute the system does not choose it for another test.
+        listener.accept()[0].close()
+        return listener.getsockname()[1]
 
 
 def stay_within_a_day():

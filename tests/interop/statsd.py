@@ -23,7 +23,7 @@ import time
 import urllib.request
 
 from jmap import Jmap
-from server import PASSWORD, Server, until
+from server import PASSWORD, Server, free_port, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PREFIX, NODE = "mail.angarium", "7"
@@ -81,12 +81,12 @@ class Daemon:
 
     def __init__(self, directory, graphite):
         modules = next(path for path in os.environ["NODE_PATH"].split(":") if (pathlib.Path(path) / "statsd").exists())
-        self.port = free_port(socket.SOCK_DGRAM)
+        self.port = free_udp_port()
         config = {
             "port": self.port,
             "address": "127.0.0.1",
             "mgmt_address": "127.0.0.1",
-            "mgmt_port": free_port(socket.SOCK_STREAM),
+            "mgmt_port": free_port(),
             "flushInterval": 1000,
             "percentThreshold": [50, 90, 99],
             "backends": ["./backends/graphite"],
@@ -102,8 +102,8 @@ class Daemon:
         )
 
 
-def free_port(kind):
-    with socket.socket(socket.AF_INET, kind) as probe:
+def free_udp_port():
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.bind(("127.0.0.1", 0))
         return probe.getsockname()[1]
 

@@ -13,7 +13,6 @@ import json
 import pathlib
 import re
 import smtplib
-import socket
 import socketserver
 import ssl
 import subprocess
@@ -27,7 +26,7 @@ import rotel
 from google.protobuf import json_format
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
-from server import PASSWORD, Server, own_loopback, run_checks, until
+from server import PASSWORD, Server, free_port, own_loopback, run_checks, until
 
 ALICE, BOB, SUBJECT = "alice@localhost", "bob@localhost", "Salaries"
 NOTHING = None
@@ -87,11 +86,6 @@ def serve(handler, **state):
 
 def stand_in(usual=response(200)):
     return serve(CollectorHandler, requests=[], received=[], answers=[], usual=usual)
-
-
-def free_port(host="127.0.0.1"):
-    with socket.create_server((host, 0)) as listener:
-        return listener.getsockname()[1]
 
 
 def settings_for(port, *more):

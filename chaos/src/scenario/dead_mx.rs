@@ -27,6 +27,7 @@ pub(super) async fn run(run: &mut Run) -> anyhow::Result<()> {
     // When nobody accepts connections and the backlog is full, further ones get no answer.
     let address = (Ipv4Addr::LOCALHOST, silent.port).into();
     let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     let listener = socket.listen(1)?;
     let backlog = (

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     sync::mpsc,
     task::JoinSet,
     time::timeout,
@@ -56,10 +56,13 @@ pub struct ReceivedMail {
 impl MailServer {
     /// A port on which nothing listens.
     pub async fn free_port() -> anyhow::Result<u16> {
-        Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-            .await?
-            .local_addr()?
-            .port())
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let address = listener.local_addr()?;
+
+        // This leaves the port in TIME_WAIT, so for a minute the system does not choose it for another test.
+        let _client = TcpStream::connect(address).await?;
+        drop(listener.accept().await?);
+        Ok(address.port())
     }
 
     /// Settings with which a server sends all mail to this port.

@@ -43,7 +43,12 @@ fn bound(table: &ListenerTable) -> usize {
 
 fn free_port() -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    listener.local_addr().unwrap().port()
+    let address = listener.local_addr().unwrap();
+
+    // This leaves the port in TIME_WAIT, so for a minute the system does not choose it for another test.
+    let _client = TcpStream::connect(address).unwrap();
+    drop(listener.accept().unwrap());
+    address.port()
 }
 
 fn connects(address: SocketAddr) -> bool {
