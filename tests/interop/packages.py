@@ -279,8 +279,10 @@ def setup_can_be_repeated_after_a_failure(work):
     with booted(work) as shell:
         shell("apt-get install -y /mnt/release/*.deb")
         assert "--domain is required" in shell("angarium setup", fails=True)
+        assert "/missing" in shell(f"{setup} --certificate /missing --key /missing", fails=True)
+        shell("test ! -e /etc/angarium; echo text >/no-pem; chmod 644 /no-pem")
         # The server must be able to read what root writes with this umask.
-        assert "/missing" in shell(f"umask 077; {setup} --certificate /missing --key /missing", fails=True)
+        assert "/no-pem" in shell(f"umask 077; {setup} --certificate /no-pem --key /no-pem", fails=True)
         assert shell("ls /etc/angarium") == ""
         shell("systemd-run --unit other python3 -m http.server 443")
         until("the other server", lambda: shell("ss -Hltn sport 443"))
