@@ -1,9 +1,6 @@
 //! Gives commands to a store and to the model.
 
-use std::{
-    collections::{HashMap, HashSet},
-    io::Write as _,
-};
+use std::{collections::HashMap, io::Write as _};
 
 use bytes::Bytes;
 use message::id::CommandId;
@@ -38,8 +35,6 @@ pub(crate) struct Runner {
     pub(crate) compares_rejected: bool,
     /// What was stored after the last command, if that was rejected.
     records: Option<StoredRecords>,
-    /// Commands whose outcomes may be in a shard that their tenant has left.
-    before_move: HashSet<CommandId>,
 }
 
 /// The keys and values of each keyspace.
@@ -67,7 +62,6 @@ impl Runner {
             runtime: runtime(),
             compares_rejected: true,
             records: None,
-            before_move: HashSet::new(),
         }
     }
 
@@ -104,11 +98,6 @@ impl Runner {
     pub(crate) fn propose(&mut self, command: Command) {
         let action = self.generator.propose(command);
         self.step(action);
-    }
-
-    /// Notes that a tenant has moved to another shard.
-    pub(crate) fn note_move(&mut self) {
-        self.before_move.extend(self.model.results.keys());
     }
 
     /// Compares everything that can be read with the model.
@@ -152,16 +141,6 @@ impl Runner {
         Some(spaces.map(|rows| rows.map(Result::unwrap).collect()).collect())
     }
 
-    /// Outcomes do not move with a tenant, so this asks all shards before it repeats an older command, as the protocols do.
-    async fn answer(&self, proposal: Proposal) -> Answer {
-        if self.before_move.contains(&proposal.id)
-            && let Some(outcome) = self.store.outcome(proposal.id).await?
-        {
-            return Ok(outcome);
-        }
-        self.store.propose(proposal).await
-    }
-
     fn step(&mut self, action: Action) {
         // Reading all records is slow. For a command without a message, it waits until the model expects a refusal.
         let mut before = self.records.take();
@@ -179,7 +158,7 @@ impl Runner {
         // As in a cluster, where commands, answers and changes travel between nodes.
         let forwarded = Proposal::new(proposal.id, proposal.at, transmitted(&proposal.command));
         let mut changes = self.store.changes();
-        let answer = transmitted(&self.runtime.block_on(self.answer(forwarded)));
+        let answer = transmitted(&self.runtime.block_on(self.store.propose(forwarded)));
         let mut announced = Vec::new();
         while let Some(Feed::Committed(group)) = changes.ready() {
             assert_eq!(transmitted(&group), group);

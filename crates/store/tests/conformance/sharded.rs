@@ -56,9 +56,6 @@ fn compare_while_moving(draws: &[Draw]) -> Coverage {
         let tenant = TenantId::new(if rng.random() { 1 } else { rng.random_range(1..4) });
         let moved = runtime.block_on(shards.move_tenant(tenant, SHARDS[rng.random_range(0..3)], &|_| {}));
         assert!(matches!(moved, Ok(_) | Err(MoveError::Refused(_))), "{moved:?}");
-        if moved.is_ok() {
-            sharded.note_move();
-        }
 
         sharded.run(part);
         whole.run(part);
