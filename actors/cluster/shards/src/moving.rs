@@ -2,12 +2,13 @@
 //!
 //! The source notes which keys are written. All records are copied, and those keys again, until few are left. Then the source holds
 //! the tenant's writes while the rest is copied, and decides the move with one commit. Objects in the bucket stay where they are.
+//! The outcomes of commands are copied too, or the target would apply a repeated command again.
 //!
 //! If this node dies, the hold ends by itself, and [`Tidier`](crate::Tidier) cancels the move or completes it.
 
 use std::{collections::BTreeSet, mem, time::Duration};
 
-use message::id::TenantId;
+use message::{id::TenantId, time::Timestamp};
 use store::{
     engine::{StoreError, Write},
     key::{Key, Keyspace},
@@ -77,6 +78,8 @@ struct Move<'m> {
     number: u32,
     source: usize,
     target: usize,
+    /// The tenant has no command with an older id.
+    since: Timestamp,
     records: u64,
     /// The last list of changed keys that was copied.
     cursor: Option<Key>,
@@ -126,6 +129,17 @@ impl Shards {
         shard: &str,
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<Moved, MoveError> {
+        self.move_since(tenant, shard, Timestamp::EPOCH, progress).await
+    }
+
+    /// Moves a tenant that has no command from before `since`, so that older outcomes need not be copied.
+    pub(crate) async fn move_since(
+        &self,
+        tenant: TenantId,
+        shard: &str,
+        since: Timestamp,
+        progress: &(dyn Fn(u64) + Sync),
+    ) -> Result<Moved, MoveError> {
         self.catch_up().await?;
         let target = self.check_move(tenant, shard)?;
         let source = self.shard_of(tenant);
@@ -143,6 +157,7 @@ impl Shards {
             number: last + 1,
             source,
             target,
+            since,
             records: 0,
             cursor: None,
             copied: Vec::new(),
@@ -214,7 +229,7 @@ impl Move<'_> {
         let source = self.shards.name(self.source).to_owned();
         self.require(self.target, MoveStep::Expect(source)).await?;
 
-        let mut rows = TenantRows::new(self.tenant, self.source);
+        let mut rows = TenantRows::new(self.tenant, self.source).with_outcomes(self.since);
         let mut last_round = Instant::now();
         while let Some(page) = rows.next(self.shards).await? {
             self.import(page).await?;

@@ -8,7 +8,7 @@ mod lanes;
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use message::id::TenantId;
+use message::{id::TenantId, time::Timestamp};
 use store::{
     command::{Batch, Command, DEFAULT_TENANT, Sweep, SweepRows},
     key::SYSTEM_TENANT,
@@ -31,6 +31,9 @@ const PARK_TIME: Duration = Duration::from_millis(10);
 
 /// How long a task for all shards waits for one other than the main one. It can be repeated, and must not hang with one shard.
 const OTHER_SHARD_LIMIT: Duration = Duration::from_secs(1);
+
+/// How far the clock of a node, which is in the ids of its commands, may be behind.
+const CLOCK_SKEW: Duration = Duration::from_mins(1);
 
 /// Is held for each task until it is answered. A task that must follow all earlier ones waits until the last copy is gone.
 pub(crate) type Era = Arc<oneshot::Sender<()>>;
@@ -173,10 +176,10 @@ impl Shards {
         };
 
         match (response, created_tenant(task)) {
-            (Response::Reply(reply @ Ok(_)), Some(tenant)) => {
+            (Response::Reply(reply @ Ok(_)), Some((tenant, created))) => {
                 let this = self.clone();
                 self.spawn(async move {
-                    this.place(tenant).await;
+                    this.place(tenant, created).await;
                     caller.answer(reply);
                 });
             }
@@ -192,7 +195,7 @@ impl Shards {
     }
 
     /// A new tenant begins in the main shard, where its name is claimed, and moves while it is empty.
-    async fn place(&self, tenant: TenantId) {
+    async fn place(&self, tenant: TenantId, created: Timestamp) {
         let Some(shard) = self
             .next_place(tenant)
             .filter(|shard| *shard != self.shard_of(tenant))
@@ -201,7 +204,10 @@ impl Shards {
         };
 
         let shard = self.name(shard);
-        if let Err(why) = self.move_tenant(tenant, shard, &|_| {}).await {
+        if let Err(why) = self
+            .move_since(tenant, shard, created - CLOCK_SKEW, &|_| {})
+            .await
+        {
             tracing::warn!(target: LOG, %tenant, shard, %why, "cannot place a new tenant; it stays where it is until `tenant move`");
         }
     }
@@ -217,8 +223,8 @@ impl Shards {
     }
 }
 
-/// The tenant that a task creates. The default one stays in the main shard.
-fn created_tenant(task: &Task) -> Option<TenantId> {
+/// The tenant that a task creates, and the time in its id. The default one stays in the main shard.
+fn created_tenant(task: &Task) -> Option<(TenantId, Timestamp)> {
     let Task::Propose(proposal) = task else {
         return None;
     };
@@ -227,7 +233,9 @@ fn created_tenant(task: &Task) -> Option<TenantId> {
         command => command,
     };
     match first {
-        Command::CreateTenant(created) if created.tenant != DEFAULT_TENANT => Some(created.tenant),
+        Command::CreateTenant(created) if created.tenant != DEFAULT_TENANT => {
+            Some((created.tenant, proposal.id.id().timestamp()))
+        }
         _ => None,
     }
 }

@@ -3,10 +3,13 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use message::id::TenantId;
+use message::{
+    id::{CommandId, Id, NodeId, TenantId},
+    time::Timestamp,
+};
 use store::{
     engine::{StoreError, Write},
-    key::{Key, KeyRange, Keyspace},
+    key::{Key, KeyRange, Keyspace, SYSTEM_TENANT, once},
     shard::{KeyHome, object_lists},
 };
 
@@ -31,6 +34,14 @@ impl TenantRows {
         }
     }
 
+    /// Adds the outcomes of the commands since a time. They name no tenant, so these are those of the whole shard.
+    pub(crate) fn with_outcomes(mut self, since: Timestamp) -> Self {
+        let first = once::result(CommandId::new(Id::compose(since, NodeId::new(0), 0)));
+        let all = KeyRange::prefix(Keyspace::Once, SYSTEM_TENANT.get().to_be_bytes());
+        self.unread.push_back(all.starting(first.bytes));
+        self
+    }
+
     /// The next page, which may be empty; `None` at the end.
     pub(crate) async fn next(&mut self, shards: &Shards) -> Result<Option<Vec<Write>>, StoreError> {
         if self.unread.is_empty() {
@@ -42,7 +53,10 @@ impl TenantRows {
         let (mut page, unread) = blocking(move || read_page(&shards, shard, unread)).await?;
         self.unread = unread;
 
-        page.retain(|row| KeyHome::of_write(row) == KeyHome::Tenant(self.tenant));
+        page.retain(|row| match KeyHome::of_write(row) {
+            KeyHome::Tenant(tenant) => tenant == self.tenant,
+            KeyHome::AnyShard => row.0.space == Keyspace::Once,
+        });
         Ok(Some(page))
     }
 }

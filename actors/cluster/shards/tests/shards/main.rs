@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use message::id::TenantId;
+use message::id::{CommandId, TenantId};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use shards::{MAIN, MoveError, ShardDatabase as _, memory::CommitFault};
 use store::{
@@ -133,6 +133,25 @@ async fn a_move_leaves_nothing_behind_and_can_be_undone() {
         };
         assert_eq!((has_rows(from), has_rows(to)), (false, true));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_that_is_repeated_after_a_move_gets_its_first_outcome() {
+    let site = Site::start(1).await;
+    let node = site.node(0);
+    let id = CommandId::from_bytes(rand::random());
+    let command = domain(TENANTS[0], "example.org");
+    let first = node.propose_as(id, command.clone()).await.unwrap();
+
+    for shard in [2, MAIN, 1] {
+        node.shards
+            .move_tenant(TENANTS[0], SHARDS[shard], &|_| {})
+            .await
+            .unwrap();
+        site.settle().await;
+        assert_eq!(node.propose_as(id, command.clone()).await.unwrap(), first);
+    }
+    node.assert_consistent();
 }
 
 #[tokio::test(flavor = "multi_thread")]

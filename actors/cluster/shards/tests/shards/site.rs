@@ -189,7 +189,11 @@ pub(crate) fn counter(store: &Store, tenant: TenantId) -> Result<i64, StoreError
 
 impl Node {
     pub(crate) async fn propose(&self, command: Command) -> Answer {
-        let id = CommandId::from_bytes(rand::random());
+        self.propose_as(CommandId::from_bytes(rand::random()), command)
+            .await
+    }
+
+    pub(crate) async fn propose_as(&self, id: CommandId, command: Command) -> Answer {
         self.store
             .propose(Proposal::new(id, Timestamp::from_secs(1), command))
             .await
