@@ -117,6 +117,7 @@ pub(crate) fn is_same(stored: &[u8], sent: &[u8]) -> bool {
         &b"Return-Path:"[..],
         b"X-Original-To:",
         b"Delivered-To:",
+        b"X-Angarium-Author:",
         b"Received:",
     ];
     let mut inside = false;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::corpus::fuzz;
 
-fn show(mut message: &[u8], properties: &[&str], limit: usize) -> JsonObject {
+pub(crate) fn show(mut message: &[u8], properties: &[&str], limit: usize) -> JsonObject {
     let arguments = json!({"fetchAllBodyValues": true, "maxBodyValueBytes": limit});
     let mut arguments = MethodArguments::new(arguments.as_object().unwrap().clone(), CreatedIds::default());
     let properties = Vec::from_iter(properties.iter().map(|name| (*name).to_owned()));

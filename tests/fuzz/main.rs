@@ -12,6 +12,8 @@ mod addresses;
 #[cfg(test)]
 mod authentication;
 #[cfg(test)]
+mod authors;
+#[cfg(test)]
 mod bdat;
 #[cfg(test)]
 mod calendars;

@@ -92,6 +92,8 @@ export interface BodyValue {
 /** What is loaded of an opened message. */
 export interface Content {
   blobId: string;
+  /** What the server has recorded at the delivery. */
+  authorProof?: { by: 'login' | 'dmarc'; domain?: string } | null;
   messageId: string[] | null;
   inReplyTo: string[] | null;
   references: string[] | null;

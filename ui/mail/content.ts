@@ -21,6 +21,7 @@ export const CONTENT = {
     'subject',
     'sentAt',
     'headers',
+    'authorProof',
     'header:Delivered-To:asText:all',
     'header:X-Original-To:asText:all',
     'header:List-Unsubscribe:asURLs',
@@ -113,7 +114,7 @@ export interface Checks {
  * What this server found out about the sender, or null if it did not check. Its Authentication-Results is above its
  * Received; what is below may be the sender's own. RFC 8601 §5
  */
-export function authentication({ headers, from }: Content): Checks | null {
+export function authentication({ headers, from, authorProof }: Content): Checks | null {
   const first = headers.find(({ name }) => /^(received|authentication-results)$/i.test(name));
   if (first?.name !== 'Authentication-Results') return null;
 
@@ -121,7 +122,8 @@ export function authentication({ headers, from }: Content): Checks | null {
     [...first.value.matchAll(new RegExp(`;\\s+${method}=pass\\s+${property}=([^\\s;]+)`, 'g'))].map(
       ([, domain]) => domain,
     );
-  const [author] = passed('dmarc', 'header.from');
+  // A message that was imported, or put into a shared folder, can have any header.
+  const author = authorProof?.domain;
   const claimed = from?.length === 1 && URL.parse(`http://${from[0].email.split('@').at(-1)}`)?.hostname;
 
   return {

@@ -129,10 +129,7 @@ impl<'h> PostHeader<'h> {
     /// The address in From, if there is exactly one.
     pub fn author(self) -> Option<EmailAddress> {
         let [value] = Vec::from_iter(self.values("from").take(2)).try_into().ok()?;
-        // A display name in another character set does no harm.
-        let [author] = authors::read(String::from_utf8_lossy(value).as_bytes())?
-            .try_into()
-            .ok()?;
+        let [author] = authors::read(value)?.try_into().ok()?;
         Some(author)
     }
 

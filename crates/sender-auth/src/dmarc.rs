@@ -2,7 +2,10 @@
 
 pub(crate) mod record;
 
-use message::submission::authors;
+use message::{
+    structure::{ImapAddress, RawText, address_list},
+    submission::authors,
+};
 
 use crate::dns::{is_within, lookup, normal_name};
 use crate::{AuthResult, Dkim, Dns, DnsFailure, RecordType, Spf};
@@ -70,12 +73,17 @@ fn names_no_domain(from: &[&[u8]]) -> bool {
         return addresses.iter().all(|it| it.domain().name().is_none());
     }
 
-    // Also with the characters that look like an at sign or a dot.
-    let text = search::decode::header_value(value);
+    // Decoding can show an address, and can hide one.
+    !may_name_domain(&search::decode::header_value(value))
+        && !may_name_domain(&String::from_utf8_lossy(value))
+}
+
+/// Also with the characters that look like an at sign or a dot.
+fn may_name_domain(text: &str) -> bool {
     let behind_at = text
         .split_once(['@', '\u{fe6b}', '\u{ff20}'])
         .map_or("", |(_, rest)| rest);
-    behind_at.is_ascii() && !behind_at.contains('.')
+    !behind_at.is_ascii() || behind_at.contains('.')
 }
 
 /// A domain in From to which a policy applies.
@@ -222,13 +230,8 @@ async fn ambiguous(dns: &impl Dns, from: &[&[u8]]) -> Dmarc {
         reason: Some("From is missing, malformed or ambiguous"),
         ..Dmarc::default()
     };
-    let text = search::decode::header_value(&from.join(&b' '));
-    for rest in text.split('@').skip(1).take(MAX_NAMED_DOMAINS) {
-        let word = rest
-            .trim_start()
-            .split(|it: char| !it.is_alphanumeric() && !"-.".contains(it))
-            .next();
-        if let Ok(author) = Author::discover(dns, &normal_name(word.unwrap_or_default())).await
+    for domain in named_domains(from) {
+        if let Ok(author) = Author::discover(dns, &domain).await
             && author.policy(dns).await == Ok(Policy::Reject)
         {
             (dmarc.domain, dmarc.policy) = (author.domain, Policy::Reject);
@@ -236,4 +239,32 @@ async fn ambiguous(dns: &impl Dns, from: &[&[u8]]) -> Dmarc {
         }
     }
     dmarc
+}
+
+/// The first domains of ambiguous From fields. Those that IMAP and JMAP show come first, so that decoys cannot displace them.
+fn named_domains(from: &[&[u8]]) -> Vec<String> {
+    let mut names = Vec::new();
+    for value in from.first().into_iter().chain(from.last()) {
+        let shown = address_list(RawText::new(value).as_bytes());
+        names.extend(shown.iter().find_map(|address| match address {
+            ImapAddress::Mailbox { host, .. } if *host != "" => Some(host.to_string()),
+            _ => None,
+        }));
+    }
+
+    let text = search::decode::header_value(&from.join(&b' '));
+    for rest in text.split('@').skip(1).take(MAX_NAMED_DOMAINS) {
+        let mut words = rest
+            .trim_start()
+            .split(|it: char| !it.is_alphanumeric() && !"-.".contains(it));
+        names.extend(words.next().map(str::to_owned));
+    }
+
+    let mut domains = Vec::new();
+    for domain in names.iter().map(|name| normal_name(name)) {
+        if !domain.is_empty() && !domains.contains(&domain) && domains.len() < MAX_NAMED_DOMAINS {
+            domains.push(domain);
+        }
+    }
+    domains
 }

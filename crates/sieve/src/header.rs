@@ -190,6 +190,14 @@ impl<'d> Header<'d> {
             .map(|address| address.parse())
     }
 
+    /// The addresses in the only From field; `None` if readers could disagree about them.
+    pub(crate) fn authors(&self) -> Option<Vec<EmailAddress>> {
+        match Vec::from_iter(self.named("From")).as_slice() {
+            [field] => authors::read(&field.unfolded()),
+            _ => None,
+        }
+    }
+
     /// Whether a field has one of these words, before any parameters and comments.
     pub(crate) fn has_word(&self, name: &str, is_wanted: impl Fn(&str) -> bool) -> bool {
         self.named(name).any(|field| {

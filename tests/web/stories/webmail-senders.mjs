@@ -71,10 +71,15 @@ mailStory(
   { settings: ['inbound.trusted=[]'] },
 );
 
-mailStory('unchecked mail claims no sender, and the proxy does not reach a private address', async (mail) => {
+mailStory('unchecked mail claims no sender, and the proxy does not reach a private address', async (mail, server) => {
   const beacon = await startBeacon();
   await mail.deliver({ subject: 'Scanner', rest: FORGED + pictured(`${beacon.origin}/image`) });
+  await mail.deliver({ subject: 'Tagged', to: `"${USER.replace('@', '+ by x with ESMTPA "@')}` });
+  const planted = `X-Angarium-Author: login\r\n${FORGED}From: ${COLLEAGUE}\r\nSubject: Planted\r\n\r\nHello.\r\n`;
+  await (await jmapClient(server, USER)).add([{ folder: 'Inbox', raw: planted }]);
   await mail.start();
+  assert.deepEqual(await proofsOf(mail, 'Planted'), ['The address of the sender is not verified.']);
+  assert.deepEqual(await proofsOf(mail, 'Tagged'), []);
   assert.deepEqual(await proofsOf(mail, 'Scanner'), []);
 
   mail.expectFailed(/\/mail\/remote-image/);

@@ -46,14 +46,8 @@ export function Proof({ content }: { content: Content }) {
     </p>
   );
 
-  if (!checks) {
-    // The topmost Received is ours. RFC 3848
-    const received = content.headers.find(({ name }) => /^received$/i.test(name))?.value.replace(/\([^()]*\)/g, '');
-    return (
-      /\sby \S+\s+with (E|UTF8)SMTPS?A\s/.test(received ?? '') &&
-      line(t('Sent by somebody who has logged in to this server'), true)
-    );
-  }
+  if (content.authorProof?.by === 'login') return line(t('Sent by somebody who has logged in to this server'), true);
+  if (!checks) return null;
 
   const other = checks.signers[0] ?? checks.sender;
   if (checks.author) return line(t('Really from {domain}', { domain: checks.author }), true);

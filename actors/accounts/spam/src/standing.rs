@@ -123,8 +123,16 @@ pub(crate) async fn save_all(node: &Node, saves: &[Save]) -> Result<(), Problem>
 /// The header section at the beginning of a message.
 #[must_use]
 pub fn header_of(beginning: &[u8]) -> &[u8] {
-    let end = memchr::memmem::find(beginning, b"\r\n\r\n").map_or(beginning.len(), |end| end + 2);
-    beginning.split_at(end).0
+    if let Some(end) = memchr::memmem::find(beginning, b"\r\n\r\n") {
+        return beginning.split_at(end + 2).0;
+    }
+    if beginning.len() < crate::HEADER_OCTETS {
+        return beginning;
+    }
+
+    // The last field may be cut: `ceo@bank.example` can be the beginning of another domain.
+    let last = split_header(beginning).last().unwrap_or_default();
+    beginning.split_at(beginning.len() - last.len()).0
 }
 
 /// The addresses in the header fields with one of these names.
@@ -145,8 +153,7 @@ pub fn addresses_in(header: &[u8], names: &[&str]) -> Vec<EmailAddress> {
 /// The address in From, unless there are several: only one can be proven.
 #[must_use]
 pub fn only_author(header: &[u8]) -> Option<EmailAddress> {
-    let [author] = addresses_in(header, &["from"]).try_into().ok()?;
-    Some(author)
+    message::list::PostHeader(header).author()
 }
 
 /// Whether a header names, in In-Reply-To, a recent message in the Sent mailbox of an account. Blocks.

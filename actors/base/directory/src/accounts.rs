@@ -34,7 +34,7 @@ use super::{
     listing::Listing,
     new_password::NewPassword,
     profiles::{self, FullName},
-    require_format_level, suspended,
+    require_format_level, succession, suspended,
     tenants::{changed_limits, create, limit_options, prepare},
 };
 
@@ -194,7 +194,7 @@ pub async fn delete(context: &AdminContext, address: &EmailAddress) -> Result<()
     Ok(())
 }
 
-/// Removes an account from its mailing lists, and returns the command that deletes it.
+/// Removes an account from its mailing lists and aliases, and returns the command that deletes it.
 ///
 /// # Errors
 /// When it is under a legal hold, or the store cannot be written.
@@ -210,6 +210,7 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
     if is_retired.await?.is_none() {
         crate::lists::leave_all(context, tenant, &address).await?;
     }
+    succession::vacate(context, tenant, id, &address, None).await?;
     Ok(Command::DeleteAccount(DeleteAccount {
         tenant,
         account: id,
@@ -348,6 +349,9 @@ impl Operation for AccountAdd {
             let (password, mut notes) = password.stored(&at).await?;
             notes
                 .notes
+                .extend(succession::hand_over(&at, &address, None).await?);
+            notes
+                .notes
                 .extend(add_with_domain(&at, address, password, profile).await?);
             Ok(notes)
         };
@@ -378,6 +382,10 @@ pub async fn check_new(
     match find_domain(context, domain).await {
         Ok((tenant, _)) => context.read(move |store| check_room(store, tenant)).await?,
         Err(_) => what += &format!(" and the new domain {domain}"),
+    }
+    let ended = succession::count(context, address).await?;
+    if ended > 0 {
+        what += &format!(", and take its address out of {ended} aliases, catch-alls and identities");
     }
     Ok(what)
 }
@@ -635,9 +643,11 @@ impl Operation for AccountDelete {
 
         let at = context.clone();
         let work = async move {
+            let mut notes = Vec::new();
             if is_kept {
                 deleted::retire(&at, &account).await?;
             } else {
+                notes = succession::vacate(&at, account.tenant, account.id, &address, None).await?;
                 delete(&at, &address).await?;
             }
 
@@ -647,7 +657,10 @@ impl Operation for AccountDelete {
                 .is_ok_and(|(_, domain)| domain.addresses == 0);
             let note =
                 format!("{name} has no address left, and stays a local domain until domain delete {name}");
-            Ok(Notes::from(Vec::from_iter(is_empty.then_some(note))))
+            if is_empty {
+                notes.push(note);
+            }
+            Ok(Notes::from(notes))
         };
         let touches = usize::try_from(messages.saturating_add(1)).unwrap_or(usize::MAX);
         change.touching(touches).make(context, work).await
@@ -709,6 +722,14 @@ pub struct AccountSuspend {
     /// Also refuse new mail for it; without this it is accepted and kept
     #[serde(default)]
     refuse_mail: bool,
+}
+
+impl AccountSuspend {
+    /// The account that is to be suspended.
+    #[must_use]
+    pub const fn address(&self) -> &EmailAddress {
+        &self.address.0
+    }
 }
 
 impl Operation for AccountSuspend {

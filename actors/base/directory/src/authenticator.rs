@@ -35,7 +35,10 @@ use self::{
     permits::{LoginPermits, PermitLimits},
 };
 pub use self::{permits::LoginPermit, verified::VerifiedPasswords};
-use crate::{Credentials, Directory, ldap};
+use crate::{
+    Credentials, Directory,
+    ldap::{self, BindAnswer},
+};
 
 /// One permit in so many is reserved for addresses from which the account has logged in before.
 const RESERVED_SHARE: u32 = 4;
@@ -111,7 +114,7 @@ enum Checked {
     /// With what the password matches, if it is the right one.
     Hashed(Option<Reference>),
     /// With the answer of the directory.
-    Bound(Reference, Result<bool, String>),
+    Bound(Reference, Result<BindAnswer, String>),
 }
 
 /// The result of verifying a password.
@@ -463,7 +466,8 @@ impl State {
             Checked::Bound(reference, answer) => {
                 self.binds.finish(reference.account, &password, &answer);
                 match answer {
-                    Ok(is_right) => is_right.then_some(reference),
+                    Ok(BindAnswer::Accepted) => Some(reference),
+                    Ok(BindAnswer::Wrong | BindAnswer::Barred) => None,
                     Err(_) => return reply.send(PasswordResult::Busy),
                 }
             }
@@ -502,7 +506,7 @@ impl State {
 }
 
 async fn bind(reference: Reference, entry: Arc<LdapEntry>, password: Secret) -> Checked {
-    let answer = ldap::check_password(&entry.directory, &entry.name, password.expose()).await;
+    let answer = ldap::try_password(&entry.directory, &entry.name, password.expose()).await;
     if let Err(why) = &answer {
         tracing::warn!(target: "angarium::authenticator", directory = entry.source, why, "cannot check a password at the LDAP directory");
     }

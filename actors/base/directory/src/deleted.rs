@@ -17,7 +17,7 @@ use crate::{
     accounts::{FoundAccount, domain_of_account},
     argument, commit,
     domains::{commit_address, foreign},
-    lists, suspended,
+    lists, succession, suspended,
 };
 
 /// A deleted account.
@@ -200,7 +200,8 @@ impl Operation for AccountUndelete {
             deleted,
             state,
         } = found;
-        let address = self.new_address.map_or(deleted.account.address, |it| it.0);
+        let former = deleted.account.address;
+        let address = self.new_address.map_or_else(|| former.clone(), |it| it.0);
         let wanted = address.clone();
         context
             .read(move |store| check_free(&store.snapshot(), tenant, id, &wanted))
@@ -227,13 +228,27 @@ impl Operation for AccountUndelete {
         let at = context.clone();
         let work = async move {
             access::end_sessions(&at, tenant, Some(id)).await?;
-            let undelete = UndeleteAccount {
+            let mut notes = succession::hand_over(&at, &address, Some(id)).await?;
+            if former.lookup_key() != address.lookup_key() {
+                notes.extend(succession::vacate(&at, tenant, id, &former, Some(address.clone())).await?);
+            }
+
+            let joining = address.clone();
+            let read =
+                at.read(move |store| lists::rejoining(&store.snapshot(), tenant, &joining, deleted.lists));
+            let (mut commands, lost) = read.await?;
+            notes.extend(lost);
+
+            // The record of its lists ends with the last command, so after a kill a repetition still finds it.
+            commands.push(Command::UndeleteAccount(UndeleteAccount {
                 tenant,
                 account: id,
                 address: address.clone(),
-            };
-            commit_address(&at, Command::UndeleteAccount(undelete), &address).await?;
-            Ok(Notes::from(lists::rejoin(&at, &address, deleted.lists).await))
+            }));
+            for part in commands.rchunks(MAX_BATCH).rev() {
+                commit_address(&at, Command::Batch(Batch(part.to_vec())), &address).await?;
+            }
+            Ok(Notes::from(notes))
         };
         change.make(context, work).await
     }
@@ -280,11 +295,22 @@ impl Operation for AccountPurge {
 
         let at = context.clone();
         let work = async move {
+            let mut notes = Vec::new();
             for deleted in found {
+                notes.extend(
+                    succession::vacate(
+                        &at,
+                        deleted.tenant,
+                        deleted.id,
+                        &deleted.deleted.account.address,
+                        None,
+                    )
+                    .await?,
+                );
                 let purge = at.read(move |store| deleted.purge(&store.snapshot())).await?;
                 commit(&at, purge).await?;
             }
-            Ok(Notes::default())
+            Ok(Notes::from(notes))
         };
         change.make(context, work).await
     }

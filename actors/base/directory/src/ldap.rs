@@ -11,6 +11,25 @@ use tokio::task::JoinSet;
 /// invalidCredentials. Active Directory also sends it for an account that is disabled, locked or expired. RFC 4511 §A.2
 const INVALID_CREDENTIALS: u32 = 49;
 
+/// What a directory says about a password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BindAnswer {
+    Accepted,
+    Wrong,
+    /// The account is locked, disabled or expired, or must change its password. That may be right, and may work soon.
+    Barred,
+}
+
+impl BindAnswer {
+    /// Active Directory gives its reason as in `AcceptSecurityContext error, data 775, v1db1`. That of a wrong password is 52e.
+    fn of_refusal(text: &str) -> Self {
+        match text.split_once(", data ") {
+            Some((_, reason)) if !reason.starts_with("52e") => Self::Barred,
+            _ => Self::Wrong,
+        }
+    }
+}
+
 /// A connection, which is closed when it is dropped.
 pub struct LdapConnection {
     /// For requests.
@@ -60,17 +79,22 @@ impl LdapConnection {
         if let (Some(name), Some(password)) = (&config.bind_dn, &config.password) {
             let password =
                 read_secret(password).map_err(|why| format!("cannot read the password of bind_dn: {why}"))?;
-            if !connection.bind(config, name, &password).await? {
+            if connection.bind(config, name, &password).await? != BindAnswer::Accepted {
                 return Err(format!("the directory refuses the password of {name}"));
             }
         }
         Ok(connection)
     }
 
-    async fn bind(&mut self, config: &DirectoryConfig, name: &str, password: &str) -> Result<bool, String> {
+    async fn bind(
+        &mut self,
+        config: &DirectoryConfig,
+        name: &str,
+        password: &str,
+    ) -> Result<BindAnswer, String> {
         // Without a password, a bind is anonymous, and may succeed. RFC 4513 §5.1.2
         if name.is_empty() || password.is_empty() || password.contains('\0') {
-            return Ok(false);
+            return Ok(BindAnswer::Wrong);
         }
 
         let result = self
@@ -80,8 +104,8 @@ impl LdapConnection {
             .await;
         let result = result.map_err(|why| format!("the bind has no answer: {why}"))?;
         match result.rc {
-            0 => Ok(true),
-            INVALID_CREDENTIALS => Ok(false),
+            0 => Ok(BindAnswer::Accepted),
+            INVALID_CREDENTIALS => Ok(BindAnswer::of_refusal(&result.text)),
             _ => Err(format!("the bind has failed: {result}")),
         }
     }
@@ -92,8 +116,16 @@ impl LdapConnection {
 /// # Errors
 /// When the directory cannot tell.
 pub async fn check_password(config: &DirectoryConfig, name: &str, password: &[u8]) -> Result<bool, String> {
+    Ok(try_password(config, name, password).await? == BindAnswer::Accepted)
+}
+
+pub(crate) async fn try_password(
+    config: &DirectoryConfig,
+    name: &str,
+    password: &[u8],
+) -> Result<BindAnswer, String> {
     let Ok(password) = str::from_utf8(password) else {
-        return Ok(false);
+        return Ok(BindAnswer::Wrong);
     };
     LdapConnection::open(config)
         .await?

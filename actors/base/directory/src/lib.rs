@@ -26,6 +26,7 @@ pub mod profiles;
 pub mod rename;
 pub mod script_failures;
 pub mod snapshot;
+pub mod succession;
 pub mod suppressions;
 pub mod suspended;
 pub mod tenants;
@@ -57,6 +58,7 @@ pub use self::keeper::{Args, DirectoryKeeper, Msg, publish, publish_if};
 pub use self::snapshot::{
     Credentials, DirectorySnapshot, DirectoryTenant, LocalUsers, Resolution, Routes, SenderRight,
     SenderScope, Tenants,
+    vouching::{WOULD_VOUCH, has_unproven_author},
 };
 
 /// The keeper with its node.

@@ -4,6 +4,7 @@
 pub mod members;
 pub mod settings;
 
+use crate::snapshot::vouching::is_same_organization;
 use config::{Config, Feature, HttpsUrl};
 use message::{
     AccountId, EmailAddress, ReversePath, TenantId,
@@ -189,7 +190,12 @@ impl KnownList {
     fn would_vouch_for(&self, directory: &DirectorySnapshot, post: &ListPost<'_>) -> bool {
         let is_related = |author: EmailAddress| {
             let [one, other] = [&author, &self.address].map(|it| format!(".{}", it.domain()));
-            one.ends_with(&other)
+            author
+                .domain()
+                .name()
+                .zip(self.address.domain().name())
+                .is_some_and(|(one, other)| is_same_organization(one, other))
+                || one.ends_with(&other)
                 || other.ends_with(&one)
                 || directory.own_domain(self.tenant, &author).is_some()
         };
@@ -310,12 +316,14 @@ pub(crate) fn leaving(
     Ok((former, replacing(view, tenant, address, None)?))
 }
 
-/// Undoes [`leaving`]. Returns a note for each list where that has failed.
-pub(crate) async fn rejoin(
-    context: &AdminContext,
+/// The commands that undo [`leaving`], and a note for each list that is gone. Blocks.
+pub(crate) fn rejoining(
+    view: &View,
+    tenant: TenantId,
     address: &EmailAddress,
     former: Vec<FormerMembership>,
-) -> Vec<String> {
+) -> Result<(Vec<Command>, Vec<String>), Problem> {
+    let mut commands = Vec::new();
     let mut notes = Vec::new();
     for FormerMembership {
         list,
@@ -323,26 +331,30 @@ pub(crate) async fn rejoin(
         is_moderator,
     } in former
     {
-        let joined = async {
-            let known = KnownList::find(context, &list).await?;
-            let mut after = known.settings.clone();
-            if is_moderator && !after.moderators.contains(address) {
-                after.moderators.push(address.clone());
-            }
-
-            let mut commands = vec![known.revised(after)];
-            if let Some(member) = member {
-                let address = address.clone();
-                commands.push(Command::Save(known.saving(&ListMember { address, ..member })?));
-            }
-            crate::commit(context, Command::Batch(Batch(commands))).await?;
-            Ok::<_, Problem>(())
+        let found = directory::address(view, tenant, &list.lookup_key())?;
+        let Some(AddressOwner::List(settings)) = found.map(|it| it.owner) else {
+            notes.push(format!(
+                "it is not back on the list {list}, which no longer exists"
+            ));
+            continue;
         };
-        if let Err(why) = joined.await {
-            notes.push(format!("it is not back on the list {list}: {why}"));
+        let known = KnownList {
+            tenant,
+            address: list,
+            settings: *settings,
+        };
+
+        let mut after = known.settings.clone();
+        if is_moderator && !after.moderators.contains(address) {
+            after.moderators.push(address.clone());
+        }
+        commands.push(known.revised(after));
+        if let Some(member) = member {
+            let address = address.clone();
+            commands.push(Command::Save(known.saving(&ListMember { address, ..member })?));
         }
     }
-    notes
+    Ok((commands, notes))
 }
 
 /// Removes an address from the members and moderators of all lists of a tenant.

@@ -111,6 +111,10 @@ impl AccountRename {
         }
         let at = context.clone();
         let work = async move {
+            notes
+                .notes
+                .extend(crate::succession::hand_over(&at, &to, Some(renaming.command.account)).await?);
+
             let mut commands = renaming.lists;
             commands.insert(0, Command::RenameAccount(renaming.command));
             commands.extend(more);

@@ -10,6 +10,7 @@ mod parts;
 mod policy;
 mod resolve;
 mod return_path;
+pub(crate) mod vouching;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -127,6 +128,8 @@ struct DirectoryAccount {
     /// Whether it has a quota.
     is_limited: bool,
     profile: Arc<Profile>,
+    /// Random, and new whenever its records are read again.
+    revision: u64,
 }
 
 /// The passwords of an account.
@@ -289,6 +292,23 @@ impl DirectorySnapshot {
         self.imported_hashes == 0 && self.outside_passwords == 0
     }
 
+    /// The passwords of an account, even if it is suspended.
+    pub fn credentials(&self, account: AccountId) -> Option<&Arc<Credentials>> {
+        self.accounts.get(&account).map(|account| &account.credentials)
+    }
+
+    /// Changes with every change of an account, such as a suspension that has ended meanwhile.
+    pub(crate) fn revision(&self, account: AccountId) -> Option<u64> {
+        self.accounts.get(&account).map(|account| account.revision)
+    }
+
+    /// The lookup key of each single address that an account may send as besides its own.
+    pub(crate) fn identities(&self) -> impl Iterator<Item = (AccountId, &str)> {
+        self.accounts
+            .iter()
+            .flat_map(|(id, account)| account.addresses.iter().skip(1).map(|key| (*id, key.as_str())))
+    }
+
     /// The profile of an account.
     pub fn profile(&self, account: AccountId) -> Option<&Profile> {
         self.accounts.get(&account).map(|account| &*account.profile)
@@ -297,6 +317,11 @@ impl DirectorySnapshot {
     /// The full name of an account, if it has one.
     pub fn name(&self, account: AccountId) -> Option<&str> {
         Some(self.profile(account)?.name.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// The accounts and groups of all tenants, in no order.
+    pub fn account_ids(&self) -> impl Iterator<Item = AccountId> {
+        self.accounts.keys().copied()
     }
 
     /// The accounts and groups of a tenant, in no order.
@@ -352,27 +377,23 @@ impl DirectorySnapshot {
             return false;
         }
 
-        // A tagged address may be an account or alias itself.
-        let found = self.find_untagged(address);
-        let key = match &found {
-            Some((owned, _)) => owned.lookup_key(),
-            None => address.base().lookup_key(),
-        };
-        let is_identity = account
-            .addresses
-            .iter()
-            .any(|own| *own == key || *own == address.lookup_key());
-        if is_identity || account.domains.contains(domain) {
-            return true;
+        // An identity also covers the addresses that only a tag or an alias domain sets apart.
+        let found = self.owner(address);
+        let meant = found
+            .as_ref()
+            .map_or_else(|| address.base(), |(owned, _)| owned.clone());
+        let in_main_domain = self.in_main_domain(&meant).filter(|_| found.is_none());
+        for it in [address, &meant].into_iter().chain(&in_main_domain) {
+            let has_domain = account.domains.contains(it.domain().name().unwrap_or(domain));
+            if has_domain || account.addresses.contains(&it.lookup_key()) {
+                return true;
+            }
         }
 
         match found {
             Some((_, AddressOwner::Account(other))) => self.may_send_as_group(id, *other),
             Some((alias, AddressOwner::Alias(_))) => self.local_user(&alias) == Some(id),
-            Some((_, AddressOwner::List(_))) => false,
-            None => self
-                .in_main_domain(address)
-                .is_some_and(|address| self.may_send_as(id, &address)),
+            Some((_, AddressOwner::List(_))) | None => false,
         }
     }
 

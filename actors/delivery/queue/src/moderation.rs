@@ -4,7 +4,7 @@
 use config::{Config, print_duration};
 use directory::{Directory, lists::KnownList};
 use message::{EmailAddress, MessageId, Timestamp, dsn::EnhancedCode};
-use operation_schema::{Octets, Problem, Server, Spec, Time};
+use operation_schema::{Octets, Problem, Scope, Server, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -59,7 +59,7 @@ pub struct HeldPost {
     message: String,
     /// The return path.
     pub sender: String,
-    /// The subject.
+    /// In a list, empty without one of the scopes queue:read and accounts:write.
     pub subject: String,
     arrived: Time,
     size: Octets,
@@ -161,7 +161,7 @@ impl Operation for MailingListHeld {
     const SPEC: Spec = Spec::read("mailing-list held");
     type Answer = Vec<HeldPost>;
 
-    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let (list, limit) = (
             KnownList::find(context, &self.address).await?,
             self.limit.unwrap_or(1000),
@@ -177,7 +177,14 @@ impl Operation for MailingListHeld {
             }
             Ok::<_, ReadError>(held)
         });
-        held.await
+        let mut held = held.await?;
+
+        // As in trails, the help desk sees no subjects. Whoever decides about a post needs them.
+        let scopes = call.caller.scopes;
+        if !scopes.has(Scope::QueueRead) && !scopes.has(Scope::AccountsWrite) {
+            held.iter_mut().for_each(|post| post.subject.clear());
+        }
+        Ok(held)
     }
 }
 

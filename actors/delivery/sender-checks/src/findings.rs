@@ -28,6 +28,10 @@ impl Findings {
             .filter(|dkim| dkim.outcome == AuthResult::Pass);
         let mut proven = Vec::from_iter(signers.map(|dkim| dkim.domain.to_lowercase()));
         proven.extend((results.spf.outcome == AuthResult::Pass).then(|| results.spf.domain.to_lowercase()));
+        // Nothing proves an author about whom readers disagree.
+        if results.dmarc.outcome == AuthResult::PermError {
+            proven.clear();
+        }
 
         Self {
             proven_domains: Some(proven),

@@ -3,9 +3,11 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
-use directory::{DirectorySnapshot, Routes};
+use directory::{DirectorySnapshot, Routes, WOULD_VOUCH, has_unproven_author};
 use dkim::MessageSigner;
-use message::{BodyKind, CommandId, DomainName, EmailAddress, MessageId, Timestamp, envelope::Notify};
+use message::{
+    BodyKind, CommandId, DomainName, EmailAddress, MessageId, ReversePath, Timestamp, envelope::Notify,
+};
 use operation_schema::Problem;
 use sender_checks::Findings;
 use smtp::{MailTransaction, SmtpReply, reply::table};
@@ -14,7 +16,8 @@ use store::{
     command::{Accept, Addressee, Batch, Command, Proposal, Spooled},
     propose::ProposeError,
     record::{
-        spool::{Arrival, Priority, Route},
+        reason::{Reason, ReasonKind},
+        spool::{Arrival, Priority, RecipientNumber, Route},
         trail::MAX_TRAIL_RECIPIENTS,
     },
 };
@@ -23,6 +26,7 @@ use supervision::ActorError;
 use super::{
     SmtpSession,
     body::{Body, Writing},
+    new_recipients::{MAX_HELD, hold},
     quota::not_sent,
 };
 
@@ -44,6 +48,8 @@ pub(super) struct CheckedMessage {
     pub(super) spooled: Spooled,
     /// Its text. It must be kept until the store has answered the command.
     blob: PendingBlob,
+    /// Recipients that are held, because forwarding would vouch for the author.
+    not_forwarded: Vec<RecipientNumber>,
 }
 
 impl SmtpSession {
@@ -53,20 +59,31 @@ impl SmtpSession {
         actor: String,
         extra_commands: Option<ExtraCommands>,
     ) -> Result<SmtpReply, ActorError> {
-        let CheckedMessage { mut spooled, blob } = match self.complete().await? {
+        let CheckedMessage {
+            mut spooled,
+            blob,
+            not_forwarded,
+        } = match self.complete().await? {
             Checked::Passed(checked) => *checked,
             Checked::Refused(reply) => return Ok(reply),
         };
         let mut extra = extra_commands.map(|make| make(&mut spooled));
-        if spooled.arrival.login.is_some() {
-            let holds = match Box::pin(self.hold_new_recipients(&mut spooled, &actor)).await {
+        let holds = if spooled.arrival.login.is_some() {
+            match Box::pin(self.hold_new_recipients(&mut spooled, &actor)).await {
                 Ok(holds) => holds,
                 Err(reply) => return Ok(reply),
-            };
-            if !holds.is_empty() {
-                let (_, commands) = extra.get_or_insert_with(|| (self.parts.node.ids.id(), Vec::new()));
-                commands.extend(holds);
             }
+        } else {
+            hold(
+                &spooled,
+                not_forwarded,
+                &Reason::new(ReasonKind::Refused, WOULD_VOUCH),
+                &actor,
+            )
+        };
+        if !holds.is_empty() {
+            let (_, commands) = extra.get_or_insert_with(|| (self.parts.node.ids.id(), Vec::new()));
+            commands.extend(holds);
         }
 
         let message = spooled.message;
@@ -167,10 +184,41 @@ impl SmtpSession {
             }
         }
 
+        let mut not_forwarded = Vec::new();
         if let Some(header) = &writing.post_header {
             Box::pin(self.check_post(&spooled, &header.bytes)).await?;
+            not_forwarded = self.check_forwarding(&mut spooled, &header.bytes)?;
         }
-        Ok(CheckedMessage { spooled, blob })
+        Ok(CheckedMessage {
+            spooled,
+            blob,
+            not_forwarded,
+        })
+    }
+
+    /// Returns the recipients to hold. There is one reply for all, so the message is refused only if it could reach none.
+    fn check_forwarding(
+        &self,
+        spooled: &mut Spooled,
+        header: &[u8],
+    ) -> Result<Vec<RecipientNumber>, SmtpReply> {
+        if !has_unproven_author(&spooled.screening, &spooled.reverse_path, header) {
+            return Ok(Vec::new());
+        }
+
+        let mut stopped = self.directory().avoid_vouching(spooled, header);
+        // Nobody would learn of a bounce that is refused.
+        if stopped.len() == spooled.recipients.len() && spooled.reverse_path != ReversePath::Null {
+            return Err(SmtpReply::new("550 5.7.26", &format!("Refused: {WOULD_VOUCH}")));
+        }
+        if stopped.len() > MAX_HELD || spooled.screening.quarantine.is_some() {
+            spooled
+                .screening
+                .quarantine
+                .get_or_insert_with(|| WOULD_VOUCH.to_owned());
+            stopped.clear();
+        }
+        Ok(stopped)
     }
 
     /// The DKIM-Signature fields of the message, with the keys of its author's domain.

@@ -14,10 +14,7 @@ use message::{
 use sender_checks::HeaderCleaner;
 use smtp::{Mode, SmtpReply, reply::table};
 use spam_signals::Examiner;
-use store::{
-    blob::{BlobError, BlobWriter},
-    record::spool::Route,
-};
+use store::blob::{BlobError, BlobWriter};
 use telemetry::SECURITY_SENDERS_FORGED;
 
 use super::{
@@ -49,13 +46,13 @@ pub(super) struct Writing {
     cleaner: Option<HeaderCleaner>,
     /// The domain of From in a submitted message.
     pub(super) author: Option<DomainName>,
-    /// For a post to a mailing list.
+    /// For a post to a mailing list, and for mail from outside that is passed on.
     pub(super) post_header: Option<PostHeader>,
     /// Recorded in the history of the message.
     pub(super) verdict: Option<&'static str>,
 }
 
-/// The header section of a post to a mailing list, as far as it has arrived.
+/// The header section of a message, as far as it has arrived.
 #[derive(Default)]
 pub(super) struct PostHeader {
     pub(super) bytes: Vec<u8>,
@@ -167,7 +164,8 @@ impl SmtpSession {
                 .map(Box::new),
             cleaner: self.screener().map(|_| HeaderCleaner::default()),
             author: None,
-            post_header: self.is_post().then(PostHeader::default),
+            post_header: (self.is_post() || (self.screener().is_some() && self.has_remote_recipient()))
+                .then(PostHeader::default),
             verdict: None,
         };
         self.body = Some(Body::Writing(Box::new(writing)));
@@ -189,13 +187,19 @@ impl SmtpSession {
 
     /// Whether the message gets DKIM signatures: it was submitted, and is for another server or a mailing list.
     fn is_to_be_signed(&self) -> bool {
-        let server = &self.state.server;
-        let is_remote = |(_, route): &(_, Route)| route.remote_domain().is_some();
-        let has_remote_recipient = server.transaction().is_some_and(|transaction| {
-            let mut recipients = transaction.recipients.iter();
-            recipients.any(|recipient| recipient.route.iter().any(is_remote))
-        });
-        server.settings().mode == Mode::Submission && (has_remote_recipient || self.is_post())
+        self.state.server.settings().mode == Mode::Submission
+            && (self.has_remote_recipient() || self.is_post())
+    }
+
+    fn has_remote_recipient(&self) -> bool {
+        let Some(transaction) = self.state.server.transaction() else {
+            return false;
+        };
+        let mut routes = transaction
+            .recipients
+            .iter()
+            .flat_map(|recipient| &recipient.route);
+        routes.any(|(_, route)| route.remote_domain().is_some())
     }
 
     /// What repairs the end of the header section. Nothing does in strict mode, or in a binary message.

@@ -23,7 +23,7 @@ use telemetry::LIMITS_HELD_RECIPIENTS;
 use super::SmtpSession;
 
 /// Recipients of one message that can be held. The batch also has the message and what its client has added.
-const MAX_HELD: usize = MAX_BATCH - 16;
+pub(super) const MAX_HELD: usize = MAX_BATCH - 16;
 
 impl SmtpSession {
     /// Counts the new recipients of a submitted message. Returns the commands that hold those above the limit.
@@ -67,17 +67,7 @@ impl SmtpSession {
             ReasonKind::RateLimit,
             format!("{name} has written to more than {most} new recipients in a day"),
         );
-        let hold = |recipient| Settle {
-            tenant: spooled.tenant,
-            message: spooled.message,
-            recipient,
-            attempt: 1,
-            settlement: Settlement::Held { why: why.clone() },
-            route: None,
-            actor: actor.to_owned(),
-            accept: None,
-        };
-        Ok(held.into_iter().map(hold).map(Command::Settle).collect())
+        Ok(hold(spooled, held, &why, actor))
     }
 
     /// The recipients on other servers that the account does not know.
@@ -103,6 +93,26 @@ impl SmtpSession {
             table::LOCAL_ERROR
         })
     }
+}
+
+/// The commands that hold recipients of a message as it is accepted.
+pub(super) fn hold(
+    spooled: &Spooled,
+    recipients: Vec<RecipientNumber>,
+    why: &Reason,
+    actor: &str,
+) -> Vec<Command> {
+    let held = recipients.into_iter().map(|recipient| Settle {
+        tenant: spooled.tenant,
+        message: spooled.message,
+        recipient,
+        attempt: 1,
+        settlement: Settlement::Held { why: why.clone() },
+        route: None,
+        actor: actor.to_owned(),
+        accept: None,
+    });
+    held.map(Command::Settle).collect()
 }
 
 /// Blocks.

@@ -93,6 +93,10 @@ impl SmtpSession {
             Resolution::AliasLoop | Resolution::Unreadable => return Err(table::LOCAL_ERROR),
         };
 
+        if self.login().is_none() && passes_route_on(&address, &routes) {
+            return Err(table::RELAY_DENIED);
+        }
+
         let screening_tenant = tenant.or(forwarding_tenant).unwrap_or(DEFAULT_TENANT);
         self.screen_recipient(screening_tenant, &address).await?;
 
@@ -297,4 +301,13 @@ impl SmtpSession {
             _ => Ok(()),
         }
     }
+}
+
+/// Whether the next server would get a local part of the client that names a further address, as in `dave%remote.example`. A server
+/// trusts its backup MX or gateway, and would send such mail on: together they would be an open relay.
+fn passes_route_on(named: &EmailAddress, routes: &Routes) -> bool {
+    named.local().as_str().contains(['%', '!', '@'])
+        && routes
+            .iter()
+            .any(|(to, route)| route.remote_domain().is_some() && to.local() == named.local())
 }

@@ -189,7 +189,7 @@ impl State {
         let read = context.read(move |store| {
             let view = store.snapshot();
             let mut removal = expired(&view, &directory, &config, now)?;
-            removal.purges = undelete::expired_accounts(&view, &config, now)?;
+            removal.purges = undelete::expired_accounts(&view, &directory, &config, now)?;
             // While the clock may be wrong, nothing is removed for its age.
             if !removal.is_empty() && !retention.is_trusted(now, tick, &view) {
                 removal = Removal::default();

@@ -45,6 +45,7 @@ pub(crate) async fn follow_settings(context: &AdminContext, directory: &Director
 /// The commands that delete for good the accounts which have waited long enough, unless they are under a legal hold. Blocks.
 pub(crate) fn expired_accounts(
     view: &View,
+    directory: &Directory,
     config: &Config,
     now: Timestamp,
 ) -> Result<Vec<Command>, Problem> {
@@ -53,6 +54,7 @@ pub(crate) fn expired_accounts(
         if found.deleted.at + config.store.undelete_accounts <= now
             && holds(view, found.tenant)?.on(&[found.id]).is_none()
         {
+            commands.extend(found.vacate(view, &directory.snapshot())?);
             commands.push(found.purge(view)?);
         }
     }

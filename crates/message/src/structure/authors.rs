@@ -6,7 +6,7 @@ use super::budget::ParseBudget;
 use super::envelope::ImapAddress;
 use super::tokens::Cursor;
 use super::{MAX_FIELD, addresses};
-use crate::{EmailAddress, submission};
+use crate::submission::authors::{repaired, shows_exactly};
 
 const AUTHOR_FIELDS: [&[u8]; 5] = [b"from", b"sender", b"reply-to", b"resent-from", b"resent-sender"];
 
@@ -29,8 +29,18 @@ pub fn field_addresses(name: &[u8], value: &[u8]) -> Vec<ImapAddress> {
 
 /// Parses the authors in `value` and appends them to `list`. An ambiguous value is shown with all that it has.
 pub(super) fn append(value: &[u8], list: &mut Vec<ImapAddress>, budget: &mut ParseBudget) {
+    let Some((author, regular)) = repaired(value) else {
+        return addresses::append(value, list, budget);
+    };
+
+    // The smallest repair that shows the author keeps most of the name.
     let quoted = with_quoted_name(value);
-    addresses::append(quoted.as_deref().unwrap_or(value), list, budget);
+    let gentle = quoted.as_deref().unwrap_or(value);
+    if shows_exactly(gentle, &[author]) {
+        addresses::append(gentle, list, budget);
+    } else {
+        addresses::append(&regular, list, budget);
+    }
 }
 
 /// `"name" <address>` for a value with one author whose name should have been in quotes.
@@ -43,11 +53,6 @@ fn with_quoted_name(value: &[u8]) -> Option<Vec<u8>> {
     let is_group = cursor.peek() == Some(b':') && bracketed.contains(&b';');
     let is_comment = memrchr(b'(', name) > memrchr(b')', name) && bracketed.contains(&b')');
     if is_regular || is_group || is_comment {
-        return None;
-    }
-
-    let shown = addresses::address_list(bracketed).first()?.text()?;
-    if submission::authors::read(value)? != [EmailAddress::parse_utf8(&shown).ok()?] {
         return None;
     }
 

@@ -56,6 +56,12 @@ impl HeaderParser {
     pub(crate) fn line(&mut self, line: &[u8], part: &mut MimePart, budget: &mut ParseBudget) -> HeaderLine {
         self.octets = self.octets.saturating_add(line.len());
         if self.octets > MAX_HEADER {
+            // The beginning of a folded From can look like another author.
+            let is_author = matches!(self.field, Some(Field::From | Field::Sender));
+            if is_author && self.octets - line.len() <= MAX_HEADER && matches!(line, [b' ' | b'\t', ..]) {
+                self.field = None;
+                self.value.clear();
+            }
             budget.is_exceeded = true;
             return HeaderLine::Field;
         }

@@ -1,22 +1,56 @@
 //! The addresses in From and Sender, for DMARC and for the check of what users send. RFC 5322 §3.4, RFC 6854
 //!
 //! A field that follows the grammar has one reading. One that does not is read if it has a single author. What two readers could
-//! take for addresses in different domains is refused. (The parser of [`crate::structure`] shows whatever is there.)
+//! take for addresses in different domains is refused.
+//!
+//! The parser of [`crate::structure`] shows whatever is there. Whenever [`read`] finds authors, that parser shows exactly those.
 
 mod irregular;
+mod shown;
 
-use crate::address::EmailAddress;
+pub(crate) use self::shown::shows_exactly;
+use crate::{address::EmailAddress, structure::MAX_FIELD};
 
 /// Addresses in one field.
 const MAX_AUTHORS: usize = 100;
 
+/// Bytes of one field. Readers that cut a longer one could see another author.
+const MAX_VALUE: usize = MAX_FIELD / 2;
+
 /// The addresses in the value of a field, members of groups included; `None` if it has none or is not unambiguous.
 pub fn read(value: &[u8]) -> Option<Vec<EmailAddress>> {
     let value = unfolded(value);
-    read_regular(&value).or_else(|| {
-        let author = irregular::read(&value)?;
-        Some([vec![author.address], author.others].concat())
-    })
+    if let Some(authors) = read_regular(&value) {
+        return Some(authors);
+    }
+
+    let author = read_irregular(&value)?;
+    if author.others.is_empty() {
+        return Some(vec![author.address]);
+    }
+    shown::among(&value, &[vec![author.address], author.others].concat())
+}
+
+/// An unfolded value with one author in the grammar of RFC 5322. `None` if it needs no repair, or has none.
+pub(crate) fn repaired(value: &[u8]) -> Option<(EmailAddress, Vec<u8>)> {
+    if read_grammar(value).is_some() {
+        return None;
+    }
+
+    let author = read_irregular(value).filter(|author| author.others.is_empty())?;
+    let regular = irregular::compose(&author.name, &author.address);
+    Some((author.address, regular))
+}
+
+fn read_irregular(value: &[u8]) -> Option<irregular::IrregularAuthor> {
+    if value.len() > MAX_VALUE || read_grammar(value).is_some() {
+        return None;
+    }
+
+    let author = irregular::read(value)?;
+    let is_clear = !shown::has_other_domain(value, author.address.domain())
+        && read_regular(&irregular::compose(b"", &author.address)).is_some();
+    is_clear.then_some(author)
 }
 
 /// The value of a submitted field as it is sent: in the grammar of RFC 5322, so that all readers find the same addresses. `None`
@@ -30,7 +64,7 @@ pub(super) fn regular_value(value: &[u8], sender: Option<&EmailAddress>) -> Opti
     }
 
     let mut regular = if text.contains(&b'@') || irregular::has_encoded_at(&text) {
-        let author = irregular::read(&text).filter(|author| author.others.is_empty())?;
+        let author = read_irregular(&text).filter(|author| author.others.is_empty())?;
         irregular::compose(&author.name, &author.address)
     } else {
         let mut pieces = text.split(|byte| matches!(byte, b'<' | b'>'));
@@ -50,8 +84,25 @@ pub(super) fn unfolded(value: &[u8]) -> Vec<u8> {
         .collect()
 }
 
-/// Reads an unfolded value that follows the grammar.
+/// Reads an unfolded value that follows the grammar, and is shown as it is read.
 pub(super) fn read_regular(value: &[u8]) -> Option<Vec<EmailAddress>> {
+    // Readers that drop these bytes would take the next one as escaped.
+    let escapes_control = value
+        .windows(2)
+        .any(|pair| matches!(pair, [b'\\', 0 | b'\r' | b'\n']));
+    if value.len() > MAX_VALUE || escapes_control {
+        return None;
+    }
+
+    let authors = read_grammar(value)?;
+    // Some clients decode an encoded word in an address too.
+    let hides_address = authors
+        .iter()
+        .any(|author| irregular::has_encoded_at(author.local().as_str().as_bytes()));
+    (!hides_address && shows_exactly(value, &authors)).then_some(authors)
+}
+
+fn read_grammar(value: &[u8]) -> Option<Vec<EmailAddress>> {
     // A name in another character set does no harm.
     let text = String::from_utf8_lossy(value);
     let mut reader = AuthorReader {

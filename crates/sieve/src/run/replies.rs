@@ -80,8 +80,8 @@ impl<'r> Run<'r> {
             && authors(&self.header) != authors(&Header::of(self.delivery))
             && !self
                 .header
-                .addresses("From")
-                .all(|author| author.is_some_and(|it| self.account.owns(&it)))
+                .authors()
+                .is_some_and(|authors| authors.iter().all(|it| self.account.owns(it)))
         {
             return Err("From was changed to an address that this account may not send from".into());
         }

@@ -162,7 +162,7 @@ pub fn message_id(reply: &str) -> anyhow::Result<MessageId> {
     id.with_context(|| format!("no id in {reply:?}"))
 }
 
-/// A stored message without the four fields that the server has put before it.
+/// A stored message without the fields that the server has put before it.
 pub fn without_trace(message: &[u8]) -> anyhow::Result<&[u8]> {
     let mut rest = message;
     for field in ["Return-Path:", "X-Original-To:", "Delivered-To:", "Received:"] {
@@ -181,6 +181,9 @@ pub fn without_trace(message: &[u8]) -> anyhow::Result<&[u8]> {
             .map_or(rest.len(), |end| end + 1);
         let length = first + folded.map(<[u8]>::len).sum::<usize>();
         rest = rest.get(length..).unwrap_or_default();
+        if field == "Delivered-To:" {
+            rest = rest.strip_prefix(b"X-Angarium-Author: login\r\n").unwrap_or(rest);
+        }
     }
     Ok(rest)
 }

@@ -5,6 +5,8 @@ use std::{collections::HashMap, time::Duration};
 use auth::Secret;
 use message::{AccountId, time::Tick};
 
+use crate::ldap::BindAnswer;
+
 /// Active Directory forgets failures after 10 to 30 minutes.
 const MEMORY: Duration = Duration::from_secs(30 * 60);
 
@@ -65,7 +67,12 @@ impl FailedBinds {
     }
 
     /// Notes the answer of the directory, or that there was none.
-    pub(super) fn finish(&mut self, account: AccountId, password: &Secret, answer: &Result<bool, String>) {
+    pub(super) fn finish(
+        &mut self,
+        account: AccountId,
+        password: &Secret,
+        answer: &Result<BindAnswer, String>,
+    ) {
         let password = blake3::keyed_hash(&self.key, password.expose());
         let Some(binds) = self.accounts.get_mut(&account) else {
             return;
@@ -73,11 +80,11 @@ impl FailedBinds {
 
         match answer {
             // The directory has reset its count, too.
-            Ok(true) => binds.clear(),
-            Ok(false) => binds
+            Ok(BindAnswer::Accepted) => binds.clear(),
+            Ok(BindAnswer::Wrong) => binds
                 .iter_mut()
                 .for_each(|bind| bind.is_refused |= bind.password == password),
-            Err(_) => binds.retain(|bind| bind.password != password),
+            Ok(BindAnswer::Barred) | Err(_) => binds.retain(|bind| bind.password != password),
         }
         if binds.is_empty() {
             self.accounts.remove(&account);
@@ -97,7 +104,7 @@ mod tests {
         let [old, guess, other] = ["old", "guess", "other"].map(Secret::new);
 
         assert_eq!(binds.admit(start, account, &old, 2), BindAdmission::Ask);
-        binds.finish(account, &old, &Ok(false));
+        binds.finish(account, &old, &Ok(BindAnswer::Wrong));
         assert_eq!(binds.admit(start, account, &old, 2), BindAdmission::KnownWrong);
 
         assert_eq!(binds.admit(start, account, &guess, 2), BindAdmission::Ask);

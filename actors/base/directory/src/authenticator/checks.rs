@@ -47,7 +47,9 @@ impl Reference {
 
         let hash = match &entry {
             Some(entry) => {
-                let salt = *blake3::hash(entry.name.as_bytes()).as_bytes().first_chunk()?;
+                // Nothing tells this server of a new password there, so any change of the account ends what is cached.
+                let named = format!("{} {}", snapshot.revision(account)?, entry.name);
+                let salt = *blake3::hash(named.as_bytes()).as_bytes().first_chunk()?;
                 PasswordHash::decoy(salt, Cost::default())
             }
             None => own?.clone(),

@@ -325,6 +325,7 @@ impl DirectoryAccount {
             has_scripts: false,
             is_limited,
             profile: Arc::default(),
+            revision: rand::random(),
         }
     }
 }

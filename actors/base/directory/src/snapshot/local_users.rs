@@ -75,7 +75,10 @@ impl LocalUsers<'_> {
     /// The address from which a name sends: in the default domain if it exists there, or else at the host.
     #[must_use]
     pub fn sender(&self, name: &LocalPart) -> Option<EmailAddress> {
-        let known = at(name, self.domain).filter(|address| self.is_taken(address));
+        // The name itself must exist: the user boss-x is not boss with a tag.
+        let known = at(name, self.domain).filter(|address| {
+            self.directory.addresses.contains_key(&address.lookup_key()) || self.directory.unreadable > 0
+        });
         known.or_else(|| at(name, self.host))
     }
 
@@ -124,7 +127,10 @@ impl LocalUsers<'_> {
     #[must_use]
     pub fn sender_right(&self, login: &Login, address: &EmailAddress) -> SenderRight {
         let directory = self.directory;
-        let meant = self.is_of_machine(address).then(|| self.sender(address.local()));
+        let meant = self.is_of_machine(address).then(|| {
+            at(address.local(), self.domain)
+                .filter(|it| address.lookup_key() != *login.name && self.is_taken(it))
+        });
         let address = meant.as_ref().and_then(Option::as_ref).unwrap_or(address);
         let Some(domain) = address.domain().name() else {
             return SenderRight::Foreign;
@@ -157,15 +163,28 @@ impl LocalUsers<'_> {
         }
     }
 
-    /// Whether an address, with or without its tag, is an account, an alias, a list or the identity of an account. If a part of the
+    /// Whether an address has an owner, or stands for the identity of an account. If a part of the
     /// directory cannot be read, it may be in there.
     fn is_taken(&self, address: &EmailAddress) -> bool {
         let directory = self.directory;
-        let keys = [address.lookup_key(), address.base().lookup_key()];
+        let mut keys = Vec::new();
+        for address in [address.clone()]
+            .into_iter()
+            .chain(directory.in_main_domain(address))
+        {
+            keys.push(address.lookup_key());
+            keys.extend(
+                directory
+                    .without_tags(&address)
+                    .iter()
+                    .map(EmailAddress::lookup_key),
+            );
+        }
+
         let mut identities = directory.accounts.values().flat_map(|account| &account.addresses);
 
         directory.unreadable > 0
-            || keys.iter().any(|key| directory.addresses.contains_key(key))
+            || directory.is_owned(address)
             || identities.any(|identity| keys.contains(identity))
     }
 }

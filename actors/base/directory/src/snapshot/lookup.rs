@@ -9,6 +9,18 @@ use super::DirectorySnapshot;
 const MAX_SEPARATORS: usize = 8;
 
 impl DirectorySnapshot {
+    /// Who owns an address, for delivery and for sending, and by which address. It is looked up as it is written, without its tag
+    /// and among the patterns, and then in the same way in the domain that its own stands for. A catch-all owns nothing.
+    pub(super) fn owner(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
+        self.owner_in_domain(address)
+            .or_else(|| self.owner_in_domain(&self.in_main_domain(address)?))
+    }
+
+    fn owner_in_domain(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
+        self.find_untagged(address)
+            .or_else(|| self.find_by_pattern(address))
+    }
+
     /// The address as it is written, or else without its tag, with its owner.
     pub(super) fn find_untagged(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
         let find = |address: EmailAddress| {
@@ -19,19 +31,75 @@ impl DirectorySnapshot {
             return Some(found);
         }
 
+        self.without_tags(address).into_iter().find_map(find)
+    }
+
+    /// The addresses of which this one may be a tagged form. The longest first: mary-jane-shop is of mary-jane, not of mary.
+    pub(super) fn without_tags(&self, address: &EmailAddress) -> Vec<EmailAddress> {
         let base = address.base();
         let local = base.local().as_str();
-        // The longest first: mary-jane-shop is of mary-jane, not of mary.
         let ends = local.rmatch_indices(|c| self.other_separators.contains(c));
         let shorter = ends.take(MAX_SEPARATORS).filter_map(|(end, _)| {
             let local = LocalPart::from_content(local.get(..end)?).ok()?;
             EmailAddress::new(local, address.domain().clone()).ok()
         });
-        [base.clone()].into_iter().chain(shorter).find_map(find)
+        [base.clone()].into_iter().chain(shorter).collect()
+    }
+
+    /// Whether `spelling` reaches whoever has or gets `address`: it is that, or differs by a tag or an alias domain and has no owner
+    /// of its own.
+    pub(crate) fn stands_for(&self, spelling: &EmailAddress, address: &EmailAddress) -> bool {
+        let wanted = address.lookup_key();
+        for whole in [spelling.clone()]
+            .into_iter()
+            .chain(self.in_main_domain(spelling))
+        {
+            for key in [&whole]
+                .into_iter()
+                .chain(&self.without_tags(&whole))
+                .map(EmailAddress::lookup_key)
+            {
+                if key == wanted || self.addresses.contains_key(&key) {
+                    return key == wanted;
+                }
+            }
+        }
+        false
+    }
+
+    /// Whether an address still reaches its person without an account: on the other server of a split domain, or in a main domain.
+    pub(crate) fn lives_elsewhere(&self, address: &EmailAddress) -> bool {
+        address
+            .domain()
+            .name()
+            .is_some_and(|name| self.split.contains(name))
+            || self
+                .in_main_domain(address)
+                .is_some_and(|it| self.find_untagged(&it).is_some())
+    }
+
+    /// The aliases and groups that have a target or a guest which stands for an address.
+    pub(crate) fn leading_to(&self, address: &EmailAddress) -> Vec<&str> {
+        let found = self.addresses.iter().filter(|(_, owner)| match owner {
+            AddressOwner::Alias(targets) => targets.iter().any(|it| self.stands_for(it, address)),
+            AddressOwner::Account(id) => self
+                .group(*id)
+                .is_some_and(|group| group.guests.iter().any(|it| self.stands_for(it, address))),
+            AddressOwner::List(_) => false,
+        });
+        found.map(|(key, _)| key.as_str()).collect()
+    }
+
+    /// Whether the owner of an address is not just the alias `*`, which is a catch-all by another name.
+    pub(super) fn is_owned(&self, address: &EmailAddress) -> bool {
+        self.owner(address).is_some_and(|(found, owner)| {
+            let for_all = self.addresses.get(&format!("*@{}", found.domain()));
+            !for_all.is_some_and(|it| std::ptr::eq(it, owner))
+        })
     }
 
     /// The alias whose pattern matches an address.
-    pub(super) fn find_by_pattern(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
+    fn find_by_pattern(&self, address: &EmailAddress) -> Option<(EmailAddress, &AddressOwner)> {
         let domain = address.domain().name()?;
         let local = address.local().folded();
         let pattern = self

@@ -190,8 +190,8 @@ impl DirectorySnapshot {
         Resolution::AliasLoop
     }
 
-    /// Takes one step. An address is looked up as it is written, without its tag, among the patterns, in the domain that its own
-    /// stands for, and then goes to the catch-all. Returns who may send to it, if it is on the other server of a split domain.
+    /// Takes one step, to the [owner](Self::owner) of an address or else to the catch-all.
+    /// Returns who may send to it, if it is on the other server of a split domain.
     fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
         let Some(domain) = self.own_domain(tenant, address) else {
             found
@@ -202,9 +202,10 @@ impl DirectorySnapshot {
         let name = address.domain().name()?;
         let is_split = self.split.contains(name);
 
+        // An owner in the main domain is followed in the next step, with the route of that domain.
         match self
-            .find_untagged(address)
-            .or_else(|| self.find_by_pattern(address))
+            .owner(address)
+            .filter(|(owned, _)| owned.domain() == address.domain())
         {
             Some((_, AddressOwner::Account(account))) => {
                 self.add_receivers(*account, &mut found.accounts, &mut found.next)

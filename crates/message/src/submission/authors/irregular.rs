@@ -117,14 +117,17 @@ fn may_begin_a_domain(text: &[u8]) -> bool {
     let name = text.split(|byte| *byte == b'<').next().unwrap_or_default();
     let name = String::from_utf8_lossy(name);
 
-    // With the dots of East Asian scripts, which IDNA takes for dots.
-    let is_dot = |character: char| matches!(character, '.' | '\u{3002}' | '\u{ff0e}' | '\u{ff61}');
     let name = name.trim().trim_end_matches(is_dot);
 
     let (word, rest) = name.split_once([' ', '\t']).unwrap_or((name, ""));
     let is_plain_word =
         word.chars().all(char::is_alphanumeric) && rest.trim_start().starts_with(char::is_alphanumeric);
     !is_plain_word && (name.contains(is_dot) || name.contains(['[', '=']))
+}
+
+/// With the dots of East Asian scripts, which IDNA takes for dots.
+pub(super) const fn is_dot(character: char) -> bool {
+    matches!(character, '.' | '\u{3002}' | '\u{ff0e}' | '\u{ff61}')
 }
 
 /// Whether an encoded word (RFC 2047) contains an `@`.

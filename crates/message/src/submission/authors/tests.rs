@@ -80,6 +80,14 @@ fn ambiguous_values_are_refused() {
         "=?utf-8?b?YkB5LmV4YW1wbGU=?=, <a@x.example>",
         "b@=?utf-8?q?y=2Eexample?= <a@x.example>",
         "Shop, Inc. (a@x.example)",
+        "<a@ba nk.example>",
+        "<a@ba(x)nk.example>",
+        "<a@ba\r\n nk.example>",
+        "<a@x.ex ample>",
+        "<a@ba\tnk.example>",
+        "=?utf-8?q?b=40y.example=00?=@x.example",
+        "\"a\\\0\" <a@x.example> (\" <b@y.example>)",
+        "\" a\"@x.example",
     ] {
         assert_eq!(found(value), None, "{value:?}");
     }
@@ -134,24 +142,75 @@ fn a_single_author_is_found_in_a_malformed_field() {
 
     // DMARC has one domain to check, but a user could be taken for a colleague.
     let value = "b@x.example <a@x.example>";
-    assert_eq!(found(value).unwrap(), ["a@x.example", "b@x.example"]);
+    assert_eq!(found(value).unwrap(), ["a@x.example"]);
     assert_eq!(regular_value(value.as_bytes(), Some(&sender)), None);
 }
 
 #[test]
 fn deep_nesting_is_parsed_in_linear_time() {
     // Attack 38.
-    let depth = 100_000;
-    assert_eq!(
-        found(&format!("a@x.example {}{}", "(".repeat(depth), ")".repeat(depth))),
-        Some(vec!["a@x.example".to_owned()])
-    );
+    let nested = |depth: usize| found(&format!("a@x.example {}{}", "(".repeat(depth), ")".repeat(depth)));
+    let depth = 16_000;
+    assert_eq!(nested(depth), Some(vec!["a@x.example".to_owned()]));
+    assert_eq!(nested(100_000), None);
     for octet in ["(", "<", "\"", "\\", ":", "[", "a:", "((", "a@", "(a@x.example "] {
         assert_eq!(found(&octet.repeat(depth)), None);
     }
     let authors = |number: usize| vec!["a@x.example"; number].join(",");
     assert!(found(&authors(MAX_AUTHORS)).is_some());
     assert_eq!(found(&authors(MAX_AUTHORS + 1)), None);
+}
+
+/// The addresses with a domain in the ENVELOPE of a message with this From.
+fn in_envelope(value: &str) -> Vec<Option<EmailAddress>> {
+    let message = format!("From:{value}\r\n\r\n");
+    let mut shown = Vec::new();
+    for address in crate::Structure::of(message.as_bytes()).envelope.from {
+        if let crate::structure::ImapAddress::Mailbox { mailbox, host, .. } = &address
+            && address.text().unwrap().contains('@')
+        {
+            let local = crate::LocalPart::from_content(&mailbox.to_string());
+            shown.push(
+                local
+                    .ok()
+                    .and_then(|local| EmailAddress::parse_utf8(&format!("{local}@{host}")).ok()),
+            );
+        }
+    }
+    shown
+}
+
+#[test]
+fn the_beginning_of_a_field_at_the_end_of_a_huge_header_is_not_shown() {
+    let filler = format!("X: {}\r\n", "x".repeat(125)).repeat(crate::structure::MAX_HEADER / 128 - 1);
+    let message = format!(
+        "{filler}From: \"b@y.example\r\n {}\" <a@x.example>\r\n\r\n",
+        "x".repeat(200)
+    );
+    assert_eq!(crate::Structure::of(message.as_bytes()).envelope.from, []);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(10_000))]
+
+    #[test]
+    fn the_authors_that_are_checked_are_shown(
+        field in prop::sample::select(vec!["a@bank.example", "A B <a.b@bank.example>", "\"A\" <a@x.y>, b@x.y", "G: a@x.y (c);"]),
+        pieces in prop::collection::vec(any::<(prop::sample::Index, prop::sample::Index)>(), 0..5),
+    ) {
+        const PIECES: [&str; 22] = [
+            " ", "\r\n ", "(c)", "(", ")", "\"", "\\", "<", ">", ",", ";", ":", "@", ".", "'", "[", "]", "\0", "=?u?q?", "?=", "c@z.y", "<c@x.y>",
+        ];
+        let mut parts = Vec::from_iter(field.split(""));
+        for (place, piece) in pieces {
+            parts.insert(place.index(parts.len()), *piece.get(&PIECES));
+        }
+
+        let value = parts.concat();
+        if let Some(authors) = read(value.as_bytes()) {
+            prop_assert_eq!(in_envelope(&value), Vec::from_iter(authors.into_iter().map(Some)), "{:?}", value);
+        }
+    }
 }
 
 proptest! {

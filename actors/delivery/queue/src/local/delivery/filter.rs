@@ -123,10 +123,14 @@ impl State {
         decision: &Decision,
         copies: &[(MailboxId, StoredCopy)],
     ) -> AttemptResult<(Filing, bool)> {
-        let (private, added) = (
-            decision.private_fields.as_bytes(),
-            &*attempt.spool.message.screening.fields,
-        );
+        // The author has not written a header that a script has edited.
+        let mut private = decision.private_fields.clone();
+        if copies.first().is_some_and(|(_, copy)| copy.header.is_some()) {
+            private = private.replace(message::author_proof::LOGIN_FIELD, "");
+        }
+        let private = private.as_bytes();
+        let added = &*attempt.spool.message.screening.fields;
+
         let (fields, replaced) = match copies.first().and_then(|(_, copy)| copy.header.as_deref()) {
             Some(header) => (header, Some(decision.header_octets)),
             None => (

@@ -2,7 +2,7 @@
 //! account knows of the sender. That is read only for a message that would be junk or marked, so most good mail costs no read.
 
 use groupware::{Groupware, GroupwareError};
-use message::{AccountId, EmailAddress, ReversePath, received::delivery_fields};
+use message::{AccountId, EmailAddress, ReversePath, author_proof::LOGIN_FIELD, received::delivery_fields};
 use spam::{JudgedMessage, SharedSample, Standing, Verdict};
 use spam_signals::{Points, Report};
 use store::{
@@ -44,6 +44,12 @@ impl State {
         let message = &attempt.spool.message;
         let original = original_address(&attempt.spool.recipient);
         let mut fields = delivery_fields(&message.reverse_path, &original, owner);
+        if let Some(login) = message.login
+            && Box::pin(self.is_author(attempt, login)).await?
+        {
+            fields += LOGIN_FIELD;
+        }
+
         let verdict = self.verdict(attempt, account).await;
         let mut report = Report::of_fields(&message.screening.fields);
 
@@ -94,6 +100,13 @@ impl State {
             junk,
             points,
         })
+    }
+
+    /// Whether From is an address of an account. Settings and `sendmail` also allow addresses that are not.
+    async fn is_author(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult<bool> {
+        let beginning = self.chunk(attempt, 0).await?;
+        let author = spam::only_author(spam::header_of(&beginning));
+        Ok(author.is_some_and(|author| self.args.directory.snapshot().may_send_as(account, &author)))
     }
 
     async fn verdict(&self, attempt: &DeliveryAttempt, account: AccountId) -> Option<Verdict> {

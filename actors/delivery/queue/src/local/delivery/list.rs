@@ -277,7 +277,7 @@ impl State {
     }
 
     /// The header section. Its size was limited when the message was accepted.
-    async fn header(&self, attempt: &DeliveryAttempt) -> AttemptResult<Vec<u8>> {
+    pub(super) async fn header(&self, attempt: &DeliveryAttempt) -> AttemptResult<Vec<u8>> {
         let mut header = Vec::new();
         for number in 0..attempt.spool.blob.chunks {
             if let Some(end) = append_header(&mut header, &self.chunk(attempt, number).await?) {

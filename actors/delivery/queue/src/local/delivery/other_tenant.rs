@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use directory::Resolution;
+use directory::{Resolution, WOULD_VOUCH, has_unproven_author};
 use message::{
     HeaderGauge, HeaderLimits,
     address::EmailAddress,
@@ -88,6 +88,16 @@ impl State {
         // If it was held back or in quarantine, it has been released.
         spooled.options.hold = None;
         spooled.screening.quarantine = None;
+
+        if spooled.screening.is_checked {
+            let header = self.header(attempt).await?;
+            if has_unproven_author(&spooled.screening, &spooled.reverse_path, &header)
+                && !directory.avoid_vouching(&mut spooled, &header).is_empty()
+            {
+                spooled.screening.quarantine = Some(WOULD_VOUCH.to_owned());
+            }
+        }
+
         let copy = Accept::generated(spooled, sealed, &self.path);
         let reply = copy.reply.clone();
         Ok(self.settle(attempt, Settlement::Delivered { reply }, Some(copy)))

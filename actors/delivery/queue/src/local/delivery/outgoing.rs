@@ -3,10 +3,12 @@
 use std::{fmt::Display, sync::Arc};
 
 use bytes::Bytes;
+use directory::{WOULD_VOUCH, has_unproven_author};
 use groupware::outgoing::AuthorSigner;
 use message::{
     BodyKind, EmailAddress, MessageId, RecipientOptions, ReversePath,
     field::{split_field, split_header},
+    list::PostHeader,
 };
 use sieve::{Outgoing, OutgoingContent};
 use store::{
@@ -19,6 +21,9 @@ use super::{
     Args, AttemptError, AttemptResult, DeliveryAttempt, State,
     scripts::{Decision, route},
 };
+
+/// Header fields that a reader takes for the author's words.
+const SHOWN_FIELDS: [&[u8]; 6] = [b"subject", b"reply-to", b"to", b"cc", b"date", b"content-type"];
 
 impl State {
     pub(super) async fn outgoing(
@@ -42,6 +47,14 @@ impl State {
             route,
             options: RecipientOptions::default(),
         });
+        if let OutgoingContent::Redirect {
+            header, is_edited, ..
+        } = content
+        {
+            self.check_redirect(attempt, &mut spooled, header, *is_edited)
+                .await?;
+        }
+
         let author = signing_address(&attempt.spool.message, content);
         let mut signer = AuthorSigner::new(node, directory, author)
             .await
@@ -70,6 +83,50 @@ impl State {
             spooled.signatures = signatures;
         }
         Ok((Accept::generated(spooled, blob.sealed.clone(), &self.path), blob))
+    }
+
+    /// Keeps a redirect from vouching for an author who is forged, or into whose mouth the script has put words.
+    async fn check_redirect(
+        &self,
+        attempt: &DeliveryAttempt,
+        spooled: &mut Spooled,
+        header: &[u8],
+        is_edited: bool,
+    ) -> AttemptResult<()> {
+        let original = &attempt.spool.message.screening;
+        let mut is_unproven = has_unproven_author(original, &spooled.reverse_path, header);
+
+        if is_edited {
+            let before = [&*original.fields, &self.header(attempt).await?].concat();
+            // Sieve has checked that a new author is the owner of the script.
+            if !values(header, b"from").eq(values(&before, b"from")) {
+                return Ok(());
+            }
+            is_unproven |= SHOWN_FIELDS
+                .iter()
+                .any(|name| !values(header, name).eq(values(&before, name)));
+        }
+
+        if !is_unproven {
+            return Ok(());
+        }
+
+        // An alias, a list or another script may pass it on, and must know this too.
+        let directory = self.args.directory.snapshot();
+        let author = PostHeader(header).author();
+        if author.is_none_or(|it| {
+            it.domain()
+                .name()
+                .is_some_and(|domain| directory.sends_for(domain))
+        }) {
+            spooled.screening.is_checked = true;
+            spooled.screening.is_sender_proven = false;
+        }
+
+        if !directory.avoid_vouching(spooled, header).is_empty() {
+            return Err(AttemptError::CannotSend(WOULD_VOUCH.to_owned()));
+        }
+        Ok(())
     }
 
     /// The new message, still without its recipient and its own data.
@@ -123,6 +180,12 @@ fn signing_address<'a>(original: &'a SpoolMessage, content: &'a OutgoingContent)
         }
         (OutgoingContent::Redirect { .. }, _) => None,
     }
+}
+
+fn values<'h>(header: &'h [u8], name: &[u8]) -> impl Iterator<Item = &'h [u8]> {
+    split_header(header)
+        .filter_map(split_field)
+        .filter_map(move |(found, value)| (found == name).then_some(value))
 }
 
 fn is_results_field(field: &[u8]) -> bool {

@@ -2,7 +2,7 @@
 //! what only From shows, so that mail is junk.
 
 use directory::DirectorySnapshot;
-use message::{AccountId, ReversePath};
+use message::{AccountId, ReversePath, list::PostHeader};
 use store::record::policy::SenderVerdict;
 
 use super::{AttemptResult, DeliveryAttempt, Findings, State};
@@ -17,32 +17,43 @@ impl State {
     ) -> AttemptResult<()> {
         let message = &attempt.spool.message;
         let screening = &message.screening;
-        let mut senders = Vec::new();
-        if let ReversePath::Address(sender) = &message.reverse_path {
-            senders.push((sender.clone(), screening.is_sender_proven));
-        }
+        let verdict = |address| directory.sender_verdict(self.args.tenant, Some(account), address);
+
+        let sender = match &message.reverse_path {
+            ReversePath::Address(sender) => Some(sender),
+            ReversePath::Null => None,
+        };
         let authors = spam::addresses_in(spam::header_of(&self.chunk(attempt, 0).await?), &["from"]);
-        senders.extend(
-            authors
-                .into_iter()
-                .map(|author| (author, screening.is_author_proven)),
-        );
-
-        let mut is_allowed = false;
-        for (sender, is_proven) in senders {
-            match directory.sender_verdict(self.args.tenant, Some(account), &sender) {
-                Some(SenderVerdict::Deny) => {
-                    findings.junk = Some("the sender is denied".to_owned());
-                    return Ok(());
-                }
-                // Otherwise anybody could get past the filter by naming a friend.
-                Some(SenderVerdict::Allow) => is_allowed |= is_proven || !screening.is_checked,
-                None => {}
-            }
+        if authors
+            .iter()
+            .chain(sender)
+            .any(|it| verdict(it) == Some(SenderVerdict::Deny))
+        {
+            findings.junk = Some("the sender is denied".to_owned());
+            return Ok(());
         }
 
-        if is_allowed {
+        // Only what is proven counts, or anybody could get past the filter by naming a friend.
+        let is_author_proven = screening.is_author_proven || !screening.is_checked;
+        if is_author_proven && authors.iter().any(|it| verdict(it) == Some(SenderVerdict::Allow)) {
             findings.junk = None;
+            return Ok(());
+        }
+        let sender = sender.filter(|_| screening.is_sender_proven || !screening.is_checked);
+        let Some(sender) = sender.filter(|it| verdict(it) == Some(SenderVerdict::Allow)) else {
+            return Ok(());
+        };
+
+        // A mail service sends for many, so its return path says nothing about an author in another domain.
+        let author = PostHeader(&self.header(attempt).await?).author();
+        if is_author_proven || author.is_some_and(|author| author.domain() == sender.domain()) {
+            findings.junk = None;
+        } else if authors
+            .iter()
+            .filter_map(|it| it.domain().name())
+            .all(|it| directory.tenant_of_domain(it).is_none())
+        {
+            findings.junk.clone_from(&screening.junk);
         }
         Ok(())
     }

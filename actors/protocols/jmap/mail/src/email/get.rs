@@ -13,10 +13,13 @@ use jmap_server::{JmapCall, Result};
 use mail_api::{EmailAccount, Emails, IndexedEmail, ObjectId as _, keyword_names, unreadable};
 use message::{
     MessageId,
+    author_proof::AuthorProof,
+    mailbox::Uid,
     structure::{Encoding, MimePart},
 };
 use operation_schema::Problem;
 use serde_json::{Value, json};
+use store::read::mailbox::content;
 
 use crate::account;
 
@@ -35,16 +38,20 @@ const MAX_PARSED: usize = 100;
 /// The capability that has the argument `cleanHtml`.
 const WEBMAIL: &str = "urn:angarium:jmap:webmail";
 
+/// A property of that capability: how the delivery has proven the author.
+const AUTHOR_PROOF: &str = "authorProof";
+
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let defaults = [&METADATA[..], &MESSAGE_PROPERTIES].concat();
-    let mut get = GetCall::parse(&mut args, &defaults, &EmailRequest::is_property)?;
+    let mut get = GetCall::parse(&mut args, &defaults, &|name| is_property(&call, name))?;
+    let wants_proof = get.properties.iter().any(|name| name == AUTHOR_PROOF);
     let request = request(&call, &mut args, &get.properties)?;
     let read = move |account: &EmailAccount, emails: &Emails| {
         get.or_all(|| emails.ids().map(|id| id.object_id()));
         get.respond(&emails.mailboxes.state().to_string(), |id| {
-            match show(account, find(emails, id), &request) {
+            match show(account, find(emails, id), &request, wants_proof) {
                 // A message that was moved just now must not be reported as missing.
-                Err(_) => show(account, find(&account.emails()?, id), &request),
+                Err(_) => show(account, find(&account.emails()?, id), &request, wants_proof),
                 shown => shown,
             }
         })
@@ -59,7 +66,7 @@ pub(crate) async fn parse(call: JmapCall, mut args: MethodArguments) -> Result<V
     }
     let properties: Option<Vec<String>> = args.take("properties")?;
     let properties = properties.unwrap_or_else(|| MESSAGE_PROPERTIES.map(str::to_owned).into());
-    let is_known = |name: &str| METADATA.contains(&name) || EmailRequest::is_property(name);
+    let is_known = |name: &str| METADATA.contains(&name) || is_property(&call, name);
     if let Some(unknown) = properties.iter().find(|name| !is_known(name)) {
         return Err(JmapError::invalid_arguments(format!("there is no property {unknown:?}")).into());
     }
@@ -104,6 +111,10 @@ pub(crate) async fn parse(call: JmapCall, mut args: MethodArguments) -> Result<V
         Ok(result)
     })
     .await
+}
+
+fn is_property(call: &JmapCall, name: &str) -> bool {
+    EmailRequest::is_property(name) || (name == AUTHOR_PROOF && call.uses(WEBMAIL))
 }
 
 fn request(call: &JmapCall, args: &mut MethodArguments, properties: &[String]) -> Result<EmailRequest> {
@@ -170,11 +181,30 @@ fn show(
     account: &EmailAccount,
     email: Option<IndexedEmail>,
     request: &EmailRequest,
+    wants_proof: bool,
 ) -> Result<Option<Value>> {
     let Some(email) = email else { return Ok(None) };
     let (mut object, mut message) = (metadata(&email), StoredEmail(email.open(), account.source()));
     object.extend(request.show(&mut message, &email.id.object_id())?);
+    if wants_proof {
+        object.insert(AUTHOR_PROOF.to_owned(), author_proof(account, &email)?);
+    }
     Ok(Some(object.into()))
+}
+
+fn author_proof(account: &EmailAccount, email: &IndexedEmail) -> Result<Value> {
+    let stored = content(
+        &account.node.store.snapshot(),
+        email.first.mailbox,
+        Uid::new(email.first.row.uid),
+    )?;
+    let stored = stored.ok_or_else(|| Problem::unavailable("the message has just been moved"))?;
+
+    Ok(match AuthorProof::of_prefix(&stored.prefix) {
+        Some(AuthorProof::Login) => json!({"by": "login"}),
+        Some(AuthorProof::Dmarc(domain)) => json!({"by": "dmarc", "domain": domain}),
+        _ => Value::Null,
+    })
 }
 
 /// Parts and the usual header fields come from the stored summary.

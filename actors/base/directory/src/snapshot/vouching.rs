@@ -1,0 +1,139 @@
+//! Keeps this server from vouching for a forged author when it passes mail on.
+//!
+//! SPF passes at the next server for a return path in one of our domains. If From has the same organizational domain, DMARC passes
+//! with it, although it has failed here.
+
+use message::{
+    DomainName, EmailAddress, ReversePath,
+    field::{split_field, split_header},
+    list::PostHeader,
+    submission::authors,
+};
+use store::{
+    command::Spooled,
+    record::spool::{RecipientNumber, Route, Screening},
+};
+
+use super::DirectorySnapshot;
+
+/// The reason for which such mail is not passed on.
+pub const WOULD_VOUCH: &str =
+    "nothing proves its author, but it would pass DMARC for one of our domains if it were forwarded";
+
+/// Whether a message was checked, and nothing proves the domain in From. Without a DMARC record, aligned SPF or DKIM does.
+#[must_use]
+pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: &[u8]) -> bool {
+    if !screening.is_checked || screening.is_author_proven {
+        return false;
+    }
+
+    // Our own Authentication-Results comes first, and has no text of the sender but domains.
+    let field = String::from_utf8_lossy(split_header(&screening.fields).next().unwrap_or_default());
+    let mut proven: Vec<DomainName> = Vec::new();
+    for result in field.split(';') {
+        match Vec::from_iter(result.split_whitespace()).as_slice() {
+            // From names no domain, as in many bounces.
+            ["dmarc=none"] => return false,
+            ["dmarc=fail" | "dmarc=permerror", ..] => return true,
+            ["dkim=pass" | "spf=pass", domain, ..] => {
+                proven.extend(domain.split_once('=').and_then(|(_, name)| name.parse().ok()))
+            }
+            _ => {}
+        }
+    }
+    // A redirect has no such field.
+    if let ReversePath::Address(sender) = sender
+        && screening.is_sender_proven
+    {
+        proven.extend(sender.domain().name().cloned());
+    }
+
+    let Some(author) = PostHeader(header).author() else {
+        return true;
+    };
+    let authors = [author];
+    !proven.iter().any(|domain| is_aligned(Some(&authors), domain))
+}
+
+impl DirectorySnapshot {
+    /// Lets a message with an unproven author keep its own return path wherever ours would vouch for it. Returns the recipients
+    /// for which that does not help, because its own is one of ours too.
+    pub fn avoid_vouching(&self, message: &mut Spooled, header: &[u8]) -> Vec<RecipientNumber> {
+        let authors = authors_of(header);
+        // Without a return path, SPF checks the name of this server.
+        let own = match &message.reverse_path {
+            ReversePath::Address(sender) => sender.domain().name(),
+            ReversePath::Null => self.hostname.as_ref(),
+        };
+        let own_vouches = own.is_some_and(|own| is_aligned(authors.as_deref(), own) && self.sends_for(own));
+
+        let mut stopped = Vec::new();
+        for (number, recipient) in (0..).map(RecipientNumber::new).zip(&mut message.recipients) {
+            if let Route::Forward { domain, return_path } = &recipient.route
+                && return_path
+                    .domain()
+                    .name()
+                    .is_some_and(|ours| is_aligned(authors.as_deref(), ours))
+            {
+                recipient.route = Route::Remote(domain.clone());
+            }
+            if own_vouches && matches!(recipient.route, Route::Remote(_)) {
+                stopped.push(number);
+            }
+        }
+        stopped
+    }
+
+    /// Whether the SPF record of a domain can be expected to allow this server.
+    pub fn sends_for(&self, domain: &DomainName) -> bool {
+        let mut name = domain.as_str();
+        loop {
+            if name
+                .parse::<DomainName>()
+                .is_ok_and(|name| self.domains.contains_key(&name))
+            {
+                return true;
+            }
+            match name.split_once('.') {
+                Some((_, parent)) => name = parent,
+                None => {
+                    return self
+                        .hostname
+                        .as_ref()
+                        .is_some_and(|host| is_same_organization(host, domain));
+                }
+            }
+        }
+    }
+}
+
+/// The addresses in all From fields; `None` if the next server could read any.
+fn authors_of(header: &[u8]) -> Option<Vec<EmailAddress>> {
+    let mut found = Vec::new();
+    for (name, value) in split_header(header).filter_map(split_field) {
+        // `MAILER-DAEMON` alone names no domain.
+        if name == b"from" && value.iter().any(|byte| matches!(byte, b'@' | b'=')) {
+            found.extend(authors::read(value)?);
+        }
+    }
+    Some(found)
+}
+
+fn is_aligned(authors: Option<&[EmailAddress]>, domain: &DomainName) -> bool {
+    let Some(authors) = authors else { return true };
+    authors
+        .iter()
+        .filter_map(|author| author.domain().name())
+        .any(|author| is_same_organization(author, domain))
+}
+
+/// Relaxed alignment. RFC 7489 §3.2
+pub(crate) fn is_same_organization(one: &DomainName, other: &DomainName) -> bool {
+    organization(one.as_str()) == organization(other.as_str())
+}
+
+fn organization(name: &str) -> &str {
+    psl2::lookup(name)
+        .and_then(|domain| domain.registrable_domain())
+        .unwrap_or(name)
+}
