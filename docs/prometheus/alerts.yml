@@ -164,3 +164,9 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "The memory is nearly used up, and connections are refused", evidence: "angarium today"}
+      - alert: AngariumPassword
+        expr: angarium_alerts_level{rule="password"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "An account has a placeholder as its password", evidence: "angarium today"}

@@ -40,13 +40,22 @@ struct Restore {
     account: Option<String>,
     /// With --account: only this folder and those below it
     folder: Option<String>,
+    /// With --account: also if its address now belongs to another account
+    #[serde(default)]
+    into_other_account: bool,
 }
 
 /// The `account restore` that `restore --account` stands for.
 pub(super) fn of_account(invocation: &Invocation) -> anyhow::Result<Option<Invocation>> {
-    let Restore { account, folder, .. } = serde_json::from_value(invocation.request.request.clone().into())?;
+    let Restore {
+        account,
+        folder,
+        into_other_account,
+        ..
+    } = serde_json::from_value(invocation.request.request.clone().into())?;
     let Some(address) = account else {
         anyhow::ensure!(folder.is_none(), "--folder needs --account");
+        anyhow::ensure!(!into_other_account, "--into-other-account needs --account");
         return Ok(None);
     };
 

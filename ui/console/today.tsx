@@ -48,6 +48,7 @@ const REMEDIES: Partial<Record<Problem['kind'], Remedy>> = {
   pending_domain: { label: 'Verify domain', page: '/domains?show=pending' },
   tenant: { label: 'Show limits', page: '/tenants', parameter: 'id', scope: 'tenants:read' },
   mailbox: { label: 'Show account', page: '/accounts', parameter: 'id' },
+  password: { label: 'Show account', page: '/accounts', parameter: 'id' },
   notify: { label: 'Show receivers', page: '/alerts' },
   webhook: { label: 'Show webhook', page: '/webhooks', parameter: 'id', scope: 'webhooks:read' },
 };

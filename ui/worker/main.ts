@@ -49,6 +49,17 @@ async function openNotification(notification: Notification): Promise<void> {
   await (tab ? tab.focus() : self.clients.openWindow(notification.data));
 }
 
+async function takePush(event: PushEvent): Promise<void> {
+  const { pushSubscriptionId: id, verificationCode } = (event.data?.json() ?? {}) as Record<string, string>;
+  if (id) await jmap(() => [['PushSubscription/set', { update: { [id]: { verificationCode } } }]]);
+  else if (await announce({ isSilent: false })) return;
+
+  // Safari ends a subscription at the third push that shows nothing. With one tag, these replace each other.
+  const subscription = await self.registration.pushManager.getSubscription();
+  if (subscription && new URL(subscription.endpoint).hostname.endsWith('.push.apple.com'))
+    await self.registration.showNotification('✉', { tag: 'push', silent: true, data: PAGE });
+}
+
 self.oninstall = (event) => event.waitUntil(install());
 self.onactivate = (event) => event.waitUntil(activate());
 self.onnotificationclick = (event) => event.waitUntil(openNotification(event.notification));
@@ -69,11 +80,4 @@ self.onmessage = (event) => {
   );
 };
 
-self.onpush = (event) => {
-  const { pushSubscriptionId: id, verificationCode } = (event.data?.json() ?? {}) as Record<string, string>;
-  event.waitUntil(
-    id
-      ? jmap(() => [['PushSubscription/set', { update: { [id]: { verificationCode } } }]])
-      : announce({ isSilent: false }),
-  );
-};
+self.onpush = (event) => event.waitUntil(takePush(event));

@@ -80,11 +80,14 @@ async function takeNewMail(): Promise<Email[]> {
   );
 }
 
-/** Shows new mail, unless the user looks at the app. Tabs and the push service report the same mail, so they take turns. */
-export const announce = ({ isSilent }: { isSilent: boolean }): Promise<unknown> =>
+/**
+ * Shows new mail, unless the user looks at the app, and says whether there was any to show.
+ * Tabs and the push service report the same mail, so they take turns.
+ */
+export const announce = ({ isSilent }: { isSilent: boolean }): Promise<boolean> =>
   navigator.locks.request(NOTES, async () => {
     const fresh = await takeNewMail();
-    if (isSilent || (await tabs()).some(({ focused }) => focused)) return;
+    if (isSilent || (await tabs()).some(({ focused }) => focused)) return false;
 
     for (const { id, threadId, from, subject } of fresh.slice(0, MAX_NOTIFICATIONS)) {
       const options = {
@@ -95,4 +98,5 @@ export const announce = ({ isSilent }: { isSilent: boolean }): Promise<unknown> 
       };
       await self.registration.showNotification(from?.[0]?.name || from?.[0]?.email || '✉', options);
     }
+    return fresh.length > 0;
   });

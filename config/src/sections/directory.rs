@@ -71,8 +71,8 @@ section! {
         /// before. With 0, all are passed on.
         max_failed_binds: u32 = 4, 0..=1000;
 
-        /// A synchronisation that would suspend more than this percentage of the accounts, and more than one, suspends none and
-        /// raises an alert.
+        /// If more than this percentage of the accounts, and more than one, are missing from the directory, a synchronisation suspends
+        /// none of them and raises an alert.
         max_suspended_percent: u32 = 10, 0..=100;
     }
 }

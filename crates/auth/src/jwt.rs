@@ -136,8 +136,18 @@ impl ExpectedClaims<'_> {
             "has an address that is not verified: the provider must set email_verified to true (Authentik: with a scope mapping)",
         )?;
         let name = text(claims, self.account_claim).ok_or("lacks the claim oauth.account_claim")?;
+        require(
+            self.account_claim != "email" || !is_private_google_account(claims),
+            "is of a private Google account, which keeps an address after its owner has left",
+        )?;
         Ok(name.to_owned())
     }
+}
+
+/// Whether Google has issued these claims for an address that it does not manage. Accounts of Google Workspace have the claim `hd`.
+pub fn is_private_google_account(claims: &Value) -> bool {
+    let issuer = text(claims, "iss").unwrap_or_default();
+    issuer.trim_start_matches("https://") == "accounts.google.com" && text(claims, "hd").is_none()
 }
 
 fn text<'v>(object: &'v Value, name: &str) -> Option<&'v str> {
@@ -158,6 +168,29 @@ mod tests {
 
     /// Made with PyJWT: the keys, then lines with a description, the result and a token.
     const TOKENS: &str = include_str!("jwt/tokens.txt");
+
+    #[test]
+    fn google_must_manage_the_address() {
+        let expected = ExpectedClaims {
+            issuer: "https://accounts.google.com",
+            audience: "mail",
+            account_claim: "email",
+        };
+        let mut claims =
+            serde_json::json!({"iss": expected.issuer, "aud": "mail", "exp": 10, "email": "a@example.org"});
+        assert!(
+            expected
+                .account(&claims, Timestamp::EPOCH)
+                .unwrap_err()
+                .contains("private")
+        );
+
+        claims["hd"] = "example.org".into();
+        assert_eq!(
+            expected.account(&claims, Timestamp::EPOCH).unwrap(),
+            "a@example.org"
+        );
+    }
 
     #[test]
     fn accepts_only_valid_tokens() {

@@ -14,6 +14,7 @@ pub mod jwt;
 mod login;
 pub mod password;
 pub mod password_cache;
+pub mod placeholder;
 pub mod sasl;
 pub mod saslprep;
 mod secret;

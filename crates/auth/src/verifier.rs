@@ -117,6 +117,11 @@ impl ScramVerifier {
         format!("{SCHEME}${}:{salt}${stored_key}:{server_key}", self.iterations)
     }
 
+    /// Whether it was made from a password that is no secret: the comparison is not in constant time.
+    pub fn is_of(&self, password: &Secret) -> bool {
+        Self::derive(password, &self.salt, self.iterations()).is_ok_and(|(_, other)| other == *self)
+    }
+
     /// The iterations of the client.
     pub const fn iterations(&self) -> u32 {
         self.iterations.get()

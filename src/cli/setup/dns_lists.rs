@@ -36,7 +36,7 @@ impl Preset {
             Self::Spamhaus => {
                 r#"[dns_lists.spamhaus]
 zone = "zen.spamhaus.org"
-codes = ["127.0.0.0/28"]
+codes = ["127.0.0.0/28", "127.0.0.30"]
 points = 5
 
 [dns_lists.spamhaus-links]

@@ -15,7 +15,20 @@ async function addAuthenticator(page) {
   return async () => (await devtools.send('WebAuthn.getCredentials', { authenticatorId })).credentials;
 }
 
-story('a passkey logs in until it is removed', async (tab, server) => {
+/** Answers as the extension of a password manager does: with plain objects that have only the fields of WebAuthn level 1. */
+function imitatePasswordManager() {
+  for (const name of ['create', 'get']) {
+    const ask = navigator.credentials[name].bind(navigator.credentials);
+    navigator.credentials[name] = async (options) => {
+      const { id, rawId, type, response } = await ask(options);
+      const { clientDataJSON, attestationObject, authenticatorData, signature, userHandle } = response;
+      return { id, rawId, type, response: { clientDataJSON, attestationObject, authenticatorData, signature, userHandle } };
+    };
+  }
+  globalThis.PublicKeyCredential = class {};
+}
+
+async function useAndRemovePasskey(tab, server) {
   await server.addAccount(ALICE);
   const passkeys = await addAuthenticator(tab.page);
   // Browsers have no passkeys for an IP address.
@@ -42,4 +55,11 @@ story('a passkey logs in until it is removed', async (tab, server) => {
   tab.expectFailed(/401.*\/session\/passkey-login/);
   await tab.click('Log in with a passkey');
   await tab.see('the passkey is unknown');
+}
+
+story('a passkey logs in until it is removed', useAndRemovePasskey);
+
+story('a passkey of a password manager works too', async (tab, server) => {
+  await tab.page.addInitScript(imitatePasswordManager);
+  await useAndRemovePasskey(tab, server);
 });

@@ -223,6 +223,14 @@ mailStory('a push message shows the new mail while the page is closed', async (m
   const data = JSON.stringify({ '@type': 'StateChange', changed: {} });
   await protocol.send('ServiceWorker.deliverPushMessage', { origin: server.origin, registrationId: (await registered).registrationId, data });
   assert.equal(await until(() => worker.evaluate(() => globalThis.shown)), 'jonas@post.example: The glue has arrived');
+
+  // With Apple's service, a push without new mail shows something too.
+  await worker.evaluate(() => {
+    globalThis.shown = null;
+    globalThis.registration.pushManager.getSubscription = async () => ({ endpoint: 'https://web.push.apple.com/1' });
+  });
+  await protocol.send('ServiceWorker.deliverPushMessage', { origin: server.origin, registrationId: (await registered).registrationId, data });
+  assert.match(await until(() => worker.evaluate(() => globalThis.shown)), /^✉/);
   // The browser of the tests has no push service.
   mail.errors = mail.errors.filter((error) => !error.includes('does not support the Push API'));
 });

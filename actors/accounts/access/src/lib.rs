@@ -10,6 +10,7 @@ mod audit;
 mod credential;
 mod grants;
 pub mod invitation;
+pub mod joining;
 pub mod link;
 pub mod passkeys;
 mod rights;

@@ -4,6 +4,7 @@
 //! login needs no index. `webauthn` checks the browser's answers, and `challenge` what they answer to.
 
 mod challenge;
+mod cose;
 mod webauthn;
 
 use data_encoding::BASE64URL_NOPAD;

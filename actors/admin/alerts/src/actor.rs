@@ -7,7 +7,7 @@ use supervision::{Actor, ActorError, Context, boxed};
 use tokio::task::JoinSet;
 
 use super::{
-    notify,
+    notify, placeholders,
     routine::{RoutineChecks, dns_rounds, store_rounds},
 };
 
@@ -29,6 +29,7 @@ impl Actor for RoutineChecks {
         rounds.spawn(boxed(store_rounds(args.clone())));
         rounds.spawn(boxed(notify::rounds(args.clone())));
         rounds.spawn(boxed(notify::heartbeats(args.clone())));
+        rounds.spawn(boxed(placeholders::rounds(args.clone())));
         rounds.spawn(boxed(dns_rounds(args)));
         watcher.spawn(boxed(async move {
             if let Some(Err(panic)) = rounds.join_next().await {

@@ -6,6 +6,7 @@
 mod actor;
 pub mod notify;
 mod people;
+mod placeholders;
 pub mod routine;
 mod server;
 mod surveys;
@@ -116,6 +117,7 @@ enum AttentionKind {
     DnsList,
     NewRecipients,
     Memory,
+    Password,
 }
 
 /// The result of a routine check.

@@ -8,7 +8,7 @@ use std::{
 
 use config::Config;
 use directory::dns::{self, DnsRow};
-use message::{DomainName, TenantId, Timestamp};
+use message::{AccountId, DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::{admin::AdminContext, blocking_pool::BlockingPool};
@@ -22,6 +22,7 @@ use tokio::{
 use super::{
     Attention, AttentionKind, counted,
     notify::ledger::AlertResults,
+    placeholders::{self, Examined},
     surveys::{LastBackup, Survey, SurveyResult},
 };
 
@@ -52,6 +53,7 @@ pub(crate) struct CheckResults {
     /// The DNS lists that have failed their test entries.
     pub(crate) lists: Vec<(String, ListFault)>,
     pub(crate) alerts: AlertResults,
+    pub(crate) passwords: HashMap<AccountId, Examined>,
 }
 
 #[derive(Clone)]
@@ -82,6 +84,7 @@ impl RoutineChecks {
 
     pub(crate) async fn run_all(&self, context: &AdminContext) -> Result<(), Problem> {
         self.check_store(context).await?;
+        placeholders::examine_all(self, context, 0).await?;
         self.check_dns(context, Duration::ZERO).await
     }
 

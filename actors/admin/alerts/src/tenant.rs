@@ -78,6 +78,9 @@ pub(crate) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyRepo
     if scopes.has(Scope::DomainsRead) {
         add_dns(&mut report, context, &view, &tenants)?;
     }
+    if scopes.has(Scope::PasswordsWrite) {
+        crate::placeholders::add_to(&mut report, context)?;
+    }
     Ok(report)
 }
 

@@ -12,7 +12,8 @@ use directory::{
 use groupware::DISPLAY_NAME;
 use import_files::{Folder, Mail};
 use message::{
-    EmailAddress,
+    AccountId, EmailAddress,
+    id::Id,
     mailbox::{MailboxName, SEPARATOR},
 };
 use operation_schema::{Exit, Problem, ProblemKind, Server, Spec, command::FILE};
@@ -21,10 +22,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
     command::{
-        AddAppPassword, AddIdentity, Batch, ChangeScripts, Command, ScriptChange, SetMailRules, SetProfile,
-        SuspendAccount,
+        AddAppPassword, AddIdentity, Batch, ChangeScripts, Command, Save, ScriptChange, SetMailRules,
+        SetProfile, SuspendAccount,
     },
-    key::{mailbox::MailboxKey, retention::ACCOUNT_ERASURES},
+    key::{access::SECOND_FACTORS, mailbox::MailboxKey, retention::ACCOUNT_ERASURES},
     read::{
         collection,
         mailbox::{self, ALL_UIDS},
@@ -48,7 +49,7 @@ use crate::{
 /// Add what an account or one of its folders had in a backup and lacks now; an account that is gone is created again
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountRestore {
-    /// Its address, here and in the backup
+    /// Its address in the backup
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
     /// Directory of the backups
@@ -58,6 +59,9 @@ pub struct AccountRestore {
     name: Option<String>,
     /// Only this folder and those below it
     folder: Option<String>,
+    /// Also if the address now belongs to another account than in the backup, whose owner then reads this mail
+    #[serde(default)]
+    into_other_account: bool,
 }
 
 impl Operation for AccountRestore {
@@ -80,7 +84,7 @@ impl Operation for AccountRestore {
             folder: folder.clone(),
         };
         let (config, output) = (context.config(), call.output.clone());
-        let (extract, old) = spawn_blocking(move || Extract::read(&config, &wanted, &output)).await??;
+        let (extract, mut old) = spawn_blocking(move || Extract::read(&config, &wanted, &output)).await??;
         let extract = Arc::new(extract);
 
         if context
@@ -90,6 +94,14 @@ impl Operation for AccountRestore {
         {
             return Err(Problem::failed(format!("{address} was erased, which is final")));
         }
+        // The person may have another address by now.
+        let renamed = directory::current_snapshot(context)
+            .await?
+            .address(old.id)
+            .cloned();
+        let address = renamed.filter(|_| !self.into_other_account).unwrap_or(address);
+        old.record.address = address.clone();
+
         match accounts::find(context, &address).await {
             Err(why) if matches!(why.kind, ProblemKind::NotFound) => {
                 let Changed { receipt, .. } = create_again(context, call, &extract, &old).await?;
@@ -100,7 +112,13 @@ impl Operation for AccountRestore {
                     });
                 }
             }
-            found => drop(found?),
+            Err(error) => return Err(error),
+            Ok(found) if self.into_other_account || is_same_person(old.id, found.id) => {}
+            Ok(_) => {
+                return Err(Problem::failed(format!(
+                    "{address} is another account than in the backup, and may be another person's; if its owner is to get that mail, add --into-other-account"
+                )));
+            }
         }
 
         let source = format!("the backup {}", extract.name);
@@ -126,7 +144,18 @@ impl Operation for AccountRestore {
     }
 }
 
-/// Creates the account with its passwords, name, groups, limits, scripts and rules, in one command.
+/// An account that is created again gets a new id, so that no old token or grant applies to it. That id ends in this number, by which
+/// a repeated restore knows it.
+fn mark_of(old: AccountId) -> u64 {
+    let hash = blake3::hash(old.as_bytes());
+    u64::from_be_bytes(hash.as_bytes().first_chunk().copied().unwrap_or_default())
+}
+
+fn is_same_person(in_backup: AccountId, now: AccountId) -> bool {
+    now == in_backup || now.id().tail() == mark_of(in_backup)
+}
+
+/// Creates the account with its passwords, second factor, name, groups, limits, scripts and rules, in one command.
 async fn create_again(
     context: &AdminContext,
     call: &Call,
@@ -149,6 +178,8 @@ async fn create_again(
 
     let mut create = accounts::new_account(context, tenant, address.clone(), old.record.password.clone());
     create.limits = old.state.limits;
+    let fresh = create.account.id();
+    create.account = AccountId::new(Id::compose(fresh.timestamp(), fresh.node(), mark_of(old.id)));
     let (account, extract, old) = (create.account, Arc::clone(extract), old.clone());
     let read = context.read(move |_| {
         let view = extract.store.snapshot();
@@ -169,6 +200,16 @@ async fn create_again(
             })
         }));
 
+        if let Some(factor) =
+            store::read::record(&view, &SECOND_FACTORS.named(old.tenant, &old.id.to_string()))?
+        {
+            commands.push(Command::Save(Save::new(
+                &SECOND_FACTORS,
+                tenant,
+                &account.to_string(),
+                &factor,
+            )?));
+        }
         let after = Profile {
             invitation: None,
             ..people::profile(&view, old.tenant, old.id)?
@@ -211,9 +252,11 @@ async fn create_again(
     });
 
     let (command, at) = (read.await?, context.clone());
+    let address = address.clone();
     let work = async move {
+        let notes = directory::succession::hand_over(&at, &address, None).await?;
         commit(&at, command).await?;
-        Ok(runtime::admin::Notes::default())
+        Ok(runtime::admin::Notes::from(notes))
     };
     call.change(what + " as it is in the backup")
         .make(context, work)

@@ -2,11 +2,14 @@
 
 mod members;
 
+use std::collections::HashSet;
+
 use directory::{
     DirectorySnapshot,
     accounts::{self, AccountDelete, FoundAccount},
     argument, commit, current_snapshot,
     profiles::{self, FullName},
+    succession,
 };
 use groupware::{Groupware, GroupwareError};
 use message::{AccountId, EmailAddress};
@@ -14,7 +17,10 @@ use operation_schema::{Problem, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use store::record::people::{Group, GroupMail, Profile};
+use store::{
+    command::MAX_BATCH,
+    record::people::{Group, GroupMail, Profile},
+};
 
 use self::members::MemberChange;
 pub use self::members::{GroupMemberAdd, GroupMemberRemove};
@@ -92,6 +98,50 @@ async fn add_calendar(context: &AdminContext, group: &Group, account: AccountId)
     Ok(())
 }
 
+/// The group that an interrupted `group add` with these arguments has left: it has nothing else, and lacks members or its calendar.
+async fn unfinished(
+    context: &AdminContext,
+    address: &EmailAddress,
+    profile: &Profile,
+    members: &[EmailAddress],
+) -> Result<Option<FoundAccount>, Problem> {
+    let snapshot = current_snapshot(context).await?;
+    let Some(id) = snapshot.account(&address.lookup_key()) else {
+        return Ok(None);
+    };
+
+    let mut found = snapshot.profile(id).cloned().unwrap_or_default();
+    let guests = found
+        .group
+        .as_mut()
+        .map(|group| std::mem::take(&mut group.guests))
+        .unwrap_or_default();
+    if found != *profile {
+        return Ok(None);
+    }
+
+    let wanted = HashSet::<String>::from_iter(members.iter().map(EmailAddress::lookup_key));
+    let accounts = Vec::from_iter(snapshot.members(id).filter_map(|it| snapshot.address(it)));
+    let present = HashSet::from_iter(
+        guests
+            .iter()
+            .chain(accounts.iter().copied())
+            .map(EmailAddress::lookup_key),
+    );
+    // Accounts join in whole batches. Any other number is that of a finished group.
+    if !present.is_subset(&wanted) || !accounts.len().is_multiple_of(MAX_BATCH) {
+        return Ok(None);
+    }
+
+    let account = accounts::find(context, address).await?;
+    let tenant = account.tenant;
+    let collections = context
+        .read(move |store| store::read::collection::list(&store.snapshot(), tenant, id))
+        .await?;
+    let lacks_calendar = snapshot.group(id).is_some_and(|it| it.has_calendar) && collections.own.is_empty();
+    Ok((lacks_calendar || present != wanted).then_some(account))
+}
+
 /// Add a group; without options, its members get the mail for its address
 #[derive(Deserialize, JsonSchema)]
 pub struct GroupAdd {
@@ -146,23 +196,40 @@ impl Operation for GroupAdd {
 
         let members = Vec::from_iter(self.members.into_iter().map(|member| member.0));
         members::check_known(context, &address, &members).await?;
-        let change = call
-            .change(accounts::check_new(context, &address, "group").await?)
-            .undone_by(format!("group delete {}", argument(&address)));
+
         let profile = Profile {
             name: self.name.map(|name| name.0.0).unwrap_or_default(),
             group: Some(group.clone()),
             ..Profile::default()
         };
 
+        let unfinished = unfinished(context, &address, &profile, &members).await?;
+        let change = match &unfinished {
+            Some(account) => {
+                access::joining::check_joining(context, call, account.tenant, account.id).await?;
+                call.change(format!("complete the existing group {address} with its members"))
+            }
+            None => call
+                .change(accounts::check_new(context, &address, "group").await?)
+                .undone_by(format!("group delete {}", argument(&address))),
+        };
+
         let at = context.clone();
         let work = async move {
-            accounts::add_with(&at, address.clone(), None, profile).await?;
+            let mut notes = Vec::new();
+            if unfinished.is_none() {
+                notes = succession::hand_over(&at, &address, None).await?;
+                accounts::add_with(&at, address.clone(), None, profile).await?;
+            }
             add_calendar(&at, &group, accounts::find(&at, &address).await?.id).await?;
-            MemberChange::plan(&at, &address, members, true)
-                .await?
-                .make(&at)
-                .await
+            notes.extend(
+                MemberChange::plan(&at, &address, members, true)
+                    .await?
+                    .make(&at)
+                    .await?
+                    .notes,
+            );
+            Ok(Notes::from(notes))
         };
         change.make(context, work).await
     }
@@ -204,6 +271,9 @@ impl Operation for GroupSet {
             ..before.clone()
         };
         check(&group)?;
+        if (group.has_mailbox && !before.has_mailbox) || (group.has_calendar && !before.has_calendar) {
+            crate::require_power_over_mail(call)?;
+        }
         if group.has_calendar {
             context.running()?;
         }

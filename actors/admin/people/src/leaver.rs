@@ -1,4 +1,4 @@
-//! `account leave`: all that is done when a person leaves.
+//! `account leave` and `account suspend`: all that is done when a person leaves.
 
 use access::passkeys;
 use directory::{accounts, argument, commit, current_snapshot, history::record_use, profiles, suspended};
@@ -16,7 +16,31 @@ use store::{
     },
 };
 
-use crate::sharing::{colleague, grant, mailboxes};
+use crate::{
+    openings::left_by_suspension,
+    sharing::{colleague, grant, mailboxes},
+};
+
+/// Suspend an account: nobody can log in, and its sessions end
+#[derive(Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub struct Suspend(accounts::AccountSuspend);
+
+impl Operation for Suspend {
+    const SPEC: Spec = accounts::AccountSuspend::SPEC;
+    type Answer = Changed;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
+        let account = accounts::find(context, self.0.address()).await?;
+        let mut changed = self.0.run(context, call).await?;
+        if let Some(answer) = &mut changed.answer {
+            answer
+                .notes
+                .extend(left_by_suspension(context, call, &account).await);
+        }
+        Ok(changed)
+    }
+}
 
 /// Lock the account of a person who has left and take it out of its groups; forward, answer and hand over its mail
 #[derive(Deserialize, JsonSchema)]
@@ -62,7 +86,7 @@ impl Operation for AccountLeave {
         );
 
         // First, so that nothing is handed over while the person can still log in.
-        let (mut locking, notes) = self.locking(context, &account).await?;
+        let (mut locking, mut notes) = self.locking(context, &account).await?;
         if account
             .record
             .suspended
@@ -89,9 +113,11 @@ impl Operation for AccountLeave {
         let what = done.join(", ");
         record_use(context, call, &account, &what).await?;
         let at = context.clone();
+        let by = call.clone();
         let work = async move {
             commit(&at, Command::Batch(Batch(locking))).await?;
             suspended::end_sessions(&at, &|other| other == id).await;
+            notes.extend(left_by_suspension(&at, &by, &account).await);
             if !sharing.is_empty() {
                 commit(&at, Command::Batch(Batch(sharing))).await?;
             }

@@ -7,6 +7,7 @@ pub mod break_in;
 pub mod deleted_mail;
 pub mod groups;
 pub mod leaver;
+mod openings;
 pub mod public_folders;
 pub mod quarantine;
 pub mod rename;

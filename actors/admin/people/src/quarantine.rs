@@ -34,6 +34,7 @@ pub struct QuarantineRow {
     /// As the message says, which may be forged.
     from: String,
     to: Vec<String>,
+    /// Empty in the list for administrators without the scope queue:read.
     subject: String,
     why: String,
 }
@@ -126,7 +127,7 @@ impl Operation for QuarantineList {
     const SPEC: Spec = Spec::read("quarantine list").administrators();
     type Answer = Vec<QuarantineRow>;
 
-    async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let read = context.read(move |store| {
             let mut found = Vec::new();
             for (tenant, _) in listed(&store.snapshot(), self.tenant.as_deref())? {
@@ -134,7 +135,13 @@ impl Operation for QuarantineList {
             }
             newest(store, found)
         });
-        Ok(read.await?.into_iter().map(|preview| preview.row).collect())
+        let mut rows = Vec::from_iter(read.await?.into_iter().map(|preview| preview.row));
+
+        // As in trails, the help desk sees no subjects.
+        if !call.caller.scopes.has(Scope::QueueRead) {
+            rows.iter_mut().for_each(|row| row.subject.clear());
+        }
+        Ok(rows)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, mem, sync::Arc};
 
-use directory::{commit, current_snapshot, new_password::GivenPassword, rename, suspended};
+use directory::{commit, current_snapshot, new_password::GivenPassword, rename, succession, suspended};
 use managesieve_server::forwarding;
 use message::AccountId;
 use operation_schema::Problem;
@@ -39,14 +39,14 @@ pub(crate) async fn plan(context: &AdminContext, feed: &Arc<Feed>) -> Result<Pla
         .await
 }
 
-/// Takes the steps of a plan, and plans once more if they may have freed an address that another entry needs.
+/// Takes the steps of a plan, and plans once more after a suspension, or if they may have freed an address that another entry needs.
 pub(crate) async fn apply_until_settled(
     context: &AdminContext,
     feed: &Arc<Feed>,
     first: Plan,
 ) -> Result<SyncReport, Problem> {
     let first = apply(context, first).await?;
-    if first.failed == 0 || first.changed == 0 {
+    if first.suspended == 0 && (first.failed == 0 || first.changed == 0) {
         return Ok(first);
     }
 
@@ -105,8 +105,18 @@ impl Writer<'_> {
     }
 
     /// Adds the commands that are slow to make, or that depend on the steps before.
-    async fn complete(&self, step: &mut Step) -> Result<(), Problem> {
+    async fn complete(&mut self, step: &mut Step) -> Result<(), Problem> {
         let (tenant, account) = (step.tenant, step.account);
+        if step.has_predecessor {
+            let ended = succession::hand_over_with(
+                self.context,
+                &step.address,
+                Some(account),
+                mem::take(&mut step.inherited_aliases),
+            )
+            .await?;
+            self.report.notes.extend(ended);
+        }
         if let Some((from, keeps_alias)) = step.renamed_from.take() {
             let (to, snapshot) = (step.address.clone(), current_snapshot(self.context).await?);
             let renaming = self.context.read(move |store| {

@@ -1,16 +1,21 @@
 //! Accounts in CSV files: `account import`, and `account csv`, which writes what that reads.
 
+mod passwords;
 mod rows;
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use directory::{current_snapshot, new_password};
-use message::EmailAddress;
+use message::{AccountId, EmailAddress};
 use operation_schema::{Exit, Problem, Scope, Spec, command::TEXT};
 use runtime::admin::{AdminContext, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{
+    command::Command,
     read::{directory as read, people},
     record::directory::AddressOwner,
 };
@@ -18,13 +23,14 @@ use store::{
 use crate::{
     apply::{self, Feed},
     entry::Source,
+    plan::Step,
     report::SyncReport,
 };
 
 /// Add and update accounts from a CSV file; a dry run shows the plan, and a repetition changes only what differs
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountImport {
-    /// Columns: address, and any of name, password, hash, quota, aliases and groups
+    /// Columns: address, and any of name, password, hash, quota, aliases, groups and status
     #[schemars(extend("format" = TEXT))]
     file: String,
     /// Leave out rows with a password that its owner could not choose, because it is short or easy to guess
@@ -42,18 +48,34 @@ impl Operation for AccountImport {
                 "account import needs the scope passwords:write, too",
             ));
         }
-        let policy = self.check_strength.then(|| new_password::policy(context));
-        let (entries, reading) = context.read(move |_| rows::entries(&self.file, policy)).await?;
+        let policy = new_password::policy(context);
+        let read = context.read(move |_| {
+            let (mut entries, mut reading) =
+                rows::entries(&self.file, self.check_strength.then_some(policy))?;
+            reading.notes.extend(passwords::review(&mut entries, policy));
+            Ok::<_, Problem>((entries, reading))
+        });
+        let (entries, reading) = read.await?;
         let feed = Arc::new(Feed {
             source: Source::File,
             entries,
         });
-        let plan = apply::plan(context, &feed).await?;
+        let mut plan = apply::plan(context, &feed).await?;
+        if call.caller.credential.is_some() {
+            let mut open_groups = HashSet::new();
+            for step in std::mem::take(&mut plan.steps) {
+                match check_rights(context, call, &step, &mut open_groups).await {
+                    Ok(()) => plan.steps.push(step),
+                    Err(error) => plan.report.fail(&step.address.to_string(), &error.message),
+                }
+            }
+        }
 
         let preview = plan.preview().after(reading.clone());
         let change = call.change(format!(
             "import a file that adds {} accounts and changes {}",
-            preview.added, preview.changed
+            preview.added,
+            preview.changed + preview.suspended
         ));
         let change = change.touching(plan.steps.len());
         let at = context.clone();
@@ -68,6 +90,29 @@ impl Operation for AccountImport {
     fn exit(answer: &Self::Answer) -> Exit {
         SyncReport::exit(answer)
     }
+}
+
+/// A file does nothing that its caller could not do by the route for one account. `open_groups` has those that were checked.
+async fn check_rights(
+    context: &AdminContext,
+    call: &Call,
+    step: &Step,
+    open_groups: &mut HashSet<AccountId>,
+) -> Result<(), Problem> {
+    access::check_rank(context, &call.caller, &step.address)?;
+
+    for command in &step.commands {
+        let Command::SetProfile(set) = command else {
+            continue;
+        };
+        for group in set.after.groups.difference(&set.before.groups) {
+            if !open_groups.contains(group) {
+                access::joining::check_joining(context, call, step.tenant, *group).await?;
+                open_groups.insert(*group);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Print the accounts as CSV, which account import reads
@@ -116,7 +161,7 @@ impl Operation for AccountCsv {
                         continue;
                     }
                     let quota = read::account_state(&view, tenant, id)?.and_then(|state| state.limits.octets);
-                    lines.push(line([
+                    let cells = line([
                         account.address.shown().to_string(),
                         profile.name,
                         account
@@ -129,13 +174,26 @@ impl Operation for AccountCsv {
                             .unwrap_or_default(),
                         joined(aliases.get(&account.address.lookup_key()).into_iter().flatten()),
                         joined(profile.groups.iter().filter_map(|group| snapshot.address(*group))),
-                    ]));
+                    ]);
+                    lines.push((cells, account.suspended.is_some()));
                 }
             }
             lines.sort_unstable();
             Ok::<_, Problem>(lines)
         });
-        let csv = format!("address,name,hash,quota,aliases,groups\n{}", read.await?.concat());
+        let lines = read.await?;
+
+        // The column is there only if it says something, so that programs that expect six columns keep working.
+        let has_status = lines.iter().any(|(_, is_suspended)| *is_suspended);
+        let mut csv = "address,name,hash,quota,aliases,groups".to_owned();
+        csv += if has_status { ",status\n" } else { "\n" };
+        for (cells, is_suspended) in lines {
+            csv += &cells;
+            if has_status {
+                csv += if is_suspended { ",suspended" } else { ",active" };
+            }
+            csv.push('\n');
+        }
         Ok(CsvText { csv })
     }
 }
@@ -160,5 +218,5 @@ fn line(cells: [String; 6]) -> String {
             text
         }
     };
-    cells.map(cell).join(",") + "\n"
+    cells.map(cell).join(",")
 }

@@ -28,6 +28,8 @@ pub(crate) struct Entry {
     pub(crate) group: Option<GroupMail>,
     /// The keys of the groups that it is directly in.
     pub(crate) groups: Option<BTreeSet<String>>,
+    /// The members of a group that have no account.
+    pub(crate) guests: BTreeSet<EmailAddress>,
 }
 
 /// How many bytes an account may store.
@@ -51,6 +53,7 @@ impl Entry {
             password: GivenPassword::None,
             group: None,
             groups: None,
+            guests: BTreeSet::new(),
         }
     }
 }
@@ -58,7 +61,7 @@ impl Entry {
 /// Where entries come from.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
-    /// A file. It owns no account, so it only adds, and sets no password that is set already.
+    /// A file. It owns no account, so it only adds and suspends, and sets no password that is set already.
     File,
     /// A SCIM client, which sends one change at a time.
     Scim(TenantId),
@@ -70,12 +73,17 @@ pub(crate) enum Source {
         is_complete: bool,
         /// The keys of entries that it has, but that cannot be used. Their accounts stay as they are.
         unusable: BTreeSet<String>,
+        /// The keys of the people whom it calls disabled or expired, also if their entries cannot be used.
+        disabled: BTreeSet<String>,
         max_suspended_percent: u32,
     },
 }
 
 /// The name of the SCIM client in the origins of accounts.
 pub(crate) const SCIM: &str = "scim";
+
+/// The same for a user that the client has deleted. The origin stays, so that a namesake does not get the account.
+pub(crate) const DELETED_BY_SCIM: &str = "scim (deleted)";
 
 impl Source {
     /// Its name in the origins of its accounts, and their tenant.

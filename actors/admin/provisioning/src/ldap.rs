@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use config::DirectoryConfig;
 use directory::ldap::LdapConnection;
+use message::Timestamp;
 use store::record::people::GroupMail;
 
 use self::{
@@ -25,6 +26,8 @@ pub(crate) struct Reading {
     pub(crate) entries: Vec<Entry>,
     /// The keys of the entries that cannot be used.
     pub(crate) unusable: BTreeSet<String>,
+    /// The keys of the people who are disabled or expired.
+    pub(crate) disabled: BTreeSet<String>,
     /// Why the answer is not all that the directory has, if it is not.
     pub(crate) partial: Option<String>,
     pub(crate) report: SyncReport,
@@ -35,6 +38,8 @@ pub(crate) struct Objects {
     people: Vec<LdapObject>,
     /// Also those that are not synchronised, because they may be in one that is.
     groups: Vec<LdapObject>,
+    /// Addresses elsewhere that groups of Active Directory may have as members.
+    contacts: Vec<LdapObject>,
     /// The names of the groups that `group_filter` finds, if it is set.
     chosen_groups: Option<HashSet<String>>,
     partial: Option<String>,
@@ -56,6 +61,10 @@ pub(crate) async fn fetch(config: &DirectoryConfig) -> Result<Objects, String> {
         &[&schema.attributes()[..], &attributes::OF_MEMBERS].concat(),
     )
     .await?;
+    let mut contacts = Vec::new();
+    if schema.is_active_directory() {
+        contacts = ask("(objectClass=contact)", &["mail", "targetAddress"]).await?;
+    }
     let chosen_groups = match &config.group_filter {
         Some(filter) => {
             let chosen = ask(&attributes::enclosed(filter), &["1.1"]).await?;
@@ -66,6 +75,7 @@ pub(crate) async fn fetch(config: &DirectoryConfig) -> Result<Objects, String> {
     Ok(Objects {
         people,
         groups,
+        contacts,
         chosen_groups,
         partial,
     })
@@ -84,6 +94,7 @@ pub(crate) async fn fetch_person(config: &DirectoryConfig, user: &str) -> Result
     Ok(Objects {
         people,
         groups: Vec::new(),
+        contacts: Vec::new(),
         chosen_groups: None,
         partial,
     })
@@ -91,19 +102,25 @@ pub(crate) async fn fetch_person(config: &DirectoryConfig, user: &str) -> Result
 
 impl Objects {
     /// Blocks.
-    pub(crate) fn understand(mut self, config: &DirectoryConfig) -> Reading {
+    pub(crate) fn understand(mut self, config: &DirectoryConfig, now: Timestamp) -> Reading {
         let mut reading = Reading {
             partial: self.partial.take(),
             ..Reading::default()
         };
         let schema = Schema(config);
 
+        let disabled = self
+            .people
+            .iter()
+            .filter(|object| Schema::is_disabled(object, now));
+        reading.disabled = disabled.filter_map(|object| schema.key(object).ok()).collect();
+
         // The position of each entry, by the name of its object.
         let mut positions = HashMap::new();
         let people = self
             .people
             .iter()
-            .map(|object| (object, person(schema, object, &mut reading.report)));
+            .map(|object| (object, person(schema, object, now, &mut reading.report)));
         let groups = self
             .groups
             .iter()
@@ -126,7 +143,7 @@ impl Objects {
             }
         }
 
-        self.add_memberships(&positions, &mut reading.entries);
+        self.add_memberships(&positions, &mut reading);
         reading
     }
 
@@ -162,7 +179,8 @@ impl Objects {
     }
 
     /// The members of a group that is not synchronised count for the groups that it is in.
-    fn add_memberships(&self, positions: &HashMap<String, usize>, entries: &mut [Entry]) {
+    fn add_memberships(&self, positions: &HashMap<String, usize>, reading: &mut Reading) {
+        let entries = &mut reading.entries;
         let groups = HashMap::<_, _>::from_iter(
             self.groups
                 .iter()
@@ -174,6 +192,18 @@ impl Objects {
             .filter_map(|person| Some((person.first("uid")?, comparable_name(&person.name))));
         let by_uid = HashMap::<_, _>::from_iter(with_uid);
 
+        let contacts =
+            HashMap::<_, _>::from_iter(self.contacts.iter().map(|it| (comparable_name(&it.name), it)));
+        let mut by_primary_group = HashMap::<String, Vec<String>>::new();
+        for person in &self.people {
+            if let Some(group) = person.primary_group() {
+                by_primary_group
+                    .entry(group)
+                    .or_default()
+                    .push(comparable_name(&person.name));
+            }
+        }
+
         for (name, &group) in &groups {
             let Some(key) = positions
                 .get(name)
@@ -183,31 +213,50 @@ impl Objects {
                 continue;
             };
             let (mut waiting, mut visited) = (vec![group], HashSet::from([name.clone()]));
+            let mut guests = BTreeSet::new();
             while let Some(group) = waiting.pop() {
                 let named = group
                     .all("member")
                     .chain(group.all("uniquemember"))
                     .map(comparable_name);
-                for member in named.chain(group.all("memberuid").filter_map(|uid| by_uid.get(uid).cloned())) {
-                    match positions.get(&member).and_then(|at| entries.get_mut(*at)) {
-                        Some(entry) => entry.groups.get_or_insert_default().extend([key.clone()]),
-                        None => {
-                            waiting.extend(groups.get(&member).filter(|_| visited.insert(member.clone())))
+                let by_name = group.all("memberuid").filter_map(|uid| by_uid.get(uid));
+                let primary = group.first("objectsid").and_then(|id| by_primary_group.get(id));
+
+                for member in named.chain(by_name.chain(primary.into_iter().flatten()).cloned()) {
+                    if let Some(entry) = positions.get(&member).and_then(|at| entries.get_mut(*at)) {
+                        entry.groups.get_or_insert_default().insert(key.clone());
+                    } else if let Some(contact) = contacts.get(&member) {
+                        match contact.outside_address() {
+                            Some(address) => drop(guests.insert(address)),
+                            None => reading
+                                .report
+                                .notes
+                                .push(format!("the contact {:?} has no usable address", contact.name)),
                         }
+                    } else {
+                        waiting.extend(groups.get(&member).filter(|_| visited.insert(member.clone())));
                     }
                 }
+            }
+            if let Some(entry) = positions.get(name).and_then(|at| entries.get_mut(*at)) {
+                entry.guests = guests;
             }
         }
     }
 }
 
 /// `None` if the person has no address in the domains of the directory.
-fn person(schema: Schema<'_>, object: &LdapObject, report: &mut SyncReport) -> Result<Option<Entry>, String> {
+fn person(
+    schema: Schema<'_>,
+    object: &LdapObject,
+    now: Timestamp,
+    report: &mut SyncReport,
+) -> Result<Option<Entry>, String> {
     let Some(mut entry) = schema.entry(object)? else {
         return Ok(None);
     };
     entry.distinguished_name = Some(object.name.clone());
-    entry.is_active = Some(!Schema::is_disabled(object));
+    entry.is_active = Some(!Schema::is_disabled(object, now));
     entry.groups = Some(BTreeSet::new());
 
     if let Some(attribute) = &schema.0.quota_attribute {

@@ -149,7 +149,7 @@ impl Operation for DirectoryTest {
         let objects = ldap::fetch_person(&config, &self.user)
             .await
             .map_err(Problem::unavailable)?;
-        let mut reading = objects.understand(&config);
+        let mut reading = objects.understand(&config, context.clock.timestamp());
         if let Some(why) = reading.report.problems.pop() {
             return Err(Problem::failed(why));
         }

@@ -3,10 +3,10 @@
 mod matching;
 mod step;
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet, hash_map};
 
-use directory::{DirectorySnapshot, profiles};
-use message::{AccountId, TenantId};
+use directory::{DirectorySnapshot, profiles, succession};
+use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
 use store::{
@@ -15,7 +15,6 @@ use store::{
     view::View,
 };
 
-use self::matching::Match;
 pub(crate) use self::step::Step;
 use crate::{
     entry::{Entry, Source},
@@ -50,6 +49,8 @@ struct Planner<'a> {
     groups: HashMap<&'a str, (TenantId, AccountId)>,
     /// The lookup keys of the addresses that entries have taken so far.
     claimed: HashSet<String>,
+    /// Those that may still have something of an earlier holder, for the tenants that were asked for.
+    encumbered: HashMap<TenantId, HashSet<String>>,
     /// Whether people may be suspended, and taken out of groups.
     may_remove: bool,
     report: SyncReport,
@@ -70,6 +71,7 @@ pub(crate) fn plan(
         owned: owned(snapshot, source),
         groups: HashMap::new(),
         claimed: HashSet::new(),
+        encumbered: HashMap::new(),
         may_remove: matches!(
             source,
             Source::Scim(_)
@@ -93,21 +95,29 @@ pub(crate) fn plan(
     }
 
     let missing = planner.missing(entries);
-    planner.limit_suspensions(&matches, &missing);
+    planner.limit_suspensions(&missing);
+
+    // The end of access depends on nothing else in an entry. The next plan has the rest.
+    let mut steps = planner.steps_for_disabled()?;
+    let disabled = HashSet::<AccountId>::from_iter(steps.iter().map(|step| step.account));
+    matches.retain(|found| !disabled.contains(&found.id));
+
     matches.sort_by_key(|found| found.entry.group.is_none());
     let groups = matches.iter().filter(|found| found.entry.group.is_some());
     planner.groups = groups
         .map(|found| (found.entry.key.as_str(), (found.tenant, found.id)))
         .collect();
 
-    let mut steps = Vec::new();
     for found in &matches {
         match planner.step(found)? {
             Some(step) => steps.push(step),
             None => planner.report.unchanged += 1,
         }
     }
-    for account in missing.into_iter().filter(|_| planner.may_remove) {
+    for account in missing
+        .into_iter()
+        .filter(|it| planner.may_remove && !disabled.contains(it))
+    {
         steps.extend(planner.step_for_missing(account)?);
     }
     Ok(Plan {
@@ -147,8 +157,31 @@ impl Planner<'_> {
             .collect()
     }
 
+    /// Suspends those whom a directory calls disabled. Unlike an absence, that is true in a partial answer too.
+    fn steps_for_disabled(&self) -> Result<Vec<Step>, Problem> {
+        let Source::Directory { disabled, tenant, .. } = self.source else {
+            return Ok(Vec::new());
+        };
+
+        let mut steps = Vec::new();
+        for account in disabled.iter().filter_map(|key| self.owned.get(key.as_str())) {
+            steps.extend(Step::suspension(self.view, *tenant, *account)?);
+        }
+        Ok(steps)
+    }
+
+    fn is_encumbered(&mut self, tenant: TenantId, address: &EmailAddress) -> Result<bool, Problem> {
+        let keys = match self.encumbered.entry(tenant) {
+            hash_map::Entry::Occupied(known) => known.into_mut(),
+            hash_map::Entry::Vacant(place) => {
+                place.insert(succession::encumbered(self.view, self.snapshot, tenant)?)
+            }
+        };
+        Ok(keys.contains(&address.lookup_key()))
+    }
+
     /// A wrong filter or a lost permission looks like many people leaving at once.
-    fn limit_suspensions(&mut self, matches: &[Match<'_>], missing: &BTreeSet<AccountId>) {
+    fn limit_suspensions(&mut self, missing: &BTreeSet<AccountId>) {
         let Source::Directory {
             name,
             max_suspended_percent,
@@ -159,14 +192,7 @@ impl Planner<'_> {
             return;
         };
         let is_active = |account: &&AccountId| !self.snapshot.is_suspended(**account);
-        let disabled = matches
-            .iter()
-            .filter(|found| found.existing.is_some() && found.entry.is_active == Some(false));
-        let leaving = disabled
-            .map(|found| &found.id)
-            .chain(missing)
-            .filter(is_active)
-            .count();
+        let leaving = missing.iter().filter(is_active).count();
         let active = self.owned.values().filter(is_active).count();
 
         if leaving > 1 && leaving as u64 * 100 > active as u64 * u64::from(*max_suspended_percent) {

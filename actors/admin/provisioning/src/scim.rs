@@ -112,6 +112,7 @@ struct Client {
     call: Call,
     /// The URL that paths are below.
     base: String,
+    is_okta: bool,
 }
 
 impl ScimContext {
@@ -148,6 +149,9 @@ impl ScimContext {
             tenant,
             call,
             base,
+            is_okta: request
+                .header("user-agent")
+                .is_some_and(|name| name.starts_with("Okta")),
         };
         Ok(admission.attach(client.respond(&request, &body).await?))
     }
@@ -177,12 +181,25 @@ impl Client {
         } else {
             Some(self.context.lock(&format!("scim {}", self.tenant)).await?)
         };
-        let snapshot = directory::current_snapshot(&self.context).await?;
+        let mut snapshot = directory::current_snapshot(&self.context).await?;
         let own = id.map(|id| self.find(&snapshot, kind, id)).transpose()?;
         let sent = || {
             serde_json::from_slice::<Value>(body)
                 .map_err(|why| ScimError::invalid("invalidSyntax", format!("the body is not JSON: {why}")))
         };
+
+        // The end of access depends on nothing else in a request, although a PATCH should be all or nothing.
+        if let (Kind::User, Some(id)) = (kind, own) {
+            let is_active = match request.head.method.as_str() {
+                "PUT" => resources::boolean(&sent()?, "active"),
+                "PATCH" => patch::active(&sent()?),
+                _ => None,
+            };
+            if is_active == Some(false) {
+                self.suspend(id).await?;
+                snapshot = directory::current_snapshot(&self.context).await?;
+            }
+        }
 
         let (status, id) = match (request.head.method.as_str(), own) {
             (_, None) if request.is_read() => return self.list(request, snapshot, kind).await,

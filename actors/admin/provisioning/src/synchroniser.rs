@@ -66,13 +66,17 @@ impl Run {
         let tenant = tenant_of(context, &config).await?;
         let max_suspended_percent = config.max_suspended_percent;
         let objects = ldap::fetch(&config).await.map_err(Problem::unavailable)?;
-        let mut reading = context.node.read(move |_| objects.understand(&config)).await?;
+        let now = context.clock.timestamp();
+        let mut reading = context
+            .node
+            .read(move |_| objects.understand(&config, now))
+            .await?;
 
         if let Some(why) = &reading.partial {
             let mut first = SyncReport::default();
             first.fail(
                 name,
-                &format!("the answer is partial, so nobody is suspended: {why}"),
+                &format!("the answer is partial, so nobody is suspended for being absent: {why}"),
             );
             reading.report = reading.report.after(first);
         }
@@ -81,6 +85,7 @@ impl Run {
             tenant,
             is_complete: reading.partial.is_none(),
             unusable: reading.unusable,
+            disabled: reading.disabled,
             max_suspended_percent,
         };
         let feed = Arc::new(Feed {

@@ -32,8 +32,14 @@ use operation_schema::{
     protocol::{End, Frame, JsonAnswer, Request},
 };
 use people::{
-    break_in::*, deleted_mail::*, groups::*, leaver::AccountLeave, public_folders::*, rename::Rename,
-    senders::*, sharing::*,
+    break_in::*,
+    deleted_mail::*,
+    groups::*,
+    leaver::{AccountLeave, Suspend},
+    public_folders::*,
+    rename::Rename,
+    senders::*,
+    sharing::*,
 };
 use postgres_cluster::operations::*;
 use provisioning::{csv::*, operations::*};
@@ -90,7 +96,7 @@ const TABLE: &[Registered] = &[
     of::<Rename>().post("/accounts/{address}/rename", AccountsWrite, Level::Domain),
     of::<AccountResume>().post("/accounts/{address}/resume", PasswordsWrite, Level::Domain),
     of::<AccountShow>().get("/accounts/{address}", AccountsRead, Level::Account),
-    of::<AccountSuspend>().post("/accounts/{address}/suspend", PasswordsWrite, Level::Domain),
+    of::<Suspend>().post("/accounts/{address}/suspend", PasswordsWrite, Level::Domain),
     of::<AppPasswordAdd>().post("/accounts/{address}/app-passwords", PasswordsWrite, Level::Account),
     of::<AppPasswordList>().get("/accounts/{address}/app-passwords", AccountsRead, Level::Account),
     of::<AppPasswordRemove>().delete("/accounts/{address}/app-passwords/{name}", PasswordsWrite, Level::Account),

@@ -97,7 +97,7 @@ pub struct Origin {
     pub distinguished_name: Option<String>,
     /// The `userName` of SCIM, which need not be an address.
     pub user_name: Option<String>,
-    /// The aliases that the source has named. It removes no others.
+    /// The aliases, and the guests of a group, that the source has named. It removes no others.
     pub aliases: BTreeSet<EmailAddress>,
     /// Whether the source has suspended it. It does not resume what an administrator has suspended.
     pub has_suspended: bool,

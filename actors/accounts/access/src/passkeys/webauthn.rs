@@ -1,5 +1,4 @@
-//! The checks of WebAuthn level 3 §7 on the JSON forms of a browser's answers. These forms have the public key as a
-//! `SubjectPublicKeyInfo`, and no attestation is asked for, so there is no CBOR to read.
+//! The checks of WebAuthn level 3 §7 on the JSON forms of a browser's answers. No attestation is asked for.
 
 use aws_lc_rs::{
     digest::{SHA256, digest},
@@ -11,6 +10,8 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::Deserialize;
 use serde_json::Value;
 use store::record::access::Passkey;
+
+use super::cose;
 
 /// Numbers of COSE, in the order of preference.
 pub(super) const ALGORITHMS: [i32; 3] = [ES256, EDDSA, RS256];
@@ -41,7 +42,7 @@ pub struct RelyingParty {
 }
 
 /// Bytes, which JSON has in base64url.
-#[derive(Deserialize)]
+#[derive(Deserialize, Default)]
 #[serde(try_from = "String")]
 struct Binary(Vec<u8>);
 
@@ -49,7 +50,9 @@ impl TryFrom<String> for Binary {
     type Error = data_encoding::DecodeError;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        BASE64URL_NOPAD.decode(text.as_bytes()).map(Self)
+        BASE64URL_NOPAD
+            .decode(text.trim_end_matches('=').as_bytes())
+            .map(Self)
     }
 }
 
@@ -64,9 +67,11 @@ struct Answer<R> {
 struct RegistrationResponse {
     #[serde(rename = "clientDataJSON")]
     client_data: Binary,
-    authenticator_data: Binary,
-    public_key: Binary,
-    public_key_algorithm: i32,
+    attestation_object: Option<Binary>,
+    // Browsers add these for convenience. Password managers leave them out, or empty.
+    authenticator_data: Option<Binary>,
+    public_key: Option<Binary>,
+    public_key_algorithm: Option<i32>,
 }
 
 #[derive(Deserialize)]
@@ -128,14 +133,14 @@ impl<'d> AuthenticatorData<'d> {
         })
     }
 
-    /// The id of a new credential. §6.5.1
-    fn credential_id(&self) -> Option<&'d [u8]> {
+    /// The id of a new credential, and what follows it: its key. §6.5.1
+    fn credential(&self) -> Option<(&'d [u8], &'d [u8])> {
         if self.flags & HAS_CREDENTIAL == 0 {
             return None;
         }
         let (_model, rest) = self.rest.split_first_chunk::<16>()?;
         let (length, rest) = rest.split_first_chunk::<2>()?;
-        rest.get(..usize::from(u16::from_be_bytes(*length)))
+        rest.split_at_checked(usize::from(u16::from_be_bytes(*length)))
     }
 }
 
@@ -167,17 +172,29 @@ impl Registration {
         let Answer { id, response } = answer.map_err(|_| MALFORMED)?;
 
         let challenge = check_client_data(&response.client_data.0, "webauthn.create", party)?;
-        let data = AuthenticatorData::check(&response.authenticator_data.0, party)?;
-        if !(1..=MAX_ID).contains(&id.0.len()) || data.credential_id() != Some(id.0.as_slice()) {
-            return Err("the id is not that of the new credential");
-        }
-        parse_key(response.public_key_algorithm, &response.public_key.0)?;
+        let data = match response.attestation_object.filter(|it| !it.0.is_empty()) {
+            Some(attestation) => cose::authenticator_data(&attestation.0).ok_or(MALFORMED)?,
+            None => response.authenticator_data.unwrap_or_default().0,
+        };
+        let data = AuthenticatorData::check(&data, party)?;
+
+        let found = data
+            .credential()
+            .filter(|(own, _)| *own == id.0 && (1..=MAX_ID).contains(&own.len()));
+        let (_, key) = found.ok_or("the id is not that of the new credential")?;
+        let beside = response
+            .public_key_algorithm
+            .zip(response.public_key.map(|it| it.0));
+        let (algorithm, public_key) = cose::public_key(key)
+            .or(beside)
+            .ok_or("the answer has no public key")?;
+        parse_key(algorithm, &public_key)?;
 
         Ok(Self {
             id: id.0,
             challenge,
-            algorithm: response.public_key_algorithm,
-            public_key: response.public_key.0,
+            algorithm,
+            public_key,
             counter: data.counter,
         })
     }
@@ -297,6 +314,47 @@ mod tests {
         }
     }
 
+    /// The key that is stored for a registration with only the fields that the standard demands.
+    fn registered(algorithm: i32, key_type: i128, parts: &[(i128, &[u8])]) -> Vec<u8> {
+        use cbor4ii::core::{
+            Value::{Bytes, Integer, Map, Text},
+            enc::Encode as _,
+            utils::BufWriter,
+        };
+
+        let mut key = vec![
+            (Integer(1), Integer(key_type)),
+            (Integer(3), Integer(algorithm.into())),
+        ];
+        key.extend(
+            parts
+                .iter()
+                .map(|(label, bytes)| (Integer(*label), Bytes(bytes.to_vec()))),
+        );
+        let mut data = authenticator_data(HOST, VERIFIED | HAS_CREDENTIAL);
+        data.extend([0; 17].into_iter().chain([1, 0]));
+        let mut data = BufWriter::new(data);
+        Map(key).encode(&mut data).unwrap();
+
+        let mut attestation = BufWriter::new(Vec::new());
+        Map(vec![(Text("authData".into()), Bytes(data.into_inner()))])
+            .encode(&mut attestation)
+            .unwrap();
+        let client = client_data("webauthn.create", ORIGIN, false).to_string();
+        let response = json!({
+            "clientDataJSON": BASE64URL_NOPAD.encode(client.as_bytes()),
+            "attestationObject": BASE64URL_NOPAD.encode(attestation.buffer()),
+        });
+
+        let party = RelyingParty {
+            host: HOST.to_owned(),
+            origins: vec![ORIGIN.to_owned()],
+        };
+        let registration = Registration::check(&json!({"id": "AA", "response": response}), &party).unwrap();
+        assert_eq!(registration.algorithm, algorithm);
+        registration.public_key
+    }
+
     #[test]
     fn signatures_of_all_algorithms_and_the_counter_are_checked() {
         let client = client_data("webauthn.get", ORIGIN, false);
@@ -310,6 +368,15 @@ mod tests {
         let mut rsa_signature = vec![0; rsa.public_modulus_len()];
         rsa.sign(&RSA_PKCS1_SHA256, &random, &signed, &mut rsa_signature)
             .unwrap();
+
+        let point = ecdsa.public_key().as_ref();
+        let components = aws_lc_rs::rsa::PublicKeyComponents::<Vec<u8>>::from(rsa.public_key());
+        let mut from_cose = [
+            registered(ES256, 2, &[(-2, &point[1..33]), (-3, &point[33..])]),
+            registered(EDDSA, 1, &[(-2, eddsa.public_key().as_ref())]),
+            registered(RS256, 3, &[(-1, &components.n), (-2, &components.e)]),
+        ]
+        .into_iter();
 
         for (algorithm, key, signature) in [
             (
@@ -335,6 +402,8 @@ mod tests {
                 last_used: None,
             };
             answer.signature = signature;
+            assert_eq!(answer.verify(&passkey), Ok(()), "{algorithm}");
+            passkey.public_key = from_cose.next().unwrap();
             assert_eq!(answer.verify(&passkey), Ok(()), "{algorithm}");
 
             passkey.counter = 5;

@@ -80,6 +80,7 @@ rules! {
     DnsList, "dns_list", ObjectOfAnyNode, ServerRead, "check routine", "A DNS list fails its test entries";
     NewRecipients, "new_recipients", Object, QueueRead, "queue list --why rate-limit", "An account has written to too many new recipients, and may be stolen";
     Memory, "memory", Node, ServerRead, "today", "The memory is nearly used up, and connections are refused";
+    Password, "password", Tenant, PasswordsWrite, "today", "An account has a placeholder as its password";
 }
 
 impl AlertRule {

@@ -119,15 +119,12 @@ impl MemberChange {
     }
 
     pub(super) async fn make(self, context: &AdminContext) -> Result<Notes, Problem> {
-        profiles::set_memberships(
-            context,
-            (self.profile.tenant, self.profile.account),
-            &self.accounts,
-        )
-        .await?;
+        // The guests come first, so that `group add` can tell from the accounts whether it was interrupted.
+        let group = (self.profile.tenant, self.profile.account);
         if self.profile.before != self.profile.after {
             commit(context, profiles::command(self.profile)).await?;
         }
+        profiles::set_memberships(context, group, &self.accounts).await?;
         Ok(self.notes.into())
     }
 }
@@ -148,12 +145,10 @@ impl Members {
             self.address.0,
             Vec::from_iter(self.members.into_iter().map(|member| member.0)),
         );
-        let (_, _, stored) = find(context, &group).await?;
+        let (account, ..) = find(context, &group).await?;
         if joins {
             check_known(context, &group, &members).await?;
-            if stored.has_mailbox {
-                crate::require_power_over_mail(call)?;
-            }
+            access::joining::check_joining(context, call, account.tenant, account.id).await?;
         }
 
         let planned = MemberChange::plan(context, &group, members, joins).await?;

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use auth::{Secret, strength::PasswordPolicy};
+use auth::{Secret, placeholder::is_placeholder, strength::PasswordPolicy};
 use contact_csv::table::{self, TableRow};
 use directory::new_password::{GivenPassword, is_hash};
 use message::EmailAddress;
 use operation_schema::Problem;
 use store::record::people::GroupMail;
 
+use super::passwords::is_masked;
 use crate::{
     entry::{Entry, fitting_name},
     quota,
@@ -18,6 +19,8 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Column {
     Address,
+    /// Microsoft: the address, unless another column has one.
+    Login,
     Name,
     FirstName,
     LastName,
@@ -26,6 +29,13 @@ enum Column {
     Quota,
     Aliases,
     Groups,
+    /// Google: says that the password is a hash.
+    HashFunction,
+    Status,
+    /// Google: replaces the status.
+    NewStatus,
+    Enabled,
+    Suspended,
 }
 
 impl Column {
@@ -46,6 +56,13 @@ impl Column {
             "lastname" | "surname" | "familyname" => Self::LastName,
             "password" => Self::Password,
             "hash" | "passwordhash" => Self::Hash,
+            "passwordhashfunction" => Self::HashFunction,
+            "status" | "accountstatus" | "zimbraaccountstatus" => Self::Status,
+            "newstatus" => Self::NewStatus,
+            "active" | "enabled" | "accountenabled" | "isactive" | "isenabled" => Self::Enabled,
+            "suspended" | "disabled" | "blocked" | "blockcredential" | "blocksignin" | "accountdisabled"
+            | "archived" => Self::Suspended,
+            "userprincipalname" | "username" => Self::Login,
             "quota" => Self::Quota,
             "aliases" | "alias" => Self::Aliases,
             "groups" | "group" => Self::Groups,
@@ -59,7 +76,9 @@ pub(super) fn entries(
     file: &str,
     policy: Option<PasswordPolicy>,
 ) -> Result<(Vec<Entry>, SyncReport), Problem> {
-    let found = table::read(file, |title| Column::of(title) == Some(Column::Address));
+    let found = table::read(file, |title| {
+        matches!(Column::of(title), Some(Column::Address | Column::Login))
+    });
     let (titles, rows) = found.ok_or_else(|| {
         wrong("no column has the title \"address\"; save the sheet as CSV, with a row of titles")
     })?;
@@ -68,6 +87,7 @@ pub(super) fn entries(
     let mut columns = BTreeMap::new();
     for (position, title) in &titles.cells {
         match Column::of(title) {
+            Some(Column::Login | Column::Enabled | Column::Suspended) => {}
             Some(column) if columns.insert(column, *position).is_some() => {
                 return Err(wrong(&format!(
                     "the column {title:.60?} says the same as an earlier one; delete one of them"
@@ -82,7 +102,7 @@ pub(super) fn entries(
     let (mut people, mut groups) = (Vec::new(), BTreeMap::new());
     for row in rows.iter().filter(|row| row.cells != titles.cells) {
         let place = format!("row {}", row.number);
-        match entry(row, &columns, width, &place, policy) {
+        match entry(row, &titles, &columns, width, &place, policy) {
             Ok((entry, named)) => {
                 for address in named {
                     let group = Entry::new(address.lookup_key(), place.clone(), address);
@@ -108,6 +128,7 @@ fn wrong(why: &str) -> Problem {
 /// The person of a row, and the addresses of its groups.
 fn entry(
     row: &TableRow,
+    titles: &TableRow,
     columns: &BTreeMap<Column, usize>,
     width: usize,
     place: &str,
@@ -124,7 +145,9 @@ fn entry(
         found.map(|(_, text)| text.as_str())
     };
 
-    let address = parse_address(cell(Column::Address).ok_or("it has no address")?)?;
+    let login = cells(row, titles, Column::Login).find(|text| text.contains('@'));
+    let given = cell(Column::Address).filter(|text| text.contains('@') || login.is_none());
+    let address = parse_address(given.or(login).ok_or("it has no address")?)?;
     // A name without a domain is in that of the row.
     let list = |column| {
         let words = cell(column)
@@ -146,19 +169,34 @@ fn entry(
 
     let parts = [Column::FirstName, Column::LastName].map(|column| cell(column).unwrap_or_default());
     let name = fitting_name(cell(Column::Name).unwrap_or(&parts.join(" ")));
-    let password = match (cell(Column::Hash), cell(Column::Password)) {
+    let hash = cell(Column::Hash).filter(|text| !is_placeholder(text));
+    let clear = cell(Column::Password).filter(|text| hash.is_none() || !is_placeholder(text));
+    let password = match (hash, clear) {
         (Some(_), Some(_)) => return Err("it has both a password and a hash".to_owned()),
         (Some(hash), None) => GivenPassword::from_hash(hash),
         (None, Some(text)) if is_hash(text) || text.starts_with("{PLAIN}") => GivenPassword::from_hash(text),
-        (None, Some(text)) => GivenPassword::clear(Secret::new(text)),
+        (None, Some(text)) => match cell(Column::HashFunction).filter(|_| !is_placeholder(text)) {
+            Some(function) => GivenPassword::from_hash(&with_scheme(function, text)?),
+            None => GivenPassword::clear(Secret::new(text)),
+        },
         (None, None) => Ok(GivenPassword::None),
     };
     let password = password.map_err(|why| why.message)?;
-    if let Some(policy) = policy {
+    if let Some(policy) = policy.filter(|_| !is_masked(&password)) {
         password.check_strength(policy, &[&address.to_string(), &name])?;
     }
 
+    let status = cell(Column::NewStatus).or(cell(Column::Status));
+    let mut is_suspended = status.map(is_active_status).transpose()? == Some(false);
+    for text in cells(row, titles, Column::Enabled) {
+        is_suspended |= !is_yes(text)?;
+    }
+    for text in cells(row, titles, Column::Suspended) {
+        is_suspended |= is_yes(text)?;
+    }
+
     let entry = Entry {
+        is_active: is_suspended.then_some(false),
         name: Some(name).filter(|name| !name.is_empty()),
         aliases,
         quota: cell(Column::Quota).map(quota::parse).transpose()?,
@@ -167,6 +205,62 @@ fn entry(
         ..Entry::new(address.lookup_key(), place.to_owned(), address)
     };
     Ok((entry, groups))
+}
+
+/// The cells of a kind of column that a file may have several times.
+fn cells<'r>(row: &'r TableRow, titles: &'r TableRow, column: Column) -> impl Iterator<Item = &'r str> {
+    let titled = titles
+        .cells
+        .iter()
+        .filter(move |(_, title)| Column::of(title) == Some(column));
+    titled.filter_map(|(wanted, _)| {
+        Some(
+            row.cells
+                .iter()
+                .find(|(position, _)| position == wanted)?
+                .1
+                .as_str(),
+        )
+    })
+}
+
+fn with_scheme(function: &str, hash: &str) -> Result<String, String> {
+    match function.to_lowercase().as_str() {
+        "md5" => Ok(format!("{{PLAIN-MD5}}{hash}")),
+        "sha-1" | "sha1" => Ok(format!("{{SHA.HEX}}{hash}")),
+        "crypt" => Ok(format!("{{CRYPT}}{hash}")),
+        _ => Err(format!(
+            "the hash function {function:.60?} is none of MD5, SHA-1 and crypt"
+        )),
+    }
+}
+
+/// A word that is not known may mean that the person has left, so its row is left out.
+fn is_active_status(text: &str) -> Result<bool, String> {
+    let word = text.split_whitespace().next().unwrap_or_default().to_lowercase();
+    match word.as_str() {
+        "active" | "enabled" | "aktiv" | "actif" | "activo" => Ok(true),
+        // Okta: people who have yet to log in, or need a new password.
+        "staged" | "provisioned" | "pending" | "recovery" | "locked_out" | "password_expired"
+        | "password" => Ok(true),
+        "suspended" | "archived" | "disabled" | "inactive" | "blocked" | "locked" | "closed"
+        | "deactivated" | "deprovisioned" | "terminated" | "gesperrt" | "suspendu" | "suspendido" => {
+            Ok(false)
+        }
+        _ => is_yes(text)
+            .map_err(|_| format!("the status {text:.60?} is not known; write active or suspended")),
+    }
+}
+
+/// Spreadsheets save TRUE and FALSE in their own language.
+fn is_yes(text: &str) -> Result<bool, String> {
+    match text.to_lowercase().as_str() {
+        "true" | "yes" | "y" | "t" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),
+        "false" | "no" | "n" | "f" | "0" | "falsch" | "faux" | "falso" => Ok(false),
+        _ => Err(format!(
+            "{text:.60?} does not say whether the account is suspended; write true or false"
+        )),
+    }
 }
 
 fn parse_address(text: &str) -> Result<EmailAddress, String> {

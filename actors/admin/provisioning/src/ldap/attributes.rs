@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use config::{DirectoryConfig, DirectoryPreset};
 use ldap3::{SearchEntry, ldap_escape};
-use message::EmailAddress;
+use message::{EmailAddress, Timestamp};
 
 use crate::entry::{Entry, fitting_name};
 
@@ -13,6 +13,10 @@ pub(super) const OF_MEMBERS: [&str; 3] = ["member", "uniqueMember", "memberUid"]
 
 /// ACCOUNTDISABLE in `userAccountControl`.
 const DISABLED: u32 = 2;
+
+/// `accountExpires` counts tenths of a microsecond since 1601.
+const TICKS_PER_SECOND: u64 = 10_000_000;
+const SECONDS_BEFORE_1970: u64 = 11_644_473_600;
 
 /// An entry of the directory.
 #[derive(Debug, Default)]
@@ -32,18 +36,20 @@ impl LdapObject {
                 .map(|(name, values)| (name.to_ascii_lowercase(), values)),
         );
 
-        // A GUID is binary, but one in thousands happens to be UTF-8.
-        let binary = entry
-            .bin_attrs
-            .into_iter()
-            .find(|(name, _)| name.eq_ignore_ascii_case("objectGUID"));
-        let as_text: Option<Vec<String>> = values.remove("objectguid");
-        let guid = binary
-            .and_then(|(_, mut all)| all.pop())
-            .or_else(|| Some(as_text?.pop()?.into_bytes()));
-        if let Some(guid) = guid {
-            let digits = Vec::from_iter(guid.iter().map(|byte| format!("{byte:02x}")));
-            values.insert("objectguid".to_owned(), vec![digits.concat()]);
+        // These are binary, but some happen to be UTF-8.
+        for attribute in ["objectguid", "objectsid"] {
+            let binary = entry
+                .bin_attrs
+                .iter()
+                .find(|(name, _)| name.eq_ignore_ascii_case(attribute));
+            let as_text: Option<Vec<String>> = values.remove(attribute);
+            let bytes = binary
+                .and_then(|(_, all)| all.last().cloned())
+                .or_else(|| Some(as_text?.pop()?.into_bytes()));
+            if let Some(bytes) = bytes {
+                let digits = Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
+                values.insert(attribute.to_owned(), vec![digits.concat()]);
+            }
         }
         Self {
             name: entry.dn,
@@ -61,6 +67,33 @@ impl LdapObject {
 
     pub(super) fn first(&self, attribute: &str) -> Option<&str> {
         self.all(attribute).next()
+    }
+
+    /// The `objectSid` of a person's primary group, which does not list its members: their own, with another last number.
+    pub(super) fn primary_group(&self) -> Option<String> {
+        let own = self.first("objectsid")?;
+        let domain = own.get(..own.len().checked_sub(8)?)?;
+        let number: u32 = self.first("primarygroupid")?.parse().ok()?;
+        Some(format!("{domain}{:08x}", number.swap_bytes()))
+    }
+
+    /// Where the mail of a contact goes.
+    pub(super) fn outside_address(&self) -> Option<EmailAddress> {
+        let text = self
+            .first("targetaddress")
+            .and_then(smtp_address)
+            .or(self.first("mail"))?;
+        EmailAddress::parse_utf8(text.trim())
+            .ok()
+            .filter(|it| it.domain().name().is_some())
+    }
+
+    /// Whether its end date has come. Both attributes have 0 for none.
+    fn is_expired(&self, now: Timestamp) -> bool {
+        let number = |attribute| self.first(attribute)?.parse::<u64>().ok().filter(|it| *it > 0);
+        number("accountexpires")
+            .is_some_and(|ticks| ticks / TICKS_PER_SECOND <= now.as_secs() + SECONDS_BEFORE_1970)
+            || number("shadowexpire").is_some_and(|day| day <= now.as_secs() / (24 * 60 * 60))
     }
 
     /// Adds a range of members to the others, and returns where the next range begins if there is one.
@@ -105,7 +138,7 @@ pub(super) fn enclosed(filter: &str) -> String {
 pub(super) struct Schema<'a>(pub(super) &'a DirectoryConfig);
 
 impl<'a> Schema<'a> {
-    const fn is_active_directory(self) -> bool {
+    pub(super) const fn is_active_directory(self) -> bool {
         matches!(self.0.preset, DirectoryPreset::ActiveDirectory)
     }
 
@@ -149,9 +182,21 @@ impl<'a> Schema<'a> {
     pub(super) fn attributes(self) -> Vec<&'a str> {
         let mut names = vec!["mail", "displayName", "cn"];
         if self.is_active_directory() {
-            names.extend(["objectGUID", "userAccountControl"]);
+            names.extend([
+                "objectGUID",
+                "userAccountControl",
+                "accountExpires",
+                "objectSid",
+                "primaryGroupID",
+            ]);
         } else {
-            names.extend(["entryUUID", "uid", "pwdAccountLockedTime", "nsAccountLock"]);
+            names.extend([
+                "entryUUID",
+                "uid",
+                "pwdAccountLockedTime",
+                "nsAccountLock",
+                "shadowExpire",
+            ]);
         }
         names.extend(self.alias_attributes().into_iter().filter(|name| *name != "mail"));
         names.extend(self.0.quota_attribute.as_deref());
@@ -178,11 +223,12 @@ impl<'a> Schema<'a> {
     }
 
     /// A lockout after wrong passwords does not count: anybody can cause one.
-    pub(super) fn is_disabled(object: &LdapObject) -> bool {
+    pub(super) fn is_disabled(object: &LdapObject, now: Timestamp) -> bool {
         let flags = object
             .first("useraccountcontrol")
             .and_then(|flags| flags.parse::<u32>().ok());
         flags.is_some_and(|flags| flags & DISABLED != 0)
+            || object.is_expired(now)
             || object.first("pwdaccountlockedtime") == Some("000001010000Z")
             || object
                 .first("nsaccountlock")

@@ -32,10 +32,11 @@ fn understand(people: Vec<LdapObject>, groups: Vec<LdapObject>) -> Reading {
     Objects {
         people,
         groups,
+        contacts: Vec::new(),
         chosen_groups: None,
         partial: None,
     }
-    .understand(&active_directory())
+    .understand(&active_directory(), Timestamp::from_secs(1_800_000_000))
 }
 
 #[test]
@@ -125,4 +126,25 @@ fn the_name_of_a_user_stays_text_in_a_filter() {
         filter.ends_with(r"(|(mail=\2a\29\28mail=\2a)(sAMAccountName=\2a\29\28mail=\2a)))"),
         "{filter}"
     );
+}
+
+#[test]
+fn an_end_date_disables_also_an_entry_that_cannot_be_used() {
+    for (attribute, value, is_over) in [
+        ("accountexpires", "0", false),
+        ("accountexpires", "9223372036854775807", false),
+        ("accountexpires", "134444736010000000", false),
+        ("accountexpires", "134444735990000000", true),
+        ("shadowexpire", "-1", false),
+        ("shadowexpire", "0", false),
+        ("shadowexpire", "20834", false),
+        ("shadowexpire", "20833", true),
+    ] {
+        let alice = object("CN=Alice", &[("mail", &["no address"]), (attribute, &[value])]);
+        assert_eq!(
+            understand(vec![alice], Vec::new()).disabled.len(),
+            usize::from(is_over),
+            "{attribute} {value}"
+        );
+    }
 }

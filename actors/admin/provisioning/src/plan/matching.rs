@@ -12,7 +12,7 @@ use store::{
 };
 
 use super::Planner;
-use crate::entry::Entry;
+use crate::entry::{Entry, Source};
 
 /// An entry with its account.
 pub(super) struct Match<'a> {
@@ -102,6 +102,11 @@ impl<'a> Planner<'a> {
             return Err(Problem::failed(format!(
                 "{address} is taken by another entry of {}; if it is the same person: directory release {address}",
                 origin.source
+            )));
+        }
+        if matches!(self.source, Source::Scim(_)) && self.snapshot.is_suspended(id) {
+            return Err(Problem::failed(format!(
+                "{address} is taken by a suspended account; resume it if it is the same person, else rename or delete it"
             )));
         }
         if self.snapshot.access.roles.contains_key(&id) {

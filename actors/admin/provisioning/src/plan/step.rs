@@ -2,17 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use directory::{accounts::new_account, new_password::GivenPassword, profiles, rename::MAX_FORMER_LOGINS};
+use auth::Secret;
+use directory::{
+    Credentials, accounts::new_account, new_password::GivenPassword, profiles, rename::MAX_FORMER_LOGINS,
+};
 use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::{Problem, text::size};
 use store::{
-    command::{Command, CreateAlias, DeleteAlias, LimitAccount, ResumeAccount, SetProfile, SuspendAccount},
-    read::directory as read,
+    command::{
+        Command, CreateAlias, DeleteAlias, LimitAccount, ResumeAccount, SetPassword, SetProfile,
+        SuspendAccount,
+    },
+    read::{directory as read, people},
     record::{
         directory::AddressOwner,
         people::{Group, GroupMail, Profile},
         state::Limits,
     },
+    view::View,
 };
 
 use super::{Planner, matching::Match};
@@ -34,6 +41,10 @@ pub(crate) struct Step {
     pub(crate) what: String,
     /// Its present address if it is renamed, and whether that stays as an alias. This comes before the commands.
     pub(crate) renamed_from: Option<(EmailAddress, bool)>,
+    /// Whether an earlier holder of its new address may have left something.
+    pub(crate) has_predecessor: bool,
+    /// The lookup keys of the aliases of that holder which the source names for this account too.
+    pub(crate) inherited_aliases: BTreeSet<String>,
     pub(crate) commands: Vec<Command>,
     /// This comes after the commands.
     pub(crate) password: GivenPassword,
@@ -48,9 +59,42 @@ impl Step {
             effect,
             what: String::new(),
             renamed_from: None,
+            has_predecessor: false,
+            inherited_aliases: BTreeSet::new(),
             commands: Vec::new(),
             password: GivenPassword::None,
         }
+    }
+
+    /// Only suspends an account, in the name of its source. `None` if it is suspended.
+    pub(crate) fn suspension(
+        view: &View,
+        tenant: TenantId,
+        account: AccountId,
+    ) -> Result<Option<Self>, Problem> {
+        let Some(record) = read::account(view, tenant, account)?.filter(|it| it.suspended.is_none()) else {
+            return Ok(None);
+        };
+        let before = people::profile(view, tenant, account)?;
+        let mut after = before.clone();
+        if let Some(origin) = &mut after.origin {
+            origin.has_suspended = true;
+        }
+
+        let mut step = Self::new(tenant, account, &record.address, Effect::Suspended);
+        step.what = format!("change {}: suspended", record.address.shown());
+        step.commands.push(Command::SuspendAccount(SuspendAccount {
+            tenant,
+            account,
+            refuses_mail: false,
+        }));
+        step.commands.push(profiles::command(SetProfile {
+            tenant,
+            account,
+            before,
+            after,
+        }));
+        Ok(Some(step))
     }
 }
 
@@ -85,8 +129,12 @@ impl Planner<'_> {
         };
 
         self.plan_address(&mut draft);
+        if found.existing.is_none() || draft.step.renamed_from.is_some() {
+            draft.step.has_predecessor = self.is_encumbered(tenant, &entry.address)?;
+        }
         self.plan_origin(&mut draft);
         self.plan_aliases(&mut draft)?;
+        self.plan_guests(&mut draft);
         self.plan_groups(&mut draft)?;
         self.plan_quota(&mut draft)?;
         self.plan_password(&mut draft);
@@ -251,6 +299,10 @@ impl Planner<'_> {
             }
             match holder(alias)? {
                 Some(AddressOwner::Alias(targets)) if self.leads_only_to(&targets, found.id) => {}
+                Some(AddressOwner::Alias(targets)) if matches!(targets.as_slice(), [only] if is_main(only)) =>
+                {
+                    step.inherited_aliases.insert(alias.lookup_key());
+                }
                 // The rename makes it an alias.
                 Some(AddressOwner::Account(id)) if id == found.id => {}
                 None if self.claimed.insert(alias.lookup_key()) => {
@@ -341,6 +393,45 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// The origin has the guests that the source has named beside its aliases, so that an administrator's guests stay.
+    fn plan_guests(
+        &self,
+        Draft {
+            found,
+            profile,
+            parts,
+            ..
+        }: &mut Draft<'_>,
+    ) {
+        let (Source::Directory { .. }, Some(group), Some(origin)) =
+            (self.source, &mut profile.group, &mut profile.origin)
+        else {
+            return;
+        };
+        let before = group.guests.clone();
+
+        let earlier = found
+            .existing
+            .as_ref()
+            .and_then(|(_, profile)| profile.origin.as_ref());
+        for guest in earlier
+            .into_iter()
+            .flat_map(|it| it.aliases.intersection(&before))
+        {
+            if self.may_remove {
+                group.guests.remove(guest);
+            } else {
+                origin.aliases.insert(guest.clone());
+            }
+        }
+        group.guests.extend(found.entry.guests.iter().cloned());
+        origin.aliases.extend(found.entry.guests.iter().cloned());
+
+        if group.guests != before {
+            parts.push(format!("{} members without an account", group.guests.len()));
+        }
+    }
+
     fn plan_quota(
         &self,
         Draft {
@@ -376,6 +467,23 @@ impl Planner<'_> {
             found, step, parts, ..
         }: &mut Draft<'_>,
     ) {
+        // An import of an earlier version has set it, and no owner has chosen it.
+        if matches!(self.source, Source::File)
+            && self
+                .snapshot
+                .credentials(found.id)
+                .is_some_and(|it| has_mask_of_google(it))
+        {
+            step.commands.push(Command::SetPassword(SetPassword {
+                tenant: found.tenant,
+                account: found.id,
+                password: None,
+            }));
+            step.password = found.entry.password.clone();
+            parts.push("the password **** ends".to_owned());
+            return;
+        }
+
         let is_protected = found.existing.as_ref().is_some_and(|(account, profile)| {
             let has_role = self.snapshot.access.roles.contains_key(&found.id);
             account.password.is_some() || profile.origin.is_some() || profile.invitation.is_some() || has_role
@@ -403,16 +511,20 @@ impl Planner<'_> {
             .existing
             .as_ref()
             .is_some_and(|(it, _)| it.suspended.is_some());
-        let (Some(is_active), Some(origin)) = (found.entry.is_active, &mut profile.origin) else {
+        let Some(is_active) = found.entry.is_active else {
             return;
         };
+        // No source resumes what a file has suspended.
+        let origin = profile.origin.as_mut().filter(|_| self.source.owner().is_some());
 
-        if is_active && is_suspended && origin.has_suspended {
+        if is_active && is_suspended && origin.as_ref().is_some_and(|origin| origin.has_suspended) {
             step.commands
                 .push(Command::ResumeAccount(ResumeAccount { tenant, account }));
             parts.push("resumed".to_owned());
-        } else if !is_active && !is_suspended && (self.may_remove || is_new) {
-            origin.has_suspended = true;
+        } else if !is_active && !is_suspended {
+            if let Some(origin) = origin {
+                origin.has_suspended = true;
+            }
             step.commands.push(Command::SuspendAccount(SuspendAccount {
                 tenant,
                 account,
@@ -423,5 +535,14 @@ impl Planner<'_> {
                 step.effect = Effect::Suspended;
             }
         }
+    }
+}
+
+fn has_mask_of_google(credentials: &Credentials) -> bool {
+    let mask = Secret::new("****");
+    match (&credentials.scram, &credentials.password) {
+        (Some(verifier), _) => verifier.is_of(&mask),
+        (None, Some(hash)) => !hash.is_imported() && hash.verify(&mask),
+        (None, None) => false,
     }
 }

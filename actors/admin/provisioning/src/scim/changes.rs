@@ -19,7 +19,9 @@ use super::{
 };
 use crate::{
     apply::{self, Feed},
-    entry::{Entry, Source},
+    entry::{DELETED_BY_SCIM, Entry, Source},
+    plan::{Plan, Step},
+    report::SyncReport,
 };
 
 impl Client {
@@ -38,15 +40,21 @@ impl Client {
             account,
             old: &old,
             new,
+            is_okta: self.is_okta,
         };
-        let (entry, members) = match kind {
+        let (mut entry, members) = match kind {
             Kind::User => (sent.user()?, BTreeSet::new()),
             Kind::Group => (sent.group()?, BTreeSet::from_iter(sent.members()?)),
         };
         self.check_unique(snapshot, kind, &entry)?;
-        if let Some(address) = account.and_then(|id| snapshot.address(id)) {
-            access::check_rank(&self.context, &self.call.caller, address)?;
+        if account.is_none()
+            && kind == Kind::User
+            && let Some(id) = self.returning(snapshot, &entry)
+        {
+            entry.account = Some(id);
+            entry.is_active.get_or_insert(true);
         }
+        let account = entry.account;
 
         let address = entry.address.clone();
         let feed = Arc::new(Feed {
@@ -72,6 +80,10 @@ impl Client {
             None => format!("change the members of {address}"),
         };
 
+        if let Some(address) = account.and_then(|id| snapshot.address(id)) {
+            access::check_rank(&self.context, &self.call.caller, address)?;
+        }
+
         let (at, tenant, touches) = (self.context.clone(), self.tenant, plan.steps.len() + moved.len());
         let work = async move {
             if let Some(why) = apply::apply(&at, plan).await?.problems.pop() {
@@ -85,6 +97,47 @@ impl Client {
             .make(&self.context, work)
             .await?;
         Ok(id)
+    }
+
+    /// The account of a user whom the client has deleted, and adds again.
+    fn returning(&self, snapshot: &DirectorySnapshot, entry: &Entry) -> Option<AccountId> {
+        // Entra ID sends a nickname as externalId unless it is told otherwise, and the next J. Smith gets that too.
+        if !resources::is_uuid(&entry.key) && !resources::is_id_of_okta(&entry.key) {
+            return None;
+        }
+
+        snapshot.accounts_of(self.tenant).find(|id| {
+            let origin = snapshot.profile(*id).and_then(|profile| profile.origin.as_ref());
+            origin.is_some_and(|origin| {
+                origin.source == DELETED_BY_SCIM && origin.key == entry.key && origin.has_suspended
+            })
+        })
+    }
+
+    /// Suspends a user of any rank: that gives the client nothing, and an administrator who leaves must lose access first of all.
+    pub(super) async fn suspend(&self, id: AccountId) -> Result<(), Problem> {
+        let tenant = self.tenant;
+        let Some(step) = self
+            .context
+            .read(move |store| Step::suspension(&store.snapshot(), tenant, id))
+            .await?
+        else {
+            return Ok(());
+        };
+
+        let change = self.call.change(step.what.clone());
+        let plan = Plan {
+            steps: vec![step],
+            report: SyncReport::default(),
+        };
+        let at = self.context.clone();
+        let work = async move {
+            match apply::apply(&at, plan).await?.problems.pop() {
+                Some(error) => Err(Problem::unavailable(error)),
+                None => Ok(()),
+            }
+        };
+        change.make(&self.context, work).await.map(drop)
     }
 
     /// Clients find their resources again by these names.
@@ -111,13 +164,13 @@ impl Client {
         Ok(())
     }
 
-    /// A group is deleted so that it can come back. A user is only suspended, and becomes a local account: its mail stays.
+    /// A group is deleted so that it can come back. A user is only suspended, and its mail stays.
     pub(super) async fn delete(&self, snapshot: &DirectorySnapshot, id: AccountId) -> Result<(), Problem> {
         let address = snapshot
             .address(id)
             .ok_or_else(|| Problem::not_found("there is no such resource"))?;
-        access::check_rank(&self.context, &self.call.caller, address)?;
         if Kind::of(snapshot, id) == Some(Kind::Group) {
+            access::check_rank(&self.context, &self.call.caller, address)?;
             return AccountDelete::of(address.clone())
                 .run(&self.context, &self.call)
                 .await
@@ -126,7 +179,10 @@ impl Client {
 
         let account = accounts::find(&self.context, address).await?;
         let mut set = profiles::edit(&self.context, &account).await?;
-        set.after.origin = None;
+        if let Some(origin) = &mut set.after.origin {
+            DELETED_BY_SCIM.clone_into(&mut origin.source);
+            origin.has_suspended |= account.record.suspended.is_none();
+        }
         set.after
             .groups
             .retain(|group| Kind::of(snapshot, *group).is_none());

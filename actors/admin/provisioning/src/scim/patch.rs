@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use super::{
     ScimError,
     filter::{Filter, without_schema},
-    resources::{field, text},
+    resources::{boolean, field, text},
 };
 
 const MAX_OPERATIONS: usize = 1000;
@@ -58,6 +58,29 @@ pub(super) fn apply(resource: Value, patch: &Value) -> Result<Value, ScimError> 
         }
     }
     Ok(Value::Object(resource))
+}
+
+/// What the last operation that sets `active` says, whatever is wrong with the others.
+pub(super) fn active(patch: &Value) -> Option<bool> {
+    let operations = field(patch, "Operations")?.as_array()?;
+    let mut setting = operations
+        .iter()
+        .rev()
+        .filter(|it| !text(it, "op").is_some_and(|op| op.eq_ignore_ascii_case("remove")));
+    setting.find_map(|operation| {
+        if let Some(path) = text(operation, "path") {
+            return boolean(operation, "value").filter(|_| is_active_path(path));
+        }
+        let value = field(operation, "value")?;
+        boolean(
+            value,
+            value.as_object()?.keys().find(|path| is_active_path(path))?,
+        )
+    })
+}
+
+fn is_active_path(path: &str) -> bool {
+    without_schema(path).eq_ignore_ascii_case("active")
 }
 
 fn change(

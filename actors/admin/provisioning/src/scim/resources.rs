@@ -1,6 +1,6 @@
 //! Users and groups as JSON, and the entries that JSON stands for. RFC 7643 §4
 
-use auth::Secret;
+use auth::{Secret, placeholder::is_placeholder};
 use directory::{DirectorySnapshot, new_password::GivenPassword};
 use message::{AccountId, EmailAddress, TenantId};
 use serde_json::{Value, json};
@@ -69,13 +69,36 @@ pub(super) fn text<'a>(object: &'a Value, name: &str) -> Option<&'a str> {
     field(object, name)?.as_str().filter(|text| !text.is_empty())
 }
 
-/// Entra ID sends "False" as a string.
-fn boolean(object: &Value, name: &str) -> Option<bool> {
-    field(object, name).and_then(|value| {
-        value
-            .as_bool()
-            .or_else(|| value.as_str()?.to_ascii_lowercase().parse().ok())
-    })
+/// Entra ID sends "False" as a string, and its older versions send `[{"value": "False"}]`.
+pub(super) fn boolean(object: &Value, name: &str) -> Option<bool> {
+    match field(object, name)? {
+        Value::Bool(value) => Some(*value),
+        Value::String(text) => text.trim().to_ascii_lowercase().parse().ok(),
+        Value::Array(values) => boolean(values.first()?, "value"),
+        _ => None,
+    }
+}
+
+pub(super) fn is_id_of_okta(id: &str) -> bool {
+    id.len() == 20 && id.starts_with("00u") && id.bytes().all(|it| it.is_ascii_alphanumeric())
+}
+
+pub(super) fn is_uuid(id: &str) -> bool {
+    let digits = id.replace('-', "");
+    digits.len() == 32 && digits.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+/// The given name and the family name in "Miller, Ann", "Ann Miller" and "Ann van der Berg".
+fn split_name(name: &str) -> Option<(&str, &str)> {
+    if let Some((family, given)) = name.split_once(", ") {
+        return Some((given, family));
+    }
+
+    let mut halves = name
+        .match_indices(' ')
+        .map(|(at, _)| name.split_at(at))
+        .map(|(given, rest)| (given, rest.trim_start()));
+    halves.find(|(_, family)| family.starts_with(char::is_lowercase) || !family.contains(' '))
 }
 
 /// The members of a group that the client knows.
@@ -139,7 +162,7 @@ pub(super) fn json(snapshot: &DirectorySnapshot, base: &str, id: AccountId, with
             .aliases
             .iter()
             .map(|alias| json!({"value": alias.to_string(), "type": "other"}));
-        let parts = |name: &str| match name.rsplit_once(' ') {
+        let parts = |name: &str| match split_name(name) {
             Some((given, family)) => json!({"formatted": name, "givenName": given, "familyName": family}),
             None => json!({"formatted": name, "givenName": name}),
         };
@@ -167,6 +190,8 @@ pub(super) struct Sent<'a> {
     pub(super) account: Option<AccountId>,
     pub(super) old: &'a Value,
     pub(super) new: &'a Value,
+    /// Whether the client calls itself Okta.
+    pub(super) is_okta: bool,
 }
 
 impl Sent<'_> {
@@ -220,28 +245,31 @@ impl Sent<'_> {
                 .filter_map(|email| self.local_address(text(email, "value")?)),
         );
 
-        // A user whose name is its address is renamed with it.
-        let old_name = text(self.old, "userName").and_then(|name| self.local_address(name));
-        let is_renamed = |first: &EmailAddress| {
-            field(self.old, "emails") == field(self.new, "emails")
-                && old_name.is_some_and(|old| old.lookup_key() == first.lookup_key())
-        };
-        if let Some(named) = self
-            .local_address(&user_name)
-            .filter(|_| addresses.first().is_none_or(is_renamed))
-        {
-            addresses.splice(..addresses.len().min(1), [named]);
+        let is_active = boolean(self.new, "active");
+        if is_active.is_none() && field(self.new, "active").is_some() {
+            return Err(invalid("active is true or false"));
+        }
+
+        // Entra ID puts an id before the name of a user whom it deletes. That is no new address.
+        if addresses.is_empty() {
+            let kept = self
+                .account
+                .filter(|_| is_active == Some(false))
+                .and_then(|id| self.snapshot.address(id));
+            addresses.extend(kept.cloned().or_else(|| self.local_address(&user_name)));
         }
         let (address, aliases) = addresses
             .split_first()
             .ok_or_else(|| invalid("neither emails nor userName has an address in a domain of the tenant"))?;
 
-        let password = text(self.new, "password").map(|password| GivenPassword::clear(Secret::new(password)));
+        let password = self
+            .password()
+            .map(|password| GivenPassword::clear(Secret::new(password)));
         Ok(Entry {
             name: self.full_name(),
             user_name: Some(user_name),
             aliases: aliases.iter().cloned().collect(),
-            is_active: boolean(self.new, "active"),
+            is_active,
             password: password
                 .transpose()
                 .map_err(|why| invalid(why.message))?
@@ -250,15 +278,40 @@ impl Sent<'_> {
         })
     }
 
+    /// Okta sends a password that nobody has chosen with each new user. It is also known by the form of its ids.
+    fn password(&self) -> Option<&str> {
+        let id = text(self.new, "externalId").unwrap_or_default();
+
+        if self.account.is_none() && (self.is_okta || is_id_of_okta(id)) {
+            return None;
+        }
+        text(self.new, "password").filter(|password| !is_placeholder(password))
+    }
+
     /// One name is stored, so the first of its three forms that has changed counts.
     fn full_name(&self) -> Option<String> {
+        let stored = text(self.old, "displayName").unwrap_or_default();
+        let is_family_first = stored.contains(", ");
         let forms = |user: &Value| {
             let part = |name| {
                 field(user, "name")
                     .and_then(|parts| text(parts, name))
                     .unwrap_or_default()
             };
-            let joined = format!("{} {}", part("givenName"), part("familyName"));
+            let joined = match (part("givenName"), part("familyName")) {
+                (given, family) if is_family_first && !given.is_empty() && !family.is_empty() => {
+                    format!("{family}, {given}")
+                }
+                // The client only divides "Maria Garcia Lopez" at another space than `split_name` has guessed.
+                (given, family)
+                    if stored.starts_with(given)
+                        && stored.ends_with(family)
+                        && given.len() + family.len() > stored.len() =>
+                {
+                    stored.to_owned()
+                }
+                (given, family) => format!("{given} {family}"),
+            };
             [
                 text(user, "displayName").unwrap_or_default(),
                 part("formatted"),

@@ -180,6 +180,11 @@ async fn log_in_to_account(
             "the provider has not verified {address:.200}"
         )));
     }
+    if claim == "email" && auth::jwt::is_private_google_account(claims) {
+        return Err(Problem::failed(format!(
+            "{address:.200} is a private Google account, not one of Google Workspace"
+        )));
+    }
 
     let snapshot = site.logins.directory.snapshot();
     let found = snapshot.login(LoginName::new(address, site.logins.default_domain.as_ref()).key());

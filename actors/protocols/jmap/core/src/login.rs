@@ -192,11 +192,22 @@ fn passwords(
         return Vec::new();
     };
     let id = |hash: &[u8]| format!("password {:.24}", blake3::hash(hash).to_hex().as_str());
+    // A password in an LDAP directory has no hash here.
+    let origin = snapshot
+        .profile(account)
+        .and_then(|profile| profile.origin.as_ref());
+    let entry = origin
+        .filter(|origin| origin.distinguished_name.is_some())
+        .map(|origin| id(origin.key.as_bytes()));
     let own = known
         .password
-        .iter()
-        .filter(|_| !snapshot.access.second_factors.contains(&account));
-    let own = own.map(|hash| (None, id(hash.to_phc().as_bytes())));
+        .as_ref()
+        .map(|hash| id(hash.to_phc().as_bytes()))
+        .or(entry);
+    let own = own
+        .into_iter()
+        .filter(|_| !snapshot.access.second_factors.contains(&account))
+        .map(|id| (None, id));
     let of_apps = known
         .app_passwords
         .iter()

@@ -1,0 +1,218 @@
+//! The one list of ways by which a person can get into an account, or get its mail out.
+//!
+//! `account exposure` shows them, `account secure` ends or lists them, and a suspension names those that it does not stop. A feature
+//! that adds a way adds it to [`Way`]. A test fails until each table of the store is assigned to a way, or to none.
+
+mod folders;
+mod logins;
+mod sending;
+
+use std::sync::Arc;
+
+use config::Config;
+use directory::{DirectorySnapshot, accounts::FoundAccount, argument, current_snapshot};
+use managesieve_server::{forwarding, rules, vacation_html::replace_reply};
+use operation_schema::Problem;
+use queue::admin::changes::hold_submitted;
+use runtime::admin::{AdminContext, Call};
+use schemars::JsonSchema;
+use serde::Serialize;
+use store::{command::Command, view::View};
+
+pub(crate) use self::logins::credentials;
+
+/// Whether a way is closed while its account is suspended, by an administrator, by LDAP or by SCIM.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum WhileSuspended {
+    Stops,
+    Continues,
+}
+
+macro_rules! ways {
+    ($($name:ident: $find:path, $suspended:ident;)+) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        enum Way { $($name),+ }
+
+        impl Way {
+            const ALL: &[Self] = &[$(Self::$name),+];
+
+            /// Blocks.
+            fn find(self, search: &mut Search<'_>) -> Result<(), Problem> {
+                match self { $(Self::$name => $find(search)),+ }
+            }
+
+            const fn while_suspended(self) -> WhileSuspended {
+                match self { $(Self::$name => WhileSuspended::$suspended),+ }
+            }
+        }
+    };
+}
+
+ways! {
+    Tokens: logins::tokens, Stops;
+    AppPasswords: logins::app_passwords, Stops;
+    Passkeys: logins::passkeys, Stops;
+    SecondFactor: logins::second_factor, Stops;
+    Invitation: logins::invitation, Stops;
+    OutsideLogins: logins::outside_logins, Stops;
+    Devices: logins::devices, Stops;
+    Administration: logins::administration, Continues;
+    QueuedMail: sending::queued_mail, Continues;
+    ScheduledMail: sending::scheduled_mail, Stops;
+    Forwarding: sending::forwarding_and_reply, Stops;
+    Scripts: sending::scripts, Stops;
+    Identities: sending::identities, Stops;
+    Push: sending::push, Stops;
+    Rules: folders::rules, Continues;
+    Shares: folders::shares, Continues;
+    Links: folders::own_links, Stops;
+    FoldersOfOthers: folders::of_others, Continues;
+}
+
+/// A way in which an account can be used, or its mail can leave.
+#[derive(Clone, Serialize, JsonSchema)]
+pub struct Opening {
+    /// Such as token, forwarding or script.
+    kind: &'static str,
+    what: String,
+    /// Null if account secure ends it. Else the owner must say whether it is theirs, and this command or page ends it.
+    by_hand: Option<String>,
+    /// What a suspension does to it. Only account exposure has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    while_suspended: Option<WhileSuspended>,
+}
+
+impl Opening {
+    /// For an answer that is not about a suspension.
+    pub(crate) fn without_suspension(self) -> Self {
+        Self {
+            while_suspended: None,
+            ..self
+        }
+    }
+}
+
+/// The openings of an account.
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) openings: Vec<Opening>,
+    /// End those that need no decision, except for tokens and queued mail.
+    pub(crate) endings: Vec<Command>,
+}
+
+/// What the function of a way reads, and where it puts what it finds.
+struct Search<'s> {
+    view: &'s View,
+    snapshot: &'s DirectorySnapshot,
+    config: &'s Config,
+    account: &'s FoundAccount,
+    /// That of the account, as an argument of a command.
+    address: &'s str,
+    /// Its messages that wait in the queue.
+    queued: usize,
+    /// That of the way, unless its function knows better.
+    while_suspended: WhileSuspended,
+    found: &'s mut Found,
+}
+
+impl Search<'_> {
+    fn ended(&mut self, kind: &'static str, what: impl Into<String>) {
+        self.add(kind, what.into(), None);
+    }
+
+    fn by_hand(&mut self, kind: &'static str, what: impl Into<String>, command: impl Into<String>) {
+        self.add(kind, what.into(), Some(command.into()));
+    }
+
+    fn add(&mut self, kind: &'static str, what: String, by_hand: Option<String>) {
+        self.found.openings.push(Opening {
+            kind,
+            what,
+            by_hand,
+            while_suspended: Some(self.while_suspended),
+        });
+    }
+}
+
+pub(crate) async fn find(
+    context: &AdminContext,
+    call: &Call,
+    account: &FoundAccount,
+) -> Result<Found, Problem> {
+    let mut found = search(context, call, account, Way::ALL.to_vec()).await?;
+
+    let mut set = rules::read(context, &account.record.address).await?;
+    forwarding::replace(&mut set.new, None);
+    replace_reply(&mut set.new, None);
+    if set.new != set.old {
+        found.endings.push(rules::command(context, set).await?);
+    }
+    Ok(found)
+}
+
+/// A note on what a suspension does not stop. It cannot fail, because the suspension is done.
+pub(crate) async fn left_by_suspension(
+    context: &AdminContext,
+    call: &Call,
+    account: &FoundAccount,
+) -> Option<String> {
+    let ways = Way::ALL
+        .iter()
+        .copied()
+        .filter(|way| way.while_suspended() == WhileSuspended::Continues);
+    let mut kinds = match search(context, call, account, ways.collect()).await {
+        Ok(found) => Vec::from_iter(found.openings.iter().map(|it| it.kind)),
+        Err(error) => return Some(format!("cannot tell what stays in effect: {error}")),
+    };
+    kinds.sort_unstable();
+    kinds.dedup();
+
+    if kinds.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "still in effect: {}; see account exposure {}",
+        kinds.join(", "),
+        argument(&account.record.address)
+    ))
+}
+
+async fn search(
+    context: &AdminContext,
+    call: &Call,
+    account: &FoundAccount,
+    ways: Vec<Way>,
+) -> Result<Found, Problem> {
+    let counting = Call {
+        is_dry_run: true,
+        ..call.clone()
+    };
+    let queued = hold_submitted(context, &counting, account.id).await?;
+
+    let snapshot = current_snapshot(context).await?;
+    let config: Arc<Config> = context.config();
+    let account = account.clone();
+    let read = context.read(move |store| {
+        let view = store.snapshot();
+        let address = argument(&account.record.address);
+        let mut found = Found::default();
+        for way in ways {
+            way.find(&mut Search {
+                view: &view,
+                snapshot: &snapshot,
+                config: &config,
+                account: &account,
+                address: &address,
+                queued,
+                while_suspended: way.while_suspended(),
+                found: &mut found,
+            })?;
+        }
+        Ok::<_, Problem>(found)
+    });
+    read.await
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,154 @@
+//! Ways into an account, besides its password.
+
+use directory::{DirectorySnapshot, access::IndexedCredential, accounts::FoundAccount, argument, profiles};
+use operation_schema::Problem;
+use store::{
+    command::{Command, RemoveAppPassword, SetProfile},
+    key::{access::PASSKEYS, collection::DEVICES},
+    read::{
+        outbound::{saved, saved_after},
+        people,
+    },
+    record::{
+        access::{CredentialKind, Maker},
+        people::Profile,
+    },
+};
+
+use super::Search;
+
+/// The sessions and tokens that act as an account, or that it has made.
+pub(crate) fn credentials<'s>(
+    snapshot: &'s DirectorySnapshot,
+    account: &FoundAccount,
+) -> Vec<&'s IndexedCredential> {
+    let maker = Maker::Account(account.tenant, account.id);
+    let all = snapshot.access.credentials.values();
+    all.filter(|it| it.record.grant.account() == Some(account.id) || it.record.maker == maker)
+        .collect()
+}
+
+pub(super) fn tokens(search: &mut Search<'_>) -> Result<(), Problem> {
+    for credential in credentials(search.snapshot, search.account) {
+        match &credential.record.kind {
+            CredentialKind::Session { peer, client, .. } => {
+                search.ended("session", format!("from {peer}, {client}"))
+            }
+            _ => search.ended("token", &credential.record.name),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn app_passwords(search: &mut Search<'_>) -> Result<(), Problem> {
+    let account = search.account;
+    for password in &account.record.app_passwords {
+        search.ended("app password", &password.name);
+        search
+            .found
+            .endings
+            .push(Command::RemoveAppPassword(RemoveAppPassword {
+                tenant: account.tenant,
+                account: account.id,
+                name: password.name.clone(),
+            }));
+    }
+    Ok(())
+}
+
+pub(super) fn passkeys(search: &mut Search<'_>) -> Result<(), Problem> {
+    let &FoundAccount { tenant, id, .. } = search.account;
+    for passkey in saved(search.view, &PASSKEYS, tenant, &id.to_string())?
+        .into_iter()
+        .flat_map(|it| it.keys)
+    {
+        search.ended("passkey", passkey.name);
+    }
+    search.found.endings.push(access::passkeys::removal((tenant, id)));
+    Ok(())
+}
+
+pub(super) fn second_factor(search: &mut Search<'_>) -> Result<(), Problem> {
+    if search.snapshot.access.second_factors.contains(&search.account.id) {
+        search.by_hand(
+            "second factor",
+            "an authenticator app",
+            format!("account totp reset {}", search.address),
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn invitation(search: &mut Search<'_>) -> Result<(), Problem> {
+    let &FoundAccount { tenant, id, .. } = search.account;
+    let before = people::profile(search.view, tenant, id)?;
+    if before.invitation.is_some() {
+        search.ended("invitation", "a link that sets the password");
+        let after = Profile {
+            invitation: None,
+            ..before.clone()
+        };
+        search.found.endings.push(profiles::command(SetProfile {
+            tenant,
+            account: id,
+            before,
+            after,
+        }));
+    }
+    Ok(())
+}
+
+/// What others issue, and this server only checks.
+pub(super) fn outside_logins(search: &mut Search<'_>) -> Result<(), Problem> {
+    let config = search.config;
+    if config.oauth.issuer.is_some() || config.oidc.account_claim.is_some() {
+        search.by_hand(
+            "single sign-on",
+            "tokens of the identity provider work until they expire",
+            "end the password and the sessions at the provider",
+        );
+    }
+    if config
+        .listeners
+        .values()
+        .any(|listener| listener.client_ca.is_some())
+    {
+        search.by_hand(
+            "client certificate",
+            "any from client_ca with this address logs in",
+            "replace client_ca, if one was stolen",
+        );
+    }
+    Ok(())
+}
+
+/// They need a password again, but keep the mail that they have.
+pub(super) fn devices(search: &mut Search<'_>) -> Result<(), Problem> {
+    let prefix = format!("{}/", search.account.id);
+    for row in saved_after(search.view, &DEVICES, search.account.tenant, Some(&prefix)) {
+        let (name, device) = row?;
+        if !name.starts_with(&prefix) {
+            break;
+        }
+        if !device.blocked {
+            let command = format!("device block {} {}", search.address, argument(&device.id));
+            search.by_hand(
+                "device",
+                format!("{:?} from {}", device.kind, device.address),
+                command,
+            );
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn administration(search: &mut Search<'_>) -> Result<(), Problem> {
+    if search.snapshot.access.roles.contains_key(&search.account.id) {
+        search.by_hand(
+            "changes as an administrator",
+            "such as accounts, passwords, aliases and webhooks",
+            "audit list",
+        );
+    }
+    Ok(())
+}

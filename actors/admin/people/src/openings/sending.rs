@@ -1,0 +1,171 @@
+//! Ways in which an account sends something without its owner's doing.
+
+use directory::{accounts::FoundAccount, argument};
+use managesieve_server::forwarding;
+use message::mailbox::SpecialUse;
+use operation_schema::Problem;
+use serde_json::{Map, Value};
+use store::{
+    command::{ChangeScripts, Command, Save, ScriptChange},
+    key::{collection::PUSH_SUBSCRIPTIONS, jmap::JMAP_SUBSCRIPTIONS, outbox::SENDER_IDENTITIES},
+    read::{
+        mailbox,
+        outbound::{saved, saved_after},
+        script,
+    },
+    record::outbox::SenderIdentities,
+};
+
+use super::{Search, WhileSuspended};
+
+pub(super) fn queued_mail(search: &mut Search<'_>) -> Result<(), Problem> {
+    if search.queued > 0 {
+        search.ended(
+            "queued mail",
+            format!("{} messages, which are put on hold", search.queued),
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn scheduled_mail(search: &mut Search<'_>) -> Result<(), Problem> {
+    for entry in mailbox::mailboxes(search.view, search.account.tenant, search.account.id)? {
+        let messages = entry.state.usage.messages;
+        if entry.mailbox.special_use == Some(SpecialUse::Scheduled) && messages > 0 {
+            let command = format!(
+                "mail list {} --mailbox {}",
+                search.address,
+                argument(&entry.mailbox.name)
+            );
+            search.by_hand("scheduled mail", format!("{messages} messages"), command);
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn forwarding_and_reply(search: &mut Search<'_>) -> Result<(), Problem> {
+    let rules = script::mail_rules(search.view, search.account.tenant, search.account.id)?;
+    // What an administrator has set up for a suspended account.
+    let absence = search
+        .snapshot
+        .profile(search.account.id)
+        .and_then(|it| it.absence.clone())
+        .unwrap_or_default();
+
+    if let Some((to, _)) = forwarding::target(&rules) {
+        if absence.forwards_to.is_some() {
+            search.while_suspended = WhileSuspended::Continues;
+        }
+        search.ended("forwarding", format!("to {to}"));
+    }
+    if rules.vacation.is_some() {
+        search.while_suspended = if absence.replies {
+            WhileSuspended::Continues
+        } else {
+            WhileSuspended::Stops
+        };
+        search.ended("vacation reply", "it answers all senders");
+    }
+    Ok(())
+}
+
+/// Any script counts, because the active one may include it.
+pub(super) fn scripts(search: &mut Search<'_>) -> Result<(), Problem> {
+    let &FoundAccount { tenant, id, .. } = search.account;
+    let list = script::script_list(search.view, tenant, id)?;
+    for name in &list.names {
+        let source = script::read_script(search.view, tenant, id, name)?.unwrap_or_default();
+        let recipients = sieve::Script::compile(&source)
+            .map(|script| script.references().recipients)
+            .unwrap_or_default();
+        if !recipients.is_empty() {
+            search.ended(
+                "script",
+                format!("{name:?} sends to {:.500}", Vec::from_iter(recipients).join(", ")),
+            );
+        } else if list.active.as_ref() == Some(name) {
+            search.ended("script", format!("{name:?} is active"));
+        }
+    }
+
+    search.found.endings.push(Command::ChangeScripts(ChangeScripts {
+        tenant,
+        account: id,
+        change: ScriptChange::Activate(None),
+    }));
+    Ok(())
+}
+
+/// What the app and other JMAP clients add to each message that the owner writes.
+pub(super) fn identities(search: &mut Search<'_>) -> Result<(), Problem> {
+    let &FoundAccount { tenant, id, .. } = search.account;
+    let Some(SenderIdentities(json)) = saved(search.view, &SENDER_IDENTITIES, tenant, &id.to_string())?
+    else {
+        return Ok(());
+    };
+
+    let mut identities: Vec<Map<String, Value>> = serde_json::from_str(&json)?;
+    let mut has_signature = false;
+    for identity in &mut identities {
+        for (property, kind) in [("bcc", "always Bcc"), ("replyTo", "Reply-To")] {
+            if let Some(Value::Array(list)) = identity.insert(property.to_owned(), Value::Null)
+                && !list.is_empty()
+            {
+                let addresses = Vec::from_iter(list.iter().filter_map(|it| it.get("email")?.as_str()));
+                search.ended(kind, format!("to {:.500}", addresses.join(", ")));
+            }
+        }
+        has_signature |= ["textSignature", "htmlSignature"]
+            .iter()
+            .any(|name| identity.get(*name).is_some_and(|it| it != ""));
+    }
+    if has_signature {
+        search.by_hand(
+            "signature",
+            "it may have links or a bank account of somebody else",
+            "/settings/identities in the app",
+        );
+    }
+
+    let cleared = SenderIdentities(serde_json::to_string(&identities)?);
+    search.found.endings.push(Command::Save(Save::new(
+        &SENDER_IDENTITIES,
+        tenant,
+        &id.to_string(),
+        &cleared,
+    )?));
+    Ok(())
+}
+
+/// Subscriptions tell a URL when something changes.
+pub(super) fn push(search: &mut Search<'_>) -> Result<(), Problem> {
+    let &FoundAccount { tenant, id, .. } = search.account;
+    let mut count = 0;
+    if let Some(subscriptions) = saved(search.view, &JMAP_SUBSCRIPTIONS, tenant, &id.to_string())? {
+        count += subscriptions.0.len();
+        search.found.endings.push(Command::Save(Save::delete(
+            &JMAP_SUBSCRIPTIONS,
+            tenant,
+            &id.to_string(),
+        )));
+    }
+
+    for row in saved_after(search.view, &PUSH_SUBSCRIPTIONS, tenant, None) {
+        let (collection, mut subscriptions) = row?;
+        let own = subscriptions.0.extract_if(.., |it| it.account == id).count();
+        if own > 0 {
+            count += own;
+            search.found.endings.push(Command::Save(Save::new(
+                &PUSH_SUBSCRIPTIONS,
+                tenant,
+                &collection,
+                &subscriptions,
+            )?));
+        }
+    }
+
+    if count > 0 {
+        search.ended("push", format!("{count} subscriptions"));
+    }
+    Ok(())
+}
