@@ -19,10 +19,15 @@ const MAX_TEXT: usize = 1 << 20;
 /// Bytes that it inflates or interprets. Other work is paid in the same unit.
 const MAX_WORK: usize = 32 << 20;
 
+/// A small file must not cost as much as a large one. So the files get this much work together, and so much more for each byte.
+const BASIC_WORK: usize = 256 << 10;
+const WORK_PER_BYTE: usize = 200;
+
 /// Collects the text of some files. They share the budgets, so that many small files cost no more than a large one.
 pub struct Extractor {
     input: Budget,
     work: Budget,
+    work_done: usize,
     output: Output,
 }
 
@@ -31,6 +36,7 @@ impl Default for Extractor {
         Self {
             input: Budget::new(MAX_INPUT),
             work: Budget::new(MAX_WORK),
+            work_done: 0,
             output: Output::new(MAX_TEXT),
         }
     }
@@ -42,12 +48,25 @@ impl Extractor {
         let file = file.get(..self.input.left()).unwrap_or(file);
         self.input.spend(file.len());
 
+        let earned = (MAX_INPUT - self.input.left()).saturating_mul(WORK_PER_BYTE);
+        let allowed = BASIC_WORK
+            .saturating_add(earned)
+            .saturating_sub(self.work_done)
+            .min(self.work.left());
+        let work = Budget::new(allowed);
         if file.starts_with(office::SIGNATURE) {
-            office::read(file, &self.work, &mut self.output);
+            office::read(file, &work, &mut self.output);
         } else if pdf::has_header(file) {
-            pdf::read(file, &self.work, &mut self.output);
+            pdf::read(file, &work, &mut self.output);
         }
+        self.work.spend(allowed - work.left());
+        self.work_done += allowed - work.left();
         self.output.separate();
+    }
+
+    /// The bytes that were inflated or interpreted so far.
+    pub const fn work_done(&self) -> usize {
+        self.work_done
     }
 
     /// The words of all files, with spaces between them.

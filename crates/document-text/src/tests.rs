@@ -11,6 +11,13 @@ fn text(file: &[u8]) -> String {
     extractor.finish()
 }
 
+/// One that has read enough for the whole budget of work.
+fn with_whole_budget() -> Extractor {
+    let mut extractor = Extractor::default();
+    extractor.add(&vec![0; MAX_WORK / crate::WORK_PER_BYTE]);
+    extractor
+}
+
 /// The text with a small budget, and what is left of that.
 fn text_within(work: usize, file: &[u8]) -> (String, usize) {
     let mut extractor = Extractor {
@@ -170,7 +177,9 @@ fn deep_nesting_needs_no_stack() {
         assert_eq!(shown(&format!("(a) Tj {deep}"), HELVETICA, deep.as_bytes()), "a");
     }
     let deep = format!("<p>a{}b", "<span>".repeat(100_000));
-    assert_eq!(text(&zip(&[("content.xml", &deep)])), "a");
+    let mut extractor = with_whole_budget();
+    extractor.add(&zip(&[("content.xml", &deep)]));
+    assert_eq!(extractor.finish(), "a");
 }
 
 #[test]
@@ -186,9 +195,21 @@ fn inflating_is_bounded_by_size_and_by_blocks() {
 }
 
 #[test]
+fn a_small_file_costs_little() {
+    let bomb = pdf(&[&deflated("", &"[".repeat(2 << 20)), HELVETICA.as_bytes()]);
+    let mut small = Extractor::default();
+    let mut large = with_whole_budget();
+    small.add(&bomb);
+    large.add(&bomb);
+
+    assert!(small.work_done() <= crate::BASIC_WORK + bomb.len() * crate::WORK_PER_BYTE);
+    assert!(small.work_done() < large.work_done());
+}
+
+#[test]
 fn files_share_the_limits_of_text_and_input() {
     let long = zip(&[("content.xml", &format!("<p>{}</p>", "é ".repeat(MAX_TEXT / 4)))]);
-    let mut extractor = Extractor::default();
+    let mut extractor = with_whole_budget();
     extractor.add(&long);
     extractor.add(&long);
     assert!((MAX_TEXT - 8..=MAX_TEXT).contains(&extractor.finish().len()));

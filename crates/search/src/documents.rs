@@ -42,12 +42,13 @@ pub(crate) fn is_document(part: &MimePart) -> bool {
         .any(|known| known.eq_ignore_ascii_case(extension))
 }
 
-/// The [folded](fold) text of parts, each with its encoded body.
-pub(crate) fn folded_text(parts: &[(&MimePart, &[u8])]) -> String {
+/// The [folded](fold) text of parts, each with its encoded body, and the work that it took.
+pub(crate) fn folded_text(parts: &[(&MimePart, &[u8])]) -> (String, usize) {
     let mut extractor = Extractor::default();
     for (part, encoded) in parts {
         extractor.add(&decode::body(&part.encoding, encoded));
     }
+    let work = extractor.work_done();
     let mut text = fold(&extractor.finish());
 
     let mut words = HashSet::new();
@@ -57,5 +58,5 @@ pub(crate) fn folded_text(parts: &[(&MimePart, &[u8])]) -> String {
     });
     let length = pieces.map(str::len).sum();
     text.truncate(length);
-    text
+    (text, work)
 }

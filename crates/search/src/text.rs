@@ -64,6 +64,7 @@ pub struct Text {
     /// One line for all of them.
     pub(crate) documents: String,
     pub(crate) body: String,
+    document_work: usize,
 }
 
 impl Text {
@@ -122,8 +123,13 @@ impl Text {
             text.body.push('\n');
         }
 
-        text.documents = documents::folded_text(&attached);
+        (text.documents, text.document_work) = documents::folded_text(&attached);
         Ok(text)
+    }
+
+    /// The bytes that were inflated or interpreted for its documents, which can be far more than the message has.
+    pub const fn document_work(&self) -> usize {
+        self.document_work
     }
 
     /// Whether the key matches. RFC 3501 §6.4.4

@@ -8,7 +8,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
 use calendar::{
-    Component,
+    CalendarError, Component,
     itip::{self, CalendarUser, ItipError, ItipMessage, Method},
 };
 use directory::{DirectorySnapshot, Resolution};
@@ -26,6 +26,26 @@ use crate::{
     target::{Precondition, Sending, WriteOptions, WriteTarget},
     user::User,
 };
+
+/// Dates that an invitation excludes from its series, adds to it or changes: a daily meeting has as many in 27 years. Each is
+/// compared for each recipient.
+const MAX_EXCEPTIONS: usize = 10_000;
+
+pub(crate) fn check_exceptions(invitation: &Component) -> Result<(), CalendarError> {
+    let mut exceptions = 0;
+    for entry in invitation.entries() {
+        for name in ["EXDATE", "RDATE", "RECURRENCE-ID"] {
+            exceptions += entry.all(name).flat_map(|line| line.value().split(',')).count();
+        }
+    }
+
+    if exceptions > MAX_EXCEPTIONS {
+        return Err(CalendarError::Resource(format!(
+            "an invitation has at most {MAX_EXCEPTIONS} exceptions, and this has {exceptions}; split the series"
+        )));
+    }
+    Ok(())
+}
 
 impl From<ItipError> for GroupwareError {
     fn from(error: ItipError) -> Self {
@@ -116,6 +136,15 @@ impl<'a> Scheduling<'a> {
         old: Option<&Component>,
         mut new: Option<&mut Component>,
     ) -> Result<Vec<MailDraft>> {
+        if let Some(new) = new.as_deref() {
+            let mut organizers = new
+                .entries()
+                .filter_map(|entry| entry.get("ORGANIZER")?.address());
+            if organizers.any(|organizer| self.owns(&organizer)) {
+                check_exceptions(new)?;
+            }
+        }
+
         let mut messages = self.rule(|user| itip::schedule(old, new.as_deref_mut(), user))?;
         for message in &mut messages {
             self.check_author(message)?;

@@ -64,7 +64,7 @@ fn answer_of(attendee: &Property) -> String {
 }
 
 /// An event, or an instance of a series.
-#[derive(Serialize, JsonSchema)]
+#[derive(Clone, Serialize, JsonSchema)]
 pub struct EventRow {
     /// A time with its offset; of an all-day event, its first day.
     start: String,
@@ -95,11 +95,6 @@ struct EventRows<'r> {
 
 impl EventRows<'_> {
     fn row(&self, entry: &Component, start: &When, end: &When, instance: Option<&When>) -> EventRow {
-        // The id of an instance must not depend on the zone of the reader.
-        let instance = instance.map(|when| match when {
-            When::Zoned(..) => self.zones.instant(when),
-            _ => Moment::Clock(when.civil()).instant(&NamedZone::UTC),
-        });
         let text = |name| entry.text(name).map(shortened);
         EventRow {
             start: self.zone.show(&self.zones, start),
@@ -107,12 +102,32 @@ impl EventRows<'_> {
             title: text("SUMMARY").unwrap_or_default(),
             location: text("LOCATION"),
             id: self.id.to_string(),
-            instance: instance.and_then(|it| Some(Timestamp::from_second(it).ok()?.to_string())),
-            answer: self.owners.answer(self.collection, entry),
+            instance: instance.and_then(|when| self.instance_id(when)),
+            answer: self.owners.answer(self.collection, entry).map(shortened),
             cancelled: entry.is("STATUS", "CANCELLED"),
             all_day: start.is_date(),
             collection: self.collection.id().to_string(),
         }
+    }
+
+    /// Another instance of the same entry. Its texts and attendees, which may be long, are not read again.
+    fn moved(&self, first: &EventRow, start: &When, end: &When, instance: Option<&When>) -> EventRow {
+        EventRow {
+            start: self.zone.show(&self.zones, start),
+            end: self.zone.show(&self.zones, end),
+            instance: instance.and_then(|when| self.instance_id(when)),
+            all_day: start.is_date(),
+            ..first.clone()
+        }
+    }
+
+    /// It must not depend on the zone of the reader.
+    fn instance_id(&self, when: &When) -> Option<String> {
+        let instant = match when {
+            When::Zoned(..) => self.zones.instant(when),
+            _ => Moment::Clock(when.civil()).instant(&NamedZone::UTC),
+        };
+        Some(Timestamp::from_second(instant).ok()?.to_string())
     }
 }
 
@@ -157,15 +172,14 @@ impl Operation for EventList {
                     let end = end_of(main, &Zones::of(&object), &start);
                     rows.push((event.zones.instant(&start), event.row(main, &start, &end, None)));
                 }
+                let mut firsts = HashMap::new();
                 for it in instances.unwrap_or_default() {
+                    let first = firsts
+                        .entry(std::ptr::from_ref(it.component))
+                        .or_insert_with(|| event.row(it.component, &it.start_when, &it.end_when, None));
                     rows.push((
                         it.start,
-                        event.row(
-                            it.component,
-                            &it.start_when,
-                            &it.end_when,
-                            it.recurrence_id.as_ref(),
-                        ),
+                        event.moved(first, &it.start_when, &it.end_when, it.recurrence_id.as_ref()),
                     ));
                 }
                 match rows.len() > MAX_INSTANCES {

@@ -9,6 +9,7 @@ mod expunged;
 mod quarantine;
 mod retention;
 mod retention_clock;
+mod turnover;
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -18,7 +19,7 @@ use std::{
 
 use config::Config;
 use message::{
-    id::{MessageId, TenantId},
+    id::{AccountId, MessageId, TenantId},
     time::{Tick, Timestamp},
 };
 use operation_schema::Problem;
@@ -83,6 +84,8 @@ pub struct State {
     /// Whether the timer takes the next step at once.
     is_busy: bool,
     timer: Timer,
+    notable: turnover::Notable,
+    _watcher: tokio::task::JoinSet<()>,
 }
 
 /// What is still to be examined in this round.
@@ -107,8 +110,10 @@ enum Expired {
     Deleted,
     /// What the spam filter has learned for deleted accounts.
     Training,
-    /// Deleted messages that nobody can bring back: their account is gone, or the server keeps none.
+    /// Deleted messages that nobody can bring back: their account is gone or has too many, or the server keeps none.
     Unwanted,
+    /// Those of one account that exceed its bound.
+    Excess(AccountId),
     /// Deleted messages that have been kept for long enough.
     Expunged,
     Results,
@@ -147,8 +152,18 @@ impl Actor for Sweeper {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, node: Node) -> Result<State, ActorError> {
+        let notable = turnover::Notable::default();
+        let mut watcher = tokio::task::JoinSet::new();
+        watcher.spawn(supervision::boxed(turnover::watch(
+            node.store.changes(),
+            Arc::clone(&notable),
+            ctx.address(),
+        )));
+
         Ok(State {
             node,
+            notable,
+            _watcher: watcher,
             round: Round::default(),
             next_round: Instant::now(),
             is_busy: true,
@@ -176,8 +191,21 @@ impl Actor for Sweeper {
 impl State {
     /// Takes one step; returns how long to wait before the next.
     async fn sweep(&mut self, config: Arc<Config>) -> Result<Duration, ActorError> {
-        let is_new = self.round.searches.is_empty() && Instant::now() >= self.next_round;
+        // An account that keeps deleting must not put off the next round.
+        let is_idle = self
+            .round
+            .searches
+            .iter()
+            .all(|search| matches!(search.kind, Expired::Excess(_)));
+        let is_new = is_idle && Instant::now() >= self.next_round;
         let mut round = std::mem::take(&mut self.round);
+        for (tenant, account) in std::mem::take(&mut *self.notable.lock()) {
+            let search = Search::new(tenant, Expired::Excess(account));
+            if !round.searches.contains(&search) {
+                round.searches.push_back(search);
+            }
+        }
+
         let (now, tick) = (self.node.clock.timestamp(), self.node.clock.tick());
         let read = self.node.read(move |store| {
             let snapshot = store.snapshot();
@@ -293,7 +321,7 @@ impl Round {
             let is_for_age = command.is_some()
                 && !matches!(
                     search.kind,
-                    Expired::Deleted | Expired::Training | Expired::Unwanted
+                    Expired::Deleted | Expired::Training | Expired::Unwanted | Expired::Excess(_)
                 );
             // While the clock may be wrong, nothing is removed for its age.
             let is_untrusted = is_for_age && !self.retention.is_trusted(now, tick, snapshot);
@@ -341,6 +369,7 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
                 Due::DeletedBefore(now - store.undelete_mail),
             );
         }
+        Expired::Excess(account) => return Ok((expunged::excess(snapshot, tenant, account)?, None)),
         Expired::Mailboxes => return in_mailboxes(snapshot, config, search, now),
         Expired::Archive => return retention::in_archive(snapshot, search, now),
         Expired::Quarantine => {

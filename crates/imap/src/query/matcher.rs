@@ -20,6 +20,9 @@ use crate::{
 
 /// Messages outside of the index after which a search asks for an update of it.
 const MAX_UNINDEXED: usize = 16;
+
+/// So many bytes of text or documents count like a further one of these messages.
+const UNINDEXED_BYTES: usize = 64 << 10;
 /// Blocks whose answers are kept; they take 5 to 23 KiB each.
 const MAX_BLOCKS: usize = 2048;
 /// The work of looking for a key in a block.
@@ -182,12 +185,8 @@ impl Matcher {
     ) -> Result<()> {
         let (mut message, keys) = (OpenMessage::new(self.mailbox, row, None), &self.criteria.texts);
         let block = self.blocks.get(&document.block());
-        if block.is_some_and(|block| !block.contents.has(document)) {
-            self.unindexed += 1;
-            if self.unindexed == MAX_UNINDEXED {
-                backend.request_indexing(self.mailbox)?;
-            }
-        }
+        let is_unindexed = block.is_some_and(|block| !block.contents.has(document));
+        let mut bytes = 0;
         self.work += READ_WORK;
         match missing {
             Missing::Block => {
@@ -212,7 +211,17 @@ impl Matcher {
                     let (mut message, mut rest) = (message.clone(), 0..row.size.into());
                     std::iter::from_fn(move || message.read(backend, &mut rest).transpose())
                 })?);
-                self.work += row.size as usize * keys.len();
+                let of_documents = known.text.as_ref().map_or(0, Text::document_work);
+                self.work += row.size as usize * keys.len() + of_documents;
+                bytes = row.size as usize + of_documents;
+            }
+        }
+
+        // By work, so that a search has asked long before a few costly messages use up its time.
+        if is_unindexed && self.unindexed < MAX_UNINDEXED {
+            self.unindexed += 1 + bytes / UNINDEXED_BYTES;
+            if self.unindexed >= MAX_UNINDEXED {
+                backend.request_indexing(self.mailbox)?;
             }
         }
         Ok(())

@@ -5,9 +5,8 @@ use imap::Summary;
 use memchr::memmem;
 use message::{
     EmailAddress, Structure,
-    field::{split_field, split_header},
+    list::PostHeader,
     structure::{MimePart, PartKind},
-    submission::authors,
 };
 use search::decode;
 
@@ -59,10 +58,11 @@ pub(super) fn find(message: &[u8]) -> Option<Result<CalendarPart, CalendarError>
         let encoded = encoded.filter(|_| part.octets() <= MAX_ENCODED_OCTETS);
         let text = decode::text(part, encoded.ok_or(CalendarError::TooLarge)?);
         let calendar = calendar::mend_message(text.as_bytes())?;
+        crate::scheduling::check_exceptions(&calendar)?;
         Ok(CalendarPart {
             method: Method::of(&calendar),
             calendar,
-            from: author(header),
+            from: PostHeader(header).author(),
         })
     });
     parts.min_by_key(|part| {
@@ -77,13 +77,4 @@ fn is_calendar(part: &MimePart) -> bool {
     let name = name.or_else(|| decode::parameter(&part.parameters, "name"));
     matches!(part.media.as_str(), "text/calendar" | "application/ics")
         || name.is_some_and(|name| name.to_ascii_lowercase().ends_with(".ics"))
-}
-
-/// From, read as DMARC reads it.
-fn author(header: &[u8]) -> Option<EmailAddress> {
-    let fields = split_header(header).filter_map(split_field);
-    let mut from = fields.filter(|(name, _)| name == b"from");
-    let (_, value) = from.next().filter(|_| from.next().is_none())?;
-    let mut addresses = authors::read(String::from_utf8_lossy(value).trim_end().as_bytes())?;
-    addresses.pop().filter(|_| addresses.is_empty())
 }

@@ -6,7 +6,7 @@
 //! If a CardDAV client adds or removes the UID of a card, JMAP clients also keep the old id until they list again.
 
 use std::{
-    cell::OnceCell,
+    cell::{Cell, OnceCell},
     collections::HashMap,
     time::{Duration, Instant},
 };
@@ -26,6 +26,9 @@ use crate::error::Result;
 const MAX_EMBEDDED_UID: usize = 130;
 /// How long one call may read the content of items.
 const MAX_READING_TIME: Duration = Duration::from_secs(30);
+
+/// Lines of all instances that one call reads. Each instance repeats those of its series, such as the attendees.
+const MAX_INSTANCE_LINES: usize = 200_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ItemType {
@@ -105,6 +108,8 @@ pub(crate) struct CollectionsView<'r> {
     /// The items whose ids do not contain their UID: the index of the collection, and the id there.
     hashed: OnceCell<HashMap<String, Vec<(usize, Uid)>>>,
     began: Instant,
+    /// Of the instances that were read so far.
+    lines: Cell<usize>,
 }
 
 /// An item with its collection.
@@ -152,6 +157,7 @@ pub(crate) fn with_view<T>(
         collections,
         hashed: OnceCell::new(),
         began: Instant::now(),
+        lines: Cell::new(0),
     })
 }
 
@@ -261,6 +267,14 @@ impl CollectionsView<'_> {
         let finder = finder(&object.content, &zones)?;
         let reader = InstanceReader::of(&object.content);
 
+        let longest = object.content.entries().map(lines_of).max().unwrap_or(0);
+        self.lines.set(self.lines.get() + longest * starts.len());
+        if self.lines.get() > MAX_INSTANCE_LINES {
+            let error =
+                format!("these instances have more than {MAX_INSTANCE_LINES} lines together; ask for fewer");
+            return Err(JmapError::request_too_large(error).into());
+        }
+
         for &start in starts {
             self.check_time()?;
             if let Some(json) = read_instance(&finder, &reader, start)? {
@@ -307,6 +321,18 @@ impl CollectionsView<'_> {
 
 fn finder<'a>(event: &'a Component, zones: &'a Zones) -> Result<InstanceFinder<'a>> {
     Ok(InstanceFinder::new(event, zones, &mut Budget::default()).map_err(cannot_calculate)?)
+}
+
+/// The lines that each instance of an entry has. A long one counts once for each KiB.
+fn lines_of(entry: &Component) -> usize {
+    let repeated = entry
+        .properties
+        .iter()
+        .filter(|line| !matches!(line.name(), "EXDATE" | "RDATE"));
+    repeated
+        .map(|line| 1 + line.value().len() / 1024)
+        .chain(entry.components.iter().map(lines_of))
+        .sum()
 }
 
 fn read_instance(

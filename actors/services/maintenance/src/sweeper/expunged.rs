@@ -1,13 +1,33 @@
-//! Forgets deleted messages that have been kept for `store.undelete_mail`, unless they are under a legal hold.
+//! Forgets deleted messages that have been kept for `store.undelete_mail`, or that exceed their bound, unless they are under a legal hold.
 
-use message::time::Timestamp;
+use std::collections::HashMap;
+
+use message::{
+    id::{AccountId, TenantId},
+    time::Timestamp,
+};
 use store::{
     command::{Command, ForgetExpunged, MAX_EXPUNGED},
-    read::{ReadError, expunged, retention::holds},
+    read::{
+        ReadError,
+        directory::{account_state, tenant_state},
+        expunged,
+        retention::holds,
+    },
     view::View,
 };
 
 use super::{Search, SweepStep, expiring::is_gone};
+
+/// The deleted mail of an account may be so many times its quota.
+const QUOTAS_KEPT: u64 = 2;
+
+/// So much is kept with any quota: a tiny one is a way to stop mail, and should forget nothing recent.
+const BYTES_KEPT: u64 = 16 << 20;
+const MESSAGES_KEPT: u64 = 10_000;
+
+/// A message counts with at least so many bytes, for its records.
+pub(super) const LEAST_SIZE: u64 = 1024;
 
 /// Which of the messages of an account that still exists are forgotten.
 #[derive(Clone, Copy)]
@@ -43,6 +63,12 @@ pub(super) fn of_next_account(view: &View, search: &Search, due: Due) -> Result<
         }
     }
 
+    if names.is_empty()
+        && matches!(due, Due::None)
+        && let Some(command) = excess(view, tenant, account)?
+    {
+        return Ok((Some(command), search.position.clone()));
+    }
     if names.is_empty() {
         return Ok((None, Some(account.to_string().into_bytes())));
     }
@@ -50,4 +76,57 @@ pub(super) fn of_next_account(view: &View, search: &Search, due: Due) -> Result<
         Some(Command::ForgetExpunged(ForgetExpunged { tenant, names })),
         search.position.clone(),
     ))
+}
+
+/// Forgets the oldest deleted messages of an account, if it has more than its quota allows, or without one that of its tenant.
+pub(super) fn excess(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Option<Command>, ReadError> {
+    let own = account_state(view, tenant, account)?.unwrap_or_default().limits;
+    let shared = tenant_state(view, tenant)?
+        .map(|state| state.limits)
+        .unwrap_or_default();
+    let max_bytes = own
+        .octets
+        .or(shared.octets)
+        .map_or(u64::MAX, |it| it.saturating_mul(QUOTAS_KEPT).max(BYTES_KEPT));
+    let max_messages = own
+        .messages
+        .or(shared.messages)
+        .map_or(u64::MAX, |it| it.saturating_mul(QUOTAS_KEPT).max(MESSAGES_KEPT));
+    if max_bytes.min(max_messages) == u64::MAX || holds(view, tenant)?.on(&[account]).is_some() {
+        return Ok(None);
+    }
+
+    // Each move by COPY and EXPUNGE leaves a record, but they share their data.
+    let mut references = HashMap::<_, u64>::new();
+    let mut bytes = 0;
+    let mut messages = 0;
+    for row in expunged::of_account(view, tenant, account) {
+        let (_, message) = row?;
+        let count = references.entry(message.blob).or_default();
+        *count += 1;
+        bytes += LEAST_SIZE + if *count == 1 { message.size } else { 0 };
+        messages += 1;
+    }
+
+    let mut names = Vec::new();
+    for row in expunged::of_account(view, tenant, account).take(MAX_EXPUNGED) {
+        if bytes <= max_bytes && messages <= max_messages {
+            break;
+        }
+        let (name, message) = row?;
+        let count = references.entry(message.blob).or_insert(1);
+        *count -= 1;
+        bytes = bytes.saturating_sub(LEAST_SIZE + if *count == 0 { message.size } else { 0 });
+        messages -= 1;
+        names.push(name);
+    }
+
+    if names.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Command::ForgetExpunged(ForgetExpunged { tenant, names })))
 }
