@@ -27,6 +27,7 @@ irregular        run      servers  irregular mail, sendmail, DNS resolvers and o
 imap             run      servers  IMAP clients
 pages            run      servers  types, ESLint, format and catalogues of the pages
 people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
+guards           run      servers  forged authors, the end of access, each credential on each protocol, and budgets
 mail             run      servers  SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
 operations       run      servers  restarts, mailing lists, forwarding, personal data and encryption
 groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients
@@ -299,6 +300,13 @@ step_people() {
     need_npm oidc
     need_programs
     interop interop/{chores.py,scim.py,directories.py,single_sign_on.py}
+}
+
+step_guards() {
+    need_debian "${DIRECTORIES[@]}"
+    need_tools
+    need_programs
+    interop interop/{strangers.py,end_of_access.py,credentials.py,budgets.py}
 }
 
 step_adoption() {

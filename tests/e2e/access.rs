@@ -3,6 +3,7 @@
 mod image_proxy;
 mod oidc;
 pub(crate) mod passkeys;
+mod permissions;
 mod roles;
 mod sessions;
 mod tokens;

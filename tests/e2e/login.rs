@@ -212,6 +212,20 @@ fn access_tokens_of_the_provider_are_accepted() -> Result<()> {
                 client.command("QUIT").await?;
             }
         }
+        for (mechanism, header) in [("OAUTHBEARER", "n,,"), ("XOAUTH2", "user=alice@example.org")] {
+            let response = encode(&format!("{header}\x01auth={valid}\x01\x01"));
+            let mut imap = node.connect("imap").await?;
+            imap.expect("* OK").await?;
+            imap.ask(&format!("a AUTHENTICATE {mechanism} {response}"), "a OK")
+                .await?;
+
+            let mut sieve = node.connect("sieve").await?;
+            while !sieve.expect("").await?.starts_with("OK") {}
+            let literal = format!("{{{}+}}\r\n{response}", response.len());
+            sieve
+                .ask(&format!("AUTHENTICATE \"{mechanism}\" {literal}"), "OK")
+                .await?;
+        }
         let mut client = node.connect("imap").await?;
         assert!(
             client

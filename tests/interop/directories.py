@@ -144,6 +144,43 @@ def active_directory_has_proxies_nested_groups_and_disabled_users(site):
     assert site.run("directory sync corp")["changes"] == []
 
 
+def replace(samba, name, attribute, value):
+    samba.change(f"dn: CN={name},CN=Users,{samba.BASE}\nchangetype: modify\nreplace: {attribute}\n{attribute}: {value}\n")
+
+
+def active_directory_has_primary_groups_and_contacts(site):
+    samba, group = site.samba, "all@corp.example"
+    replace(samba, "Domain Users", "mail", group)
+    contact = f"CN=Lawyer,CN=Users,{samba.BASE}"
+    samba.change(f"dn: {contact}\nobjectClass: contact\nmail: lawyer@outside.example\n")
+    replace(samba, "Domain Users", "member", contact)
+    site.run("directory sync corp")
+    assert site.run(f"group show {group}")["members"] == ["carol@corp.example", "lawyer@outside.example"]
+    assert site.run("directory sync corp")["changes"] == []
+
+    site.run(f"group member add {group} guest@outside.example")
+    samba.change(f"dn: {contact}\nchangetype: delete\n")
+    site.run("directory sync corp")
+    assert site.run(f"group show {group}")["members"] == ["carol@corp.example", "guest@outside.example"]
+
+
+def active_directory_locks_out_and_lets_expire(site):
+    samba, dan = site.samba, "dan@corp.example"
+    samba.tool("domain", "passwordsettings", "set", "--account-lockout-threshold=1")
+    samba.tool("user", "add", "dan", SECRET, f"--mail-address={dan}")
+    site.run("directory sync corp")
+    assert not site.logs_in(dan, "wrong") and not site.logs_in(dan, SECRET)
+    assert site.run("directory sync corp")["changes"] == [], "anybody can cause a lockout"
+    replace(samba, "dan", "lockoutTime", 0)
+    assert site.logs_in(dan, SECRET)
+
+    phone = site.run(f"account app-password add {dan} phone")["app_password"]
+    for end, works in [(132223104000000000, False), (0, True)]:
+        replace(samba, "dan", "accountExpires", end)
+        site.run("directory sync corp")
+        assert site.logs_in(dan, phone) == works
+
+
 def the_store_is_whole(site):
     site.run("check store")
 
@@ -172,6 +209,8 @@ if __name__ == "__main__":
         openldap.start()
         if samba:
             CHECKS.insert(-1, active_directory_has_proxies_nested_groups_and_disabled_users)
+            CHECKS.insert(-1, active_directory_has_primary_groups_and_contacts)
+            CHECKS.insert(-1, active_directory_locks_out_and_lets_expire)
         else:
             print("SKIPPED: Samba, which needs root")
 

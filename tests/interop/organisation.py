@@ -7,8 +7,9 @@ import json
 import shlex
 import smtplib
 import subprocess
+import tempfile
 
-from server import PASSWORD, Server, until
+from server import PASSWORD, Server, run_checks, until
 
 FRIEND = "friend@outside.example"
 
@@ -72,6 +73,10 @@ class Organisation(Server):
     def gets(self, name, subject, folder="INBOX"):
         until(f"{subject} for {name}", lambda: any(subject in it for it in self.subjects(name, folder)), 60)
 
+    def bearer(self, options=""):
+        """The header field for a new token."""
+        return {"authorization": "Bearer " + self.run(f"token add test --expires 1d {options}")["token"]}
+
     def http(self, method, path, body=None, headers=None):
         """Returns the status, the JSON if there is any, and the header."""
         connection = http.client.HTTPConnection("127.0.0.1", self.ports["web"], timeout=60)
@@ -81,6 +86,17 @@ class Organisation(Server):
         text = response.read()
         connection.close()
         return response.status, json.loads(text) if "json" in response.headers.get("content-type", "") else None, response.headers
+
+
+def run_in_organisation(checks, program, *settings, **attributes):
+    """Runs the checks on a new server, which gets these attributes. Returns the exit code."""
+    with tempfile.TemporaryDirectory() as directory:
+        site = Organisation(program, directory, *settings)
+        vars(site).update(attributes)
+        try:
+            return run_checks(checks, site)
+        finally:
+            site.end()
 
 
 def letter(sender, to, subject):

@@ -68,6 +68,61 @@ def a_user_of_okta_is_replaced_and_nothing_is_written_twice(provider):
     assert provider.send("PATCH", path, {"Operations": [{"op": "replace", "value": {"active": False}}]})["active"] is False
 
 
+def a_new_login_name_moves_no_address(provider):
+    emails = [{"value": at("stay"), "primary": True}]
+    path = "Users/" + provider.add_user("stay", emails=emails)
+    provider.patch(path, ("Replace", "userName", at("u1001")))
+    provider.send("PUT", path, {"userName": at("u1002"), "emails": emails})
+    provider.patch(path, ("Replace", "userName", at("0" * 32 + "stay")), ("Replace", "active", "False"))
+    assert provider.send("PUT", path, {"userName": at("1" * 32 + "stay"), "active": False})["emails"][0]["value"] == at("stay")
+
+
+def a_deactivation_depends_on_nothing_else(provider):
+    off = {"op": "Replace", "path": "active", "value": "False"}
+    requests = [
+        ("PATCH", {"Operations": [{"op": "move"}, off]}, 400),
+        ("PATCH", {"Operations": [off, {"op": "Replace", "path": 'emails[type eq "work"].value', "value": at("admin")}]}, 409),
+        ("PATCH", {"Operations": [off | {"value": [{"$ref": None, "value": "False"}]}]}, 200),
+        ("PUT", {"active": False}, 400),
+        ("DELETE", None, 204),
+    ]
+    for number, (method, body, status) in enumerate(requests):
+        path = "Users/" + provider.add_user(f"leaver{number}")
+        provider.site.run(f"role set {at(f'leaver{number}')} operator")
+        provider.send(method, path, body, status)
+        assert provider.site.run(f"account show {at(f'leaver{number}')}")["suspended"], body
+
+
+def a_deleted_user_comes_back_and_a_namesake_does_not(provider):
+    first = provider.add_user("jo", externalId="7f3a" * 8, password="secret")
+    provider.send("DELETE", f"Users/{first}", status=204)
+    provider.send("POST", "Users", {"userName": at("jo"), "externalId": "9c1e" * 8}, 409)
+    assert provider.add_user("jo", externalId="7f3a" * 8) == first and provider.site.logs_in("jo")
+
+    provider.send("DELETE", "Users/" + provider.add_user("nick", externalId="nsmith"), status=204)
+    provider.send("POST", "Users", {"userName": at("nick"), "externalId": "nsmith"}, 409)
+    provider.site.run(f"directory release {at('nick')}")
+    provider.site.run(f"account resume {at('nick')}")
+    provider.add_user("nick", externalId="nsmith")
+
+
+def a_placeholder_is_no_password(provider):
+    provider.add_user("starred", password="********")
+    path = "Users/" + provider.add_user("olga", externalId="00u" + "a1" * 8 + "Z", password="k3x9q2mz")
+    assert not provider.site.logs_in("starred", "********") and not provider.site.logs_in("olga", "k3x9q2mz")
+    provider.patch(path, ("replace", "password", "secret"))
+    assert provider.site.logs_in("olga")
+
+
+def a_family_name_is_replaced_whole(provider):
+    for number, (old, new) in enumerate([("Miller, Ann", "Smith, Ann"), ("Ann van Berg", "Ann Smith"), ("Mary Ann Lee", "Mary Ann Smith")]):
+        path = "Users/" + provider.add_user(f"named{number}", displayName=old)
+        assert provider.patch(path, ("Replace", "name.familyName", "Smith"))["displayName"] == new
+
+    path = "Users/" + provider.add_user("maria", displayName="Maria Garcia Lopez")
+    assert provider.patch(path, ("Replace", "name.familyName", "Garcia Lopez"))["displayName"] == "Maria Garcia Lopez"
+
+
 def groups_get_and_lose_members(provider):
     one, two = provider.add_user("one"), provider.add_user("two")
     path = "Groups/" + provider.send("POST", "Groups", {"displayName": at("crew"), "members": [{"value": one}]}, 201)["id"]
@@ -110,6 +165,11 @@ def the_server_describes_itself_and_pages(provider):
 CHECKS = [
     a_user_of_entra_is_added_changed_and_disabled,
     a_user_of_okta_is_replaced_and_nothing_is_written_twice,
+    a_new_login_name_moves_no_address,
+    a_deactivation_depends_on_nothing_else,
+    a_deleted_user_comes_back_and_a_namesake_does_not,
+    a_placeholder_is_no_password,
+    a_family_name_is_replaced_whole,
     groups_get_and_lose_members,
     a_client_gets_only_what_is_its_own,
     the_server_describes_itself_and_pages,

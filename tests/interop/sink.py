@@ -23,11 +23,12 @@ def self_signed(directory: pathlib.Path) -> pathlib.Path:
 
 
 class Sink:
-    """`received` has the version of TLS, or "clear", for each recipient."""
+    """`received` has the version of TLS, or "clear", for each recipient, and `messages` each return path with its text."""
 
-    def __init__(self, address: tuple[str, int], tls: ssl.SSLContext) -> None:
+    def __init__(self, address: tuple[str, int], tls: ssl.SSLContext | None = None) -> None:
         self.tls = tls
         self.received: dict[str, str] = {}
+        self.messages: list[tuple[str, bytes]] = []
         self.listener = socket.create_server(address)
         self.port: int = self.listener.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
@@ -38,25 +39,31 @@ class Sink:
 
     def session(self, peer: socket.socket) -> None:
         security = "clear"
-        recipient = ""
+        sender = recipient = ""
         with contextlib.suppress(OSError):
             lines = peer.makefile("rb")
             peer.sendall(b"220 mx ESMTP\r\n")
             while line := lines.readline():
                 reply = b"250 Ok\r\n"
-                if line.startswith(b"EHLO") and security == "clear":
+                if line.startswith(b"EHLO") and security == "clear" and self.tls:
                     reply = b"250-mx\r\n250 STARTTLS\r\n"
-                elif line.startswith(b"STARTTLS"):
+                elif line.startswith(b"STARTTLS") and self.tls:
                     peer.sendall(b"220 Go ahead\r\n")
                     peer = self.tls.wrap_socket(peer, server_side=True)
                     lines = peer.makefile("rb")
                     security = str(peer.version())
                     continue
+                elif line.startswith(b"MAIL"):
+                    sender = line.decode().partition("<")[2].partition(">")[0]
                 elif line.startswith(b"RCPT"):
                     recipient = line.decode().partition("<")[2].partition(">")[0]
                 elif line.startswith(b"DATA"):
                     peer.sendall(b"354 Go ahead\r\n")
-                    if b".\r\n" in lines:
+                    text = b""
+                    while (line := lines.readline()) not in (b".\r\n", b""):
+                        text += line
+                    if line:
+                        self.messages.append((sender, text))
                         self.received[recipient] = security
                 peer.sendall(reply)
         peer.close()
