@@ -84,8 +84,8 @@ async function takeNewMail(): Promise<Email[]> {
  * Shows new mail, unless the user looks at the app, and says whether there was any to show.
  * Tabs and the push service report the same mail, so they take turns.
  */
-export const announce = ({ isSilent }: { isSilent: boolean }): Promise<boolean> =>
-  navigator.locks.request(NOTES, async () => {
+export const announce = async ({ isSilent }: { isSilent: boolean }): Promise<boolean> =>
+  await navigator.locks.request(NOTES, async () => {
     const fresh = await takeNewMail();
     if (isSilent || (await tabs()).some(({ focused }) => focused)) return false;
 
