@@ -100,6 +100,16 @@ def an_alias_stays_if_its_target_lives_elsewhere(site):
     assert site.refusal("info") == 550
 
 
+def a_new_account_is_told_of_the_aliases_of_its_own_tenant_alone(site):
+    site.run("tenant add acme")
+    site.run("domain add acme.example --tenant acme")
+    site.run(f"alias add {at('vacant')} {at('admin')}")
+    for alias in at("office"), "secret@acme.example":
+        site.run(f"alias add {alias} {at('vacant')}")
+    site.run(f"alias delete {at('vacant')}")
+    assert site.run(f"account add {at('vacant')}")["notes"] == [f"it gets the mail of {at('office')}"]
+
+
 def a_restore_is_for_the_same_person_and_can_be_repeated(site):
     site.add("first")
     for number in range(20):
@@ -213,6 +223,7 @@ CHECKS = [
     the_next_holder_of_an_address_inherits_nothing,
     an_account_that_comes_back_keeps_its_aliases,
     an_alias_stays_if_its_target_lives_elsewhere,
+    a_new_account_is_told_of_the_aliases_of_its_own_tenant_alone,
     a_restore_is_for_the_same_person_and_can_be_repeated,
     an_account_that_is_back_after_a_kill_is_on_all_its_lists,
     a_repetition_completes_a_group_and_changes_no_other,

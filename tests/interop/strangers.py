@@ -115,7 +115,7 @@ def the_help_desk_sees_no_subject_in_the_quarantine(site):
     site.run("tenant policy set default quarantine")
     send(site, "ceo@shop.example", "Salaries")
     site.run("tenant policy set default default")
-    site.run(f"mailing-list add {at('board')} --policy moderated")
+    site.run(f"mailing-list add {at('board')} --policy moderated --moderators {at('bob')}")
     site.submit("admin", "admin", "board", "Salaries")
     until("the post", lambda: site.run(f"mailing-list held {at('board')}"))
 

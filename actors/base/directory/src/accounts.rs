@@ -385,7 +385,9 @@ pub async fn check_new(
     }
     let ended = succession::count(context, address).await?;
     if ended > 0 {
-        what += &format!(", and take its address out of {ended} aliases, catch-alls and identities");
+        what += &format!(
+            ", and end what refers to its former holder (aliases, catch-alls and identities: {ended})"
+        );
     }
     Ok(what)
 }

@@ -49,6 +49,11 @@ impl DirectorySnapshot {
     /// Whether `spelling` reaches whoever has or gets `address`: it is that, or differs by a tag or an alias domain and has no owner
     /// of its own.
     pub(crate) fn stands_for(&self, spelling: &EmailAddress, address: &EmailAddress) -> bool {
+        let main = spelling.domain().name().and_then(|name| self.main_domain(name));
+        if spelling.domain() != address.domain() && main != address.domain().name() {
+            return false;
+        }
+
         let wanted = address.lookup_key();
         for whole in [spelling.clone()]
             .into_iter()
@@ -78,7 +83,7 @@ impl DirectorySnapshot {
                 .is_some_and(|it| self.find_untagged(&it).is_some())
     }
 
-    /// The aliases and groups that have a target or a guest which stands for an address.
+    /// The aliases and groups of its own tenant that have a target or a guest which stands for an address.
     pub(crate) fn leading_to(&self, address: &EmailAddress) -> Vec<&str> {
         let found = self.addresses.iter().filter(|(_, owner)| match owner {
             AddressOwner::Alias(targets) => targets.iter().any(|it| self.stands_for(it, address)),
@@ -87,7 +92,17 @@ impl DirectorySnapshot {
                 .is_some_and(|group| group.guests.iter().any(|it| self.stands_for(it, address))),
             AddressOwner::List(_) => false,
         });
-        found.map(|(key, _)| key.as_str()).collect()
+
+        let tenant = address
+            .domain()
+            .name()
+            .and_then(|name| self.tenant_of_domain(name));
+        let keys = found.map(|(key, _)| key.as_str());
+        keys.filter(|key| {
+            EmailAddress::parse_utf8(key)
+                .is_ok_and(|it| tenant.is_some_and(|tenant| self.own_domain(tenant, &it).is_some()))
+        })
+        .collect()
     }
 
     /// Whether the owner of an address is not just the alias `*`, which is a catch-all by another name.
