@@ -17,7 +17,7 @@ def kill_during(site, line, has_begun):
     site.process.kill()
     site.process.wait()
     command.wait()
-    site.start()
+    site.serve()
 
 
 def what_a_thief_has_left_is_ended_or_listed_with_a_command_that_works(site):

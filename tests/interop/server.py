@@ -76,17 +76,17 @@ class Server:
         bind += [f"--set={setting}" for setting in settings]
         self.log_path = pathlib.Path(directory) / "log"
         self.log = open(self.log_path, "w+")
-        self.command, self.listeners = [program, "serve", "--data", self.data, *bind], listeners
-        self.start()
+        self.serve_command, self.needed_listeners = [program, "serve", "--data", self.data, *bind], listeners
+        self.serve()
 
-    def start(self):
+    def serve(self):
         """Also starts it again after its end, with new ports."""
-        self.process = subprocess.Popen(self.command, stdout=subprocess.PIPE, stderr=self.log, text=True)
+        self.process = subprocess.Popen(self.serve_command, stdout=subprocess.PIPE, stderr=self.log, text=True)
         if not select.select([self.process.stdout], [], [], 60)[0]:
             raise SystemExit("the server is not ready")
         ready = self.process.stdout.readline()
         self.ports = {name: int(port) for name, port in re.findall(r"(\w+)=127\.0\.0\.1:(\d+)", ready)}
-        if not set(self.listeners) <= set(self.ports):
+        if not set(self.needed_listeners) <= set(self.ports):
             raise SystemExit(f"the server did not come up: {ready!r}\n{self.log_path.read_text()}")
         # The certificate of the development profile is for the name, not for the address.
         self.tls = ssl.create_default_context(cafile=self.data / "development-certificate.pem")
