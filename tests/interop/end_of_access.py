@@ -71,6 +71,20 @@ def the_next_holder_of_an_address_inherits_nothing(site):
         assert site.run(f"account show {at('assistant')}")["identities"] == 0, name
 
 
+def an_alias_of_both_holders_follows_the_new_one(site):
+    ways = {"moved": ["account rename {} {}"], "returned": ["account delete {}", "account undelete {} --new-address {}"]}
+    for name, lines in ways.items():
+        former = at("before-" + name)
+        site.add(name, former)
+        site.run(f"alias add {at('both-' + name)} {at(name)} {former}")
+        site.run(f"account delete {former}")
+        for line in lines:
+            site.run(line.format(at(name), former))
+
+        site.deliver("both-" + name, "for both")
+        site.gets(former, "for both")
+
+
 def an_account_that_comes_back_keeps_its_aliases(site):
     site.add("back")
     site.run(f"account delete {at('back')}")
@@ -221,6 +235,7 @@ def the_store_is_whole_afterwards(site):
 CHECKS = [
     what_a_thief_has_left_is_ended_or_listed_with_a_command_that_works,
     the_next_holder_of_an_address_inherits_nothing,
+    an_alias_of_both_holders_follows_the_new_one,
     an_account_that_comes_back_keeps_its_aliases,
     an_alias_stays_if_its_target_lives_elsewhere,
     a_new_account_is_told_of_the_aliases_of_its_own_tenant_alone,

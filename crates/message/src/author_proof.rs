@@ -26,14 +26,25 @@ impl AuthorProof {
             return Some(Self::Login);
         }
 
-        let results = split_header(prefix).find(|field| field.starts_with(b"Authentication-Results:"))?;
-        let (_, passed) = std::str::from_utf8(results)
-            .ok()?
-            .split_once(";\r\n\tdmarc=pass")?;
-        let (domain, _) = passed
-            .trim_start()
-            .strip_prefix("header.from=")?
-            .split_once(';')?;
-        Some(Self::Dmarc(domain.to_owned()))
+        let (_, domain) = recorded_results(prefix).find(|(result, _)| *result == "dmarc=pass")?;
+        Some(Self::Dmarc(domain?.to_owned()))
     }
+}
+
+/// The results in this server's own Authentication-Results, such as `dkim=pass`, each with its domain. Must be given only the fields
+/// that this server has added.
+pub fn recorded_results(fields: &[u8]) -> impl Iterator<Item = (&str, Option<&str>)> {
+    let field = split_header(fields).find(|field| field.starts_with(b"Authentication-Results:"));
+    let field = field
+        .and_then(|field| str::from_utf8(field).ok())
+        .unwrap_or_default();
+
+    field.split(";\r\n\t").skip(1).filter_map(|line| {
+        let mut words = line
+            .split([' ', '\t', '\r', '\n', ';'])
+            .filter(|word| !word.is_empty());
+        let result = words.next()?;
+        let domain = words.next().and_then(|property| property.split_once('='));
+        Some((result, domain.map(|(_, domain)| domain)))
+    })
 }

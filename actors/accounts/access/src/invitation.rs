@@ -88,7 +88,6 @@ impl Operation for AccountInvite {
         let at = context.clone();
         let work = async move {
             if is_new {
-                directory::succession::hand_over(&at, &address, None).await?;
                 accounts::add_with_domain(&at, address.clone(), None, Profile::default()).await?;
             }
             let mut set = profiles::edit(&at, &accounts::find(&at, &address).await?).await?;

@@ -6,8 +6,7 @@ use std::{
 };
 
 use config::Config;
-use memchr::memmem;
-use message::field::split_header;
+use message::{author_proof::recorded_results, field::split_header};
 use operation_schema::Problem;
 use runtime::node::Node;
 use spam_classifier::{Classifier, MAX_MESSAGE_OCTETS, Sample, Score};
@@ -193,6 +192,5 @@ pub fn probability_at_delivery(prefix: &[u8]) -> Option<f64> {
 
 /// Whether those fields say that DMARC has passed. Each result of ours begins a line.
 pub(crate) fn is_author_proven(prefix: &[u8]) -> bool {
-    let ours = split_header(prefix).find(|field| field.starts_with(b"Authentication-Results:"));
-    ours.is_some_and(|field| memmem::find(field, b";\r\n\tdmarc=pass").is_some())
+    recorded_results(prefix).any(|(result, _)| result == "dmarc=pass")
 }

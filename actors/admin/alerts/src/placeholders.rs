@@ -1,6 +1,6 @@
 //! Finds accounts whose password is a placeholder such as `****`, which an import of an earlier version may have set.
 //!
-//! That takes hashes, so each password is examined once by a process: a few while `today` waits, and the others in the background.
+//! Hashing is slow, so each password is examined only once after the start: a few while `today` waits, and the others in the background.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ pub(crate) struct Examined {
 /// The accounts that have a placeholder, and those that are not examined yet.
 #[derive(Default)]
 struct Known {
-    open: Vec<AccountId>,
+    with_placeholder: Vec<AccountId>,
     unexamined: Vec<AccountId>,
 }
 
@@ -42,7 +42,7 @@ impl RoutineChecks {
             .account_ids()
             .filter(|it| tenant.is_none() || snapshot.tenant(*it) == tenant)
         {
-            // Imported hashes come from no cell with a password, and may be very slow.
+            // A hash that was imported as such was not made from a placeholder, and may be very slow to check.
             let hash = snapshot.credentials(account).and_then(|it| it.password.as_ref());
             let Some(hash) = hash.filter(|hash| !hash.is_imported()) else {
                 continue;
@@ -50,7 +50,7 @@ impl RoutineChecks {
 
             match results.passwords.get(&account).filter(|it| it.hash == *hash) {
                 None => known.unexamined.push(account),
-                Some(examined) if examined.is_placeholder => known.open.push(account),
+                Some(examined) if examined.is_placeholder => known.with_placeholder.push(account),
                 Some(_) => {}
             }
         }
@@ -91,8 +91,8 @@ pub(crate) fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result
         known = checks.known_passwords(&snapshot, context.store.tenant());
     }
 
-    known.open.sort_unstable();
-    for account in known.open {
+    known.with_placeholder.sort_unstable();
+    for account in known.with_placeholder {
         let Some(address) = snapshot.address(account) else {
             continue;
         };

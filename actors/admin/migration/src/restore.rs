@@ -22,8 +22,8 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
     command::{
-        AddAppPassword, AddIdentity, Batch, ChangeScripts, Command, Save, ScriptChange, SetMailRules,
-        SetProfile, SuspendAccount,
+        AddAppPassword, AddIdentity, ChangeScripts, Command, Save, ScriptChange, SetMailRules, SetProfile,
+        SuspendAccount,
     },
     key::{access::SECOND_FACTORS, mailbox::MailboxKey, retention::ACCOUNT_ERASURES},
     read::{
@@ -248,15 +248,16 @@ async fn create_again(
             refuses_mail: it.refuses_mail,
         });
         commands.extend(suspend.map(Command::SuspendAccount));
-        Ok::<_, Problem>(Command::Batch(Batch(commands)))
+        Ok::<_, Problem>(commands)
     });
 
-    let (command, at) = (read.await?, context.clone());
+    let commands = read.await?;
+    let at = context.clone();
     let address = address.clone();
     let work = async move {
-        let notes = directory::succession::hand_over(&at, &address, None).await?;
-        commit(&at, command).await?;
-        Ok(runtime::admin::Notes::from(notes))
+        let handover = directory::succession::Handover::plan(&at, &address, None).await?;
+        commit(&at, handover.batch_with(&at, commands).await?).await?;
+        Ok(runtime::admin::Notes::from(handover.notes))
     };
     call.change(what + " as it is in the backup")
         .make(context, work)

@@ -9,7 +9,7 @@ use directory::{
     accounts::{self, AccountDelete, FoundAccount},
     argument, commit, current_snapshot,
     profiles::{self, FullName},
-    succession,
+    succession::Handover,
 };
 use groupware::{Groupware, GroupwareError};
 use message::{AccountId, EmailAddress};
@@ -98,7 +98,8 @@ async fn add_calendar(context: &AdminContext, group: &Group, account: AccountId)
     Ok(())
 }
 
-/// The group that an interrupted `group add` with these arguments has left: it has nothing else, and lacks members or its calendar.
+/// Finds the group that an interrupted `group add` with the same arguments has left without its calendar or some of its members.
+/// A group with other settings, other members or mail is in use, and is not found.
 async fn unfinished(
     context: &AdminContext,
     address: &EmailAddress,
@@ -129,11 +130,16 @@ async fn unfinished(
             .map(EmailAddress::lookup_key),
     );
     // Accounts join in whole batches. Any other number is that of a finished group.
+    // Members are added in batches, so an interruption leaves a whole number of them.
     if !present.is_subset(&wanted) || !accounts.len().is_multiple_of(MAX_BATCH) {
         return Ok(None);
     }
 
     let account = accounts::find(context, address).await?;
+    if account.state.usage.messages > 0 {
+        return Ok(None);
+    }
+
     let tenant = account.tenant;
     let collections = context
         .read(move |store| store::read::collection::list(&store.snapshot(), tenant, id))
@@ -218,8 +224,9 @@ impl Operation for GroupAdd {
         let work = async move {
             let mut notes = Vec::new();
             if unfinished.is_none() {
-                notes = succession::hand_over(&at, &address, None).await?;
-                accounts::add_with(&at, address.clone(), None, profile).await?;
+                let handover = Handover::plan(&at, &address, None).await?;
+                accounts::add_with_handover(&at, address.clone(), None, profile, &handover).await?;
+                notes = handover.notes;
             }
             add_calendar(&at, &group, accounts::find(&at, &address).await?.id).await?;
             notes.extend(

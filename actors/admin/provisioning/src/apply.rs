@@ -1,8 +1,14 @@
 //! Takes the steps of a plan. Each is made whole or not at all, and after a crash the next plan has the rest.
 
-use std::{collections::BTreeSet, mem, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    sync::Arc,
+};
 
-use directory::{commit, current_snapshot, new_password::GivenPassword, rename, succession, suspended};
+use directory::{
+    commit, current_snapshot, new_password::GivenPassword, rename, succession::Handover, suspended,
+};
 use managesieve_server::forwarding;
 use message::AccountId;
 use operation_schema::Problem;
@@ -67,6 +73,7 @@ pub(crate) async fn apply(
         context,
         report,
         waiting: Vec::new(),
+        notes: BTreeMap::new(),
         suspended: BTreeSet::new(),
     };
     let written = writer.write_all(steps).await;
@@ -81,6 +88,8 @@ struct Writer<'a> {
     context: &'a AdminContext,
     report: SyncReport,
     waiting: Vec<Step>,
+    /// What is reported for an account once its step is written.
+    notes: BTreeMap<AccountId, Vec<String>>,
     suspended: BTreeSet<AccountId>,
 }
 
@@ -88,8 +97,8 @@ impl Writer<'_> {
     async fn write_all(&mut self, steps: Vec<Step>) -> Result<(), Problem> {
         let mut commands = 0;
         for mut step in steps {
-            // A rename is worked out from the store as it is then.
-            if commands >= USUAL_BATCH || step.renamed_from.is_some() {
+            // A rename and a handover are worked out from the store as it is then.
+            if commands >= USUAL_BATCH || step.renamed_from.is_some() || step.has_predecessor {
                 self.flush().await?;
                 commands = 0;
             }
@@ -107,16 +116,7 @@ impl Writer<'_> {
     /// Adds the commands that are slow to make, or that depend on the steps before.
     async fn complete(&mut self, step: &mut Step) -> Result<(), Problem> {
         let (tenant, account) = (step.tenant, step.account);
-        if step.has_predecessor {
-            let ended = succession::hand_over_with(
-                self.context,
-                &step.address,
-                Some(account),
-                mem::take(&mut step.inherited_aliases),
-            )
-            .await?;
-            self.report.notes.extend(ended);
-        }
+
         if let Some((from, keeps_alias)) = step.renamed_from.take() {
             let (to, snapshot) = (step.address.clone(), current_snapshot(self.context).await?);
             let renaming = self.context.read(move |store| {
@@ -141,6 +141,20 @@ impl Writer<'_> {
             .any(|command| matches!(command, Command::ResumeAccount(_)))
         {
             directory::access::end_sessions(self.context, tenant, Some(account)).await?;
+        }
+
+        if step.has_predecessor {
+            let aliases = mem::take(&mut step.inherited_aliases);
+            let handover =
+                Handover::plan_keeping(self.context, &step.address, Some(account), aliases).await?;
+            step.commands = match handover
+                .batch_with(self.context, mem::take(&mut step.commands))
+                .await?
+            {
+                Command::Batch(Batch(commands)) => commands,
+                only => vec![only],
+            };
+            self.notes.insert(account, handover.notes);
         }
         Ok(())
     }
@@ -173,6 +187,9 @@ impl Writer<'_> {
 
         for step in steps {
             self.report.count(step.effect, &step.what);
+            self.report
+                .notes
+                .extend(self.notes.remove(&step.account).unwrap_or_default());
             self.suspended
                 .extend((step.effect == Effect::Suspended).then_some(step.account));
         }

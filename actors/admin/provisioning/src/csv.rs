@@ -62,9 +62,9 @@ impl Operation for AccountImport {
         });
         let mut plan = apply::plan(context, &feed).await?;
         if call.caller.credential.is_some() {
-            let mut open_groups = HashSet::new();
+            let mut checked_groups = HashSet::new();
             for step in std::mem::take(&mut plan.steps) {
-                match check_rights(context, call, &step, &mut open_groups).await {
+                match check_rights(context, call, &step, &mut checked_groups).await {
                     Ok(()) => plan.steps.push(step),
                     Err(error) => plan.report.fail(&step.address.to_string(), &error.message),
                 }
@@ -92,12 +92,12 @@ impl Operation for AccountImport {
     }
 }
 
-/// A file does nothing that its caller could not do by the route for one account. `open_groups` has those that were checked.
+/// A file does nothing that its caller could not do by the route for one account. `checked_groups` has those that were checked.
 async fn check_rights(
     context: &AdminContext,
     call: &Call,
     step: &Step,
-    open_groups: &mut HashSet<AccountId>,
+    checked_groups: &mut HashSet<AccountId>,
 ) -> Result<(), Problem> {
     access::check_rank(context, &call.caller, &step.address)?;
 
@@ -106,9 +106,9 @@ async fn check_rights(
             continue;
         };
         for group in set.after.groups.difference(&set.before.groups) {
-            if !open_groups.contains(group) {
+            if !checked_groups.contains(group) {
                 access::joining::check_joining(context, call, step.tenant, *group).await?;
-                open_groups.insert(*group);
+                checked_groups.insert(*group);
             }
         }
     }

@@ -50,7 +50,7 @@ struct Planner<'a> {
     /// The lookup keys of the addresses that entries have taken so far.
     claimed: HashSet<String>,
     /// Those that may still have something of an earlier holder, for the tenants that were asked for.
-    encumbered: HashMap<TenantId, HashSet<String>>,
+    used_addresses: HashMap<TenantId, HashSet<String>>,
     /// Whether people may be suspended, and taken out of groups.
     may_remove: bool,
     report: SyncReport,
@@ -71,7 +71,7 @@ pub(crate) fn plan(
         owned: owned(snapshot, source),
         groups: HashMap::new(),
         claimed: HashSet::new(),
-        encumbered: HashMap::new(),
+        used_addresses: HashMap::new(),
         may_remove: matches!(
             source,
             Source::Scim(_)
@@ -170,11 +170,11 @@ impl Planner<'_> {
         Ok(steps)
     }
 
-    fn is_encumbered(&mut self, tenant: TenantId, address: &EmailAddress) -> Result<bool, Problem> {
-        let keys = match self.encumbered.entry(tenant) {
+    fn was_used(&mut self, tenant: TenantId, address: &EmailAddress) -> Result<bool, Problem> {
+        let keys = match self.used_addresses.entry(tenant) {
             hash_map::Entry::Occupied(known) => known.into_mut(),
             hash_map::Entry::Vacant(place) => {
-                place.insert(succession::encumbered(self.view, self.snapshot, tenant)?)
+                place.insert(succession::used_addresses(self.view, self.snapshot, tenant)?)
             }
         };
         Ok(keys.contains(&address.lookup_key()))

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use store::{
     apply::{Rejected, rejected::Noun},
     command::{
-        Batch, Command, CreateAccount, CreateDomain, DeleteAccount, LimitAccount, NewMailbox, ResumeAccount,
+        Command, CreateAccount, CreateDomain, DeleteAccount, LimitAccount, NewMailbox, ResumeAccount,
         SetProfile, SuspendAccount,
     },
     propose::ProposeError,
@@ -34,7 +34,9 @@ use super::{
     listing::Listing,
     new_password::NewPassword,
     profiles::{self, FullName},
-    require_format_level, succession, suspended,
+    require_format_level,
+    succession::Handover,
+    suspended,
     tenants::{changed_limits, create, limit_options, prepare},
 };
 
@@ -127,6 +129,20 @@ pub async fn add_with(
     password: Option<records::Password>,
     profile: Profile,
 ) -> Result<bool, Problem> {
+    add_with_handover(context, address, password, profile, &Handover::default()).await
+}
+
+/// Like [`add_with`], in one batch with the handover of its address.
+///
+/// # Errors
+/// As [`add`].
+pub async fn add_with_handover(
+    context: &AdminContext,
+    address: EmailAddress,
+    password: Option<records::Password>,
+    profile: Profile,
+    handover: &Handover,
+) -> Result<bool, Problem> {
     let domain = domain_of_account(&address)?.clone();
     prepare(context).await?;
     let name = domain.clone();
@@ -145,8 +161,8 @@ pub async fn add_with(
 
     let tenant = known.or(context.store.tenant()).unwrap_or(DEFAULT_TENANT);
     let account = new_account(context, tenant, address.clone(), password);
-    let command = if profile == Profile::default() {
-        Command::CreateAccount(account)
+    let commands = if profile == Profile::default() {
+        vec![Command::CreateAccount(account)]
     } else {
         let set = SetProfile {
             tenant,
@@ -154,12 +170,10 @@ pub async fn add_with(
             before: Profile::default(),
             after: profile,
         };
-        Command::Batch(Batch(vec![
-            Command::CreateAccount(account),
-            profiles::command(set),
-        ]))
+        vec![Command::CreateAccount(account), profiles::command(set)]
     };
-    match commit(context, command).await {
+
+    match commit(context, handover.batch_with(context, commands).await?).await {
         Ok(_) => Ok(is_new_domain),
         Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(taken(&address)),
         Err(why) => Err(Problem::failed(format!("cannot add {address}: {why}"))),
@@ -189,12 +203,29 @@ pub fn new_account(
 /// # Errors
 /// When there is no such account, or the store cannot be written.
 pub async fn delete(context: &AdminContext, address: &EmailAddress) -> Result<(), Problem> {
-    let delete = prepare_deletion(context, find(context, address).await?).await?;
-    commit(context, delete).await?;
-    Ok(())
+    delete_with_aliases(context, find(context, address).await?, Vec::new())
+        .await
+        .map(drop)
 }
 
-/// Removes an account from its mailing lists and aliases, and returns the command that deletes it.
+/// Deletes an account for good, in one batch with its aliases and with `more` commands. Returns notes for the administrator.
+///
+/// # Errors
+/// As [`prepare_deletion`].
+pub async fn delete_with_aliases(
+    context: &AdminContext,
+    account: FoundAccount,
+    mut more: Vec<Command>,
+) -> Result<Vec<String>, Problem> {
+    let handover = Handover::default()
+        .vacate(context, account.tenant, account.id, &account.record.address, None)
+        .await?;
+    more.insert(0, prepare_deletion(context, account).await?);
+    commit(context, handover.batch_with(context, more).await?).await?;
+    Ok(handover.notes)
+}
+
+/// Removes an account from its mailing lists, and returns the command that deletes it.
 ///
 /// # Errors
 /// When it is under a legal hold, or the store cannot be written.
@@ -210,7 +241,7 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
     if is_retired.await?.is_none() {
         crate::lists::leave_all(context, tenant, &address).await?;
     }
-    succession::vacate(context, tenant, id, &address, None).await?;
+
     Ok(Command::DeleteAccount(DeleteAccount {
         tenant,
         account: id,
@@ -349,10 +380,7 @@ impl Operation for AccountAdd {
             let (password, mut notes) = password.stored(&at).await?;
             notes
                 .notes
-                .extend(succession::hand_over(&at, &address, None).await?);
-            notes
-                .notes
-                .extend(add_with_domain(&at, address, password, profile).await?);
+                .extend(add_with_notes(&at, address, password, profile).await?);
             Ok(notes)
         };
         change.make(context, work).await
@@ -383,7 +411,7 @@ pub async fn check_new(
         Ok((tenant, _)) => context.read(move |store| check_room(store, tenant)).await?,
         Err(_) => what += &format!(" and the new domain {domain}"),
     }
-    let ended = succession::count(context, address).await?;
+    let ended = Handover::plan(context, address, None).await?.commands.len();
     if ended > 0 {
         what += &format!(
             ", and end what refers to its former holder (aliases, catch-alls and identities: {ended})"
@@ -392,7 +420,8 @@ pub async fn check_new(
     Ok(what)
 }
 
-/// Like [`add_with`], and gives a new domain its DKIM keys. Returns a note if that domain may be a typing error.
+/// Like [`add_with`], and gives a new domain its DKIM keys. Returns a note if that domain may be a typing error,
+/// or if the address has had another holder.
 ///
 /// # Errors
 /// As [`add`].
@@ -402,18 +431,29 @@ pub async fn add_with_domain(
     password: Option<records::Password>,
     profile: Profile,
 ) -> Result<Option<String>, Problem> {
+    let notes = add_with_notes(context, address, password, profile).await?;
+    Ok(Some(notes.join("; ")).filter(|note| !note.is_empty()))
+}
+
+async fn add_with_notes(
+    context: &AdminContext,
+    address: EmailAddress,
+    password: Option<records::Password>,
+    profile: Profile,
+) -> Result<Vec<String>, Problem> {
     let domain = domain_of_account(&address)?.clone();
     let before = current_snapshot(context).await?;
-    if !add_with(context, address, password, profile).await? {
-        return Ok(None);
+    let handover = Handover::plan(context, &address, None).await?;
+    if !add_with_handover(context, address, password, profile, &handover).await? {
+        return Ok(handover.notes);
     }
     dkim_keys::add(context, DEFAULT_TENANT, &domain, context.clock.timestamp()).await?;
 
     let is_similar = |other: &&DomainName| strsim::damerau_levenshtein(other.as_str(), domain.as_str()) <= 2;
     let similar = before.domain_names().filter(is_similar).min();
-    Ok(similar.map(|other| {
+    Ok(Vec::from_iter(similar.map(|other| {
         format!("{domain} is now a local domain, and looks like {other}; if it is a typing error, use account rename and domain delete {domain}")
-    }))
+    })))
 }
 
 /// List the accounts with their usage and limits
@@ -649,8 +689,7 @@ impl Operation for AccountDelete {
             if is_kept {
                 deleted::retire(&at, &account).await?;
             } else {
-                notes = succession::vacate(&at, account.tenant, account.id, &address, None).await?;
-                delete(&at, &address).await?;
+                notes = delete_with_aliases(&at, find(&at, &address).await?, Vec::new()).await?;
             }
 
             let name = domain_of_account(&address)?;

@@ -17,7 +17,9 @@ use crate::{
     accounts::{FoundAccount, domain_of_account},
     argument, commit,
     domains::{commit_address, foreign},
-    lists, succession, suspended,
+    lists,
+    succession::Handover,
+    suspended,
 };
 
 /// A deleted account.
@@ -228,16 +230,19 @@ impl Operation for AccountUndelete {
         let at = context.clone();
         let work = async move {
             access::end_sessions(&at, tenant, Some(id)).await?;
-            let mut notes = succession::hand_over(&at, &address, Some(id)).await?;
+            let mut handover = Handover::plan(&at, &address, Some(id)).await?;
             if former.lookup_key() != address.lookup_key() {
-                notes.extend(succession::vacate(&at, tenant, id, &former, Some(address.clone())).await?);
+                handover = handover
+                    .vacate(&at, tenant, id, &former, Some(address.clone()))
+                    .await?;
             }
 
             let joining = address.clone();
             let read =
                 at.read(move |store| lists::rejoining(&store.snapshot(), tenant, &joining, deleted.lists));
             let (mut commands, lost) = read.await?;
-            notes.extend(lost);
+            let notes = [handover.notes, lost].concat();
+            commands.extend(handover.commands);
 
             // The record of its lists ends with the last command, so after a kill a repetition still finds it.
             commands.push(Command::UndeleteAccount(UndeleteAccount {
@@ -297,18 +302,13 @@ impl Operation for AccountPurge {
         let work = async move {
             let mut notes = Vec::new();
             for deleted in found {
-                notes.extend(
-                    succession::vacate(
-                        &at,
-                        deleted.tenant,
-                        deleted.id,
-                        &deleted.deleted.account.address,
-                        None,
-                    )
-                    .await?,
-                );
+                let address = &deleted.deleted.account.address;
+                let handover = Handover::default()
+                    .vacate(&at, deleted.tenant, deleted.id, address, None)
+                    .await?;
                 let purge = at.read(move |store| deleted.purge(&store.snapshot())).await?;
-                commit(&at, purge).await?;
+                commit(&at, handover.batch_with(&at, vec![purge]).await?).await?;
+                notes.extend(handover.notes);
             }
             Ok(Notes::from(notes))
         };

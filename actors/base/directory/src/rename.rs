@@ -11,7 +11,7 @@ use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
-    command::{Batch, Command, FollowingAlias, MAX_FOLLOWING, RenameAccount},
+    command::{Command, FollowingAlias, MAX_FOLLOWING, RenameAccount},
     engine::StoreError,
     read::directory,
     record::directory::{AddressOwner, Identity},
@@ -111,14 +111,14 @@ impl AccountRename {
         }
         let at = context.clone();
         let work = async move {
-            notes
-                .notes
-                .extend(crate::succession::hand_over(&at, &to, Some(renaming.command.account)).await?);
+            let handover =
+                crate::succession::Handover::plan(&at, &to, Some(renaming.command.account)).await?;
 
             let mut commands = renaming.lists;
             commands.insert(0, Command::RenameAccount(renaming.command));
             commands.extend(more);
-            commit_address(&at, Command::Batch(Batch(commands)), &to).await?;
+            commit_address(&at, handover.batch_with(&at, commands).await?, &to).await?;
+            notes.notes.extend(handover.notes);
             Ok(notes)
         };
         change.make(context, work).await

@@ -1,7 +1,7 @@
 //! An address is not a person: its next holder inherits nothing.
 //!
 //! The aliases of a deleted account stay for as long as it can come back to them. They end when it is deleted for good, or when
-//! somebody else gets its address. That is written first, so a kill between the two gives nobody more than they had.
+//! somebody else gets its address. Both changes are one batch, so a refusal or a kill loses no alias.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -20,22 +20,24 @@ use store::{
 
 use crate::{DirectorySnapshot, argument, commit, current_snapshot, deleted::FoundDeleted};
 
-/// The commands that end references to an address, and what they do in words.
+/// The changes of aliases, catch-alls and identities that were meant for the former holder of an address.
 #[derive(Default)]
-struct Endings {
-    commands: Vec<Command>,
-    notes: Vec<String>,
-    /// The lookup keys of aliases that stay.
-    kept: BTreeSet<String>,
-    /// Takes the place of the address.
+pub struct Handover {
+    /// They belong into the batch that gives the address away, before its other commands.
+    pub commands: Vec<Command>,
+    /// What the administrator is told.
+    pub notes: Vec<String>,
+    /// The lookup keys of aliases that the new holder is meant to have.
+    kept_aliases: BTreeSet<String>,
+    /// Where the aliases lead instead, if their account comes back under another address.
     new_address: Option<EmailAddress>,
 }
 
-/// The lookup keys of the addresses for which [`hand_over`] may have something to do. Blocks.
+/// The lookup keys of the addresses of deleted accounts and of identities. No other address needs a [`Handover`]. Blocks.
 ///
 /// # Errors
 /// When the store cannot be read.
-pub fn encumbered(
+pub fn used_addresses(
     view: &View,
     snapshot: &DirectorySnapshot,
     tenant: TenantId,
@@ -46,118 +48,120 @@ pub fn encumbered(
     Ok(keys)
 }
 
-/// Call this before an account gets an unused address; `holder` is `None` for a new account. Returns what has ended, and what stays.
-///
-/// # Errors
-/// When the store cannot be read or written.
-pub async fn hand_over(
-    context: &AdminContext,
-    address: &EmailAddress,
-    holder: Option<AccountId>,
-) -> Result<Vec<String>, Problem> {
-    hand_over_with(context, address, holder, BTreeSet::new()).await
-}
-
-/// The same for a holder who is to have these aliases.
-///
-/// # Errors
-/// As [`hand_over`].
-pub async fn hand_over_with(
-    context: &AdminContext,
-    address: &EmailAddress,
-    holder: Option<AccountId>,
-    aliases: BTreeSet<String>,
-) -> Result<Vec<String>, Problem> {
-    let Some(endings) = plan(context, address, holder, aliases).await? else {
-        return Ok(Vec::new());
-    };
-    let mut notes = endings.make(context).await?;
-
-    // These may have been set up for the newcomer.
-    let snapshot = current_snapshot(context).await?;
-    let address = address.clone();
-    let staying = context
-        .node
-        .read(move |_| BTreeSet::from_iter(snapshot.leading_to(&address).into_iter().map(str::to_owned)))
-        .await?;
-    if !staying.is_empty() {
-        notes.push(format!(
-            "it gets the mail of {:.500}",
-            Vec::from_iter(staying).join(" ")
-        ));
+impl Handover {
+    /// For an unused address that an account is about to get. `holder` is `None` for a new account.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub async fn plan(
+        context: &AdminContext,
+        address: &EmailAddress,
+        holder: Option<AccountId>,
+    ) -> Result<Self, Problem> {
+        Self::plan_keeping(context, address, holder, BTreeSet::new()).await
     }
-    Ok(notes)
-}
 
-/// How many aliases, catch-alls and identities a new account with this address would end.
-pub(crate) async fn count(context: &AdminContext, address: &EmailAddress) -> Result<usize, Problem> {
-    Ok(plan(context, address, None, BTreeSet::new())
-        .await?
-        .map_or(0, |endings| endings.commands.len()))
-}
-
-/// `None` if the address gets no new holder.
-async fn plan(
-    context: &AdminContext,
-    address: &EmailAddress,
-    holder: Option<AccountId>,
-    kept: BTreeSet<String>,
-) -> Result<Option<Endings>, Problem> {
-    let snapshot = current_snapshot(context).await?;
-    let Some(tenant) = address
-        .domain()
-        .name()
-        .and_then(|name| snapshot.tenant_of_domain(name))
-    else {
-        return Ok(None);
-    };
-
-    let address = address.clone();
-    let read = context.read(move |store| {
-        let view = store.snapshot();
-        let mut endings = Endings {
-            kept,
-            ..Endings::default()
+    /// The same for a holder who is meant to have these aliases.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub async fn plan_keeping(
+        context: &AdminContext,
+        address: &EmailAddress,
+        holder: Option<AccountId>,
+        kept_aliases: BTreeSet<String>,
+    ) -> Result<Self, Problem> {
+        let mut handover = Self {
+            kept_aliases,
+            ..Self::default()
         };
-        let predecessor = last_holder(&view, tenant, &address)?;
-        let is_returning = predecessor.is_some() && predecessor == holder;
-        if is_returning || directory::find_address(&view, &address)?.is_some() {
-            return Ok(None);
-        }
-
-        endings.add_identities(&view, &snapshot, tenant, &address)?;
-        if predecessor.is_some() {
-            endings.add_routes(&view, &snapshot, tenant, &address)?;
-            endings.note_forwardings(&view, &snapshot, tenant, &address)?;
-        }
-        Ok::<_, Problem>(Some(endings))
-    });
-    read.await
-}
-
-/// Call this before an account is deleted for good, or comes back with a `new_address`, which its aliases then follow.
-pub(crate) async fn vacate(
-    context: &AdminContext,
-    tenant: TenantId,
-    account: AccountId,
-    address: &EmailAddress,
-    new_address: Option<EmailAddress>,
-) -> Result<Vec<String>, Problem> {
-    let snapshot = current_snapshot(context).await?;
-    let address = address.clone();
-    let read = context.read(move |store| {
-        let view = store.snapshot();
-        let mut endings = Endings {
-            new_address,
-            ..Endings::default()
+        let snapshot = current_snapshot(context).await?;
+        let Some(tenant) = address
+            .domain()
+            .name()
+            .and_then(|name| snapshot.tenant_of_domain(name))
+        else {
+            return Ok(handover);
         };
-        if is_last_holder(&view, tenant, account, &address)? && !snapshot.lives_elsewhere(&address) {
-            endings.add_routes(&view, &snapshot, tenant, &address)?;
-            endings.note_forwardings(&view, &snapshot, tenant, &address)?;
+
+        let address = address.clone();
+        let read = context.read(move |store| {
+            let view = store.snapshot();
+            let predecessor = last_holder(&view, tenant, &address)?;
+            let is_returning = predecessor.is_some() && predecessor == holder;
+            if is_returning || directory::find_address(&view, &address)?.is_some() {
+                return Ok(handover);
+            }
+
+            handover.remove_identities(&view, &snapshot, tenant, &address)?;
+            if predecessor.is_some() {
+                handover.remove_from_aliases(&view, &snapshot, tenant, &address)?;
+                handover.note_forwardings(&view, &snapshot, tenant, &address)?;
+            }
+            handover.note_remaining_aliases(&snapshot, &address);
+            Ok::<_, Problem>(handover)
+        });
+        read.await
+    }
+
+    /// Adds the changes for an account that is deleted for good, or that comes back with a `new_address`.
+    pub(crate) async fn vacate(
+        mut self,
+        context: &AdminContext,
+        tenant: TenantId,
+        account: AccountId,
+        address: &EmailAddress,
+        new_address: Option<EmailAddress>,
+    ) -> Result<Self, Problem> {
+        self.new_address = new_address;
+        let snapshot = current_snapshot(context).await?;
+        let address = address.clone();
+        let read = context.read(move |store| {
+            let view = store.snapshot();
+            if is_last_holder(&view, tenant, account, &address)? && !snapshot.lives_elsewhere(&address) {
+                self.remove_from_aliases(&view, &snapshot, tenant, &address)?;
+                self.note_forwardings(&view, &snapshot, tenant, &address)?;
+            }
+            Ok::<_, Problem>(self)
+        });
+        read.await
+    }
+
+    /// One batch with these changes and then `commands`. Only what does not fit into it is written now.
+    ///
+    /// # Errors
+    /// When the store cannot be written.
+    pub async fn batch_with(
+        &self,
+        context: &AdminContext,
+        mut commands: Vec<Command>,
+    ) -> Result<Command, Problem> {
+        // A rename was planned with the aliases as they are before these changes.
+        for command in &mut commands {
+            if let Command::RenameAccount(rename) = command {
+                for alias in &mut rename.aliases {
+                    if let Some(targets) = self.new_targets(&alias.address.lookup_key()) {
+                        alias
+                            .after
+                            .retain(|target| *target == rename.to || targets.contains(target));
+                        alias.before = targets.to_vec();
+                    }
+                }
+            }
         }
-        Ok::<_, Problem>(endings)
-    });
-    read.await?.make(context).await
+
+        let room = MAX_BATCH.saturating_sub(commands.len());
+        let (excess, rest) = self.commands.split_at(self.commands.len().saturating_sub(room));
+        for part in excess.chunks(MAX_BATCH) {
+            commit(context, Command::Batch(Batch(part.to_vec()))).await?;
+        }
+
+        commands.splice(..0, rest.iter().cloned());
+        Ok(match <[Command; 1]>::try_from(commands) {
+            Ok([only]) => only,
+            Err(commands) => Command::Batch(Batch(commands)),
+        })
+    }
 }
 
 impl FoundDeleted {
@@ -167,14 +171,14 @@ impl FoundDeleted {
     /// When the store cannot be read.
     pub fn vacate(&self, view: &View, snapshot: &DirectorySnapshot) -> Result<Vec<Command>, Problem> {
         let address = &self.deleted.account.address;
-        let mut endings = Endings::default();
+        let mut handover = Handover::default();
         if is_last_holder(view, self.tenant, self.id, address)? && !snapshot.lives_elsewhere(address) {
-            endings.add_routes(view, snapshot, self.tenant, address)?;
+            handover.remove_from_aliases(view, snapshot, self.tenant, address)?;
         }
-        for note in &endings.notes {
+        for note in &handover.notes {
             tracing::info!(target: "angarium::directory", note, "a deleted account has expired");
         }
-        Ok(endings.commands)
+        Ok(handover.commands)
     }
 }
 
@@ -199,9 +203,18 @@ fn last_holder(view: &View, tenant: TenantId, address: &EmailAddress) -> Result<
     Ok(holders.max_by_key(|(_, it)| it.at).map(|(id, _)| id))
 }
 
-impl Endings {
+impl Handover {
+    /// The targets that an alias will have, if it is changed.
+    fn new_targets(&self, key: &str) -> Option<&[EmailAddress]> {
+        self.commands.iter().rev().find_map(|command| match command {
+            Command::SetAlias(set) if set.address.lookup_key() == key => Some(set.after.as_slice()),
+            Command::DeleteAlias(delete) if delete.address.lookup_key() == key => Some(&[]),
+            _ => None,
+        })
+    }
+
     /// Takes an address out of aliases and catch-alls.
-    fn add_routes(
+    fn remove_from_aliases(
         &mut self,
         view: &View,
         snapshot: &DirectorySnapshot,
@@ -217,13 +230,20 @@ impl Endings {
             let AddressOwner::Alias(before) = known.owner else {
                 return;
             };
+            if !before.iter().any(|it| snapshot.stands_for(it, address)) {
+                return;
+            }
+
+            let before = self
+                .new_targets(&known.address.lookup_key())
+                .map_or(before, <[_]>::to_vec);
             let mut after = Vec::from_iter(
                 before
                     .iter()
                     .filter(|it| !snapshot.stands_for(it, address))
                     .cloned(),
             );
-            if after.len() == before.len() || self.kept.contains(&known.address.lookup_key()) {
+            if after.len() == before.len() || self.kept_aliases.contains(&known.address.lookup_key()) {
                 return;
             }
             after.extend(self.new_address.clone());
@@ -272,7 +292,7 @@ impl Endings {
     }
 
     /// Ends the right of colleagues to send from an address.
-    fn add_identities(
+    fn remove_identities(
         &mut self,
         view: &View,
         snapshot: &DirectorySnapshot,
@@ -303,7 +323,7 @@ impl Endings {
         Ok(())
     }
 
-    /// A forwarding is its owner's, who may have no other way to get their mail. So it is only named.
+    /// Names the colleagues who forward to an address. Their forwarding stays: they may have no other way to get their mail.
     fn note_forwardings(
         &mut self,
         view: &View,
@@ -330,10 +350,14 @@ impl Endings {
         Ok(())
     }
 
-    async fn make(self, context: &AdminContext) -> Result<Vec<String>, Problem> {
-        for part in self.commands.chunks(MAX_BATCH) {
-            commit(context, Command::Batch(Batch(part.to_vec()))).await?;
+    /// Names the aliases and groups that will still lead to an address. They may have been set up for the new holder.
+    fn note_remaining_aliases(&mut self, snapshot: &DirectorySnapshot, address: &EmailAddress) {
+        let mut remaining = snapshot.leading_to(address);
+        remaining.retain(|key| self.new_targets(key).is_none());
+        remaining.sort_unstable();
+        if !remaining.is_empty() {
+            self.notes
+                .push(format!("it gets the mail of {:.500}", remaining.join(" ")));
         }
-        Ok(self.notes)
     }
 }

@@ -14,7 +14,10 @@ use message::{
 use sender_checks::HeaderCleaner;
 use smtp::{Mode, SmtpReply, reply::table};
 use spam_signals::Examiner;
-use store::blob::{BlobError, BlobWriter};
+use store::{
+    blob::{BlobError, BlobWriter},
+    record::spool::Route,
+};
 use telemetry::SECURITY_SENDERS_FORGED;
 
 use super::{
@@ -172,17 +175,21 @@ impl SmtpSession {
         Ok(id)
     }
 
+    /// The recipients of the transaction after the expansion of aliases.
+    fn routes(&self) -> impl Iterator<Item = &(EmailAddress, Route)> {
+        let recipients = self
+            .state
+            .server
+            .transaction()
+            .into_iter()
+            .flat_map(|it| it.recipients.iter());
+        recipients.flat_map(|recipient| &recipient.route)
+    }
+
     /// Whether the message is for a mailing list.
     fn is_post(&self) -> bool {
-        let Some(transaction) = self.state.server.transaction() else {
-            return false;
-        };
-
-        let mut routes = transaction
-            .recipients
-            .iter()
-            .flat_map(|recipient| &recipient.route);
-        routes.any(|(address, route)| self.posted_to(address, route).is_some())
+        self.routes()
+            .any(|(address, route)| self.posted_to(address, route).is_some())
     }
 
     /// Whether the message gets DKIM signatures: it was submitted, and is for another server or a mailing list.
@@ -192,14 +199,7 @@ impl SmtpSession {
     }
 
     fn has_remote_recipient(&self) -> bool {
-        let Some(transaction) = self.state.server.transaction() else {
-            return false;
-        };
-        let mut routes = transaction
-            .recipients
-            .iter()
-            .flat_map(|recipient| &recipient.route);
-        routes.any(|(_, route)| route.remote_domain().is_some())
+        self.routes().any(|(_, route)| route.remote_domain().is_some())
     }
 
     /// What repairs the end of the header section. Nothing does in strict mode, or in a binary message.

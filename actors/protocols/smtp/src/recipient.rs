@@ -93,7 +93,7 @@ impl SmtpSession {
             Resolution::AliasLoop | Resolution::Unreadable => return Err(table::LOCAL_ERROR),
         };
 
-        if self.login().is_none() && passes_route_on(&address, &routes) {
+        if self.login().is_none() && relays_source_route(&address, &routes) {
             return Err(table::RELAY_DENIED);
         }
 
@@ -305,7 +305,7 @@ impl SmtpSession {
 
 /// Whether the next server would get a local part of the client that names a further address, as in `dave%remote.example`. A server
 /// trusts its backup MX or gateway, and would send such mail on: together they would be an open relay.
-fn passes_route_on(named: &EmailAddress, routes: &Routes) -> bool {
+fn relays_source_route(named: &EmailAddress, routes: &Routes) -> bool {
     named.local().as_str().contains(['%', '!', '@'])
         && routes
             .iter()

@@ -77,8 +77,7 @@ pub(crate) async fn resume(context: &AdminContext, tenant: TenantId, id: Account
     let _erasing = ERASING.lock().await;
     let first = context.read(move |store| first_step(&store.snapshot(), tenant, id));
     if let Some((account, save)) = first.await? {
-        let delete = accounts::prepare_deletion(context, account).await?;
-        commit(context, Command::Batch(Batch(vec![delete, Command::Save(save)]))).await?;
+        accounts::delete_with_aliases(context, account, vec![Command::Save(save)]).await?;
     }
     let read = context.read(move |store| {
         let view = store.snapshot();

@@ -130,7 +130,7 @@ impl Planner<'_> {
 
         self.plan_address(&mut draft);
         if found.existing.is_none() || draft.step.renamed_from.is_some() {
-            draft.step.has_predecessor = self.is_encumbered(tenant, &entry.address)?;
+            draft.step.has_predecessor = self.was_used(tenant, &entry.address)?;
         }
         self.plan_origin(&mut draft);
         self.plan_aliases(&mut draft)?;

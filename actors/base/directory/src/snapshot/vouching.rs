@@ -5,6 +5,7 @@
 
 use message::{
     DomainName, EmailAddress, ReversePath,
+    author_proof::recorded_results,
     field::{split_field, split_header},
     list::PostHeader,
     submission::authors,
@@ -27,17 +28,13 @@ pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: 
         return false;
     }
 
-    // Our own Authentication-Results comes first, and has no text of the sender but domains.
-    let field = String::from_utf8_lossy(split_header(&screening.fields).next().unwrap_or_default());
     let mut proven: Vec<DomainName> = Vec::new();
-    for result in field.split(';') {
-        match Vec::from_iter(result.split_whitespace()).as_slice() {
+    for result in recorded_results(&screening.fields) {
+        match result {
             // From names no domain, as in many bounces.
-            ["dmarc=none"] => return false,
-            ["dmarc=fail" | "dmarc=permerror", ..] => return true,
-            ["dkim=pass" | "spf=pass", domain, ..] => {
-                proven.extend(domain.split_once('=').and_then(|(_, name)| name.parse().ok()))
-            }
+            ("dmarc=none", None) => return false,
+            ("dmarc=fail" | "dmarc=permerror", _) => return true,
+            ("dkim=pass" | "spf=pass", Some(domain)) => proven.extend(domain.parse::<DomainName>()),
             _ => {}
         }
     }
@@ -129,11 +126,5 @@ fn is_aligned(authors: Option<&[EmailAddress]>, domain: &DomainName) -> bool {
 
 /// Relaxed alignment. RFC 7489 §3.2
 pub(crate) fn is_same_organization(one: &DomainName, other: &DomainName) -> bool {
-    organization(one.as_str()) == organization(other.as_str())
-}
-
-fn organization(name: &str) -> &str {
-    psl2::lookup(name)
-        .and_then(|domain| domain.registrable_domain())
-        .unwrap_or(name)
+    spam_signals::is_same_site(one.as_str(), other.as_str())
 }
