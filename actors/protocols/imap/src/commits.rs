@@ -1,11 +1,12 @@
 //! The changes of messages that a session makes, in commands of bounded size, and their results after a crash.
 
 mod bulk;
+mod quota;
 
 use std::{collections::VecDeque, sync::Arc};
 
 use imap::{ImapError, NumberSet, Result, backend::CopiedUids};
-use mailbox::upload::Upload;
+use mailbox::{content::unavailable, upload::Upload};
 use message::{
     AccountId, CommandId, TenantId, Timestamp,
     mailbox::{Flags, Uid},
@@ -232,9 +233,21 @@ impl Commits {
             // A move stays possible, because that is how clients delete mail.
             if !copy.remove {
                 self.require_space()?;
+                self.require_quota(copy, &uids)?;
             }
             let command = Command::CopyMessages(CopyMessages { uids, ..*copy });
             add_copies(copied, self.commit(command, count).await?)?;
+        }
+        Ok(())
+    }
+
+    fn require_quota(&self, copy: &CopyMessages, uids: &[Uid]) -> Result<()> {
+        // A turn that is repeated after a crash may have made its copies already.
+        if self.lost.is_none()
+            && let Some(refusal) =
+                quota::exceeded(&self.node.store.snapshot(), copy, uids).map_err(unavailable)?
+        {
+            return Err(not_committed(refusal.into()));
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use message::{
-    id::{MessageId, ThreadId},
+    id::{BlobId, MessageId, ThreadId},
     time::Timestamp,
 };
 use serde::{Deserialize, Serialize};
@@ -17,11 +17,18 @@ use super::{
     references::{add_blob, count_reference},
 };
 use crate::{
-    apply::{Copied, Outcome, Rejected, Transaction, bounded},
+    apply::{Copied, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     blob::PendingBlob,
-    key::mailbox::MailboxKey,
-    record::mailbox::{
-        Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid, own_thread,
+    key::{
+        blob::blob as blob_key,
+        mailbox::{MailboxKey, account_state, tenant_state},
+    },
+    record::{
+        blob::BlobRow,
+        mailbox::{
+            Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid, own_thread,
+        },
+        state::{AccountState, Limits, TenantState},
     },
 };
 
@@ -124,10 +131,17 @@ impl ImportMessages {
         }
         if let Some((mailbox, uid)) = self.replace {
             mailbox_state(&mailbox, tx)?;
-            if !tx.exists(&mailbox.message(uid))? {
-                return Err(Rejected::NoSuchMessage);
-            }
+            let replaced: MailboxMessage = tx.get(&mailbox.message(uid), Rejected::NoSuchMessage)?;
             expunge(mailbox, vec![uid], tx)?;
+
+            // Removing the attachments of a message is a way to make room, unless a copy keeps them.
+            if mailbox.account == self.mailbox.account
+                && others.is_empty()
+                && first.blob.sealed.blob.octets <= replaced.size
+                && !tx.exists(&blob_key(mailbox.tenant, replaced.blob()))?
+            {
+                return Ok(outcome);
+            }
         }
         check_account_quota(&self.mailbox, tx)?;
         check_tenant_quota(self.mailbox.tenant, tx)?;
@@ -136,7 +150,8 @@ impl ImportMessages {
 }
 
 /// Copies or moves messages within a tenant. Missing messages are skipped. A quota is checked only if its
-/// usage grows.
+/// usage grows. Copies within an account share their data, and may exceed it by a bounded amount: many clients delete a message
+/// by copying it to Trash first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CopyMessages {
     /// The mailbox that has them.
@@ -166,6 +181,7 @@ impl CopyMessages {
         let is_same_account = from.account == to.account;
 
         let mut uids = Vec::new();
+        let mut blobs = Vec::new();
         // Higher UIDs could be those of the copies.
         for &uid in resolved(&self.uids, &source).range(..source.uid_next) {
             let Some(row) = tx.find::<MailboxMessage>(&from.message(uid))? else {
@@ -183,13 +199,16 @@ impl CopyMessages {
             };
             uids.push((uid, copy.add(to, tx)?.uid));
             count_reference(to.tenant, row.blob(), tx)?;
+            blobs.push(row.blob());
         }
         if !uids.is_empty() {
-            if !(self.remove && is_same_account) {
+            if !is_same_account {
                 check_account_quota(to, tx)?;
             }
             if self.remove {
                 expunge(*from, uids.iter().map(|(original, _)| *original).collect(), tx)?;
+            } else if is_same_account {
+                check_own_copies(to, &blobs, tx)?;
             } else {
                 check_tenant_quota(to.tenant, tx)?;
             }
@@ -214,6 +233,37 @@ impl CopyMessages {
             };
         }
         allowed
+    }
+}
+
+/// Allows copies up to twice the quotas. Above that, as after a quota was lowered, only the first copy of each message.
+fn check_own_copies(to: &MailboxKey, blobs: &[BlobId], tx: &Transaction<'_>) -> Result<(), Rejected> {
+    let account: AccountState = tx.get(&account_state(to.tenant, to.account), Rejected::NoSuchAccount)?;
+    let tenant: TenantState = tx.get(&tenant_state(to.tenant), Rejected::NoSuchTenant)?;
+    let whose = if !doubled(account.limits).allow(account.usage) {
+        Noun::Account
+    } else if !doubled(tenant.limits).allow(tenant.usage) {
+        Noun::Tenant
+    } else {
+        return Ok(());
+    };
+
+    for blob in blobs {
+        let row: BlobRow = tx.get(
+            &blob_key(to.tenant, *blob),
+            Rejected::broken("a message has no blob"),
+        )?;
+        if row.refs > 2 {
+            return Err(Rejected::OverQuota { whose });
+        }
+    }
+    Ok(())
+}
+
+fn doubled(limits: Limits) -> Limits {
+    Limits {
+        octets: limits.octets.map(|most| most.saturating_mul(2)),
+        messages: limits.messages.map(|most| most.saturating_mul(2)),
     }
 }
 

@@ -6,8 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
-    key::{Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy, tenant_of},
-    record::{self, Record, RecordError},
+    key::{
+        Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy, tenant_of,
+        trail::TrailKey,
+    },
+    record::{self, Record, RecordError, trail::TrailStep},
 };
 
 /// Octets of a record that is saved.
@@ -37,6 +40,18 @@ impl Save {
             key: table.named(tenant, name),
             value: Some(record::encode(record)?),
             expected: None,
+        })
+    }
+
+    /// Adds a step to the trail of a recipient that has left the spool. Rejected with [`Rejected::Stale`] if that step exists.
+    ///
+    /// # Errors
+    /// As [`record::encode`].
+    pub fn later_step(tenant: TenantId, key: TrailKey, step: &TrailStep) -> Result<Self, RecordError> {
+        Ok(Self {
+            key: key.key(tenant),
+            value: Some(record::encode(step)?),
+            expected: Some(None),
         })
     }
 

@@ -50,7 +50,7 @@ impl Emails {
                 &mut commands,
             )?;
         }
-        // Moves come last, since they remove what the others copy. Unlike a copy, a move is possible above the quota.
+        // Moves come last, since they remove what the others copy. Unlike a copy, a move never counts for the quota.
         let moved = removed.split_off(removed.len().saturating_sub(added.len()));
         let copied = std::iter::repeat_n((&email.first, false), added.len() - moved.len());
         for ((copy, remove), id) in copied.chain(moved.into_iter().map(|it| (it, true))).zip(added) {

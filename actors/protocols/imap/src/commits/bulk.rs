@@ -58,6 +58,7 @@ impl Commits {
         let count = all.uids.len().div_ceil(MAX_COPIED) as u32;
         for (number, uids) in (0..count).zip(all.uids.chunks(MAX_COPIED)) {
             self.require_space()?;
+            self.require_quota(all, uids)?;
 
             let uids = uids.to_vec();
             let mut commands = vec![job.command(BulkAction::Copy(number, CopyMessages { uids, ..*all }))];

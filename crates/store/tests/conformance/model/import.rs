@@ -5,7 +5,7 @@ use store::{
     apply::{Appended, Copied, Outcome},
     command::{CopyMessages, Expunge, ImportMessages, NewMessage},
     key::mailbox::MailboxKey,
-    record::mailbox::MessageSummary,
+    record::{mailbox::MessageSummary, state::Usage},
 };
 
 use super::{Message, Model, Refusal, at_most};
@@ -18,11 +18,20 @@ impl Model {
         }
         let first = first.ok_or("NotPermitted")?;
         if let Some((mailbox, uid)) = command.replace {
-            self.existing(&mailbox)?
+            let replaced = self
+                .existing(&mailbox)?
                 .messages
                 .get(&uid)
-                .ok_or("NoSuchMessage")?;
+                .ok_or("NoSuchMessage")?
+                .clone();
             self.take(mailbox, vec![uid], at)?;
+            if let [only] = &*command.messages
+                && only.blob.sealed.blob.octets <= replaced.size
+                && !self.references().contains_key(&replaced.blob)
+                && mailbox.account == command.mailbox.account
+            {
+                return Ok(Outcome::Appended(first));
+            }
         }
         self.check_quotas(&command.mailbox, true, true)?;
         Ok(Outcome::Appended(first))
@@ -97,7 +106,24 @@ impl Model {
             self.take(from, uids.iter().map(|(uid, _)| *uid).collect(), at)?;
         }
         let after = usages(self);
-        self.check_quotas(&to, after.0 != before.0, after.1 != before.1)?;
+        let half = |usage: Usage| Usage {
+            octets: usage.octets.div_ceil(2),
+            messages: usage.messages.div_ceil(2),
+        };
+        let fits_twice = self.accounts[&(to.tenant, to.account)]
+            .limits
+            .allow(half(after.0))
+            && self
+                .tenants
+                .get(&to.tenant)
+                .is_some_and(|it| it.limits.allow(half(after.1)));
+        let references = self.references();
+        let are_first_copies = uids
+            .iter()
+            .all(|(uid, _)| references[&source.messages[uid].blob] <= 2);
+        if from.account != to.account || !(fits_twice || are_first_copies) {
+            self.check_quotas(&to, after.0 != before.0, after.1 != before.1)?;
+        }
         Ok(Copied { uid_validity, uids })
     }
 
