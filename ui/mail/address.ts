@@ -6,6 +6,13 @@ import { t } from '../shared/language';
 export const isValid = ({ email }: Address): boolean =>
   /^([^\s@<>(),;:"\\]+|"[^"]+")@[^\s@<>(),;:".]+(\.[^\s@<>(),;:".]+)*$/.test(email);
 
+/** An address or a message id as it is sent: an international domain becomes "xn--…". */
+export const withAsciiDomain = (email: string): string =>
+  email.replace(/[^@]+$/, (domain) => (/[^ -~]/.test(domain) && URL.parse(`http://${domain}`)?.hostname) || domain);
+
+/** The same for all spellings of an address. */
+export const addressKey = (email: string): string => withAsciiDomain(email).toLowerCase();
+
 /** As in a header, which `parseAddresses` reads again. */
 export function written({ name, email }: Address): string {
   if (!name) return email;
@@ -20,8 +27,8 @@ export const inFull = (addresses?: Address[] | null): string =>
 
 /** The first of each address, unless it is among the `others`. */
 export function distinct(list: Address[], others: Address[] = []): Address[] {
-  const seen = new Set(others.map(({ email }) => email.toLowerCase()));
-  return list.filter(({ email }) => !seen.has(email.toLowerCase()) && seen.add(email.toLowerCase()));
+  const seen = new Set(others.map(({ email }) => addressKey(email)));
+  return list.filter(({ email }) => !seen.has(addressKey(email)) && seen.add(addressKey(email)));
 }
 
 /** A list as people type it or copy it from a mail program or a spreadsheet. What is no address is kept, to be corrected. */

@@ -14,6 +14,7 @@ import {
 import { announce } from '../jmap/push';
 import type { Email, Flags, GetResult, Mailbox, Right, Thread } from '../jmap/types';
 import { chunks } from '../shared/lists';
+import { addressKey } from './address';
 import { place } from './place';
 
 export interface Folder extends Mailbox {
@@ -90,7 +91,7 @@ export function adoptAccounts(): void {
 }
 
 export const isOwnAddress = (address?: { email: string }): boolean =>
-  address?.email.toLowerCase() === own.name.toLowerCase();
+  addressKey(address?.email ?? '') === addressKey(own.name);
 
 /** Reads the folders and lists again. */
 export const sync = (): void => announce(['Mailbox', 'Email']);

@@ -13,6 +13,7 @@
 //! - In the store: [`id`], [`time`], and the names, flags and rights in [`mailbox`].
 
 pub mod address;
+pub mod ascii;
 pub mod author_proof;
 pub mod complaint;
 pub mod compose;

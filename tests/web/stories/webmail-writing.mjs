@@ -186,6 +186,27 @@ writingStory('a sent message shows what became of it', async (mail) => {
   await mail.check();
 }, { settings: [`routes."*".port=${REMOTE_PORT}`] });
 
+writingStory('a reply in an international domain reaches a server without SMTPUTF8', async (mail, server) => {
+  await server.shell('domain', 'add', 'bücher.example');
+  await server.shell('alias', 'add', 'eva@bücher.example', USER);
+  await server.shell('account', 'identity', 'add', USER, 'eva@bücher.example');
+  await mail.add([{ from: 'max@müller.example', to: 'eva@xn--bcher-kva.example', subject: 'Shelves', text: 'Oak?' }]);
+  await mail.start();
+  await mail.read('Shelves');
+  await mail.press('a');
+  await mail.inEditor();
+  await mail.type('Yes.');
+  await mail.press('Escape');
+  await mail.see('Draft saved.');
+  await mail.click('Edit draft');
+  await mail.click('Send');
+
+  await until(async () => (await server.shell('find', 'Re: Shelves')).items[0]?.state === 'delivered');
+  const [reply] = await messagesOf(mail, 'Sent');
+  has(reply, 'From: <eva@xn--bcher-kva.example>', 'To: <max@xn--mller-kva.example>\n', /Message-ID: <[^>]*@xn--bcher-kva/);
+  assert.doesNotMatch(reply, /^Cc:/m);
+}, { settings: [`routes."*".port=${REMOTE_PORT}`] });
+
 writingStory('replies and forwards', async (mail, server) => {
   await server.shell('account', 'identity', 'add', USER, 'shop@localhost');
   await mail.add([{

@@ -3,7 +3,7 @@ import { isTag } from 'domhandler';
 import { preferences } from '../../app/preferences';
 import type { Address, Identity } from '../../jmap/types';
 import { randomId } from '../../shared/lists';
-import { distinct, parseAddresses } from '../address';
+import { distinct, parseAddresses, withAsciiDomain } from '../address';
 import { escape, fromText, isSignature, parse, serialize, toText } from './markup';
 
 export interface Attachment {
@@ -52,7 +52,8 @@ export const EMPTY_LINE = '<div><br></div>';
 const MENTION =
   /\b(attach(ed|ing|ments?)|enclosed|anbei|im anhang|ci-joint|pièces? jointes?|adjunt[oa]s?)\b|添付|مرفق/i;
 
-export const newMessageId = (identity: Identity): string => `${randomId()}@${identity.email.split('@').pop()}`;
+export const newMessageId = (identity: Identity): string =>
+  `${randomId()}@${withAsciiDomain(identity.email).split('@').pop()}`;
 
 function signatureOf({ htmlSignature, textSignature }: Identity, isPlain: boolean): string {
   const content =

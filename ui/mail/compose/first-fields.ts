@@ -4,7 +4,7 @@ import type { Address, BodyPart, Content, Email, Identity } from '../../jmap/typ
 import { dateTime } from '../../shared/format';
 import { t } from '../../shared/language';
 import { randomId } from '../../shared/lists';
-import { distinct, inFull, parseAddresses } from '../address';
+import { addressKey, distinct, inFull, parseAddresses } from '../address';
 import { listAddress, otherParts, textParts } from '../content';
 import { unflowed } from '../lines';
 import type { AnswerMode } from '../write';
@@ -40,10 +40,9 @@ export function fromMailto(address: string, identity: Identity): Fields {
 
 /** The identity for the first of the addresses that has one, also with a "+tag". */
 function identityFor(identities: Identity[], addresses: Address[] | null): Identity | undefined {
-  const find = (address: string): Identity | undefined =>
-    identities.find(({ email }) => email.toLowerCase() === address);
+  const find = (address: string): Identity | undefined => identities.find(({ email }) => addressKey(email) === address);
   return addresses
-    ?.map(({ email }) => find(email.toLowerCase()) ?? find(email.toLowerCase().replace(/\+[^@]*/, '')))
+    ?.map(({ email }) => find(addressKey(email)) ?? find(addressKey(email).replace(/\+[^@]*/, '')))
     .find(Boolean);
 }
 

@@ -1,6 +1,7 @@
 // What the rest of the app uses of the composer, once that is loaded.
 import type { Address, Email } from '../../jmap/types';
 import { t } from '../../shared/language';
+import { addressKey } from '../address';
 import { prepareEditor } from '../editor/editor';
 import type { WriteOptions } from '../write';
 import { type Draft, drafts, restoreDrafts } from './draft';
@@ -41,7 +42,8 @@ export async function finish(): Promise<void> {
 
 export const isEdited = (email: Email): boolean => Boolean(draftOf(email)?.state.isOpen);
 
-export const isIdentity = (address?: Address): boolean => identities.some(({ email }) => email === address?.email);
+export const isIdentity = (address?: Address): boolean =>
+  identities.some(({ email }) => addressKey(email) === addressKey(address?.email ?? ''));
 
 addEventListener('beforeunload', (event) => {
   if ([...drafts].some(({ isSending, isKept, state }) => isSending || state.submission || (state.isDirty && !isKept)))

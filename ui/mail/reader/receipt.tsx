@@ -6,7 +6,7 @@ import { t } from '../../shared/language';
 import { randomId } from '../../shared/lists';
 import { attempt, toast } from '../../shared/toast';
 import { setKeyword } from '../actions';
-import { isValid } from '../address';
+import { addressKey, isValid, withAsciiDomain } from '../address';
 import { byRole, ensureMailbox, isIn } from '../mailboxes';
 import { account, own } from '../state';
 import { isJunk } from './images';
@@ -52,12 +52,11 @@ function receiptFor({ content }: Opened, from: string, to: string): string {
 
 async function sendReceipt(opened: Opened, to: Address): Promise<void> {
   const { list: identities } = await call('Identity/get', { ids: null });
-  const recipients = [...(opened.content.to ?? []), ...(opened.content.cc ?? [])].map(({ email }) =>
-    email.toLowerCase(),
-  );
-  const identity = identities.find(({ email }) => recipients.includes(email.toLowerCase())) ?? identities[0];
+  const recipients = [...(opened.content.to ?? []), ...(opened.content.cc ?? [])].map(({ email }) => addressKey(email));
+  const identity = identities.find(({ email }) => recipients.includes(addressKey(email))) ?? identities[0];
 
-  const { blobId } = await upload(new Blob([receiptFor(opened, identity.email, to.email)], { type: 'message/rfc822' }));
+  const receipt = receiptFor(opened, withAsciiDomain(identity.email), withAsciiDomain(to.email));
+  const { blobId } = await upload(new Blob([receipt], { type: 'message/rfc822' }));
   const drafts = await ensureMailbox('drafts', 'Drafts', own);
   const { created, notCreated } = await call('Email/import', {
     emails: { receipt: { blobId, mailboxIds: { [drafts.id]: true }, keywords: { $seen: true, $draft: true } } },

@@ -145,7 +145,9 @@ impl MailSend {
                         .in_field("headers"),
                 );
             }
-            out.extend(text_field(name, value).bytes());
+            // Encoded words would hide the address in a field such as Disposition-Notification-To.
+            let ascii = message::ascii::with_ascii_domains(value);
+            out.extend(text_field(name, if ascii.is_ascii() { &ascii } else { value }).bytes());
         }
         out.extend(b"MIME-Version: 1.0\r\n");
         Ok(out)

@@ -370,7 +370,11 @@ fn describe(mut part: JsonObject, default_type: &str) -> Result<(MediaType, Stri
             "Content-Language",
             Some(language.join(", ")).filter(|tags| !tags.is_empty()),
         ),
-        ("location", "Content-Location", location),
+        (
+            "location",
+            "Content-Location",
+            location.as_deref().map(message::ascii::ascii_identifier),
+        ),
     ] {
         value.map_or(Ok(()), |value| header.add_raw(property, field, &value))?;
     }

@@ -2,6 +2,7 @@
 
 use message::{
     EmailAddress,
+    ascii::ascii_identifier,
     compose::{display_name, encoded_words, text_field},
 };
 use serde::Deserialize;
@@ -102,7 +103,7 @@ fn field(name: &str, form: HeaderForm, value: &Value) -> Option<String> {
         let item = item
             .as_str()
             .filter(|item| !item.is_empty() && !item.contains(is_unfit))?;
-        Some(format!("<{item}>"))
+        Some(format!("<{}>", ascii_identifier(item)))
     };
     let list = |item: &dyn Fn(&Value) -> Option<String>, separator| {
         let items: Vec<_> = value.as_array()?.iter().map(item).collect::<Option<_>>()?;
@@ -146,6 +147,14 @@ impl DraftAddress {
     fn write(&self) -> Option<String> {
         let name = display_name(line(self.name.as_deref().unwrap_or_default())?);
         let email = line(self.email.as_deref().unwrap_or_default())?;
+        // With the domain in ASCII it reaches servers without SMTPUTF8.
+        if !email.is_ascii()
+            && let Ok(address) = EmailAddress::parse_utf8(email)
+            && !address.needs_utf8()
+        {
+            return Some(format!("{name}<{address}>"));
+        }
+
         let is_plain = !email.starts_with('@') && email.splitn(2, '@').all(|half| !half.contains(is_special));
         match is_plain || EmailAddress::parse_utf8(email).is_ok() {
             true => Some(format!("{name}<{email}>")),
