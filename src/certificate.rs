@@ -86,6 +86,7 @@ pub fn tls_files(config: &Config) -> Result<TlsFiles, Vec<String>> {
 /// # Errors
 /// All files that cannot be used, one a line.
 pub fn check(config: &Config) -> anyhow::Result<Vec<String>> {
+    check_authorities(config)?;
     if !is_needed(config) {
         return Ok(Vec::new());
     }
@@ -97,6 +98,24 @@ pub fn check(config: &Config) -> anyhow::Result<Vec<String>> {
     }
     let lines: Vec<String> = errors.iter().map(|why| format!("{why:#}")).collect();
     Err(anyhow!(lines.join("\n")))
+}
+
+/// Checks the files with authorities that would otherwise be read only when mail or a login needs them.
+fn check_authorities(config: &Config) -> anyhow::Result<()> {
+    let mut files = vec![
+        ("outbound.ca_file".to_owned(), &config.outbound.ca_file),
+        ("oauth.ca_file".to_owned(), &config.oauth.ca_file),
+    ];
+    for (name, route) in &config.routes {
+        files.push((format!("routes.{:?}.ca_file", name.as_ref()), &route.ca_file));
+    }
+
+    for (setting, file) in files {
+        if let Some(file) = file {
+            net::TlsClient::trusting_only(&setting, file).map_err(anyhow::Error::msg)?;
+        }
+    }
+    Ok(())
 }
 
 /// The hash of each file that a setting names, to detect renewed certificates.

@@ -5,7 +5,7 @@ use std::{
     path::Path,
 };
 
-use message::{DomainName, EmailAddress, ReversePath};
+use message::{DomainName, ReversePath};
 
 use crate::{
     draft::path,
@@ -157,17 +157,8 @@ impl Config {
 
     /// Like [`Self::route`], but a route for the address of the sender comes before that for its domain.
     pub fn route_of_sender(&self, to: &DomainName, from: &ReversePath, tenant: &str) -> Option<&RouteConfig> {
-        let ReversePath::Address(sender) = from else {
-            return self.route(to, None, tenant);
-        };
-        let of_address =
-            |address: &EmailAddress| self.routes.get(format!("from:{}", address.lookup_key()).as_str());
-
-        let by_recipient = self.routes.get(to.as_str());
-        by_recipient
-            .or_else(|| of_address(sender))
-            .or_else(|| of_address(&sender.base()))
-            .or_else(|| self.route(to, sender.domain().name(), tenant))
+        self.specific_route(to, from, tenant)
+            .or_else(|| self.routes.get("*"))
     }
 
     /// The host names of this node and of the others in its cluster, in the same order on all of them.

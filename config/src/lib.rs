@@ -32,6 +32,7 @@ mod memory;
 mod postgres;
 mod profile;
 mod read;
+mod routing;
 mod sample;
 mod saved;
 mod section;
@@ -65,7 +66,8 @@ pub use sections::log::{LogConfig, LogFormat, LogLevel, LogTarget};
 pub use sections::oidc::{GroupRole, OidcConfig};
 pub use sections::otlp::OtlpConfig;
 pub use sections::outbound::{
-    Dnssec, IpVersion, MailSource, OutboundConfig, RouteConfig, RouteKind, RouteName, TlsRequired,
+    Dnssec, IpVersion, LoginMechanism, MailSource, OutboundConfig, RouteConfig, RouteKind, RouteName,
+    TlsRequired,
 };
 pub use sections::protocols::{EarlyTalkers, GroupwareConfig, ImapConfig, Pop3Config, SmtpConfig};
 pub use sections::relays::RelayConfig;

@@ -60,11 +60,16 @@ fn the_sample_has_the_defaults() {
     let (others, _) = all.split_once("[routes.example]").unwrap();
     for error in errors(&[file(&all)], Profile::Production) {
         assert!(
-            error.contains("routes.example") && !error.contains("expected"),
+            (error.contains("routes.example") || error.contains("outbound.fallback"))
+                && !error.contains("expected"),
             "{error}"
         );
     }
-    let mut config = parse(&[file(others)], Profile::Production).unwrap();
+    // It must name a route.
+    let others = others.replace("\nfallback =", "\n#fallback =");
+    let mut config = parse(&[file(&others)], Profile::Production).unwrap();
+    config.outbound.ca_file = None;
+    config.oauth.ca_file = None;
     config.store.postgres = None;
     config.log.file = None;
     config.webhooks.ca_file = None;

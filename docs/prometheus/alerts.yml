@@ -170,3 +170,9 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "An account has a placeholder as its password", evidence: "angarium today"}
+      - alert: AngariumBlocked
+        expr: angarium_alerts_level{rule="blocked"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "A provider or a block list blocks an address of this server", evidence: "angarium today"}

@@ -49,7 +49,7 @@ async fn only_users_send_mail_to_other_servers() -> Result<()> {
             "RCPT TO:<Friend@elsewhere.test>"
         ]
     );
-    assert!(mail.text.contains("Received: from ") && mail.text.ends_with("\r\n\r\nToday?\r\n"));
+    assert!(mail.text.contains("Received: by ") && mail.text.ends_with("\r\n\r\nToday?\r\n"));
     node.has("bob", 1).await?;
     let mut shell = node.shell().await?;
     eventually("it has left the queue", async || {

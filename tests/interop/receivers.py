@@ -89,7 +89,7 @@ plain:
 class Exim:
     """A running Exim that takes mail for example.net, and for all domains after a log-in."""
 
-    def __init__(self, directory, program):
+    def __init__(self, directory, program, template=EXIM):
         self.directory, self.port = directory, free_port()
         for name in ("spool", "log", "mail"):
             (directory / name).mkdir()
@@ -99,7 +99,7 @@ class Exim:
             (directory / name).write_text(pathlib.Path("/etc", name).read_text() + line)
         configuration = directory / "exim.conf"
         values = {"program": program, "directory": directory, "user": RELAY_USER, "password": PASSWORD}
-        configuration.write_text(EXIM.format(**values))
+        configuration.write_text(template.format(**values))
         script = 'mount --bind "$1/passwd" /etc/passwd && mount --bind "$1/group" /etc/group && shift && exec "$@"'
         arguments = [program, "-C", configuration, "-bdf", "-oX", f"127.0.0.1.{self.port}", "-oP", directory / "pid"]
         arguments = ["unshare", "--mount", "sh", "-c", script, "sh", directory, *arguments]

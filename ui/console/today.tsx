@@ -34,6 +34,7 @@ const REMEDIES: Partial<Record<Problem['kind'], Remedy>> = {
   held: { label: 'Show held mail', page: '/queue?show=held', scope: 'queue:read' },
   waiting: { label: 'Show queue', page: '/queue', parameter: 'q', scope: 'queue:read' },
   paused: { label: 'Show queue', page: '/queue', parameter: 'q', scope: 'queue:read' },
+  blocked: { label: 'Show queue', page: '/queue', scope: 'queue:read' },
   crash: { label: 'Show crash', page: '/supervision?show=crashes', parameter: 'id' },
   parked: { label: 'Show actors', page: '/supervision?show=problems' },
   scanner: { label: 'Show actors', page: '/supervision' },

@@ -53,6 +53,7 @@
 //! ├── dav_push                          tells DAV clients about changes; in a cluster only on the leader
 //! ├── jmap_push                         the same for the push subscriptions of JMAP
 //! ├── outbox_timer                      releases held submissions and ends snoozes; in a cluster only on the leader
+//! ├── routes                            retries waiting mail whose route has changed; in a cluster only on the leader
 //! ├── otlp                              sends trails as traces; in a cluster only on the leader
 //! ├── tenancy                           applies tiers, records usage, sends notices, erases deleted tenants
 //! ├── checks                            checks DNS records, mailboxes and the queue for `today`; sends alerts
@@ -106,6 +107,7 @@ use object_storage::Offloader;
 use parking_lot::Mutex;
 use postgres_cluster::SharedNode;
 use queue::{
+    admin::route_watcher::RouteWatcher,
     remote::pool::{ConnectionPool, keeper::PoolKeeper},
     reports::{self, DailyReporter, ReportKind, dmarc::DmarcCounter, tls::TlsReports},
 };
@@ -339,6 +341,11 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .child(web)
         .child(parts.node.on_leader(push))
         .child(parts.node.on_leader(outbox_timer))
+        .child(
+            parts
+                .node
+                .on_leader(permanent::<RouteWatcher>("routes", admin.clone())),
+        )
         .child(parts.node.on_leader(otlp))
         .child(parts.node.on_leader(permanent::<jmap_server::SubscriptionSender>(
             "jmap_push",

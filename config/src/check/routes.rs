@@ -12,6 +12,18 @@ impl Checks<'_> {
     pub(super) fn routes(&mut self) {
         use RouteKind::{Discard, Lmtp, Maildir, Mx, Reject, SmartHost};
         const TO_SERVER: &[RouteKind] = &[SmartHost, Lmtp];
+        let config = &self.draft.config;
+        if config.outbound.fallback.is_some()
+            && config
+                .fallback_route()
+                .is_none_or(|route| route.kind != SmartHost)
+        {
+            self.error(
+                &["outbound.fallback"],
+                "must name a route to a smart host, such as \"backup\" for [routes.backup]",
+            );
+        }
+
         for (name, route) in &self.draft.config.routes {
             let key = |key: &str| path(&["routes", name.as_ref(), key]);
             let [kind, host, place] = ["kind", "host", "path"].map(key);
@@ -22,6 +34,8 @@ impl Checks<'_> {
                 ("path", &[Lmtp, Maildir]),
                 ("tls", &[Mx, SmartHost, Lmtp]),
                 ("implicit_tls", TO_SERVER),
+                ("ca_file", &[Mx, SmartHost, Lmtp]),
+                ("mechanism", TO_SERVER),
                 ("user", TO_SERVER),
                 ("password", TO_SERVER),
                 ("token_url", TO_SERVER),
@@ -74,6 +88,12 @@ impl Checks<'_> {
     fn login(&mut self, route: &RouteConfig, key: impl Fn(&str) -> String) {
         let [user, password, token_url] = ["user", "password", "token_url"].map(&key);
         let (has_password, has_token) = (route.password.is_some(), route.token_url.is_some());
+        if route.mechanism.is_some() && !has_password {
+            self.error(
+                &[&key("mechanism"), &password],
+                "is only for a login with a password",
+            );
+        }
         match &route.user {
             None if has_password || has_token => {
                 self.error(&[&user, &password, &token_url], "required: the user name");

@@ -93,6 +93,9 @@ section! {
         /// The name of this server in the claim "aud". Tokens for other services are refused. Required with issuer.
         audience: Option<String> = None;
 
+        /// A PEM file with the authorities of the provider's certificate, instead of those that browsers trust.
+        ca_file: Option<std::path::PathBuf> = None;
+
         /// The claim with the address of the account. Users must not be able to choose its value at the provider.
         account_claim: String = "email".to_owned();
     }

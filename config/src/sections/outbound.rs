@@ -85,6 +85,14 @@ section! {
         /// or MTA-STS require more themselves.
         tls: TlsRequired = TlsRequired::Optional;
 
+        /// A PEM file with authorities besides those that browsers trust: for mail servers, smart hosts, MTA-STS policies, TLS
+        /// reports and token_url.
+        ca_file: Option<PathBuf> = None;
+
+        /// The name of a route to a smart host, such as "backup" for [routes.backup]. Mail that users submit takes it while the
+        /// recipient's provider blocks the address of this server. Add that smart host to your SPF records.
+        fallback: Option<String> = None;
+
         /// Whether domains that ask for it get a daily report about the mail that came in their name (DMARC).
         dmarc_reports: bool = true;
 
@@ -134,7 +142,8 @@ choices! {
 section! {
     /// Where mail goes that has no mailbox on this server. The first of these routes is used that exists:
     /// [routes."example.org"] for mail to this domain, [routes."from:example.org"] for mail from this domain,
-    /// [routes."tenant:acme"] for mail of this tenant, [routes."*"] for the rest.
+    /// [routes."tenant:acme"] for mail of this tenant, [routes."mx:*.provider.example"] for mail to domains with such an
+    /// MX record, [routes."*"] for the rest.
     pub struct RouteConfig: Shared {
         /// "smarthost" (send to another mail server, which passes it on), "mx" (send to the mail servers of the domain, as
         /// without a route), "lmtp" (send to a server that delivers it), "maildir" (write it into directories), "reject", or
@@ -163,11 +172,19 @@ section! {
         /// Whether TLS begins at once on another port than 465, without STARTTLS.
         implicit_tls: bool = false;
 
+        /// A PEM file with the authorities of the server's certificate, or with that certificate itself, instead of those that
+        /// browsers trust.
+        ca_file: Option<PathBuf> = None;
+
         /// The user name for the server. If it is not set, there is no log-in.
         user: Option<String> = None;
 
         /// Where the password is (see the section secrets). Never the password itself.
         password: Option<SecretReference> = None;
+
+        /// The only way in which the password is used: "scram-sha-256", "plain", "login" or "cram-md5". If it is not set, those
+        /// that the server offers are tried in this order.
+        mechanism: Option<LoginMechanism> = None;
 
         /// Log in with OAuth 2.0 (XOAUTH2) instead of a password: the address that issues access tokens, such as
         /// `https://oauth2.googleapis.com/token`.
@@ -230,6 +247,31 @@ impl fmt::Display for RouteConfig {
     }
 }
 
+/// A SASL mechanism for the password of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct LoginMechanism(&'static str);
+
+text_setting!(LoginMechanism: "a mechanism (scram-sha-256, plain, login or cram-md5)", "\"plain\"", Self::new);
+
+impl LoginMechanism {
+    /// Takes capitals too, as servers and their manuals write them.
+    fn new(text: &str) -> Option<Self> {
+        let mut known = ["scram-sha-256", "plain", "login", "cram-md5"].into_iter();
+        known.find(|name| name.eq_ignore_ascii_case(text)).map(Self)
+    }
+
+    /// Its name in lower case.
+    pub const fn as_str(self) -> &'static str {
+        self.0
+    }
+}
+
+impl fmt::Display for LoginMechanism {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
 /// A name of this server in EHLO, and the addresses of this machine that have it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MailSource {
@@ -266,7 +308,7 @@ impl fmt::Display for MailSource {
     }
 }
 
-/// The mail that a route is for: `example.org`, `from:example.org`, `from:alice@example.org`, `tenant:acme` or `*`.
+/// The mail that a route is for: `example.org`, `from:example.org`, `from:alice@example.org`, `tenant:acme`, `mx:*.example.net` or `*`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouteName(String);
 
@@ -299,6 +341,15 @@ impl Name for RouteName {
         let (kind, value) = name.split_once(':').unwrap_or(("", name));
         let name = match (kind, value) {
             ("", "*") => Some(value.to_owned()),
+            ("mx", _) => {
+                let host = value.trim_end_matches('.');
+                let (wildcard, host) = host
+                    .strip_prefix("*.")
+                    .map_or(("", host), |parent| ("*.", parent));
+                DomainName::parse_utf8(host)
+                    .ok()
+                    .map(|host| format!("mx:{wildcard}{host}"))
+            }
             ("tenant", "") => None,
             ("tenant", _) => Some(name.to_owned()),
             ("", _) => DomainName::parse_utf8(value)
@@ -313,7 +364,7 @@ impl Name for RouteName {
             _ => None,
         };
         name.map(Self).ok_or(
-            "\"example.org\", \"from:example.org\", \"from:alice@example.org\", \"tenant:acme\" or \"*\"",
+            "\"example.org\", \"from:example.org\", \"from:alice@example.org\", \"tenant:acme\", \"mx:*.example.net\" or \"*\"",
         )
     }
 }

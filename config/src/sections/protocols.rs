@@ -79,6 +79,10 @@ section! {
         /// tenant's is accepted and logged, as by a Postfix without reject_sender_login_mismatch.
         check_senders: bool = true;
 
+        /// Whether the Received field of submitted mail tells its recipients the sender's IP address and computer name. The trail
+        /// of the message has them in any case.
+        reveal_clients: bool = false;
+
         /// How long clients of "smtp" listeners wait for the greeting. Spammers often do not wait; see early_talkers.
         greeting_delay: Duration = Duration::ZERO, Duration::ZERO..=MINUTE;
 

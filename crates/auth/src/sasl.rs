@@ -4,6 +4,7 @@
 //! text protocol.
 
 mod client;
+mod cram;
 pub mod lines;
 mod scram;
 
@@ -17,6 +18,7 @@ use crate::secret::Secret;
 use crate::verifier::ScramVerifier;
 
 pub use client::{ClientProof, ScramClient};
+pub use cram::cram_md5;
 pub use lines::Mechanisms;
 pub use scram::{Bindings, NONCE_LENGTH};
 

@@ -122,6 +122,16 @@ pub enum Diagnosis<'a> {
     Reason(&'a str),
 }
 
+/// The reply of another server with the address to which an alias leads replaced by the one that the sender has `named`.
+pub fn hide_alias_target(reply: &str, target: &EmailAddress, named: &str) -> String {
+    let target = target.to_string().to_ascii_lowercase();
+    let mut hidden = reply.to_owned();
+    for (start, found) in reply.to_ascii_lowercase().rmatch_indices(&target) {
+        hidden.replace_range(start..start + found.len(), named);
+    }
+    hidden
+}
+
 /// What is reported about one recipient.
 #[derive(Debug, Clone, Copy)]
 pub struct RecipientReport<'a> {

@@ -19,7 +19,7 @@ pub struct Received<'a> {
     /// The argument of EHLO or HELO as the client gave it. Octets that could end a line, a comment or the field are
     /// replaced.
     pub helo: &'a [u8],
-    /// The address of the client; none if the message comes from this server.
+    /// The address of the client; none if the message comes from this server, or if the client is not to be named.
     pub peer: Option<IpAddr>,
     /// The name of this host.
     pub by: &'a str,

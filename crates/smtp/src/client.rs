@@ -76,6 +76,11 @@ pub struct SmtpClient {
     hello: Greeting,
     offered: ServerExtensions,
     login: Option<LoginExchange>,
+    /// The mechanism of the last AUTH.
+    mechanism: Option<&'static str>,
+    untried_mechanisms: VecDeque<&'static str>,
+    /// Why EHLO was refused. A server that blocks this one may say so only once, and hang up at HELO.
+    ehlo_refusal: Option<ServerReply>,
     transaction: ClientTransaction,
     /// The transaction of the message that follows.
     next: Option<ClientTransaction>,
@@ -182,6 +187,9 @@ impl SmtpClient {
             hello: Greeting::Ehlo,
             offered: ServerExtensions::default(),
             login: None,
+            mechanism: None,
+            untried_mechanisms: login::MECHANISMS.into(),
+            ehlo_refusal: None,
             transaction: ClientTransaction::default(),
             next: None,
             recipient: 0,
@@ -195,6 +203,22 @@ impl SmtpClient {
         };
         client.restart_timeout();
         client
+    }
+
+    /// Allows only one mechanism of AUTH, such as `PLAIN`.
+    pub fn log_in_only_with(&mut self, mechanism: &str) {
+        self.untried_mechanisms
+            .retain(|known| known.eq_ignore_ascii_case(mechanism));
+    }
+
+    /// The mechanism of the last AUTH: after [`ClientEvent::Ready`], the one that has worked.
+    pub const fn login_mechanism(&self) -> Option<&'static str> {
+        self.mechanism
+    }
+
+    /// Whether EHLO was refused for the time being, so that [`Self::extensions`] is not all that the server can do.
+    pub fn has_deferred_ehlo(&self) -> bool {
+        self.ehlo_refusal.as_ref().is_some_and(|reply| reply.code < 500)
     }
 
     /// Processes what the server has sent. To prove a password with SCRAM can take half a second of CPU time if the
@@ -257,7 +281,13 @@ impl SmtpClient {
     /// The connection was lost, or the caller gives up. If it cannot send, it should first pass on what it can still
     /// receive: that can be the reason.
     pub fn disconnected(&mut self) {
-        self.fail(ClientError::Disconnected);
+        // An acceptance counts without its line end, too.
+        if self.phase == ClientPhase::EndOfText {
+            self.receive(b"\n", self.now);
+        }
+
+        let refusal = self.ehlo_refusal.take_if(|_| self.phase == ClientPhase::Hello);
+        self.fail(refusal.map_or(ClientError::Disconnected, ClientError::Refused));
     }
 
     /// Continues after the TLS handshake. What the server has said before is forgotten. RFC 3207 §4.2
@@ -338,6 +368,7 @@ impl SmtpClient {
     }
 
     fn become_ready(&mut self) {
+        self.settings.login = None;
         self.phase = ClientPhase::Idle;
         self.events.push_back(ClientEvent::Ready);
     }

@@ -4,6 +4,7 @@
 //! what [`routine`] has found in the background.
 
 mod actor;
+mod blocked;
 pub mod notify;
 mod people;
 mod placeholders;
@@ -118,6 +119,7 @@ enum AttentionKind {
     NewRecipients,
     Memory,
     Password,
+    Blocked,
 }
 
 /// The result of a routine check.

@@ -12,7 +12,10 @@ use message::{AccountId, DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::{admin::AdminContext, blocking_pool::BlockingPool};
-use sender_checks::{ListFault, faulty_lists};
+use sender_checks::{
+    ListFault, faulty_lists,
+    own_listings::{self, OwnListings},
+};
 use store::{key::SYSTEM_TENANT, read::directory as records, store::Store};
 use tokio::{
     sync::Notify,
@@ -52,6 +55,8 @@ pub(crate) struct CheckResults {
     pub(crate) backup: LastBackup,
     /// The DNS lists that have failed their test entries.
     pub(crate) lists: Vec<(String, ListFault)>,
+    /// What the block lists have said about this server, and when.
+    pub(crate) own_listings: Option<(OwnListings, Timestamp)>,
     pub(crate) alerts: AlertResults,
     pub(crate) passwords: HashMap<AccountId, Examined>,
 }
@@ -114,6 +119,9 @@ impl RoutineChecks {
         let config = context.config();
         let faulty = faulty_lists(&config).await.into_iter();
         self.results().lists = faulty.map(|(name, fault)| (name.clone(), fault)).collect();
+
+        let listings = own_listings::look_up(&config).await;
+        self.results().own_listings = listings.map(|listings| (listings, context.clock.timestamp()));
 
         let tenants = if checks_dns(&config) {
             tenants(context).await?

@@ -41,6 +41,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_secrets(report, context);
     crate::people::add_to(report, context)?;
     add_dns_lists(report, context)?;
+    crate::blocked::add_to(report, context).await?;
     add_scanners(report, context).await?;
     add_actors(report, context.running()?).await
 }

@@ -53,7 +53,7 @@ pub struct ImportImap {
     /// How TLS begins (default: implicit)
     #[serde(default)]
     tls: ImportTls,
-    /// Accept exactly this certificate (PEM), instead of one of a public authority
+    /// Accept this certificate (PEM) or one that it has issued, instead of one of a public authority
     #[schemars(extend("format" = FILE))]
     certificate: Option<String>,
     /// The name for the log-in (default: the address)

@@ -247,6 +247,12 @@ async fn plan(
     let (tenant, pause) = context.read(read).await?;
     let tenant = tenant.map(|tenant| tenant.name).unwrap_or_default();
     let config = context.config();
+    let snapshot = context.service::<Directory>()?.snapshot();
+    let account = spooled
+        .arrival
+        .login
+        .and_then(|login| snapshot.address(login).cloned());
+    let sender = queue::remote::routing::sender(&config, sender, account, &spooled.signatures, None);
     let route = config
         .route_of_sender(domain, &sender, &tenant)
         .map(ToString::to_string);
@@ -260,6 +266,10 @@ async fn plan(
         signatures: &spooled.signatures,
     };
     if finds_servers {
+        // The plan has the same error.
+        if let Ok(route) = pool.describe_route(&config, facts).await {
+            planned.route = route;
+        }
         match pool.plan(&config, facts).await {
             Ok(servers) => planned.servers = servers,
             Err(why) => planned.problem = Some(why.text),

@@ -40,6 +40,7 @@ impl Operation for DomainDns {
             ));
         }
         lines.extend(smart_host_note(&domain.name, &config));
+        lines.extend(other_smart_host_notes(&domain.name, &config));
         for DnsRow {
             state, detail, line, ..
         } in check(&domain, &config).await?
@@ -165,6 +166,22 @@ fn smart_host_note(domain: &DomainName, config: &Config) -> Option<String> {
     Some(format!(
         "; mail is sent through {host}: add what its provider names (include:…) to the SPF record of {domain}, or SPF fails"
     ))
+}
+
+/// The same for smart hosts that get only a part of the mail: by MX, or during a block.
+fn other_smart_host_notes(domain: &DomainName, config: &Config) -> std::collections::BTreeSet<String> {
+    let by_mx = config
+        .routes
+        .iter()
+        .filter(|(name, _)| name.as_ref().starts_with("mx:"))
+        .map(|(_, route)| route);
+    let routes = by_mx
+        .chain(config.fallback_route())
+        .filter(|route| route.kind == RouteKind::SmartHost);
+    let hosts = routes.filter_map(|route| Some(route.host.as_ref()?.as_str()));
+    hosts
+        .map(|host| format!("; some mail is sent through {host}: add it to the SPF record of {domain}"))
+        .collect()
 }
 
 /// Octets of one string in a TXT record. RFC 1035 §3.3

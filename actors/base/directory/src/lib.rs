@@ -28,6 +28,7 @@ pub mod script_failures;
 pub mod snapshot;
 pub mod succession;
 pub mod suppressions;
+pub mod suspects;
 pub mod suspended;
 pub mod tenants;
 mod threads;

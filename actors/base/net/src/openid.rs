@@ -36,6 +36,8 @@ pub struct OpenIdProvider {
     account_claim: String,
     dns: DnsSettings,
     tls: TlsClient,
+    /// Replaces the authorities of `tls`.
+    ca_file: Option<std::path::PathBuf>,
     keys: Mutex<Option<Arc<FetchedKeys>>>,
     /// When the last fetch began. It is locked during a fetch.
     last_fetch: AsyncMutex<Option<Instant>>,
@@ -63,7 +65,10 @@ impl OpenIdProvider {
     #[must_use]
     pub fn of(config: &Config) -> Option<Self> {
         let (issuer, audience) = (config.oauth.issuer.clone()?, config.oauth.audience.clone()?);
-        Some(Self::new(config, issuer, audience, &config.oauth.account_claim))
+        Some(Self {
+            ca_file: config.oauth.ca_file.clone(),
+            ..Self::new(config, issuer, audience, &config.oauth.account_claim)
+        })
     }
 
     fn new(config: &Config, issuer: HttpsUrl, audience: String, account_claim: &str) -> Self {
@@ -73,6 +78,7 @@ impl OpenIdProvider {
             account_claim: account_claim.to_owned(),
             dns: DnsSettings::of(config),
             tls: TlsClient::new(public_roots()),
+            ca_file: None,
             keys: Mutex::default(),
             last_fetch: AsyncMutex::default(),
         }
@@ -154,9 +160,13 @@ impl OpenIdProvider {
         url: &HttpsUrl,
         content: Option<(&str, Bytes)>,
     ) -> Result<Response<Bytes>, String> {
+        let tls = match &self.ca_file {
+            Some(path) => TlsClient::trusting_only("oauth.ca_file", path)?,
+            None => self.tls.clone(),
+        };
         let https = HttpsClient {
             dns: &Resolver::new(&self.dns, false).map_err(|why| why.to_string())?,
-            tls: &self.tls,
+            tls: &tls,
             allow_private: true,
         };
         let response = https.request(url, content).await;

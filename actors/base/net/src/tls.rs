@@ -1,6 +1,7 @@
 //! TLS with other mail servers. One verifier serves all policies: it checks a certificate in any case, notes the result,
 //! and ends the handshake only if the policy requires a valid one.
 
+mod known;
 mod server_key;
 mod tlsa;
 
@@ -97,6 +98,20 @@ impl TlsRequirement {
             tlsa: pinned.into_iter().collect(),
             ..Self::new(name, TlsPolicy::None, TlsRequired::Verified)
         }
+    }
+
+    /// Also accepts a certificate for the name that the pinned one has issued.
+    #[must_use]
+    pub fn or_issued_by(mut self, authority: &CertificateDer<'_>) -> Self {
+        if known::is_authority(authority) {
+            self.tlsa.push(TLSA::new(
+                CertUsage::DaneTa,
+                Selector::Full,
+                Matching::Raw,
+                authority.to_vec(),
+            ));
+        }
+        self
     }
 
     /// A certificate of a public authority for this name.
@@ -213,7 +228,7 @@ impl<S> Secured<S> {
         let version = self.stream.get_ref().1.protocol_version();
         let version = version.and_then(|version| version.as_str()).unwrap_or("TLS");
         let proof = match (&self.verified, requirement.tlsa.is_empty()) {
-            (Ok(()), true) => "certificate of a public authority".to_owned(),
+            (Ok(()), true) => "certificate of a trusted authority".to_owned(),
             (Ok(()), false) => "certificate proven by DANE".to_owned(),
             (Err(why), _) => format!("unverified: {why}"),
         };
@@ -225,6 +240,8 @@ impl<S> Secured<S> {
 #[derive(Clone, Debug)]
 pub struct TlsClient {
     roots: Arc<RootCertStore>,
+    /// Those of a `ca_file`. A server may present one of them as its own.
+    known: Arc<[CertificateDer<'static>]>,
     provider: Arc<CryptoProvider>,
 }
 
@@ -239,15 +256,44 @@ pub fn public_roots() -> RootCertStore {
 /// # Errors
 /// When it cannot be read.
 pub fn file_roots(setting: &str, path: &Path) -> Result<RootCertStore, String> {
-    let pem = std::fs::read(path).map_err(|why| format!("{setting}: {why}"))?;
-    let pem = config::text::regular_pem(&pem);
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(found.map_err(|why| format!("{setting}: {why}"))?);
+    roots.add_parsable_certificates(read_certificates(setting, path)?);
     Ok(roots)
 }
 
+fn read_certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let pem = std::fs::read(path).map_err(|error| format!("{setting}: {error}"))?;
+    let pem = config::text::regular_pem(&pem);
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
+    found.map_err(|error| format!("{setting}: {error}"))
+}
+
 impl TlsClient {
+    /// Trusts only the certificates in the PEM file that a setting names. Blocks.
+    ///
+    /// # Errors
+    /// When it cannot be read, or has no certificate.
+    pub fn trusting_only(setting: &str, path: &Path) -> Result<Self, String> {
+        Self::new(RootCertStore::empty()).trusting_also(setting, path)
+    }
+
+    /// Trusts those of such a file as well. Blocks.
+    ///
+    /// # Errors
+    /// As [`Self::trusting_only`].
+    pub fn trusting_also(mut self, setting: &str, path: &Path) -> Result<Self, String> {
+        self.known = read_certificates(setting, path)?.into();
+        let authorities = self.known.iter().filter(|it| known::is_authority(it));
+        Arc::make_mut(&mut self.roots).add_parsable_certificates(authorities.cloned());
+        if self.known.is_empty() {
+            return Err(format!(
+                "{setting}: {} has no certificate in PEM format",
+                path.display()
+            ));
+        }
+        Ok(self)
+    }
+
     /// These authorities are trusted unless a host has TLSA records.
     #[must_use]
     pub fn new(roots: RootCertStore) -> Self {
@@ -260,6 +306,7 @@ impl TlsClient {
 
         Self {
             roots: Arc::new(roots),
+            known: Arc::default(),
             provider: Arc::new(provider),
         }
     }
@@ -336,6 +383,10 @@ impl Verifier {
         }
         let tlsa = &self.requirement.tlsa;
         if tlsa.is_empty() {
+            // OpenSSL marks a self-signed certificate as an authority, and no chain may end in one of those.
+            if self.client.known.iter().any(|known| known == certificate) {
+                return known::verify(certificate, &self.requirement.name, now);
+            }
             return self.verify_chain(certificate, others, &self.client.roots, now);
         }
         // Names and dates of such a certificate have no meaning. RFC 7672 §3.1.1

@@ -3,6 +3,7 @@
 pub mod operation;
 pub mod reloader;
 pub mod saved;
+mod secrets;
 pub mod settings;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

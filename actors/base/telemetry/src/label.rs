@@ -84,6 +84,7 @@ pub const CLASSES: &[&str] = &[
     "reloader",
     "remote_queue",
     "replica_check",
+    "route_watcher",
     "routine_checks",
     "sampler",
     "scanner",

@@ -176,7 +176,14 @@ impl Connector {
     /// # Errors
     /// [`DnsError::NoServer`] if `/etc/resolv.conf` is needed, and cannot be read.
     pub fn new(node: &Node, dns: &DnsSettings) -> Result<Self, DnsError> {
-        let tls = TlsClient::new(public_roots());
+        Self::with_tls(node, dns, TlsClient::new(public_roots()))
+    }
+
+    /// Trusts the authorities of this client.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn with_tls(node: &Node, dns: &DnsSettings, tls: TlsClient) -> Result<Self, DnsError> {
         let private_dns = Resolver::new(dns, false)?;
         Ok(Self {
             dns: Resolver::new(dns, true)?,
@@ -229,6 +236,26 @@ impl Connector {
         } else {
             &self.private_dns
         })
+    }
+
+    /// The names of the most preferred mail servers of a domain, in lower case and sorted.
+    ///
+    /// # Errors
+    /// When DNS does not answer.
+    pub async fn primary_servers(
+        &self,
+        domain: &DomainName,
+        allow_private: bool,
+    ) -> Result<Vec<String>, DnsError> {
+        let records = self.domain_dns(allow_private).await?.mx(domain).await?.records;
+        let Some(best) = records.iter().map(|mx| mx.preference).min() else {
+            return Ok(vec![domain.to_string()]);
+        };
+
+        let primary = records.iter().filter(|mx| mx.preference == best);
+        let mut names = Vec::from_iter(primary.map(|mx| mx.host.trim_end_matches('.').to_ascii_lowercase()));
+        names.sort_unstable();
+        Ok(names)
     }
 
     /// Finds the servers of a destination.
@@ -346,10 +373,27 @@ impl ConnectAttempt<'_> {
         if self.is_smart_host() {
             return format!("{host}:{}", self.settings.port);
         }
-        if host.parse::<IpAddr>().is_ok() {
-            return host.into_owned();
+        site_of(&host)
+    }
+
+    /// Whether there is more than one address to connect to. Call it before [`Self::best`] and [`Self::next`].
+    #[must_use]
+    pub fn has_several_addresses(&self) -> bool {
+        self.hosts
+            .iter()
+            .flat_map(|host| &host.addresses)
+            .nth(1)
+            .is_some()
+    }
+
+    /// Leaves out an address that has just deferred a message, and tries the other addresses of its server last.
+    pub fn avoid(&mut self, address: IpAddr) {
+        self.hosts
+            .make_contiguous()
+            .sort_by_key(|host| host.addresses.contains(&address));
+        for host in &mut self.hosts {
+            host.addresses.retain(|other| *other != address);
         }
-        psl2::registrable_domain(&host).unwrap_or_else(|| host.to_ascii_lowercase())
     }
 
     /// The best server and what TLS must prove for it: there may be a connection to it already.
@@ -485,6 +529,15 @@ impl ConnectAttempt<'_> {
         }
         Ok(tls)
     }
+}
+
+/// The registrable domain of a mail server, or its address if it has no name.
+#[must_use]
+pub fn site_of(host: &str) -> String {
+    if host.parse::<IpAddr>().is_ok() {
+        return host.to_owned();
+    }
+    psl2::registrable_domain(host).unwrap_or_else(|| host.to_ascii_lowercase())
 }
 
 #[cfg(test)]

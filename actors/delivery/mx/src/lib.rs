@@ -21,7 +21,9 @@ mod token;
 use net::{DnsSettings, Resolver, TlsClient};
 
 pub use self::{
-    connect::{AttemptSettings, ConnectAttempt, Connector, HostError, HostFailure, OpenSocket, ServerChoice},
+    connect::{
+        AttemptSettings, ConnectAttempt, Connector, HostError, HostFailure, OpenSocket, ServerChoice, site_of,
+    },
     maildir::{Maildir, write_file},
     mta_sts::{MtaSts, StsLookup, StsMode, StsPolicy, announced_id},
     route::{RouteError, RouteRules},

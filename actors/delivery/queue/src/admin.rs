@@ -5,6 +5,7 @@ pub mod domains;
 pub mod import;
 pub mod messages;
 mod queue_state;
+pub mod route_watcher;
 mod selection;
 pub mod trace;
 pub mod trail;

@@ -7,6 +7,8 @@
 //! If an address leads to several others, its report of success says `expanded`: the sender must not learn who reads
 //! it.
 
+mod privacy;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -39,6 +41,7 @@ use store::{
 
 use crate::{
     attempt::{Cause, DueRecipient, Failure},
+    remote::routing::SENT_FOR,
     schedule::retry_wait,
 };
 
@@ -217,6 +220,13 @@ impl Settler<'_> {
         };
         let from = EmailAddress::new(LocalPart::postmaster(), domain)
             .or(Err(NoReport::Pointless("the domain of the sender is too long")))?;
+        let mut cause = failure.map(|failure| failure.cause.clone());
+        let mut returned = self.beginning(message, view).await;
+        if named != view.recipient.address {
+            cause = cause.and_then(|cause| privacy::cause(cause, &view.recipient.address, &named));
+            returned = privacy::returned(&returned, &view.recipient.address);
+        }
+
         let id: MessageId = self.node.ids.id();
         let report = DeliveryReport {
             id,
@@ -231,10 +241,10 @@ impl Settler<'_> {
                 options: &view.recipient.options,
                 action,
                 status: failure.map_or(SUCCESS, |failure| failure.status),
-                diagnosis: failure.and_then(|failure| failure.cause.diagnosis()),
+                diagnosis: cause.as_ref().and_then(Cause::diagnosis),
                 tried: Some(now),
             }],
-            original: &self.beginning(message, view).await,
+            original: &returned,
             // RFC 8689 §5 advises against returning more of a message with REQUIRETLS than its header.
             is_whole: view.blob.octets <= MAX_WHOLE_OCTETS && !original.options.require_tls,
         };
@@ -242,6 +252,9 @@ impl Settler<'_> {
         let (mut spooled, sealed) =
             write_report(self.node, tenant, id, &text, keys.as_deref(), sender, routes).await?;
         spooled.arrival.verdicts.push(format!("report-on={message}"));
+        if original.login.is_none() {
+            spooled.arrival.verdicts.push(format!("{SENT_FOR}{named}"));
+        }
         spooled.options.require_tls = original.options.require_tls;
         Ok(Accept::generated(spooled, sealed, self.actor))
     }

@@ -7,6 +7,7 @@
 //! | [`scheduler`] | starts a remote queue for each domain with due mail |
 //! | [`remote`] | the queue of one domain or webhook, its deliveries, and the connection pool |
 //! | `schedule`, `attempt`, `bounce` | for both queues: retry times, failures and crashes, DSNs |
+//! | `late_bounce` | failures that another server reports after it has taken a message |
 //! | [`moderation`] | posts that wait for a moderator of a mailing list |
 //! | [`reports`] | daily TLS and DMARC reports |
 //! | [`admin`] | `queue list`, `queue why`, `trace` and other operations |
@@ -15,6 +16,7 @@ pub mod admin;
 mod attempt;
 mod bounce;
 mod compat;
+mod late_bounce;
 pub mod local;
 pub mod moderation;
 pub mod remote;

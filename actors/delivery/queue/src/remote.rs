@@ -6,14 +6,17 @@
 //!
 //! Each webhook has such a queue, too, whose name ends in `.webhook.invalid`.
 //!
-//! A `delivery` finds the route of a message (`target`) and leases a `connection` from the [`pool`]. The pool limits connections
+//! A `delivery` finds the route of a message ([`routing`], `target`) and leases a `connection` from the [`pool`]. The pool limits connections
 //! for each `site`, by the rules of `shaping`, and the mail of new source addresses (`warm_up`). `replies` says what a refusal means.
+//! [`blocks`] knows the sites that refuse the address of this server.
 
+pub mod blocks;
 mod connection;
 mod delivery;
 pub mod direct;
 pub mod pool;
-mod replies;
+pub(crate) mod replies;
+pub mod routing;
 mod shaping;
 mod site;
 pub(crate) mod target;
@@ -49,7 +52,7 @@ use store::{
     },
     store::Store,
 };
-use supervision::{Actor, ActorError, Context, Drained, Inspection, Timer, boxed, catching};
+use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer, boxed, catching};
 use telemetry::QUEUE_DELIVERIES_DIED;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
@@ -170,6 +173,8 @@ pub struct State {
     /// After a delivery that could not record its results: read everything again.
     retry: Option<Timer>,
     is_draining: watch::Sender<bool>,
+    /// The newest settings, for deliveries that wait for a connection.
+    config: watch::Sender<Arc<Config>>,
     end: Option<Timer>,
     _start: Timer,
     tasks: JoinSet<()>,
@@ -201,6 +206,7 @@ impl Actor for RemoteQueue {
             rest: DueCursor::default(),
             retry: None,
             is_draining: watch::Sender::new(false),
+            config: watch::Sender::new(ctx.settings().shared_of()),
             end: None,
             // Not from here: a task could be done before the actor can be reached.
             _start: ctx.after(Duration::ZERO, Msg::Start),
@@ -230,6 +236,11 @@ impl Actor for RemoteQueue {
         if *state.is_draining.borrow() && state.active.is_empty() {
             ctx.stop();
         }
+        Ok(())
+    }
+
+    async fn configure(ctx: &Context<Msg>, _: &Settings, state: &mut State) -> Result<(), ActorError> {
+        state.config.send_replace(ctx.settings().shared_of());
         Ok(())
     }
 
@@ -380,6 +391,7 @@ impl State {
             actor: Arc::clone(&self.path),
             pause: self.pause.clone(),
             is_draining: self.is_draining.subscribe(),
+            newest_config: self.config.subscribe(),
         };
 
         let queue = ctx.address();

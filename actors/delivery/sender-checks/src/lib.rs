@@ -11,6 +11,7 @@ mod dns_lists;
 mod findings;
 mod greylist;
 mod header;
+pub mod own_listings;
 pub mod policy;
 mod reputation;
 mod signals;

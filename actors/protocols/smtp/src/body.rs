@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use config::Config;
 use dkim::{MessageSigner, MessageVerifier};
 use message::{
     BodyKind, DomainName, EmailAddress, MessageId, ReversePath,
@@ -18,6 +19,7 @@ use store::{
     blob::{BlobError, BlobWriter},
     record::spool::Route,
 };
+use supervision::Settings;
 use telemetry::SECURITY_SENDERS_FORGED;
 
 use super::{
@@ -141,10 +143,13 @@ enum Failure {
 
 impl SmtpSession {
     /// Begins to store a message, with its Received field. Returns the id of the message.
-    pub(super) async fn begin_body(&mut self) -> Result<MessageId, SmtpReply> {
+    pub(super) async fn begin_body(
+        &mut self,
+        settings: impl FnOnce() -> Settings,
+    ) -> Result<MessageId, SmtpReply> {
         let parts = &self.parts;
         let id: MessageId = parts.node.ids.id();
-        let received = self.received(id);
+        let received = self.received(id, settings);
 
         let declared_size = self.mail().and_then(|mail| mail.declared_size);
         let blob = id.id().into();
@@ -249,7 +254,7 @@ impl SmtpSession {
     }
 
     /// The trace field of RFC 5321 §4.4.
-    fn received(&self, id: MessageId) -> String {
+    fn received(&self, id: MessageId, settings: impl FnOnce() -> Settings) -> String {
         let server = &self.state.server;
 
         // A recipient must not learn of the others. RFC 5321 §7.2
@@ -261,10 +266,14 @@ impl SmtpSession {
             _ => None,
         };
 
+        // The address of a user tells where they are.
+        let names_client = server.settings().mode != Mode::Submission
+            || settings().shared_of::<Config>().smtp.reveal_clients;
+
         let tls = self.connection.tls();
         Received {
             helo: self.helo().as_bytes(),
-            peer: Some(self.state.peer.ip()),
+            peer: names_client.then_some(self.state.peer.ip()),
             by: self.parts.home.as_str(),
             with: &server.protocol(),
             tls: tls.map(|tls| (tls.version, &*tls.cipher)),

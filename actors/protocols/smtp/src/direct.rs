@@ -112,7 +112,7 @@ impl DirectMail {
     /// # Errors
     /// The outer one is an error of this server.
     pub async fn try_on(
-        self,
+        mut self,
         mut parts: Parts,
         settings: &Settings,
     ) -> Result<Result<Spooled, Refused>, ActorError> {
@@ -144,7 +144,7 @@ impl DirectMail {
     /// # Errors
     /// The outer one is an error of this server.
     pub async fn send_with(
-        self,
+        mut self,
         parts: Parts,
         settings: &Settings,
         extra_commands: Option<ExtraCommands>,
@@ -218,7 +218,11 @@ impl DirectMail {
     }
 
     /// Gives the session the envelope and the text. The end of the text is not answered yet.
-    async fn transfer(&self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
+    async fn transfer(&mut self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
+        if let Some(converted) = message::ascii::with_ascii_header(&self.text) {
+            self.text = converted.into();
+        }
+
         let mut header = self
             .text
             .split(|octet| *octet == b'\n')

@@ -301,7 +301,7 @@ impl SmtpSession {
             }
             SmtpEvent::Recipient(named) => self.add_recipient(settings, named).await,
             SmtpEvent::BodyBegin => {
-                let id = self.begin_body().await;
+                let id = self.begin_body(settings).await;
                 self.note_message(id.as_ref().ok().copied());
                 self.state.server.answer_data(id);
             }

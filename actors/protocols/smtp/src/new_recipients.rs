@@ -67,7 +67,10 @@ impl SmtpSession {
             ReasonKind::RateLimit,
             format!("{name} has written to more than {most} new recipients in a day"),
         );
-        Ok(hold(spooled, held, &why, actor))
+        let mut commands = hold(spooled, held, &why, actor);
+        let mark = directory::suspects::mark(spooled.tenant, login.account, spooled.arrival.at);
+        commands.push(mark.or(Err(table::LOCAL_ERROR))?);
+        Ok(commands)
     }
 
     /// The recipients on other servers that the account does not know.

@@ -14,6 +14,7 @@ use store::{
     key::tenant::{ONLY, STORAGE_FULL},
     read::{self, ReadError, directory as accounts, outbound::saved},
     record::{
+        script::RuleAction,
         spool::Route,
         state::Usage,
         tenant::{Resource, StorageFull},
@@ -49,6 +50,12 @@ enum QuotaState {
 impl SmtpSession {
     /// Refuses a recipient that leads only to accounts without room for the message.
     pub(super) async fn check_quota(&mut self, tenant: TenantId, routes: &Routes) -> Result<(), SmtpReply> {
+        // Mail programs give up the whole message if one recipient is refused. So that copy waits in the queue instead.
+        // `sendmail` keeps it in its own spool.
+        if self.login().is_some() && self.parts.local_user.is_none() {
+            return Ok(());
+        }
+
         let accounts = routes.iter().map(|(_, route)| match route {
             Route::Local(account) => Some(*account),
             _ => None,
@@ -174,9 +181,19 @@ fn quota_state(
     }
     for account in checked {
         let state = accounts::account_state(view, tenant, *account)?;
-        if state.is_none_or(|state| state.limits.allow(state.usage.plus(more))) {
+        if state.is_none_or(|state| state.limits.allow(state.usage.plus(more)))
+            || keeps_no_copy(view, tenant, *account)?
+        {
             return Ok(enough);
         }
     }
     Ok(QuotaState::AccountsFull)
+}
+
+/// Whether an account forwards its mail without storing it. Blocks.
+fn keeps_no_copy(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, ReadError> {
+    let rules = read::script::mail_rules(view, tenant, account)?.rules;
+    Ok(rules
+        .iter()
+        .any(|rule| matches!(rule.action, RuleAction::Forward { keep: false, .. })))
 }

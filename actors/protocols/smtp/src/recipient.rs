@@ -281,7 +281,15 @@ impl SmtpSession {
         let directory = self.directory();
         let tenant = directory.tenants().get(&self.tenant());
         let tenant = tenant.map_or("", |tenant| &tenant.name);
-        let Some(route) = config.route_of_sender(domain, sender, tenant) else {
+        // Only the queue knows the MX records, and whose mail one without a return path is.
+        let is_undecided =
+            config.routes_by_mx() || (*sender == ReversePath::Null && config.routes_by_sender());
+        let route = if is_undecided {
+            config.specific_route(domain, sender, tenant)
+        } else {
+            config.route_of_sender(domain, sender, tenant)
+        };
+        let Some(route) = route else {
             return Ok(());
         };
 

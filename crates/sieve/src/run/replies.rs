@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeSet, mem, time::Duration};
 
-use message::{EmailAddress, mailbox::SpecialUse};
+use message::{EmailAddress, LocalPart, mailbox::SpecialUse};
 
 use super::{Run, at_most};
 use crate::{
@@ -259,7 +259,18 @@ impl<'r> Run<'r> {
         let subject = format!("Rejected: {}", original.text("Subject").unwrap_or_default());
         let rest =
             compose::reply_fields(&original) + &compose::rejection(self.delivery, &original, reason, is_dsn);
-        Ok(self.compose("", sender, &subject, &rest))
+
+        // The account's own address would tell the sender who is behind an alias. The alias's domain may be another tenant's.
+        let mut from = self.delivery.recipient.clone();
+        if !self.account.owns(&from) {
+            from = EmailAddress::new(LocalPart::postmaster(), self.delivery.owner.domain().clone())
+                .map_err(|error| error.to_string())?;
+        }
+        let text = compose::beginning(self.delivery, (&from, ""), sender, &subject) + &rest;
+        Ok(Outgoing {
+            to: sender.clone(),
+            content: OutgoingContent::Composed { from, text },
+        })
     }
 
     fn vacation_reply(

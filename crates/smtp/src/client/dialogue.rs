@@ -2,7 +2,7 @@
 
 use message::Greeting;
 
-use super::login::LoginExchange;
+use super::login::{LoginExchange, allows_next_mechanism};
 use super::{
     ClientError, ClientEvent, ClientPhase, DeliveryFailure, ServerExtensions, ServerReply, SmtpClient,
     StartTls,
@@ -21,30 +21,31 @@ impl SmtpClient {
                 self.fail(ClientError::Refused(reply));
             }
             (_, 421) => self.fail(ClientError::Refused(reply)),
-            (Phase::Greeting, 220) => {
+            (Phase::Greeting, 200..300) => {
                 self.hello = if is_lmtp { Greeting::Lhlo } else { Greeting::Ehlo };
                 self.greet();
             }
-            (Phase::Hello, 250) => self.greeted(&reply),
+            (Phase::Hello, 200..300) => self.greeted(&reply),
             // RFC 5321 §3.2
-            (Phase::Hello, 500..) if self.hello == Greeting::Ehlo => {
+            (Phase::Hello, 400..) if self.hello == Greeting::Ehlo => {
+                self.ehlo_refusal = Some(reply);
                 self.hello = Greeting::Helo;
                 self.greet();
             }
-            (Phase::StartTls, 220) => {
+            (Phase::StartTls, 200..300) => {
                 self.phase = Phase::Handshake;
                 self.events.push_back(ClientEvent::StartTls);
             }
             (Phase::StartTls, 400..) if self.settings.start_tls != StartTls::Required => self.log_in(),
-            (Phase::Login, 334) => match self.login.as_mut().and_then(|login| login.respond(&reply)) {
+            (Phase::Login, 300..400) => match self.login.as_mut().and_then(|login| login.respond(&reply)) {
                 Some(response) => self.command(Phase::Login, &response),
                 None => self.fail(ClientError::LoginUnproven),
             },
-            (Phase::Login, 235) => match self.login.take() {
+            (Phase::Login, 200..300) => match self.login.take() {
                 Some(login) if login.is_complete() => self.become_ready(),
                 _ => self.fail(ClientError::LoginUnproven),
             },
-            (Phase::Login, 400..) => self.quit_with_error(ClientError::LoginRefused(reply)),
+            (Phase::Login, 400..) => self.login_refused(reply),
             (Phase::Greeting | Phase::Hello | Phase::StartTls | Phase::Reset, 400..) => {
                 self.quit_with_error(ClientError::Refused(reply));
             }
@@ -62,15 +63,17 @@ impl SmtpClient {
                     .decide(self.recipient, refused(self.phase, &reply));
                 self.continue_envelope();
             }
-            (Phase::Data, 354) if !self.transaction.is_decided() => {
+            (Phase::Data, 300..400) if !self.transaction.is_decided() => {
                 self.phase = Phase::Text;
                 self.events.push_back(ClientEvent::SendText);
             }
             // Nobody is left to send the message to: it ends at once. RFC 2920 §3.1. LMTP has no reply to that.
-            (Phase::Data, 354) if !self.transaction.has_recipients && !is_lmtp => {
+            (Phase::Data, 300..400) if !self.transaction.has_recipients && !is_lmtp => {
                 self.command(Phase::EndOfText, ".");
             }
             (Phase::EndOfText, 200..300 | 400..) => {
+                // Some servers keep the transaction open when they refuse its text.
+                self.needs_reset = !reply.is_positive();
                 let result = match reply.is_positive() {
                     true => Ok(reply),
                     false => refused(self.phase, &reply),
@@ -81,7 +84,6 @@ impl SmtpClient {
                     self.transaction.decide_all(&result);
                 }
                 if self.transaction.is_decided() {
-                    self.needs_reset = false;
                     self.finish();
                 }
             }
@@ -116,17 +118,40 @@ impl SmtpClient {
     }
 
     fn log_in(&mut self) {
-        let Some(login) = self.settings.login.take() else {
-            return self.become_ready();
+        if self.settings.login.is_none() {
+            self.become_ready();
+        } else if !self.try_next_mechanism() {
+            self.quit_with_error(ClientError::LoginNotOffered);
+        }
+    }
+
+    fn login_refused(&mut self, reply: ServerReply) {
+        let may_go_on = self
+            .mechanism
+            .is_some_and(|mechanism| allows_next_mechanism(mechanism, &reply));
+        if !may_go_on || !self.try_next_mechanism() {
+            self.quit_with_error(ClientError::LoginRefused(reply));
+        }
+    }
+
+    /// Sends AUTH. Returns false if no usable mechanism is left.
+    fn try_next_mechanism(&mut self) -> bool {
+        let Some(login) = &self.settings.login else {
+            return false;
         };
         let is_private = self.tls.is_some() || self.settings.start_tls == StartTls::Never;
-        match LoginExchange::begin(&login, &self.offered, self.tls.as_ref(), is_private) {
-            Some((exchange, arguments)) => {
+
+        while let Some(mechanism) = self.untried_mechanisms.pop_front() {
+            if let Some((exchange, arguments)) =
+                LoginExchange::begin(mechanism, login, &self.offered, self.tls.as_ref(), is_private)
+            {
+                self.mechanism = Some(mechanism);
                 self.login = Some(exchange);
                 self.command(ClientPhase::Login, &format!("AUTH {arguments}"));
+                return true;
             }
-            None => self.quit_with_error(ClientError::LoginNotOffered),
         }
+        false
     }
 
     /// Ends a session that the client cannot use.

@@ -2,12 +2,25 @@
 
 use std::collections::VecDeque;
 
-use auth::sasl::{Bindings, ClientProof, NONCE_LENGTH, ScramClient};
+use auth::sasl::{Bindings, ClientProof, NONCE_LENGTH, ScramClient, cram_md5};
 use auth::{Secret, saslprep};
 use base64ct::{Base64, Encoding};
 
 use super::extensions::ServerExtensions;
 use super::reply::ServerReply;
+
+const SCRAM: &str = "SCRAM-SHA-256";
+
+/// The mechanisms in the order in which they are tried.
+pub(super) const MECHANISMS: [&str; 5] = ["XOAUTH2", SCRAM, "PLAIN", "LOGIN", "CRAM-MD5"];
+
+/// Whether the next mechanism is tried after a refusal. Servers offer SCRAM although some of their passwords do not work with it.
+/// Otherwise 535 means a wrong password, and repeating that would lock the account sooner.
+///
+/// This gives an attacker nothing: whoever can make SCRAM fail can also remove it from the offer.
+pub(super) fn allows_next_mechanism(refused: &str, reply: &ServerReply) -> bool {
+    refused == SCRAM || (reply.code >= 500 && reply.code != 535)
+}
 
 /// How to log in.
 #[derive(Debug, Clone)]
@@ -23,7 +36,7 @@ pub struct ClientLogin {
 /// What proves that the client may use an account.
 #[derive(Debug, Clone)]
 pub enum LoginProof {
-    /// A password, for SCRAM-SHA-256, PLAIN and LOGIN.
+    /// A password, for SCRAM-SHA-256, PLAIN, LOGIN and CRAM-MD5.
     Password(Secret),
     /// An access token of OAuth 2.0, for XOAUTH2.
     Token(Secret),
@@ -35,34 +48,59 @@ pub(super) enum LoginExchange {
     Fixed(VecDeque<Secret>),
     ScramFirst(ScramClient, Secret),
     ScramFinal(ClientProof),
+    /// With the name and the password.
+    CramMd5(String, Secret),
     /// The server has proved that it knows the password.
     Proven,
 }
 
 impl LoginExchange {
-    /// Chooses the best mechanism, and returns the exchange with the arguments of AUTH. A failed log-in is not tried
-    /// again with another mechanism: an attacker could make SCRAM fail to get the password.
+    /// Returns the exchange with the arguments of AUTH, or `None` if the mechanism cannot be used.
     ///
     /// `tls` are the channel bindings, `is_private` is whether the password or token itself may be sent.
     pub(super) fn begin(
+        mechanism: &str,
         login: &ClientLogin,
         offered: &ServerExtensions,
         tls: Option<&Bindings>,
         is_private: bool,
     ) -> Option<(Self, String)> {
         let name = login.name.as_bytes();
-        let password = match &login.proof {
-            LoginProof::Password(password) => password,
-            LoginProof::Token(token) => {
-                if !is_private || !offered.has_mechanism("XOAUTH2") {
-                    return None;
-                }
+        match (mechanism, &login.proof) {
+            (SCRAM, LoginProof::Password(password)) => Self::scram(login, password, offered, tls),
+            _ if !is_private || !offered.has_mechanism(mechanism) => None,
+            ("XOAUTH2", LoginProof::Token(token)) => {
                 let initial = [b"user=", name, b"\x01auth=Bearer ", token.expose(), b"\x01\x01"].concat();
                 // The challenge that follows is the description of an error, which wants an empty response.
-                let responses = VecDeque::from([Secret::new("")]);
-                return Some((Self::Fixed(responses), arguments("XOAUTH2", &initial)));
+                Some((
+                    Self::Fixed([Secret::new("")].into()),
+                    arguments(mechanism, &initial),
+                ))
             }
-        };
+            ("PLAIN", LoginProof::Password(password)) => {
+                let initial = Secret::new([b"\0", name, b"\0", password.expose()].concat());
+                let arguments = arguments(mechanism, initial.expose());
+                // Some servers ignore an initial response, and ask for it.
+                Some((Self::Fixed([initial].into()), arguments))
+            }
+            ("LOGIN", LoginProof::Password(password)) => Some((
+                Self::Fixed([Secret::new(name), password.clone()].into()),
+                mechanism.to_owned(),
+            )),
+            ("CRAM-MD5", LoginProof::Password(password)) => Some((
+                Self::CramMd5(login.name.clone(), password.clone()),
+                mechanism.to_owned(),
+            )),
+            _ => None,
+        }
+    }
+
+    fn scram(
+        login: &ClientLogin,
+        password: &Secret,
+        offered: &ServerExtensions,
+        tls: Option<&Bindings>,
+    ) -> Option<(Self, String)> {
         let exporter = tls.and_then(|tls| tls.exporter.as_ref());
         let end_point = tls.and_then(|tls| tls.end_point.as_ref());
         let binding = exporter
@@ -79,25 +117,23 @@ impl LoginExchange {
             let arguments = arguments(mechanism, client.first().as_bytes());
             return Some((Self::ScramFirst(client, password.clone()), arguments));
         }
-        if is_private && offered.has_mechanism("PLAIN") {
-            let initial = [b"\0", name, b"\0", password.expose()].concat();
-            return Some((Self::Fixed(VecDeque::new()), arguments("PLAIN", &initial)));
-        }
-        if is_private && offered.has_mechanism("LOGIN") {
-            let responses = VecDeque::from([Secret::new(name), password.clone()]);
-            return Some((Self::Fixed(responses), "LOGIN".to_owned()));
-        }
+
         None
     }
 
     /// The response to a challenge. `None` if the server does not follow the mechanism, or does not know the password.
     pub(super) fn respond(&mut self, challenge: &ServerReply) -> Option<String> {
-        // A challenge that is not base64 matters to SCRAM only.
+        // A challenge that is not base64 does not matter to PLAIN and LOGIN.
         let challenge = challenge.lines().next().unwrap_or_default();
         let challenge = Base64::decode_vec(challenge).unwrap_or_default();
         let challenge = String::from_utf8(challenge).unwrap_or_default();
         let response = match self {
             Self::Fixed(responses) => responses.pop_front()?,
+            Self::CramMd5(name, password) => {
+                let response = cram_md5(name, password, &challenge)?;
+                *self = Self::Fixed(VecDeque::new());
+                response
+            }
             Self::ScramFirst(client, password) => {
                 let proof = client.prove(&challenge, password)?;
                 let response = Secret::new(proof.message.as_bytes());

@@ -1,5 +1,7 @@
-//! Reads replies. The peer can be hostile: their length is limited, their lines must agree, and their text is sanitised
-//! for logs and bounces. A bare LF ends a line, too.
+//! Reads replies. The peer can be hostile: their length is limited, and their text is sanitised for logs and bounces.
+//!
+//! Irregular replies are read as Postfix reads them: a bare LF ends a line, a line without a code ends no reply, and the code of the
+//! last line counts. Giving up on an odd acceptance would send the message again at each retry.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,7 +10,7 @@ use memchr::memchr;
 use message::{address::is_unfit, dsn::EnhancedCode};
 use thiserror::Error;
 
-/// Octets of a line with its end. RFC 5321 §4.5.3.1.5 says 512, but some servers send more.
+/// Bytes that are kept of a line. RFC 5321 §4.5.3.1.5 says 512, but some servers send more.
 pub const MAX_LINE: usize = 2048;
 
 /// Octets of a reply.
@@ -37,11 +39,12 @@ impl ServerReply {
         self.lines.split('\n')
     }
 
-    /// The enhanced code at the beginning of the text, if it agrees with the reply code.
+    /// The enhanced code at the beginning of a line, if it agrees with the reply code.
     pub fn enhanced_code(&self) -> Option<EnhancedCode> {
-        let word = self.lines.split([' ', '\n']).next()?;
-        let code: EnhancedCode = word.parse().ok()?;
-        (u16::from(code.class) == self.code / 100).then_some(code)
+        let mut codes = self
+            .lines()
+            .filter_map(|line| line.split(' ').next()?.parse::<EnhancedCode>().ok());
+        codes.find(|code| u16::from(code.class) == self.code / 100)
     }
 }
 
@@ -55,13 +58,13 @@ impl fmt::Display for ServerReply {
 /// Why the connection cannot be used any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ReplyError {
-    /// A line does not begin with a code from 200 to 599 that is followed by a space, a hyphen or nothing.
+    /// The code is not from 200 to 599, or a web server has answered.
     #[error("malformed reply")]
     Malformed,
-    /// The lines of a reply have different codes. RFC 5321 §4.2.1
+    /// Not returned: the code of the last line counts.
     #[error("the lines of a reply have different codes")]
     CodesDiffer,
-    /// A line has more than [`MAX_LINE`] octets.
+    /// Not returned: long lines are cut.
     #[error("a line of a reply is longer than {MAX_LINE} octets")]
     LineTooLong,
     /// A reply has more than [`MAX_REPLY`] octets.
@@ -85,23 +88,22 @@ impl ReplyReader {
     pub fn receive(&mut self, input: &[u8]) -> Result<(usize, Option<ServerReply>), ReplyError> {
         let mut rest = input;
         loop {
-            let within = rest.get(..MAX_LINE - self.line.len()).unwrap_or(rest);
-            let Some(end) = memchr(b'\n', within) else {
-                self.line.extend_from_slice(within);
-                return match self.line.len() {
-                    MAX_LINE => Err(ReplyError::LineTooLong),
-                    _ => Ok((input.len(), None)),
-                };
-            };
-            let (end_of_line, behind) = rest.split_at(end + 1);
-            self.line.extend_from_slice(end_of_line);
+            let end = memchr(b'\n', rest);
+            let (piece, behind) = rest.split_at(end.map_or(rest.len(), |end| end + 1));
             rest = behind;
-            // Between replies the reader keeps no memory.
-            let line = std::mem::take(&mut self.line);
-            self.octets += line.len();
+            self.octets += piece.len();
             if self.octets > MAX_REPLY {
                 return Err(ReplyError::TooLong);
             }
+
+            self.line
+                .extend_from_slice(piece.get(..MAX_LINE - self.line.len()).unwrap_or(piece));
+            if end.is_none() {
+                return Ok((input.len(), None));
+            }
+
+            // Between replies the reader keeps no memory.
+            let line = std::mem::take(&mut self.line);
             let line = line.strip_suffix(b"\n").unwrap_or(&line);
             if let Some(reply) = self.add(line.strip_suffix(b"\r").unwrap_or(line))? {
                 return Ok((input.len() - rest.len(), Some(reply)));
@@ -110,20 +112,24 @@ impl ReplyReader {
     }
 
     fn add(&mut self, line: &[u8]) -> Result<Option<ServerReply>, ReplyError> {
-        let (code, rest) = line.split_at_checked(3).ok_or(ReplyError::Malformed)?;
-        let code = std::str::from_utf8(code).ok().and_then(|code| code.parse().ok());
-        let code = code
-            .filter(|code| (200..600).contains(code))
-            .ok_or(ReplyError::Malformed)?;
-        let (is_last, text) = match rest {
-            [] => (true, rest),
-            [b' ', text @ ..] => (true, text),
-            [b'-', text @ ..] => (false, text),
-            _ => return Err(ReplyError::Malformed),
+        let last_code = self.begun.as_ref().map(|(code, _)| *code);
+        let (code, is_last, text) = match (split_code(line), last_code) {
+            (Some((code, [b'-', text @ ..])), _) => (code, false, text),
+            (Some((code, text @ [] | [b' ' | b'\t', text @ ..])), _) => (code, true, text),
+            (Some((code, text @ [b'A'..=b'Z' | b'a'..=b'z', ..])), None) => (code, true, text),
+            // A refusal is worth reading whole.
+            (_, Some(code @ 400..)) if !line.trim_ascii().is_empty() => (code, false, line.trim_ascii()),
+            (_, None) if line.starts_with(b"HTTP/1.") => return Err(ReplyError::Malformed),
+            _ => return Ok(None),
         };
-        let text = String::from_utf8_lossy(text).replace(is_unfit, "?");
+        if is_last && !(200..600).contains(&code) {
+            return Err(ReplyError::Malformed);
+        }
+
+        let text = String::from_utf8_lossy(text)
+            .replace('\t', " ")
+            .replace(is_unfit, "?");
         let lines = match self.begun.take() {
-            Some((begun, _)) if begun != code => return Err(ReplyError::CodesDiffer),
             Some((_, lines)) if lines.len() + text.len() >= MAX_TEXT => lines,
             Some((_, lines)) => lines + "\n" + &text,
             None if text.len() > MAX_TEXT => String::new(),
@@ -139,6 +145,15 @@ impl ReplyReader {
             lines: lines.into(),
         }))
     }
+}
+
+/// The three digits at the beginning of a line, and the rest.
+fn split_code(line: &[u8]) -> Option<(u16, &[u8])> {
+    let (digits, rest) = line.split_at_checked(3)?;
+    if !digits.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+    Some((str::from_utf8(digits).ok()?.parse().ok()?, rest))
 }
 
 #[cfg(test)]
@@ -173,15 +188,14 @@ mod tests {
             ("220 a\n250 b\r\n", "220 a; 250 b"),
             ("250-one\r\n250", ""),
             ("250 a\rb\0c\x1b[31m\x7fü\u{202e}\r\n", "250 a?b?c?[31m?ü?"),
-            ("\r\n", "malformed reply"),
+            ("\r\n250 a\r\n\r\n", "250 a"),
+            ("220-a\r\nNo ads\r\n220 b\r\n", "220 a / b"),
+            ("550-a\r\n see b\r\n550 c\r\n", "550 a / see b / c"),
             ("150 not yet\r\n", "malformed reply"),
             ("600 what\r\n", "malformed reply"),
-            ("250_Ok\r\n", "malformed reply"),
-            ("+50 Ok\r\n", "malformed reply"),
-            (
-                "250-one\r\n550 two\r\n",
-                "the lines of a reply have different codes",
-            ),
+            ("250Ok\r\n250\tOk\r\n", "250 Ok; 250 Ok"),
+            ("+50 Ok\r\n212.0.2.1 \r\n2027 \r\n", ""),
+            ("250-one\r\n550 two\r\n", "550 one / two"),
         ] {
             let (replies, rest) = read(input.as_bytes());
             let mut shown: Vec<String> = replies.iter().map(ToString::to_string).collect();
@@ -192,7 +206,10 @@ mod tests {
 
     #[test]
     fn lines_and_replies_are_limited() {
-        assert_eq!(read(&[b'2'; MAX_LINE]).1, Err(ReplyError::LineTooLong));
+        assert_eq!(read(&vec![b'2'; MAX_REPLY + 1]).1, Err(ReplyError::TooLong));
+        let (replies, _) = read(format!("250 {}\r\n", "x".repeat(3 * MAX_LINE)).as_bytes());
+        assert_eq!(replies[0].to_string().len(), MAX_LINE);
+
         let mut longest = b"250 ".to_vec();
         longest.resize(MAX_LINE - 2, b'x');
         longest.extend_from_slice(b"\r\n");

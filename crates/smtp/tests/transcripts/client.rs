@@ -251,6 +251,21 @@ const fn expected_reply(phase: ClientPhase) -> &'static [u8] {
     }
 }
 
+#[test]
+fn an_acceptance_needs_no_line_end() {
+    let mut client = SmtpClient::new(settings(), None, Tick::ZERO);
+    client.receive(b"220 a\r\n250 a\r\n", Tick::ZERO);
+    let (mail, recipients) = mail(0);
+    client.send(&mail, &recipients[..1], Tick::ZERO);
+    client.receive(b"250 a\r\n250 a\r\n354 a\r\n", Tick::ZERO);
+    client.end_text(Tick::ZERO);
+    client.receive(b"250 ok", Tick::ZERO);
+    client.disconnected();
+
+    let mut events = std::iter::from_fn(|| client.poll());
+    assert!(events.any(|event| matches!(event, ClientEvent::Finished(results) if results[0].is_ok())));
+}
+
 /// A server that sends an octet every second, or a reply every four minutes, is not waited for.
 #[test]
 fn slow_servers_are_left() {

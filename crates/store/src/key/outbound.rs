@@ -9,7 +9,8 @@ tables! {
     /// Addresses to which a tenant sends no mail, by
     /// [`EmailAddress::lookup_key`](message::address::EmailAddress::lookup_key).
     SUPPRESSIONS: Table<String, Suppression> = (Spool, b's');
-    /// Sites that have wanted less mail, by name. They are those of the whole server: use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// Sites that have wanted less mail, by name, and those that block this server, by `blocked/` and name.
+    /// They are those of the whole server: use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SITE_LIMITS: Table<String, SiteLimit> = (Spool, b'l');
     /// Addresses of this machine from which mail was sent; also with [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SOURCE_ADDRESSES: Table<String, SourceAddress> = (Spool, b'w');

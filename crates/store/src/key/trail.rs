@@ -16,7 +16,8 @@ use crate::record::{
 tables! {
     /// The history of messages.
     STEPS: Table<TrailKey, TrailStep> = (Trail, b'h');
-    /// What `vacation` and `duplicate` of Sieve remember, by the account, a slash and a digest; and what `queue import` has taken.
+    /// What `vacation` and `duplicate` of Sieve remember, by the account, a slash and a digest; what `queue import` has taken;
+    /// suspect accounts; and in [`SYSTEM_TENANT`], the digests of the routes in use.
     TRACKED: Table<String, Tracked> = (Trail, b'd');
     /// How far trails were sent as traces: in [`SYSTEM_TENANT`], under [`ONLY`](super::tenant::ONLY).
     OTLP_POSITION: Table<String, OtlpPosition> = (Trail, b'o');

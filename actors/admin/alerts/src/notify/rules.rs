@@ -81,6 +81,7 @@ rules! {
     NewRecipients, "new_recipients", Object, QueueRead, "queue list --why rate-limit", "An account has written to too many new recipients, and may be stolen";
     Memory, "memory", Node, ServerRead, "today", "The memory is nearly used up, and connections are refused";
     Password, "password", Tenant, PasswordsWrite, "today", "An account has a placeholder as its password";
+    Blocked, "blocked", ObjectOfAnyNode, ServerRead, "today", "A provider or a block list blocks an address of this server";
 }
 
 impl AlertRule {

@@ -360,7 +360,11 @@ async fn secure(socket: Socket, source: &Source) -> Result<Socket> {
         .map(CertificateDer::from_pem_file)
         .transpose();
     let pinned = pinned.map_err(|why| fatal(format!("cannot read --certificate: {why}")))?;
-    let requirement = TlsRequirement::verified(name, pinned);
+    let mut requirement = TlsRequirement::verified(name, pinned.clone());
+    if let Some(pinned) = &pinned {
+        requirement = requirement.or_issued_by(pinned);
+    }
+
     let client = match &source.checked {
         Some(server) => server.tls.clone(),
         None => TlsClient::new(public_roots()),
@@ -369,7 +373,9 @@ async fn secure(socket: Socket, source: &Source) -> Result<Socket> {
     match client.handshake(socket, &requirement).await {
         Ok(secured) => Ok(Box::new(secured.stream)),
         Err(why @ TlsFailure::Handshake(_)) => Err(RemoteError::Lost(why.to_string())),
-        Err(TlsFailure::TlsaMismatch) => Err(fatal("the server has another certificate than --certificate")),
+        Err(TlsFailure::TlsaMismatch | TlsFailure::Untrusted(_)) if pinned.is_some() => {
+            Err(fatal("the server has another certificate than --certificate"))
+        }
         Err(why) if source.checked.is_some() => Err(fatal(why)),
         Err(why) => Err(fatal(format!(
             "{why}; --certificate FILE accepts one that you know"

@@ -42,7 +42,7 @@ pub(crate) struct Source {
     pub(crate) host: String,
     pub(crate) port: Option<u16>,
     pub(crate) tls: ImportTls,
-    /// The file with the only certificate that is accepted.
+    /// The file with the only certificate that is accepted, or with its authority.
     pub(crate) certificate: Option<String>,
     /// `None` if an operator has named the server, which may be anywhere.
     pub(crate) checked: Option<CheckedServer>,

@@ -54,7 +54,20 @@ impl Operation for Reload {
             is_plan: self.plan || call.is_dry_run,
         };
         let reloader = context.service::<Address<reloader::Msg>>()?;
-        Ok(report(reloader::request(reloader, request).await?))
+        let started = crate::clock::Clock::system().timestamp();
+        let reloaded = reloader::request(reloader, request).await?;
+        if reloaded.outcome != ReloadOutcome::Done {
+            return Ok(report(reloaded));
+        }
+
+        // It stays in use: a secret manager that is down must not keep a renewed certificate out.
+        let mut report = report(reloaded);
+        report.errors = super::secrets::unreadable(&context.config(), started).await;
+        if !report.errors.is_empty() {
+            report.outcome = "incomplete";
+            report.warnings.push("the new configuration is in use; secret list shows which secrets still have an earlier value".to_owned());
+        }
+        Ok(report)
     }
 
     fn exit(answer: &ReloadReport) -> Exit {

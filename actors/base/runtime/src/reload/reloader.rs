@@ -235,7 +235,10 @@ impl State {
     /// Reloads, and starts the task that logs the result and replies.
     async fn reload(&mut self, request: ReloadRequest, reply: Reply<Reloaded>) {
         let began = Instant::now();
-        let args = self.args.clone();
+        let mut args = self.args.clone();
+        let secrets = super::secrets::refuse_unreadable(&args.in_use().loaded.sourced.config);
+        args.subscribers = args.subscribers.iter().cloned().chain([secrets]).collect();
+
         let mut reloaded = Reloaded {
             id: args.context.ids.id(),
             at: args.context.clock.timestamp(),

@@ -426,7 +426,11 @@ impl QueueChange {
 }
 
 /// The time at which its sender wants the message to be sent (RFC 4865), if the recipient still waits for that.
-fn scheduled(queued: &QueuedMessage, recipient: &SpoolRecipient, now: Timestamp) -> Option<Timestamp> {
+pub(super) fn scheduled(
+    queued: &QueuedMessage,
+    recipient: &SpoolRecipient,
+    now: Timestamp,
+) -> Option<Timestamp> {
     let time = queued.message.options.hold?.due(queued.message.arrived);
     let was_released = matches!(recipient.state, RecipientState::Due(due) if due < time);
     (time > now && !was_released).then_some(time)
@@ -454,7 +458,11 @@ fn by_way_of(route: &Route, to: &DomainName) -> Route {
 }
 
 /// Ends the pause of a domain, so that its servers are tried now, even if they have throttled this server.
-async fn resume(context: &AdminContext, tenant: TenantId, domain: DomainName) -> Result<(), Problem> {
+pub(super) async fn resume(
+    context: &AdminContext,
+    tenant: TenantId,
+    domain: DomainName,
+) -> Result<(), Problem> {
     let now = context.clock.timestamp();
     let command = PauseDomain {
         tenant,

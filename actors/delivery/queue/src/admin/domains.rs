@@ -201,9 +201,16 @@ impl WaitingDomain {
     }
 
     fn row(self, state: &'static str, config: &Config) -> QueueDomain {
-        let route = config
-            .route(&self.domain, None, &self.branch)
-            .map(ToString::to_string);
+        let route = config.route(&self.domain, None, &self.branch);
+        let mut route = route.map_or_else(|| "mail servers of the domain".to_owned(), ToString::to_string);
+        if config.routes_by_mx()
+            && config
+                .specific_route(&self.domain, &message::ReversePath::Null, &self.branch)
+                .is_none()
+        {
+            route += ", unless a route by MX matches";
+        }
+
         let why = self.why();
         QueueDomain {
             state,
@@ -213,7 +220,7 @@ impl WaitingDomain {
             last_error: why.map(|why| why.text.clone()),
             failures: self.pause.as_ref().map_or(0, |pause| pause.failures),
             since: self.pause.as_ref().map(|pause| pause.since.into()),
-            route: route.unwrap_or_else(|| "mail servers of the domain".to_owned()),
+            route,
             domain: self.domain.to_string(),
             tenant: self.tenant,
         }

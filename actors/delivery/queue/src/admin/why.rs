@@ -12,7 +12,7 @@ use runtime::admin::AdminContext;
 use store::{
     read::{ReadError, directory},
     record::{
-        reason::ReasonKind,
+        reason::{Reason, ReasonKind},
         spool::{Pause, RecipientState, Route, SpoolMessage, SpoolRecipient},
     },
 };
@@ -101,7 +101,7 @@ fn why(pending: &Pending<'_>) -> Why {
         RecipientState::Held { since, why } => {
             let (setting, remedy) = match pending.is_account_deleted {
                 true => (None, "the account was deleted"),
-                false => remedy(why.kind),
+                false => remedy_for(why),
             };
             let is_quarantined = recipient.is_quarantined();
             let bounce = match is_mail && !is_quarantined {
@@ -150,8 +150,8 @@ fn why_due(pending: &Pending<'_>, due: Timestamp) -> Why {
         setting,
         advice,
     };
-    let failed = |kind: ReasonKind, which: &dyn fmt::Display| {
-        let (setting, mut remedy) = remedy(kind);
+    let failed = |reason: &Reason, which: &dyn fmt::Display| {
+        let (setting, mut remedy) = remedy_for(reason);
         if matches!(recipient.route, Route::Archive(_)) {
             remedy = "repair the archive, or name another host with queue reroute";
         }
@@ -162,7 +162,7 @@ fn why_due(pending: &Pending<'_>, due: Timestamp) -> Why {
     };
     if let Some(pause) = pending.pause {
         let domain = recipient.route.remote_domain().map_or("", DomainName::as_str);
-        let (setting, advice) = failed(pause.why.kind, &format_args!("--domain {domain}"));
+        let (setting, advice) = failed(&pause.why, &format_args!("--domain {domain}"));
         Why {
             next: Some(pause.until),
             ..wait(
@@ -191,7 +191,7 @@ fn why_due(pending: &Pending<'_>, due: Timestamp) -> Why {
                 format!("none needed; queue release {id} sends it now"),
             ),
             Some(last) => {
-                let (setting, advice) = failed(last.why.kind, &id);
+                let (setting, advice) = failed(&last.why, &id);
                 let reason = format!("attempt {} failed: {}", recipient.attempts, last.why);
                 wait(reason, last.at, setting, advice)
             }
@@ -241,6 +241,23 @@ fn with_queue_state(mut why: Why, pending: &Pending<'_>, due: Timestamp) -> Why 
     why
 }
 
+/// Like [`remedy`], for the reasons that have no kind of their own.
+fn remedy_for(reason: &Reason) -> (Option<&'static str>, &'static str) {
+    if reason.text == ::directory::WOULD_VOUCH {
+        return (
+            None,
+            "it may be forged; if it is not, give its sender SPF or DKIM",
+        );
+    }
+    if reason.kind == ReasonKind::Refused && crate::remote::blocks::is_block(&reason.text) {
+        return (
+            Some("outbound.fallback"),
+            "the address of this server is blocked: today says where to ask for delisting",
+        );
+    }
+    remedy(reason.kind)
+}
+
 /// The setting behind a reason, if there is one, and what an administrator can do about it.
 const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
     match kind {
@@ -263,7 +280,7 @@ const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
         ),
         ReasonKind::Tls => (
             Some("outbound.tls"),
-            "the other server must fix its certificate or its policy; mail is not sent without protection",
+            "the other server must fix its certificate or its policy, or ca_file must name its private authority; mail is not sent without protection",
         ),
         ReasonKind::Login => (
             None,

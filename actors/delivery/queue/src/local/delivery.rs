@@ -54,7 +54,7 @@ use tokio::{
 
 use crate::{
     attempt::{Crashes, DueRecipient, Failure, NO_SUCH_ADDRESS, discarded, hold_of_scheduled},
-    local,
+    late_bounce, local,
     schedule::must_wait,
 };
 
@@ -334,6 +334,19 @@ impl State {
         }
         if attempt.crashes.count >= MAX_CRASHES {
             return Ok(self.settle(attempt, attempt.crashes.hold(), None));
+        }
+
+        if late_bounce::is_possible(message) && attempt.deaths < MAX_CRASHES_SCANNING {
+            let SpoolView { recipient, blob, .. } = &attempt.spool;
+            Box::pin(late_bounce::follow(
+                &args.node,
+                args.tenant,
+                attempt.recipient.message,
+                message,
+                recipient,
+                blob,
+            ))
+            .await;
         }
 
         match &attempt.spool.recipient.route {

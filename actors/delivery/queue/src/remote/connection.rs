@@ -1,6 +1,6 @@
 //! A connection to another mail server, over which messages are sent one after the other.
 
-use std::{sync::OnceLock, time::Duration};
+use std::{net::IpAddr, sync::OnceLock, time::Duration};
 
 use auth::{Secret, sasl::Bindings};
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use message::{
     long_lines::LongLineFinder,
 };
 use mx::{ConnectAttempt, Connector, HostError, ServerChoice};
-use net::{ServerName, Socket, TlsFailure, TlsPolicy, TlsRequirement, dial};
+use net::{ServerName, Socket, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, dial};
 use runtime::{
     clock::Clock,
     node::{Node, SendPermit},
@@ -49,6 +49,8 @@ pub(crate) struct Connection {
     clock: Clock,
     /// Name and address of the server.
     pub(super) server: String,
+    pub(super) host: String,
+    pub(super) address: IpAddr,
     /// How it is encrypted.
     pub(super) security: ConnectionSecurity,
     /// Which messages may use it.
@@ -61,6 +63,8 @@ pub(crate) struct Connection {
     failure: Option<String>,
     /// Whether the server has ended the session because it wants less mail.
     pub(super) has_throttled: bool,
+    /// Whether it has ended at RCPT or DATA, which may be the server's answer to one address.
+    pub(super) has_failed_after_mail: bool,
 }
 
 /// Messages with equal keys can use the same connection.
@@ -114,14 +118,18 @@ const fn start_tls(required: TlsRequired) -> StartTls {
 }
 
 impl Connection {
-    /// Connects to the first server that takes mail. All addresses of all servers are tried.
+    /// Connects to the first server that takes mail. All addresses of all servers are tried. `mechanism` is the one of AUTH that has
+    /// worked before.
     pub(super) async fn open(
         connector: &Connector,
         mut attempt: ConnectAttempt<'_>,
         target: &Target,
+        mechanism: Option<&'static str>,
         clock: Clock,
     ) -> Result<Self, Unreachable> {
         let client = target.session(connector).await?;
+        let tls = target.tls_client(connector)?;
+        let mechanism = target.mechanism().or(mechanism);
         let mut kind = None;
         while let Some(found) = attempt.next().await {
             let server = format!("{} [{}]", found.host.to_str(), found.address.ip());
@@ -129,7 +137,8 @@ impl Connection {
             let connect = |stream, level| {
                 let mut settings = client.clone();
                 settings.start_tls = start_tls(level);
-                Self::greet(connector, settings, stream, key.clone(), server.clone(), clock)
+                let peer = (found.host.to_str().into_owned(), found.address.ip());
+                Self::greet(&tls, settings, mechanism, stream, key.clone(), peer, clock)
             };
             let mut greeted = connect(found.stream, found.tls.level).await;
             match &greeted {
@@ -142,8 +151,10 @@ impl Connection {
                 }
                 Err(_) => {}
             }
+            // Whoever can break the handshake must not get a password for it.
             if let Err((HostError::Tls(why), _)) = &greeted
                 && found.tls.level == TlsRequired::Optional
+                && client.login.is_none()
             {
                 tracing::info!(target: "angarium::outbound", server, %why, "sending in clear text");
                 greeted = match dial(found.address, &target.source.addresses).await {
@@ -170,11 +181,12 @@ impl Connection {
 
     /// Begins a session.
     async fn greet(
-        connector: &Connector,
+        tls: &TlsClient,
         mut settings: ClientSettings,
+        mechanism: Option<&str>,
         mut stream: Socket,
         key: ConnectionKey,
-        server: String,
+        (host, address): (String, IpAddr),
         clock: Clock,
     ) -> Result<Self, (HostError, ReasonKind)> {
         if let Some(login) = &mut settings.login {
@@ -188,7 +200,7 @@ impl Connection {
         let mut bindings = None;
         if key.target.has_implicit_tls {
             let of_tls;
-            (stream, security, of_tls) = secure(connector, stream, &key.tls).await?;
+            (stream, security, of_tls) = secure(tls, stream, &key.tls).await?;
             bindings = Some(of_tls);
         }
         let mut connection = Self {
@@ -196,21 +208,28 @@ impl Connection {
             stream,
             input: Box::new([0; READ_SIZE]),
             clock,
-            server,
+            server: format!("{host} [{address}]"),
+            host,
+            address,
             security,
             key,
             messages: 0,
             has_begun: false,
             failure: None,
             has_throttled: false,
+            has_failed_after_mail: false,
         };
+        if let Some(mechanism) = mechanism {
+            connection.client.log_in_only_with(mechanism);
+        }
+
         loop {
             match connection.event().await {
                 ClientEvent::Ready => return Ok(connection),
                 ClientEvent::StartTls => {
                     let bindings;
                     (connection.stream, connection.security, bindings) =
-                        secure(connector, connection.stream, &connection.key.tls).await?;
+                        secure(tls, connection.stream, &connection.key.tls).await?;
                     connection.client.tls_established(bindings, clock.tick());
                 }
                 ClientEvent::Failed(phase, why) => return Err(greeting_failed(phase, &why)),
@@ -222,6 +241,16 @@ impl Connection {
     /// What the server offers.
     pub(super) const fn extensions(&self) -> &ServerExtensions {
         self.client.extensions()
+    }
+
+    /// The mechanism with which it has logged in.
+    pub(super) const fn login_mechanism(&self) -> Option<&'static str> {
+        self.client.login_mechanism()
+    }
+
+    /// Whether the server may offer more extensions another time.
+    pub(super) fn has_deferred_ehlo(&self) -> bool {
+        self.client.has_deferred_ehlo()
     }
 
     /// Whether another message can be sent.
@@ -274,6 +303,7 @@ impl Connection {
     fn note_failure(&mut self, event: &ClientEvent) {
         if let ClientEvent::Failed(phase, why) = event {
             self.failure = Some(format!("{phase}: {why}"));
+            self.has_failed_after_mail = matches!(phase, ClientPhase::Recipient | ClientPhase::Data);
             self.has_throttled = matches!(why, ClientError::Refused(reply) if is_throttled(*phase, reply));
         }
     }
@@ -412,11 +442,11 @@ fn greeting_failed(phase: ClientPhase, why: &ClientError) -> (HostError, ReasonK
 
 /// Does the TLS handshake. The bindings tie a log-in to this connection.
 async fn secure(
-    connector: &Connector,
+    client: &TlsClient,
     stream: Socket,
     tls: &TlsRequirement,
 ) -> Result<(Socket, ConnectionSecurity, Bindings), (HostError, ReasonKind)> {
-    let secured = connector.tls.handshake(stream, tls).await.map_err(insecure)?;
+    let secured = client.handshake(stream, tls).await.map_err(insecure)?;
     let bindings = Bindings {
         exporter: secured.exporter().map(Secret::new),
         end_point: None,

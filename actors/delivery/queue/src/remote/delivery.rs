@@ -2,11 +2,12 @@
 //!
 //! [`Delivery::run`] reads each `mail`, sends it (`transaction` for SMTP and LMTP, `maildir`, `webhook`), and has the results stored
 //! (`record`). `signing` makes what depends on the next server: signatures and the ARC seal.
-//! When no server can be reached, `pause` defers the whole domain.
+//! When no server can be reached, `pause` defers the whole domain. `detours` tries another server, or the fallback route.
 //!
 //! They are not actors, because nobody sends them messages. A panic is still reported like the crash of an actor, and
 //! counted for its message.
 
+mod detours;
 mod mail;
 mod maildir;
 mod pause;
@@ -40,9 +41,13 @@ use self::{mail::DueMail, record::Proposed};
 use super::{
     Msg,
     pool::{ConnectionPool, Lease},
+    routing::{self, MailServers},
     target::{NextHop, RouteFacts, Unreachable},
 };
-use crate::attempt::{Crashes, Failure, discarded, hold_of_scheduled};
+use crate::{
+    attempt::{Crashes, Failure, discarded, hold_of_scheduled},
+    late_bounce,
+};
 
 /// A message on which deliveries have crashed so often is held for an administrator.
 const MAX_CRASHES: u32 = 2;
@@ -69,6 +74,8 @@ pub(super) struct Delivery {
     pub(super) crashes: HashMap<MessageId, Crashes>,
     /// Whether the queue is shutting down.
     pub(super) is_draining: watch::Receiver<bool>,
+    /// Gets the settings of each reload.
+    pub(super) newest_config: watch::Receiver<Arc<Config>>,
 }
 
 /// How a delivery has ended.
@@ -95,12 +102,19 @@ struct Progress {
     /// The last pause of the domain, until a server is reached.
     pause: Option<Pause>,
     summary: DeliverySummary,
+    servers: MailServers,
+    /// Whether a server of the domain has refused the address of this one.
+    was_blocked: bool,
+    /// Whether a second server has failed, too. Further messages do not wait for it.
+    has_tried_other_server: bool,
 }
 
 /// What an attempt for a message has led to.
 enum Attempted {
     /// A connection was leased. That may have taken long, so the message is tried anew.
     Connected,
+    /// The servers block this one, so the message is tried anew on the fallback route.
+    Diverted,
     /// Nothing can be sent now.
     Stopped,
     /// The results are being recorded.
@@ -120,6 +134,13 @@ impl Delivery {
         // A queue that has died may have sent some of them.
         self.pool.uncommitted().wait_for(&messages).await;
 
+        let needs_servers = self.pause.is_none() && webhook_of(&self.domain).is_none();
+        let servers = if needs_servers {
+            self.pool.mail_servers(&self.config, &self.domain).await
+        } else {
+            Ok(Vec::new())
+        };
+
         let count = messages.len();
         let permit = self.node.send_permit().await;
         let (mut mails, pause) = self.read(messages).await?;
@@ -128,6 +149,9 @@ impl Delivery {
             permit,
             lease: None,
             pause,
+            servers,
+            was_blocked: false,
+            has_tried_other_server: false,
             summary: DeliverySummary {
                 // Some may be unreadable.
                 is_unsettled: mails.len() < count,
@@ -164,6 +188,7 @@ impl Delivery {
                     mails.push_front(mail);
                     continue;
                 }
+                Ok(Attempted::Diverted) => mails.push_front(mail),
                 Ok(Attempted::Stopped) => {
                     mails.push_front(mail);
                     break;
@@ -218,7 +243,23 @@ impl Delivery {
         } else if let Some(pause) = &self.pause {
             self.settle_late(mail, &pause.why)
         } else {
-            match self.next_hop(mail) {
+            if let Some((_, recipient)) = mail.recipients.first()
+                && crashes.is_none()
+                && late_bounce::is_possible(&mail.message)
+            {
+                // The bounce of forwarded mail, on its way back to the sender.
+                Box::pin(late_bounce::follow(
+                    &self.node,
+                    self.tenant,
+                    mail.id,
+                    &mail.message,
+                    recipient,
+                    &mail.blob,
+                ))
+                .await;
+            }
+
+            match self.next_hop(mail, progress) {
                 Ok(NextHop::Server(target)) => match self.deliver(mail, next, &target, progress).await {
                     Ok(outcomes) => outcomes,
                     Err(attempted) => return attempted,
@@ -242,16 +283,29 @@ impl Delivery {
         sleep(time).await;
     }
 
-    fn next_hop(&self, mail: &DueMail) -> Result<NextHop, Unreachable> {
+    fn next_hop(&self, mail: &DueMail, progress: &Progress) -> Result<NextHop, Unreachable> {
         let directory = self.directory.snapshot();
         let tenant = directory.tenants().get(&self.tenant);
         let facts = RouteFacts {
             domain: &self.domain,
-            sender: &mail.return_path,
+            sender: &mail.route_sender,
             tenant: tenant.map_or("", |tenant| &tenant.name),
             message: mail.id,
             signatures: &mail.message.signatures,
         };
-        self.pool.next_hop(&self.config, facts)
+
+        let route = routing::choose(&self.config, facts, &progress.servers)?;
+        let hop = self.pool.next_hop(&self.config, route, facts)?;
+        if !mail.may_use_fallback {
+            return Ok(hop);
+        }
+        self.pool.avoid_block(
+            hop,
+            &self.config,
+            route,
+            facts,
+            &progress.servers,
+            progress.was_blocked,
+        )
     }
 }

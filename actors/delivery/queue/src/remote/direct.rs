@@ -12,7 +12,6 @@ use runtime::node::Node;
 use smtp::Mail;
 
 use super::{
-    connection::Connection,
     pool::ConnectionPool,
     target::{NextHop, RouteFacts, Unreachable},
 };
@@ -58,7 +57,14 @@ pub async fn send_directly(
         signatures: b"",
         message: id,
     };
-    let NextHop::Server(target) = NextHop::find(config, facts, &|_| false).map_err(failed)? else {
+    let servers = pool.mail_servers(config, facts.domain).await;
+    let route = super::routing::choose(config, facts, &servers).map_err(failed)?;
+    let hop = NextHop::find(config, route, facts, &|_| false).map_err(failed)?;
+    // The alert of a block must not be stopped by that block.
+    let NextHop::Server(target) = pool
+        .avoid_block(hop, config, route, facts, &servers, false)
+        .map_err(failed)?
+    else {
         return Err(Problem::failed(format!("the route of {to} leads to no server")));
     };
 
@@ -73,10 +79,11 @@ pub async fn send_directly(
         text.splice(..0, signatures);
     }
 
-    let (connector, settings) = (pool.connector(config)?, target.attempt(config, false));
+    let connector = pool.mail_connector(config).map_err(failed)?;
+    let settings = target.attempt(config, false);
     let attempt = connector.attempt(&target.server, &settings, now).await;
     let attempt = attempt.map_err(|why| failed(why.into()))?;
-    let connection = Connection::open(&connector, attempt, &target, node.clock).await;
+    let connection = pool.open(&connector, attempt, &target).await;
     let envelope = (mail, vec![(to.clone(), Default::default())]);
     connection
         .map_err(failed)?

@@ -1,24 +1,28 @@
 //! Connections to other servers, shared by all queues. A delivery leases one when the limit of its site allows that.
 
+mod connector;
+mod hops;
 pub mod keeper;
 
-use std::{collections::HashMap, net::SocketAddr, ops::Deref, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::IpAddr, ops::Deref, sync::Arc, time::Duration};
 
-use config::{Config, Dnssec};
+use config::Config;
 use message::time::Timestamp;
-use mx::{Connector, ServerChoice};
-use net::{DnsError, DnsSettings, WebClients};
+use mx::{ConnectAttempt, Connector, ServerChoice};
+use net::WebClients;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::node::Node;
 use smtp::client::{DeliveryFailure, RecipientResult};
 use store::record::reason::{Reason, ReasonKind};
 use tokio::time::Instant;
 
+use self::connector::ConnectorOf;
 use super::{
+    blocks::Blocks,
     connection::{Connection, ConnectionKey},
     replies::is_throttled,
     site::{Permit, Site},
-    target::{NextHop, RouteFacts, Target, Unreachable},
+    target::{Target, Unreachable},
     uncommitted::UncommittedResults,
     warm_up::WarmUp,
 };
@@ -39,6 +43,9 @@ struct PoolParts {
     connector: Mutex<Option<ConnectorOf>>,
     sites: Mutex<HashMap<String, Arc<Site>>>,
     uncommitted: UncommittedResults,
+    blocks: Blocks,
+    /// The mechanism of AUTH that has worked for each smart host. One that fails at every connection would get this server banned.
+    mechanisms: Mutex<HashMap<Target, &'static str>>,
     warm_up: WarmUp,
     web: WebClients,
 }
@@ -52,18 +59,13 @@ impl Deref for ConnectionPool {
     }
 }
 
-/// A connector with the settings for which it was made.
-struct ConnectorOf {
-    servers: Vec<SocketAddr>,
-    dnssec: Dnssec,
-    connector: Arc<Connector>,
-}
-
 /// A connection in use.
 pub(super) struct Lease {
     pub(super) connection: Connection,
     /// For which target it was made.
     pub(super) target: Target,
+    /// Whether the target has further addresses.
+    pub(super) has_other_servers: bool,
     permit: Permit,
     begun: Timestamp,
 }
@@ -77,6 +79,8 @@ impl ConnectionPool {
             connector: Mutex::default(),
             sites: Mutex::default(),
             uncommitted: UncommittedResults::default(),
+            blocks: Blocks::default(),
+            mechanisms: Mutex::default(),
             warm_up: WarmUp::default(),
             web: WebClients::default(),
         }))
@@ -88,22 +92,27 @@ impl ConnectionPool {
     }
 
     /// A connection to a target, as soon as its site takes another one. `None` if too many queues wait for that. With `is_forced`
-    /// it is also made if the site is paused. `is_last` tells that mail is returned if there is none.
+    /// it is also made if the site is paused. `is_last` tells that mail is returned if there is none. `avoided` is a server
+    /// that has just deferred the message.
     pub(super) async fn connect(
         &self,
         target: &Target,
         config: &Config,
         is_forced: bool,
         is_last: bool,
+        avoided: Option<IpAddr>,
     ) -> Result<Option<Lease>, Unreachable> {
         let clock = self.0.node.clock;
-        let connector = self
-            .connector(config)
-            .map_err(|why| Unreachable::temporary(ReasonKind::Dns, why))?;
+        let connector = self.mail_connector(config)?;
         let settings = target.attempt(config, is_last);
         let mut attempt = connector
             .attempt(&target.server, &settings, clock.timestamp())
             .await?;
+
+        let has_other_servers = attempt.has_several_addresses();
+        if let Some(address) = avoided {
+            attempt.avoid(address);
+        }
 
         // Each source address has its own limits at a site.
         let source = target.source.addresses.first();
@@ -127,10 +136,12 @@ impl ConnectionPool {
         let lease = |connection| Lease {
             connection,
             target: target.clone(),
+            has_other_servers,
             permit,
             begun,
         };
-        if let Some((host, tls)) = attempt.best().await
+        if avoided.is_none()
+            && let Some((host, tls)) = attempt.best().await
             && let Some(connection) = site.take_idle(&ConnectionKey::new(target, host, tls))
         {
             return Ok(Some(lease(connection)));
@@ -140,7 +151,9 @@ impl ConnectionPool {
         if let Some(other) = site.take_surplus() {
             other.quit().await;
         }
-        match Connection::open(&connector, attempt, target, clock).await {
+        match self.open(&connector, attempt, target).await {
+            // A backup MX that does not answer says nothing about the site.
+            Err(unreachable) if avoided.is_some() => Err(unreachable),
             Ok(connection) => Ok(Some(lease(connection))),
             Err(unreachable) => {
                 let is_silent = clock.timestamp().since(begun) >= NO_ANSWER_TIME;
@@ -152,47 +165,37 @@ impl ConnectionPool {
         }
     }
 
-    /// What happens to a message next.
-    ///
-    /// # Errors
-    /// [`Unreachable`] if a route refuses it, or its source address has reached its daily limit.
-    pub(super) fn next_hop(&self, config: &Config, facts: RouteFacts<'_>) -> Result<NextHop, Unreachable> {
-        let warm_up = &self.0.warm_up;
-        let clock = self.0.node.clock;
-        let spent_until = |source: &_| warm_up.spent_until(source, config.outbound.warm_up, clock);
+    /// Opens a connection, and remembers how it has logged in.
+    pub(super) async fn open(
+        &self,
+        connector: &Connector,
+        attempt: ConnectAttempt<'_>,
+        target: &Target,
+    ) -> Result<Connection, Unreachable> {
+        let known = self.0.mechanisms.lock().get(target).copied();
+        let opened = Connection::open(connector, attempt, target, known, self.0.node.clock).await;
 
-        let next = NextHop::find(config, facts, &|source| spent_until(source).is_some())?;
-        if let NextHop::Server(target) = &next
-            && let ServerChoice::Domain(_) = target.server
-            && let Some(until) = spent_until(&target.source)
-        {
-            return Err(Unreachable::spent(&target.source, until));
+        let mut mechanisms = self.0.mechanisms.lock();
+        match opened.as_ref().map(Connection::login_mechanism) {
+            Ok(Some(mechanism)) => {
+                mechanisms.insert(target.clone(), mechanism);
+            }
+            Err(unreachable) if unreachable.why.kind == ReasonKind::Login => {
+                mechanisms.remove(target);
+            }
+            _ => {}
         }
-        Ok(next)
+        opened
     }
 
-    /// The servers that would be tried for a message, with their addresses and what TLS must prove, and the source. Nothing is
-    /// connected to. Empty if the message stays on this machine.
-    ///
-    /// # Errors
-    /// Why the message would wait or bounce.
-    pub async fn plan(&self, config: &Config, facts: RouteFacts<'_>) -> Result<Vec<String>, Reason> {
-        let next = self.next_hop(config, facts);
-        let NextHop::Server(target) = next.map_err(|unreachable| unreachable.why)? else {
-            return Ok(Vec::new());
-        };
+    pub(super) fn blocks(&self) -> &Blocks {
+        &self.0.blocks
+    }
 
-        let connector = self
-            .connector(config)
-            .map_err(|why| Reason::from(why.to_string()))?;
-        let settings = target.attempt(config, false);
-        let now = self.0.node.clock.timestamp();
-        let attempt = connector.attempt(&target.server, &settings, now).await;
-        let attempt = attempt.map_err(|why| Unreachable::from(why).why)?;
-
-        let mut hops = attempt.describe().await;
-        hops.push(format!("from {}", target.source));
-        Ok(hops)
+    /// Reads what was saved about source addresses and blocks.
+    async fn load(&self) -> Result<(), operation_schema::Problem> {
+        self.0.warm_up.load(&self.0.node).await?;
+        self.0.blocks.load(&self.0.node).await
     }
 
     /// Adjusts the limit of the site to the replies for a message, and counts the message for the warm-up.
@@ -215,6 +218,10 @@ impl ConnectionPool {
             site.failed(&self.0.node, lease.begun, why).await;
         } else if is_taken {
             site.succeeded(&self.0.node).await;
+            self.0
+                .blocks
+                .accepted(&self.0.node, &lease.target, &connection.host)
+                .await;
             // Smart hosts do not judge the address.
             if let ServerChoice::Domain(_) = lease.target.server {
                 self.0
@@ -223,35 +230,6 @@ impl ConnectionPool {
                     .await;
             }
         }
-    }
-
-    /// The connector, if mail was sent to another server since the start.
-    pub(crate) fn current_connector(&self) -> Option<Arc<Connector>> {
-        let current = self.0.connector.lock();
-        current.as_ref().map(|current| Arc::clone(&current.connector))
-    }
-
-    /// The connector for the current settings.
-    ///
-    /// # Errors
-    /// When no resolver can be made for them.
-    pub fn connector(&self, config: &Config) -> Result<Arc<Connector>, DnsError> {
-        let outbound = &config.outbound;
-        let mut current = self.0.connector.lock();
-        if let Some(current) = &*current
-            && current.servers == outbound.dns
-            && current.dnssec == outbound.dnssec
-        {
-            return Ok(Arc::clone(&current.connector));
-        }
-
-        let connector = Arc::new(Connector::new(&self.0.node, &DnsSettings::of(config))?);
-        *current = Some(ConnectorOf {
-            servers: outbound.dns.clone(),
-            dnssec: outbound.dnssec,
-            connector: Arc::clone(&connector),
-        });
-        Ok(connector)
     }
 
     fn sites(&self) -> MutexGuard<'_, HashMap<String, Arc<Site>>> {

@@ -15,9 +15,9 @@ use self::{
 
 /// What follows from a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Judgement {
+pub(crate) struct Judgement {
     /// With class 4 the message waits, with class 5 it bounces. The address is suppressed if it [`is_for_good`].
-    pub(super) status: EnhancedCode,
+    pub(crate) status: EnhancedCode,
     /// Whether the site wants less mail from this server.
     is_throttled: bool,
 }
@@ -44,6 +44,11 @@ enum Phases {
 
 /// Replies whose codes mislead: the phases, how the reply begins, words in it in lower case, and the meaning.
 const KNOWN: &[(Phases, &str, &str, Meaning)] = &[
+    // The reverse name (PTR) of this server is wrong. RFC 7372 §3.3
+    (All, "550 5.7.25 ", "", Wait),
+    // GoDaddy and QQ
+    (All, "550 ", "too many recipients this hour", Throttled),
+    (All, "550 ", "frequency limited", Throttled),
     // Gmail
     (FromRecipient, "550 5.2.1 ", "receiving mail at a rate", Wait),
     (FromRecipient, "550 5.2.1 ", "receiving email at a rate", Wait),
@@ -88,7 +93,7 @@ const KNOWN: &[(Phases, &str, &str, Meaning)] = &[
 ];
 
 /// Judges a refusal. `is_for_one` tells that a reply to DATA or to the message concerns a single recipient.
-pub(super) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -> Judgement {
+pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -> Judgement {
     let text = plain_text(reply);
     let known = KNOWN.iter().find(|(phases, beginning, words, _)| {
         phases.include(phase) && text.starts_with(beginning) && text.contains(words)
@@ -101,6 +106,11 @@ pub(super) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
         Some((.., Throttled)) => {
             judgement.status.class = 4;
             judgement.is_throttled = true;
+        }
+        // The administrator can have it lifted, and nothing is wrong with the message.
+        None if super::blocks::is_block(&reply.to_string()) => {
+            judgement.status.class = 4;
+            judgement.is_throttled = false;
         }
         None => {}
     }
@@ -120,6 +130,17 @@ pub(super) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
 /// Whether a reply means that the site is throttling this server.
 pub(super) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
     judge(phase, reply, false).is_throttled
+}
+
+/// Whether a refusal may be due to earlier messages on its connection: the server has lost track of the transaction, or takes
+/// only so many messages in a session.
+pub(super) fn may_concern_connection(phase: ClientPhase, reply: &ServerReply) -> bool {
+    let text = plain_text(reply);
+    let is_limit = ["too many", "limit", "maximum"]
+        .iter()
+        .any(|word| text.contains(word))
+        && (text.contains("session") || text.contains("connection"));
+    phase == ClientPhase::Mail || reply.code == 503 || is_limit
 }
 
 /// What a reply means by the standards.

@@ -5,12 +5,12 @@
 use std::path::PathBuf;
 
 use auth::{Secret, sasl::NONCE_LENGTH};
-use config::{Config, MailSource, RouteConfig, RouteKind, SecretReference, TlsRequired};
+use config::{Config, LoginMechanism, MailSource, RouteConfig, RouteKind, SecretReference, TlsRequired};
 use message::{DomainName, ReversePath, Timestamp, dsn::EnhancedCode, id::MessageId};
 use mx::{
     AttemptSettings, Connector, HostError, HostFailure, RouteError, RouteRules, ServerChoice, TokenSource,
 };
-use net::ServerName;
+use net::{ServerName, TlsClient};
 use runtime::secret::read_secret;
 use smtp::client::{ClientLogin, ClientSettings, LoginProof, StartTls};
 use store::record::{
@@ -28,6 +28,7 @@ const REFUSED: EnhancedCode = EnhancedCode::new(5, 7, 1);
 pub(crate) const WITHOUT_TLS: &str = "TLS-Required: No\r\n";
 
 /// Why a message cannot be sent on.
+#[derive(Clone)]
 pub(crate) struct Unreachable {
     /// With class 5 it never can.
     pub(crate) status: EnhancedCode,
@@ -35,6 +36,8 @@ pub(crate) struct Unreachable {
     pub(crate) why: Reason,
     /// When the next attempt makes sense, if that is known.
     pub(crate) until: Option<Timestamp>,
+    /// A server that has refused the address of this one, and its reply.
+    pub(crate) block: Option<(String, String)>,
 }
 
 impl Unreachable {
@@ -43,6 +46,7 @@ impl Unreachable {
             status: NO_ANSWER,
             why: Reason::new(kind, why.to_string()),
             until: None,
+            block: None,
         }
     }
 
@@ -54,8 +58,17 @@ impl Unreachable {
             Some(_) => ReasonKind::Unreachable,
             None => return Self::temporary(ReasonKind::Unreachable, "no server answered in time"),
         });
+        let block = failures.iter().find_map(|failure| match &failure.why {
+            HostError::Smtp(reply) if super::blocks::is_block(reply) => {
+                Some((failure.host.to_str().into_owned(), reply.to_string()))
+            }
+            _ => None,
+        });
         let failures: Vec<_> = failures.iter().map(ToString::to_string).collect();
-        Self::temporary(kind, failures.join("; "))
+        Self {
+            block,
+            ..Self::temporary(kind, failures.join("; "))
+        }
     }
 
     /// A new source address has reached its daily limit.
@@ -99,7 +112,7 @@ impl From<RouteError> for Unreachable {
 pub struct RouteFacts<'e> {
     /// The domain of the recipients.
     pub domain: &'e DomainName,
-    /// The return path under which it is sent.
+    /// The sender whose route it takes; usually its return path.
     pub sender: &'e ReversePath,
     /// The name of the tenant.
     pub tenant: &'e str,
@@ -134,6 +147,9 @@ pub(crate) struct Target {
     pub(crate) is_lmtp: bool,
     /// Whether it gets only one of our DKIM signatures.
     pub(crate) takes_one_signature: bool,
+    /// Whether it stands in for servers that block this one.
+    pub(crate) is_fallback: bool,
+    ca_file: Option<PathBuf>,
     ignores_policies: bool,
     login: Option<Login>,
 }
@@ -143,6 +159,7 @@ pub(crate) struct Target {
 struct Login {
     name: String,
     proof: Proof,
+    mechanism: Option<LoginMechanism>,
 }
 
 /// Where the proof comes from that the account may be used.
@@ -166,7 +183,11 @@ impl Login {
             (None, None) => return None,
         };
         let name = route.user.clone()?;
-        Some(Self { name, proof })
+        Some(Self {
+            name,
+            proof,
+            mechanism: route.mechanism,
+        })
     }
 
     async fn prove(&self, connector: &Connector) -> Result<LoginProof, Unreachable> {
@@ -185,16 +206,16 @@ impl Login {
 }
 
 impl NextHop {
-    /// Finds the route of a message. `is_spent` tells whether a source address has reached its daily limit.
+    /// Follows the route of a message. `is_spent` tells whether a source address has reached its daily limit.
     ///
     /// # Errors
     /// [`Unreachable`] if a route refuses the message.
     pub(crate) fn find(
         config: &Config,
+        route: Option<&RouteConfig>,
         facts: RouteFacts<'_>,
         is_spent: &dyn Fn(&MailSource) -> bool,
     ) -> Result<Self, Unreachable> {
-        let route = config.route_of_sender(facts.domain, facts.sender, facts.tenant);
         let path = route.and_then(|route| route.path.clone());
         match route.map_or(RouteKind::Mx, |route| route.kind) {
             RouteKind::Mx | RouteKind::SmartHost | RouteKind::Lmtp => {
@@ -207,6 +228,7 @@ impl NextHop {
                 status: REFUSED,
                 why: Reason::new(ReasonKind::Rejected, route.map_or("", RouteConfig::refusal)),
                 until: None,
+                block: None,
             }),
         }
     }
@@ -244,6 +266,8 @@ impl Target {
             has_implicit_tls: false,
             is_lmtp: false,
             takes_one_signature: false,
+            is_fallback: false,
+            ca_file: None,
             ignores_policies: false,
             login: None,
         };
@@ -260,7 +284,13 @@ impl Target {
             RouteKind::Lmtp => TlsRequired::Optional,
             _ => target.tls,
         });
-        target.ignores_policies |= route.tls.is_some_and(|tls| tls < TlsRequired::Verified);
+        // A forged MX record must not choose a route that turns DANE and MTA-STS off.
+        let is_by_mx = config
+            .routes
+            .iter()
+            .any(|(name, other)| std::ptr::eq(other, route) && name.as_ref().starts_with("mx:"));
+        target.ignores_policies |= !is_by_mx && route.tls.is_some_and(|tls| tls < TlsRequired::Verified);
+        target.ca_file.clone_from(&route.ca_file);
         target.login = Login::new(route);
         if let (RouteKind::Lmtp, Some(path)) = (route.kind, &route.path) {
             target.server = ServerChoice::Socket(path.clone());
@@ -300,6 +330,20 @@ impl Target {
             ignores_policies: self.ignores_policies,
             is_last,
         }
+    }
+
+    /// The client that verifies the server's certificate. Blocks for a moment if the route names a file.
+    pub(crate) fn tls_client(&self, connector: &Connector) -> Result<TlsClient, Unreachable> {
+        let Some(path) = &self.ca_file else {
+            return Ok(connector.tls.clone());
+        };
+        TlsClient::trusting_only("ca_file of the route", path)
+            .map_err(|error| Unreachable::temporary(ReasonKind::Tls, error))
+    }
+
+    /// The mechanism of AUTH that its route prescribes.
+    pub(crate) fn mechanism(&self) -> Option<&'static str> {
+        Some(self.login.as_ref()?.mechanism?.as_str())
     }
 
     /// The settings of the SMTP session.

@@ -118,7 +118,12 @@ impl State {
             fields: u32::MAX,
         });
         let mut writer = self.args.node.store.blob_writer(tenant, id.id().into());
-        let trace = self.trace_field(attempt, id, &attempt.spool.recipient.address);
+        // A bounce returns this field, so it must not say where an alias leads.
+        let trace = self.trace_field(
+            attempt,
+            id,
+            &crate::bounce::original_address(&attempt.spool.recipient),
+        );
         writer.push(trace.as_bytes()).await?;
         for number in 0..attempt.spool.blob.chunks {
             let chunk = self.chunk(attempt, number).await?;

@@ -21,6 +21,7 @@ use super::{
     Args, AttemptError, AttemptResult, DeliveryAttempt, State,
     scripts::{Decision, route},
 };
+use crate::{bounce::original_address, remote::routing::SENT_FOR};
 
 /// Header fields that a reader takes for the author's words.
 const SHOWN_FIELDS: [&[u8]; 6] = [b"subject", b"reply-to", b"to", b"cc", b"date", b"content-type"];
@@ -41,9 +42,15 @@ impl State {
             directory
                 .snapshot()
                 .forward(route, &spooled.reverse_path, decision.owner.domain(), id, at);
+
+        // A bounce names this address, and must not tell where an alias leads.
+        let named = original_address(&attempt.spool.recipient);
+        let is_behind_alias = route.remote_domain().is_some()
+            && spooled.reverse_path != ReversePath::Null
+            && named.base().lookup_key() != decision.owner.lookup_key();
         spooled.recipients.push(Addressee {
             address: to.clone(),
-            original: to.to_string(),
+            original: if is_behind_alias { &named } else { to }.to_string(),
             route,
             options: RecipientOptions::default(),
         });
@@ -140,7 +147,10 @@ impl State {
         let (original, at) = (&attempt.spool.message, self.args.node.clock.timestamp());
         let mut spooled = Spooled::generated(self.args.tenant, id, &attempt.spool.blob, at);
         spooled.arrival.protocol = SCRIPT_PROTOCOL.to_owned();
-        spooled.arrival.verdicts = vec![format!("script-on={}", attempt.recipient.message)];
+        spooled.arrival.verdicts = vec![
+            format!("script-on={}", attempt.recipient.message),
+            format!("{SENT_FOR}{}", decision.owner),
+        ];
         spooled.priority = original.priority;
         spooled.options.require_tls = original.options.require_tls;
         match content {

@@ -2,6 +2,7 @@
 
 mod arrival;
 mod forwarding;
+mod rejection;
 mod text;
 
 use std::{collections::HashMap, mem, ops::Range, sync::Arc};
@@ -110,6 +111,7 @@ impl ScriptJob {
         };
         let (mut plan, header_octets) = account.run(&spooled, &owner)?;
         self.drop_second_copy(&view, &mut plan)?;
+        let rejection = self.reject_once(&view, &spooled, &mut plan, now)?;
 
         let (mut copies, mut new_mailboxes) = (Vec::new(), Vec::new());
         for copy in mem::take(&mut plan.stored) {
@@ -131,7 +133,7 @@ impl ScriptJob {
             is_new: it.is_new,
         });
         Ok(Decision {
-            tracked: tracked.collect(),
+            tracked: tracked.chain(rejection).collect(),
             plan,
             copies,
             new_mailboxes,

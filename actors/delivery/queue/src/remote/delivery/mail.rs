@@ -1,6 +1,9 @@
 //! Reads the messages of a delivery from the spool.
 
-use std::{collections::VecDeque, sync::OnceLock};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
 use message::{
@@ -22,8 +25,8 @@ use store::{
 };
 use supervision::ActorError;
 
-use super::{Delivery, Outcome};
-use crate::{attempt::Failure, schedule::must_wait};
+use super::{Delivery, Outcome, detours::may_use_fallback};
+use crate::{attempt::Failure, remote::routing, schedule::must_wait};
 
 /// Recipients of one transaction. RFC 5321 §4.5.3.1.8 asks servers to take 100, but Amazon SES refuses a message with more than 50.
 const MAX_TRANSACTION: usize = 50;
@@ -36,6 +39,9 @@ pub(super) struct DueMail {
     pub(super) id: MessageId,
     pub(super) message: SpoolMessage,
     pub(super) return_path: ReversePath,
+    /// The sender whose route it takes.
+    pub(super) route_sender: ReversePath,
+    pub(super) may_use_fallback: bool,
     pub(super) blob: BlobRef,
     /// The first chunk of the text, once it was read.
     pub(super) text: OnceLock<Bytes>,
@@ -68,6 +74,8 @@ impl Delivery {
             Some(_) => 0,
             None => TEXT_AHEAD,
         };
+        let config = Arc::clone(&self.config);
+        let directory = self.directory.snapshot();
         let read = move |store: &Store| {
             let view = store.snapshot();
             let pause = spool::pause(&view, tenant, &domain);
@@ -80,6 +88,23 @@ impl Delivery {
                         tracing::error!(target: "angarium::queue", message = %id, %why, "cannot read the spool");
                     }
                 }
+            }
+
+            for mail in &mut mails {
+                let Some((_, recipient)) = mail.recipients.first() else {
+                    continue;
+                };
+                mail.route_sender = routing::read_sender(
+                    &view,
+                    &config,
+                    &directory,
+                    tenant,
+                    mail.id,
+                    &mail.message,
+                    recipient,
+                );
+                mail.may_use_fallback = config.outbound.fallback.is_some()
+                    && may_use_fallback(&view, &directory, tenant, &mail.message, &recipient.route, now);
             }
             (mails, pause)
         };
@@ -148,11 +173,9 @@ impl DueMail {
         }
         Ok(Some(Self {
             id,
-            return_path: match route {
-                Route::Forward { return_path, .. } => ReversePath::Address(return_path),
-                Route::Archive(_) => ReversePath::Null,
-                _ => message.reverse_path.clone(),
-            },
+            return_path: routing::return_path(&message, &route),
+            route_sender: ReversePath::Null,
+            may_use_fallback: false,
             blob,
             text: text.map_or_else(OnceLock::new, OnceLock::from),
             seven_bit: OnceLock::new(),

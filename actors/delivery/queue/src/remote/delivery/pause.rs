@@ -22,10 +22,10 @@ use crate::{
 impl Delivery {
     /// Whether the route depends on the sender. Then the domain is never paused: the oldest message would be tried again and again,
     /// and mail with a working route would expire behind it.
-    pub(super) fn has_several_routes(&self) -> bool {
-        let routes = &self.config.routes;
-        !routes.contains_key(self.domain.as_str())
-            && routes.keys().any(|name| name.as_ref().starts_with("from:"))
+    pub(super) fn has_several_routes(&self, progress: &Progress) -> bool {
+        let config = &self.config;
+        let by_sender = config.routes_by_sender() && !config.routes.contains_key(self.domain.as_str());
+        by_sender || (progress.was_blocked && config.outbound.fallback.is_some())
     }
 
     /// There is no connection: the domain is paused, unless there never will be one or only this message is concerned.
@@ -35,7 +35,7 @@ impl Delivery {
         why: Unreachable,
         progress: &mut Progress,
     ) -> Vec<Outcome> {
-        if why.status.class == 5 || self.has_several_routes() {
+        if why.status.class == 5 || self.has_several_routes(progress) {
             return mail.for_all(Err(Failure::explained(why.why.kind, why.status, why.why.text)));
         }
         self.pause(&why.why, why.until, progress).await;

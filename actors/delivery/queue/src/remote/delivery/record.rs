@@ -64,7 +64,18 @@ impl Delivery {
     fn propose(&self, settle: &Settle) -> impl Future<Output = Answer> + Send + use<> {
         let command = Command::Settle(settle.clone());
         let proposal = Proposal::new(self.node.ids.id(), self.node.clock.timestamp(), command);
-        let answer = self.node.store.propose(proposal);
+        let first = self.node.store.propose(proposal.clone());
+
+        // In the task that outlives the queue: if the result were lost with it, the message would be sent again.
+        let store = self.node.store.clone();
+        let answer = async move {
+            let mut answer = first.await;
+            while matches!(answer, Err(ProposeError::Overloaded)) {
+                sleep(OVERLOAD_PAUSE).await;
+                answer = store.propose(proposal.clone()).await;
+            }
+            answer
+        };
         self.pool.uncommitted().track(settle.message, answer)
     }
 
@@ -85,8 +96,7 @@ impl Delivery {
         summary.is_unsettled |= !is_settled;
     }
 
-    /// Returns whether the command was applied. An overloaded store is asked until it takes the command, because the message
-    /// would be sent again otherwise.
+    /// Returns whether the command was applied.
     async fn confirm(&self, mail: &DueMail, mut settle: Settle, mut answer: Answer) -> bool {
         let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
         let why = loop {
@@ -101,7 +111,7 @@ impl Delivery {
                     log_settled(&settle, begun, self.node.clock.timestamp());
                     return true;
                 }
-                Err(ProposeError::Overloaded) => sleep(OVERLOAD_PAUSE).await,
+
                 // If it was applied after all, the repetition is rejected.
                 Err(ProposeError::Unknown) if self.node.cluster.is_some() => sleep(OVERLOAD_PAUSE).await,
                 Err(why @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {

@@ -1,5 +1,6 @@
 //! Sends a message by SMTP or LMTP: gets a connection, fits the message to what the server offers, and interprets the replies.
 
+use directory::suppressions::is_for_good;
 use message::{BodyKind, dsn::EnhancedCode};
 use runtime::node::SendPermit;
 use smtp::{
@@ -11,7 +12,10 @@ use store::record::{
     trail::Settlement,
 };
 
-use super::{Attempted, Delivery, DueMail, Outcome, Progress};
+use super::{
+    Attempted, Delivery, DueMail, Outcome, Progress,
+    detours::{block_in, is_deferred_for_all, needs_new_connection},
+};
 use crate::{
     attempt::{Cause, Failure, shortened},
     remote::{
@@ -34,22 +38,43 @@ impl Delivery {
         let is_suitable = |lease: &mut Lease| lease.is_usable() && lease.target == *target;
         if let Some(lease) = progress.lease.take_if(is_suitable) {
             // The envelope of the next message can follow on this connection only if it has the same target.
-            let has_same_target = |next: &&DueMail| match self.next_hop(next) {
+            let has_same_target = |next: &&DueMail| match self.next_hop(next, progress) {
                 Ok(NextHop::Server(other)) => *other == *target,
                 _ => false,
             };
             let next = next.filter(has_same_target);
-            let outcomes = self.transact(mail, next, lease, progress).await;
-            return outcomes.ok_or(Attempted::Stopped);
+            return self.transact(mail, next, lease, progress).await;
         }
 
-        match self.connect(mail, target, progress).await {
+        let connected = tokio::select! {
+            connected = self.connect(mail, target, progress) => connected,
+            // Behind a blocked port, the old route would hold the domain up for minutes.
+            () = self.routes_change() => return Err(Attempted::Stopped),
+        };
+        match connected {
             Ok(true) => Err(Attempted::Connected),
             Ok(false) => {
                 progress.summary.is_crowded = true;
                 Err(Attempted::Stopped)
             }
-            Err(why) => Ok(Box::pin(self.unreachable(mail, why, progress)).await),
+            Err(error) => {
+                if let Some((host, reply)) = &error.block
+                    && Box::pin(self.note_block(mail, target, host, reply, progress)).await
+                {
+                    return Err(Attempted::Diverted);
+                }
+                Ok(Box::pin(self.unreachable(mail, error, progress)).await)
+            }
+        }
+    }
+
+    /// Ends when a reload brings other routes than those of this delivery.
+    async fn routes_change(&self) {
+        let mut newest = self.newest_config.clone();
+        while newest.changed().await.is_ok() {
+            if newest.borrow().routes != self.config.routes {
+                return;
+            }
         }
     }
 
@@ -68,7 +93,7 @@ impl Delivery {
         let is_last = self.has_expired(&mail.message, self.node.clock.timestamp());
         // `queue retry` leaves an ended pause without failures.
         let is_forced = progress.pause.as_ref().is_some_and(|pause| pause.failures == 0);
-        let lease = self.pool.connect(target, &self.config, is_forced, is_last);
+        let lease = self.pool.connect(target, &self.config, is_forced, is_last, None);
         let mut is_draining = self.is_draining.clone();
         progress.lease = tokio::select! {
             // Boxed, because DNS and TLS would make the future of each attempt large.
@@ -79,58 +104,56 @@ impl Delivery {
         Ok(progress.lease.is_some())
     }
 
-    /// Sends the message. `None` if the connection had ended before, or this node no longer leads, which is no failure.
+    /// Sends the message. It counts as not tried if a used connection was to blame, or if this node no longer leads.
     async fn transact(
         &self,
         mail: &DueMail,
         next: Option<&DueMail>,
         mut lease: Lease,
         progress: &mut Progress,
-    ) -> Option<Vec<Outcome>> {
+    ) -> Result<Vec<Outcome>, Attempted> {
         let is_reused = lease.connection.messages > 0;
         let results = self.send(mail, next, &mut lease, &mut progress.permit).await;
-        if progress.permit.has_expired() {
-            return None;
+        if progress.permit.has_expired() || (is_reused && needs_new_connection(&results)) {
+            return Err(Attempted::Stopped);
         }
 
-        let is_unsent = results
-            .iter()
-            .all(|result| matches!(result, Err(DeliveryFailure::Unsent)));
+        self.pool
+            .learn(&lease, &results, self.config.outbound.warm_up)
+            .await;
         let connection = &lease.connection;
-        if is_unsent && is_reused {
-            // The server closes a connection when it has taken enough messages.
-            return None;
+        if let Some(reply) = block_in(mail, connection, &results)
+            && Box::pin(self.note_block(mail, &lease.target, &connection.host, &reply, progress)).await
+        {
+            lease.end().await;
+            return Err(Attempted::Diverted);
         }
 
-        let warm_up = self.config.outbound.warm_up;
-        self.pool.learn(&lease, &results, warm_up).await;
-        if is_unsent {
+        let mut lost = why_lost(connection, &results);
+        let mut outcomes = outcomes(&lease, &results);
+        if lease.has_other_servers && !progress.has_tried_other_server && is_deferred_for_all(&results) {
+            Box::pin(self.try_other_server(mail, lease, &mut outcomes, progress)).await;
+            if outcomes.iter().flatten().any(Result::is_ok) {
+                lost = None;
+            }
+        } else {
+            progress.lease = Some(lease);
+        }
+
+        if let Some(reason) = lost {
             // The recipients are deferred nevertheless: if the message is the cause, others must come first next time.
-            let why = format!("{}: {}", connection.server, connection.failure());
-            let kind = if connection.has_throttled {
-                ReasonKind::Throttled
-            } else {
-                ReasonKind::ConnectionLost
-            };
-            if !self.has_several_routes() {
-                self.pause(&Reason::new(kind, why), None, progress).await;
+            if !self.has_several_routes(progress) {
+                self.pause(&reason, None, progress).await;
             }
         } else if progress.pause.take().is_some() {
             // The server can be reached again.
             self.propose_pause(None).await;
         }
-
-        let is_for_one = lease.target.is_lmtp || results.len() == 1;
-        let outcomes = results
-            .into_iter()
-            .map(|result| outcome(connection, result, is_for_one))
-            .collect();
-        progress.lease = Some(lease);
-        Some(outcomes)
+        Ok(outcomes)
     }
 
     /// Sends the message, and the envelope of the next one.
-    async fn send(
+    pub(super) async fn send(
         &self,
         mail: &DueMail,
         next: Option<&DueMail>,
@@ -211,19 +234,61 @@ impl Delivery {
     }
 }
 
-/// What is recorded for a recipient after the server's reply.
-fn outcome(connection: &Connection, result: RecipientResult, is_for_one: bool) -> Outcome {
+/// Why the session has ended, if it did so early that other messages would fare no better.
+fn why_lost(connection: &Connection, results: &[RecipientResult]) -> Option<Reason> {
+    if connection.has_failed_after_mail
+        || !results
+            .iter()
+            .all(|result| matches!(result, Err(DeliveryFailure::Unsent)))
+    {
+        return None;
+    }
+    let kind = if connection.has_throttled {
+        ReasonKind::Throttled
+    } else {
+        ReasonKind::ConnectionLost
+    };
+    Some(Reason::new(
+        kind,
+        format!("{}: {}", connection.server, connection.failure()),
+    ))
+}
+
+/// What is recorded for each recipient after the server's replies.
+pub(super) fn outcomes(lease: &Lease, results: &[RecipientResult]) -> Vec<Outcome> {
+    let is_for_one = lease.target.is_lmtp || results.len() == 1;
+    results
+        .iter()
+        .map(|result| Some(outcome(lease, result, is_for_one)))
+        .collect()
+}
+
+fn outcome(lease: &Lease, result: &RecipientResult, is_for_one: bool) -> Result<Settlement, Failure> {
+    let connection = &lease.connection;
     match result {
         Ok(reply) => {
+            let detour = if lease.target.is_fallback {
+                "the fallback during a block; "
+            } else {
+                ""
+            };
             let reply = format!(
-                "{} ({}) replied: {reply}",
+                "{} ({detour}{}) replied: {reply}",
                 connection.server, connection.security.shown
             );
-            Some(Ok(Settlement::Delivered {
+            Ok(Settlement::Delivered {
                 reply: shortened(reply),
-            }))
+            })
         }
-        Err(why) => Some(Err(failure(connection, why, is_for_one))),
+        Err(error) => {
+            let mut failure = failure(connection, error.clone(), is_for_one);
+            // What the fallback refuses can still go directly when the block ends.
+            let has_other_way = lease.target.is_fallback && !is_for_good(failure.status);
+            if has_other_way || (failure.kind == ReasonKind::Unsupported && connection.has_deferred_ehlo()) {
+                failure.status.class = 4;
+            }
+            Err(failure)
+        }
     }
 }
 

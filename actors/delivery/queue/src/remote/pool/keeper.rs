@@ -27,7 +27,7 @@ pub struct State {
     pool: ConnectionPool,
     timer: Timer,
     quits: JoinSet<()>,
-    /// Set while the saved counts of the source addresses could not be read.
+    /// Set while what is saved about source addresses and blocks could not be read.
     is_stale: bool,
 }
 
@@ -38,7 +38,7 @@ impl Actor for PoolKeeper {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, pool: ConnectionPool) -> Result<State, ActorError> {
-        let is_stale = match pool.0.warm_up.load(&pool.0.node).await {
+        let is_stale = match pool.load().await {
             Ok(()) => false,
             // It is restarted when its node stops leading, which an outage of the database causes.
             Err(_) if pool.0.node.store.is_remote() => true,
@@ -63,7 +63,7 @@ impl Actor for PoolKeeper {
     async fn handle(ctx: &Context<Msg>, Msg::Sweep: Msg, state: &mut State) -> Result<(), ActorError> {
         while state.quits.try_join_next().is_some() {}
         if state.is_stale {
-            state.is_stale = state.pool.0.warm_up.load(&state.pool.0.node).await.is_err();
+            state.is_stale = state.pool.load().await.is_err();
         }
         if let Some(since) = Instant::now().checked_sub(IDLE_TIME) {
             state.close(since);

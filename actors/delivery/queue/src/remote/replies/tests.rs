@@ -33,6 +33,9 @@ RCPT throttle 450 4.2.1 Peak SMTP relay limit exceeded for customer.
 END throttle 550 5.4.5 Daily user sending limit exceeded.
 END throttle 550 5.7.1 Daily SMTP relay sending limit exceeded for this customer.
 END throttle 421 4.7.28 Our system has detected an unusual rate of unsolicited mail
+END wait 550 5.7.25 The IP address has no PTR record
+RCPT throttle 550 5.1.1 192.0.2.1 has sent to too many recipients this hour. IB607
+RCPT throttle 550 Ip frequency limited
 END bounce 550 5.7.26 This mail is unauthenticated
 MAIL wait 550 5.7.1 Invalid credentials for relay [192.0.2.1].
 MAIL wait 550 5.7.0 Mail relay denied [192.0.2.1].
@@ -56,7 +59,7 @@ MAIL bounce 550 5.5.0 Requested action not taken: mailbox unavailable
 
 MAIL throttle 421 4.7.0 [TSS04] Messages from 192.0.2.1 temporarily deferred
 RCPT throttle 451 4.7.1 [TS03] All messages from 192.0.2.1 will be deferred
-MAIL bounce 553 5.7.2 [TSS09] All messages from 192.0.2.1 will be permanently deferred
+MAIL wait 553 5.7.2 [TSS09] All messages from 192.0.2.1 will be permanently deferred
 END throttle 451 mta.yahoo.example Resources temporarily unavailable. Please try again later [#4.16.1].
 RCPT wait 450 User is receiving mail too quickly
 RCPT suppress 552 1 Requested mail action aborted, mailbox not found

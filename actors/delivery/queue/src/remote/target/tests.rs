@@ -18,7 +18,9 @@ fn find_unspent(settings: &str, message: u8, spent: &str) -> Result<NextHop, Unr
         signatures: b"",
         message: MessageId::new(Id::from_bytes([message; 16])),
     };
-    NextHop::find(&config, facts, &|source| source.name.as_str() == spent)
+    let servers = Ok(vec!["mx1.eu.provider.example".to_owned()]);
+    let route = crate::remote::routing::choose(&config, facts, &servers)?;
+    NextHop::find(&config, route, facts, &|source| source.name.as_str() == spent)
 }
 
 #[test]
@@ -86,4 +88,45 @@ fn routes_of_all_kinds() {
         (refused.status.class, refused.why.text.as_str()),
         (5, "not there")
     );
+}
+
+#[test]
+fn the_most_specific_route_wins() {
+    let mut settings = String::new();
+    for name in [
+        "*",
+        "mx:*.provider.example",
+        "mx:*.EU.provider.example.",
+        "mx:mx1.eu.provider.example",
+        "tenant:default",
+        "from:sender.example",
+        "from:a@sender.example",
+        "example.org",
+    ] {
+        settings += &format!("routes.'{name}' = {{ kind = 'reject', text = '{name}' }}\n");
+        assert!(
+            find(&settings, 1).is_err_and(|refused| refused.why.text == name),
+            "{name}"
+        );
+    }
+
+    for name in [
+        "mx:provider.example",
+        "mx:*.vider.example",
+        "mx:*.mx1.eu.provider.example",
+    ] {
+        assert!(
+            find(&format!("routes.'{name}'.kind = 'reject'"), 1).is_ok(),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn a_route_by_mx_keeps_the_policies_of_the_domain() {
+    let found = find(
+        "routes.'mx:*.provider.example' = { kind = 'mx', tls = 'none' }",
+        1,
+    );
+    assert!(matches!(found, Ok(NextHop::Server(target)) if !target.ignores_policies));
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jmap::utc_date;
 use jmap_server::Result;
-use message::{TenantId, Timestamp};
+use message::{TenantId, Timestamp, dsn::hide_alias_target};
 use serde_json::{Value, json};
 use store::{
     read::trail,
@@ -57,6 +57,10 @@ impl<'a> Outcomes<'a> {
             at: None,
         };
         let mut last = vec![untried; named.len()];
+        let targets = steps.iter().find_map(|(_, step)| match &step.event {
+            TrailEvent::Accepted { recipients, .. } => Some(recipients.clone()),
+            _ => None,
+        });
         for (key, step) in steps {
             let outcome = key
                 .recipient
@@ -65,6 +69,10 @@ impl<'a> Outcomes<'a> {
                 let at = Some(step.at);
                 *outcome = Outcome { delivered, reply, at };
             }
+        }
+
+        for ((outcome, target), named) in last.iter_mut().zip(targets.iter().flatten()).zip(named) {
+            outcome.reply = hide_alias_target(&outcome.reply, &target.address, named);
         }
 
         let mut sorted = Vec::from_iter(named.iter().map(String::as_str).zip(last));

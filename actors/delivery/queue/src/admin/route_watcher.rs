@@ -1,0 +1,316 @@
+//! Tries waiting mail at once when its route has changed, by a reload or over a restart.
+//!
+//! Supervised by `/` (permanent); in a cluster it runs on the leader. Nothing is lost when it dies: the digests of the routes are
+//! saved only after the mail was made due.
+
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use config::{Config, RouteConfig};
+use directory::{Directory, DirectorySnapshot};
+use message::Timestamp;
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use store::{
+    command::{Command, Settle},
+    engine::StoreError,
+    key::{SYSTEM_TENANT, trail::TRACKED},
+    propose::ProposeError,
+    read::outbound::saved_after,
+    record::{
+        reason::{Reason, ReasonKind},
+        spool::{ON_RELEASE, RecipientNumber, RecipientState, Route, SpoolRecipient},
+        trail::{Settlement, Tracked},
+    },
+    view::View,
+};
+use supervision::{Actor, ActorError, Context, Settings, boxed};
+use tokio::{task::JoinSet, time::sleep};
+
+use super::{
+    changes::{resume, scheduled},
+    selection::{Filter, QueuedMessage},
+};
+use crate::remote::routing;
+
+/// In [`TRACKED`] it precedes the digest and the name of a route.
+const PREFIX: &str = "route/";
+
+/// Stands for the settings that concern all routes. No route can have this name.
+const OUTBOUND: &str = "[outbound]";
+
+/// Lets attempts on the old routes record their failures first.
+const DELAY: Duration = Duration::from_secs(1);
+
+/// The wait after the store has failed.
+const RETRY: Duration = Duration::from_secs(30);
+
+/// Messages that are changed at the same time.
+const PART: usize = 256;
+
+/// The actor. It takes no messages.
+pub struct RouteWatcher;
+
+/// Its state.
+pub struct State {
+    context: AdminContext,
+    task: JoinSet<()>,
+}
+
+impl Actor for RouteWatcher {
+    const CLASS: &'static str = "route_watcher";
+    type Msg = ();
+    type Args = AdminContext;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<()>, context: AdminContext) -> Result<State, ActorError> {
+        let mut task = JoinSet::new();
+        task.spawn(boxed(follow(
+            context.clone(),
+            ctx.settings().shared_of(),
+            Cause::Start,
+        )));
+        Ok(State { context, task })
+    }
+
+    async fn handle(_: &Context<()>, (): (), _: &mut State) -> Result<(), ActorError> {
+        Ok(())
+    }
+
+    async fn configure(ctx: &Context<()>, _: &Settings, state: &mut State) -> Result<(), ActorError> {
+        state.task.shutdown().await;
+        state.task.spawn(boxed(follow(
+            state.context.clone(),
+            ctx.settings().shared_of(),
+            Cause::Reload,
+        )));
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Start,
+    Reload,
+}
+
+/// What has changed.
+#[derive(Clone)]
+struct Changes {
+    config: Arc<Config>,
+    /// The routes that were added, changed or removed.
+    names: BTreeSet<String>,
+    /// Whether a password or an authority may have been corrected in its file.
+    may_have_new_files: bool,
+    /// Later attempts have used the new routes.
+    at: Timestamp,
+}
+
+async fn follow(context: AdminContext, config: Arc<Config>, cause: Cause) {
+    if cause == Cause::Reload {
+        sleep(DELAY).await;
+    }
+
+    let at = context.clock.timestamp();
+    while let Err(error) = compare(&context, &config, cause, at).await {
+        tracing::warn!(target: "angarium::queue", %error, "cannot look for mail whose route has changed");
+        sleep(RETRY).await;
+    }
+}
+
+async fn compare(
+    context: &AdminContext,
+    config: &Arc<Config>,
+    cause: Cause,
+    at: Timestamp,
+) -> Result<(), Problem> {
+    let old = context.read(|store| saved_digests(&store.snapshot())).await?;
+    let new = digests(config);
+    let names = old
+        .symmetric_difference(&new)
+        .filter_map(|digest| digest.splitn(3, '/').nth(2));
+    let has_files = config.outbound.ca_file.is_some()
+        || config
+            .routes
+            .values()
+            .any(|route| route.user.is_some() || route.ca_file.is_some());
+    let changes = Changes {
+        config: Arc::clone(config),
+        names: names.map(str::to_owned).collect(),
+        may_have_new_files: has_files && cause == Cause::Reload,
+        at,
+    };
+    // At the first start there is nothing to compare with.
+    let is_first_start = old.is_empty() && cause == Cause::Start;
+    if !is_first_start && (changes.may_have_new_files || !changes.names.is_empty()) {
+        retry(context, changes).await?;
+    }
+
+    for digest in old.symmetric_difference(&new) {
+        let record = new.contains(digest).then_some(&Tracked { expires: ON_RELEASE });
+        context.save(TRACKED, SYSTEM_TENANT, digest, record).await?;
+    }
+    Ok(())
+}
+
+fn digests(config: &Config) -> BTreeSet<String> {
+    let mut digests = BTreeSet::new();
+    for (name, route) in &config.routes {
+        // Each node has its own sources, and a new leader is no new route.
+        let shared = RouteConfig {
+            sources: Vec::new(),
+            ..route.clone()
+        };
+        digests.insert(digest(name.as_ref(), &shared));
+    }
+
+    let general = (config.fallback_route(), config.outbound.ca_file.as_ref());
+    digests.insert(digest(OUTBOUND, &general));
+    digests
+}
+
+fn digest(name: &str, settings: &impl std::fmt::Debug) -> String {
+    format!(
+        "{PREFIX}{:08x}/{name}",
+        crc32fast::hash(format!("{settings:?}").as_bytes())
+    )
+}
+
+fn saved_digests(view: &View) -> Result<BTreeSet<String>, StoreError> {
+    let names = saved_after(view, &TRACKED, SYSTEM_TENANT, Some(PREFIX)).map(|row| row.map(|(name, _)| name));
+    names
+        .take_while(|name| name.as_ref().map_or(true, |name| name.starts_with(PREFIX)))
+        .collect()
+}
+
+/// Makes the concerned recipients due, and ends the pauses of their domains.
+async fn retry(context: &AdminContext, changes: Changes) -> Result<(), Problem> {
+    let mut reader = Filter::default().reader(context, None).await?;
+    let mut paused = HashSet::new();
+
+    while let Some(mut part) = reader.part(PART).await? {
+        let directory = context.service::<Directory>()?.snapshot();
+        let changes = changes.clone();
+        let read = context.node.read(move |store| {
+            let view = store.snapshot();
+            part.retain_mut(|queued| {
+                queued.retain(|queued, recipient| changes.concern(&view, &directory, queued, recipient))
+            });
+            part
+        });
+
+        let mut proposals = JoinSet::new();
+        for queued in read.await? {
+            for (number, recipient) in &queued.recipients {
+                let domains = queued
+                    .pauses
+                    .iter()
+                    .filter(|(domain, _)| recipient.route.remote_domain() == Some(domain));
+                paused.extend(domains.map(|(domain, _)| (queued.tenant, domain.clone())));
+                if let Some(command) = make_due(&queued, *number, recipient, context.clock.timestamp()) {
+                    let node = context.node.clone();
+                    proposals.spawn(boxed(async move { node.propose_until_taken(command).await }));
+                }
+            }
+        }
+        for answer in proposals.join_all().await {
+            // A rejection means that it was tried or deleted meanwhile.
+            if !matches!(answer, Err(ProposeError::Rejected(_))) {
+                answer?;
+            }
+        }
+    }
+
+    for (tenant, domain) in paused {
+        resume(context, tenant, domain).await?;
+    }
+    Ok(())
+}
+
+/// `None` if the recipient waits only for the pause of its domain.
+fn make_due(
+    queued: &QueuedMessage,
+    number: RecipientNumber,
+    recipient: &SpoolRecipient,
+    now: Timestamp,
+) -> Option<Command> {
+    if !matches!(recipient.state, RecipientState::Due(due) if due > now) {
+        return None;
+    }
+
+    Some(Command::Settle(Settle {
+        tenant: queued.tenant,
+        message: queued.id,
+        recipient: number,
+        attempt: recipient.attempts.saturating_add(1),
+        settlement: Settlement::Deferred {
+            next_due: now,
+            why: Reason::new(
+                ReasonKind::Operator,
+                "retried after a change of the configuration",
+            ),
+        },
+        route: None,
+        actor: "/routes".to_owned(),
+        accept: None,
+    }))
+}
+
+impl Changes {
+    /// Whether a recipient waits after a failure, and may now have better luck. Blocks.
+    fn concern(
+        &self,
+        view: &View,
+        directory: &DirectorySnapshot,
+        queued: &QueuedMessage,
+        recipient: &SpoolRecipient,
+    ) -> bool {
+        let (Some(domain), Some(reason)) = (recipient.route.remote_domain(), queued.reason(recipient)) else {
+            return false;
+        };
+        let is_held_back = matches!(recipient.state, RecipientState::Held { .. })
+            || recipient.awaits_release()
+            || scheduled(queued, recipient, self.at).is_some();
+        if is_held_back || queued.message.arrived > self.at || matches!(recipient.route, Route::Webhook(_)) {
+            return false;
+        }
+
+        if self.names.contains(OUTBOUND)
+            || (self.may_have_new_files && matches!(reason.kind, ReasonKind::Login | ReasonKind::Tls))
+        {
+            return true;
+        }
+
+        let sender = routing::read_sender(
+            view,
+            &self.config,
+            directory,
+            queued.tenant,
+            queued.id,
+            &queued.message,
+            recipient,
+        );
+        let tenant = directory
+            .tenants()
+            .get(&queued.tenant)
+            .map_or("", |tenant| &tenant.name);
+        for name in Config::specific_route_names(domain, &sender, tenant) {
+            if self.names.contains(&name) {
+                return true;
+            }
+            if self.config.routes.contains_key(name.as_str()) {
+                return false;
+            }
+        }
+
+        // Which MX a domain has, and whose route a message had before, is not recorded.
+        self.names.iter().any(|name| {
+            name == "*"
+                || name.starts_with("mx:")
+                || (name.starts_with("from:") && !self.config.routes.contains_key(name.as_str()))
+        })
+    }
+}

@@ -1,0 +1,200 @@
+//! Bounces that come back after another server has taken a message, as most do behind a smart host.
+//!
+//! `report` reads one, and `proof` decides whether it counts. If it does, the trail gets a further step, with its event. That
+//! happens before the bounce is delivered, and only once, so after a kill the next attempt completes it.
+
+mod proof;
+mod report;
+
+use std::time::Duration;
+
+use directory::suppressions::{is_for_good, suppress};
+use message::{MessageId, ReversePath, TenantId};
+use operation_schema::Problem;
+use runtime::node::Node;
+use search::decode::header_value;
+use store::{
+    apply::Rejected,
+    blob::BlobRef,
+    command::{Batch, ChangeOutbox, Command, Emit, OutboxChange, Receivers, Save},
+    propose::ProposeError,
+    read::{outbox::outbox, trail},
+    record::{
+        event::{Event, EventData, EventType, MessageFacts},
+        reason::{Reason, ReasonKind},
+        spool::{SpoolMessage, SpoolRecipient},
+        trail::{Headline, Settlement, TrailEvent, TrailStep},
+    },
+    store::Store,
+};
+use telemetry::QUEUE_BOUNCED;
+use tokio::time::sleep;
+
+use self::{
+    proof::{Bounce, Findings, ProvenFailure, SentMessage},
+    report::FailureReport,
+};
+use crate::attempt::shortened;
+
+/// Chunks that are read of a bounce. Its status and the returned header come first.
+const MAX_CHUNKS: u32 = 2;
+
+/// A bounce can overtake the record of the delivery. It waits for that so often, and so long each time.
+const MAX_WAITS: u32 = 5;
+const WAIT: Duration = Duration::from_millis(100);
+
+/// Whether a message has the envelope of a bounce.
+pub(crate) fn is_possible(message: &SpoolMessage) -> bool {
+    message.login.is_none()
+        && match &message.reverse_path {
+            ReversePath::Null => true,
+            ReversePath::Address(sender) => report::is_mail_system(sender),
+        }
+}
+
+/// Records the failures that a message proves. An error is only logged, because the sender must get the bounce in any case.
+pub(crate) async fn follow(
+    node: &Node,
+    tenant: TenantId,
+    id: MessageId,
+    message: &SpoolMessage,
+    recipient: &SpoolRecipient,
+    blob: &BlobRef,
+) {
+    let bounce = Bounce {
+        tenant,
+        id,
+        screening: message.screening.clone(),
+        recipient: recipient.clone(),
+    };
+    if let Err(error) = try_to_follow(node, &bounce, blob).await {
+        tracing::error!(target: "angarium::queue", message = %id, %error, "cannot record what a bounce reports");
+    }
+}
+
+async fn try_to_follow(node: &Node, bounce: &Bounce, blob: &BlobRef) -> Result<(), Problem> {
+    for _ in 0..=MAX_WAITS {
+        let copies = (bounce.clone(), blob.clone());
+        let Some(found) = node
+            .try_read(move |store| examine(store, &copies.0, &copies.1))
+            .await?
+        else {
+            break;
+        };
+
+        for failure in &found.failures {
+            record(node, bounce, &found.sent, failure).await?;
+        }
+        if !found.is_early {
+            break;
+        }
+        sleep(WAIT).await;
+    }
+    Ok(())
+}
+
+/// Blocks.
+fn examine(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<Findings>, Problem> {
+    let view = store.snapshot();
+    let Some(TrailEvent::Accepted { arrival, .. }) =
+        trail::accepted(&view, bounce.tenant, bounce.id)?.map(|step| step.event)
+    else {
+        return Ok(None);
+    };
+    // This server's own bounces are in the trail already.
+    let Some(client) = arrival.peer else {
+        return Ok(None);
+    };
+
+    let reader = store.blob_reader(bounce.tenant, blob);
+    let mut text = Vec::new();
+    for number in 0..blob.chunks.min(MAX_CHUNKS) {
+        text.extend_from_slice(&reader.chunk(number)?);
+    }
+
+    match FailureReport::parse(&text) {
+        Some(report) => bounce.prove(&view, client.ip().to_canonical(), &report),
+        None => Ok(None),
+    }
+}
+
+async fn record(
+    node: &Node,
+    bounce: &Bounce,
+    sent: &SentMessage,
+    failure: &ProvenFailure,
+) -> Result<(), Problem> {
+    let tenant = bounce.tenant;
+    let text = format!(
+        "after it was handed over, {} replied: {:.700}; reported to the sender by message {}",
+        failure.reporter, failure.reply, bounce.id
+    );
+    let reason = Reason::new(ReasonKind::Refused, shortened(text));
+    if failure.may_suppress && is_for_good(failure.status) {
+        suppress(node, tenant, &failure.address, reason.clone()).await;
+    }
+
+    let settlement = Settlement::Bounced { why: reason.clone() };
+    let step = TrailStep {
+        // Trails are sorted by time, and the clock of another node may be ahead.
+        at: node.clock.timestamp().max(failure.delivered),
+        command: None,
+        actor: String::new(),
+        event: TrailEvent::Settled(settlement.clone()),
+        headline: Headline::default(),
+    };
+    let facts = MessageFacts {
+        message: sent.id,
+        from: ReversePath::Address(sent.sender.clone()),
+        sender: sent.login,
+        to: vec![(failure.address.clone(), None)],
+        octets: sent.size,
+        appended: None,
+        settlement: Some(settlement),
+        subject: Some(header_value(&sent.subject).replace("\r\n", "")),
+        text: None,
+    };
+    let event = Event {
+        id: node.ids.id(),
+        tenant,
+        kind: EventType::MessageBounced,
+        data: EventData::Message(Box::new(facts)),
+    };
+
+    let commands = vec![
+        Command::Save(Save::later_step(tenant, failure.step, &step)?),
+        Command::Emit(Emit {
+            event,
+            to: Receivers::All,
+        }),
+    ];
+    match node.propose_until_taken(Command::Batch(Batch(commands))).await {
+        // The delivery of this bounce to another member of an alias was faster.
+        Err(ProposeError::Rejected(Rejected::Stale(_))) => return Ok(()),
+        answer => answer?,
+    }
+    QUEUE_BOUNCED.count(reason.kind.name(), 1);
+    tracing::info!(target: "angarium::message", message = %sent.id, address = %failure.address, why = %reason, "bounced later");
+    notify_clients(node, tenant, sent).await
+}
+
+/// Changes the state of the JMAP submission, if the message has one, so that its clients read the status again.
+async fn notify_clients(node: &Node, tenant: TenantId, sent: &SentMessage) -> Result<(), Problem> {
+    let Some(account) = sent.login else {
+        return Ok(());
+    };
+
+    let outbox = node
+        .try_read(move |store| outbox(&store.snapshot(), tenant, account))
+        .await?;
+    if let Some(submission) = outbox.submissions.iter().find(|it| it.message == sent.id) {
+        let change = OutboxChange::Progress(sent.id, submission.steps);
+        node.propose_until_taken(Command::ChangeOutbox(Box::new(ChangeOutbox {
+            tenant,
+            account,
+            change,
+        })))
+        .await?;
+    }
+    Ok(())
+}

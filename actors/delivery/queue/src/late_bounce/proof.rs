@@ -1,0 +1,298 @@
+//! Decides whether a bounce counts. Anybody can write one, and each recipient of a message has seen its header.
+//!
+//! So a bounce must go to the return path, return the random id of the message, and name a recipient that another server has
+//! taken. Nor may one recipient speak for another: if there were several, the bounce must come from that server's operator or
+//! from the recipient's domain, or have the queue id that the server gave to this recipient alone.
+
+use std::{net::IpAddr, ops::ControlFlow};
+
+use bytes::Bytes;
+use message::{
+    AccountId, EmailAddress, MessageId, ReversePath, TenantId, Timestamp, author_proof::recorded_results,
+    dsn::EnhancedCode,
+};
+use mx::site_of;
+use operation_schema::Problem;
+use store::{
+    key::trail::TrailKey,
+    read::trail,
+    record::{
+        spool::{RecipientNumber, Route, Screening, SpoolRecipient},
+        trail::{Settlement, TrailEvent, TrailStep},
+    },
+    view::View,
+};
+
+use super::report::{FailureReport, ReportedFailure, is_mail_system};
+use crate::bounce::original_address;
+
+/// The newest messages among which a Message-ID is looked for. There is no index of them.
+const MAX_SEARCHED: usize = 1000;
+
+/// A shorter queue id could be guessed.
+const MIN_QUEUE_ID: usize = 8;
+
+/// Smart hosts that send their bounces from another domain.
+const BOUNCE_DOMAINS: [(&str, &str); 5] = [
+    ("amazonaws.com", "amazonses.com"),
+    ("gmail.com", "google.com"),
+    ("gmail.com", "googlemail.com"),
+    ("google.com", "googlemail.com"),
+    ("office365.com", "outlook.com"),
+];
+
+/// A message from outside that may be a bounce.
+#[derive(Clone)]
+pub(super) struct Bounce {
+    pub(super) tenant: TenantId,
+    pub(super) id: MessageId,
+    pub(super) screening: Screening,
+    pub(super) recipient: SpoolRecipient,
+}
+
+/// What a bounce proves.
+pub(super) struct Findings {
+    pub(super) sent: SentMessage,
+    pub(super) failures: Vec<ProvenFailure>,
+    /// Whether it names a recipient whose first attempt is not recorded yet.
+    pub(super) is_early: bool,
+}
+
+/// The message that has bounced, from its trail.
+pub(super) struct SentMessage {
+    pub(super) id: MessageId,
+    pub(super) sender: EmailAddress,
+    pub(super) login: Option<AccountId>,
+    pub(super) size: u64,
+    pub(super) subject: Bytes,
+    recipients: Vec<EmailAddress>,
+    steps: Vec<(TrailKey, TrailStep)>,
+}
+
+/// A recipient whom the message has not reached after all.
+pub(super) struct ProvenFailure {
+    pub(super) address: EmailAddress,
+    /// The step after that of the delivery.
+    pub(super) step: TrailKey,
+    pub(super) delivered: Timestamp,
+    pub(super) reporter: IpAddr,
+    pub(super) reply: String,
+    pub(super) status: EnhancedCode,
+    pub(super) may_suppress: bool,
+}
+
+/// What the trail says about the server that has taken a message.
+struct Receipt<'t> {
+    host: &'t str,
+    address: IpAddr,
+    queue_id: Option<&'t str>,
+}
+
+impl Bounce {
+    /// `None` if it is about no message of this tenant and sender. Blocks.
+    pub(super) fn prove(
+        &self,
+        view: &View,
+        client: IpAddr,
+        report: &FailureReport,
+    ) -> Result<Option<Findings>, Problem> {
+        let Some(sent) = self
+            .find_message(view, report)?
+            .filter(|sent| self.is_for_sender(sent))
+        else {
+            return Ok(None);
+        };
+
+        let mut failures = Vec::new();
+        let mut is_early = false;
+        for (number, address) in (0..).map(RecipientNumber::new).zip(&sent.recipients) {
+            let Some(failure) = report.failure_of(address) else {
+                continue;
+            };
+            let steps = sent.steps.iter().filter(|(key, _)| key.recipient == Some(number));
+            match steps.max_by_key(|(key, _)| key.step) {
+                Some(last) => {
+                    failures.extend(self.prove_failure(client, report, &sent, address, failure, last))
+                }
+                None => is_early = true,
+            }
+        }
+        Ok(Some(Findings {
+            sent,
+            failures,
+            is_early,
+        }))
+    }
+
+    /// The first id counts: later ones are those of attached messages.
+    fn find_message(&self, view: &View, report: &FailureReport) -> Result<Option<SentMessage>, Problem> {
+        for id in &report.ids {
+            if let Some(sent) = SentMessage::read(view, self.tenant, *id)? {
+                return Ok(Some(sent));
+            }
+        }
+
+        // Some smart hosts remove our Received field.
+        let Some(wanted) = report.message_id() else {
+            return Ok(None);
+        };
+        let mut found = None;
+        let mut searched = 0;
+        trail::newest_first(view, Some(self.id), &mut |tenant, id, step| {
+            searched += 1;
+            if tenant == self.tenant && step.headline.message_id == wanted {
+                found = Some(id);
+            }
+            if found.is_some() || searched == MAX_SEARCHED {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })?;
+        found.map_or(Ok(None), |id| SentMessage::read(view, self.tenant, id))
+    }
+
+    fn is_for_sender(&self, sent: &SentMessage) -> bool {
+        let sender = sent.sender.base().lookup_key();
+        let addresses = [&self.recipient.address, &original_address(&self.recipient)];
+        addresses
+            .iter()
+            .any(|address| address.base().lookup_key() == sender)
+            || sent
+                .login
+                .is_some_and(|account| self.recipient.route == Route::Local(account))
+    }
+
+    fn prove_failure(
+        &self,
+        client: IpAddr,
+        report: &FailureReport,
+        sent: &SentMessage,
+        address: &EmailAddress,
+        failure: &ReportedFailure,
+        (key, last): &(TrailKey, TrailStep),
+    ) -> Option<ProvenFailure> {
+        let receipt = Receipt::of(last)?;
+        let is_from_server = self.is_from_server(client, report, &receipt, &sent.sender, address);
+        let has_queue_id = receipt.queue_id.is_some_and(|id| report.contains(id));
+        // A Message-ID is no secret: replies and archives repeat it.
+        let has_seen_message = report.ids.contains(&sent.id) || has_queue_id;
+        // The sender of forwarded mail knows its id too, from our reply.
+        let is_only_witness = (sent.recipients.len() == 1 && sent.login.is_some())
+            || (has_queue_id && sent.count_with_queue_id(receipt.queue_id) == 1);
+        if !has_seen_message || !(is_from_server || is_only_witness) {
+            tracing::info!(target: "angarium::queue", message = %self.id, about = %sent.id, %client, "a bounce is not proven, and changes no trail");
+            return None;
+        }
+
+        // The only recipient may be a public list, whose readers must not be able to suppress it.
+        let is_trusted = is_from_server || !self.screening.is_checked;
+        Some(ProvenFailure {
+            address: address.clone(),
+            step: TrailKey {
+                step: key.step.checked_add(1)?,
+                ..*key
+            },
+            delivered: last.at,
+            reporter: client,
+            reply: failure.reply_about(address),
+            status: failure.status(),
+            may_suppress: is_trusted && failure.is_final_recipient(address),
+        })
+    }
+
+    /// Whether the server that has taken the message has written it, or SPF or DKIM proves that server's or the recipient's domain.
+    fn is_from_server(
+        &self,
+        client: IpAddr,
+        report: &FailureReport,
+        receipt: &Receipt<'_>,
+        sender: &EmailAddress,
+        recipient: &EmailAddress,
+    ) -> bool {
+        // The users of those servers come from the same addresses, and so does everybody if the server is our gateway.
+        if !report.author.as_ref().is_none_or(is_mail_system) {
+            return false;
+        }
+        if client == receipt.address && !report.was_relayed {
+            return true;
+        }
+
+        let server = site_of(receipt.host);
+        let mut sites = vec![site_of(&recipient.domain().to_string())];
+        sites.extend(
+            BOUNCE_DOMAINS
+                .iter()
+                .filter(|(host, _)| *host == server)
+                .map(|(_, other)| (*other).to_owned()),
+        );
+        sites.push(server);
+
+        // Each customer of a provider has a postmaster.
+        let is_concerned = report.author.as_ref().is_none_or(|author| {
+            author.domain() == sender.domain() || sites.contains(&site_of(&author.domain().to_string()))
+        });
+        let passed = recorded_results(&self.screening.fields)
+            .filter(|(result, _)| matches!(*result, "spf=pass" | "dkim=pass"));
+        let mut proven = passed.filter_map(|(_, domain)| domain);
+        is_concerned && self.screening.is_checked && proven.any(|domain| sites.contains(&site_of(domain)))
+    }
+}
+
+impl SentMessage {
+    fn read(view: &View, tenant: TenantId, id: MessageId) -> Result<Option<Self>, Problem> {
+        let Some(first) = trail::accepted(view, tenant, id)? else {
+            return Ok(None);
+        };
+        let TrailEvent::Accepted {
+            arrival,
+            reverse_path: ReversePath::Address(sender),
+            recipients,
+            octets,
+            ..
+        } = first.event
+        else {
+            return Ok(None);
+        };
+
+        Ok(Some(Self {
+            id,
+            sender,
+            login: arrival.login,
+            size: octets,
+            subject: first.headline.subject,
+            recipients: recipients
+                .into_iter()
+                .map(|recipient| recipient.address)
+                .collect(),
+            steps: trail::of_message(view, tenant, id)?,
+        }))
+    }
+
+    fn count_with_queue_id(&self, queue_id: Option<&str>) -> usize {
+        let receipts = self.steps.iter().filter_map(|(_, step)| Receipt::of(step));
+        receipts.filter(|receipt| receipt.queue_id == queue_id).count()
+    }
+}
+
+impl<'t> Receipt<'t> {
+    /// Reads `host [address] (…) replied: 250 …`. `None` for other steps.
+    fn of(step: &'t TrailStep) -> Option<Self> {
+        let TrailEvent::Settled(Settlement::Delivered { reply }) = &step.event else {
+            return None;
+        };
+        let (host, rest) = reply.split_once(" [")?;
+        let (address, reply) = rest.split_once("] ")?;
+
+        // As Postfix, Exim and this server write it.
+        let after = ["queued as ", " id=", "accepted as "]
+            .iter()
+            .find_map(|words| reply.rsplit_once(words));
+        let queue_id = after.and_then(|(_, rest)| rest.split(' ').next());
+        Some(Self {
+            host,
+            address: address.parse().ok()?,
+            queue_id: queue_id.filter(|id| id.len() >= MIN_QUEUE_ID),
+        })
+    }
+}

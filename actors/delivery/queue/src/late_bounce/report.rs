@@ -1,0 +1,374 @@
+//! Reads a bounce: a delivery status notification (RFC 3464), or the older forms of Exim and qmail. Pure code.
+
+use message::{
+    EmailAddress, MessageId, Structure,
+    address::is_unfit,
+    dsn::EnhancedCode,
+    field::{split_field, split_header},
+    list::PostHeader,
+    structure::MimePart,
+};
+use search::transfer::TransferDecoder;
+use smtp::client::{ClientPhase, ReplyReader};
+use store::record::trail::MAX_TRAIL_RECIPIENTS;
+
+use crate::remote::replies::judge;
+
+/// Ids that are looked up for one bounce.
+const MAX_IDS: usize = 8;
+
+/// Bytes at the beginning of the body in which the older forms are read.
+const MAX_EXPLANATION: usize = 8 << 10;
+
+const UNKNOWN_CAUSE: EnhancedCode = EnhancedCode::new(5, 0, 0);
+
+/// What a bounce claims.
+pub(super) struct FailureReport {
+    failures: Vec<ReportedFailure>,
+    /// Ids like ours in the returned Received and Message-ID fields, from the top.
+    pub(super) ids: Vec<MessageId>,
+    /// The address in From, if it has a domain.
+    pub(super) author: Option<EmailAddress>,
+    /// Whether the server that has brought it here got it from another machine.
+    pub(super) was_relayed: bool,
+    /// The body, followed by what was encoded in it.
+    body: String,
+}
+
+/// A recipient that is said to have failed for good.
+#[derive(Default)]
+pub(super) struct ReportedFailure {
+    recipient: Option<EmailAddress>,
+    /// The address before an alias of another server.
+    original: Option<EmailAddress>,
+    status: Option<EnhancedCode>,
+    diagnosis: String,
+}
+
+impl FailureReport {
+    /// `None` if it reports no failure, as a notice of a delay or a vacation reply.
+    pub(super) fn parse(message: &[u8]) -> Option<Self> {
+        let parts = Structure::of(message).parts;
+        let (header, body) = message.split_at_checked(usize::try_from(parts.first()?.body_start).ok()?)?;
+        let mut body = String::from_utf8_lossy(body).into_owned();
+        if let Some(returned) = parts
+            .iter()
+            .find(|part| part.media.as_str().ends_with("-headers"))
+        {
+            body += &decoded(message, returned).unwrap_or_default();
+        }
+
+        // What follows the returned message belongs to it.
+        let mut own_parts = parts
+            .iter()
+            .take_while(|part| part.media.as_str() != "message/rfc822");
+        let status = own_parts.find(|part| part.media.as_str().ends_with("delivery-status"));
+        let status = status
+            .and_then(|part| decoded(message, part))
+            .filter(|fields| fields.contains('@'));
+        let author = PostHeader(header).author();
+        let failures = match status {
+            Some(status) => from_status(&status),
+            // A vacation reply has the envelope of a bounce, and any text.
+            None if author.as_ref().is_none_or(is_mail_system) => {
+                from_text(header, body.get(..body.floor_char_boundary(MAX_EXPLANATION))?)
+            }
+            None => return None,
+        };
+        if failures.is_empty() {
+            return None;
+        }
+        Some(Self {
+            failures,
+            ids: ids_in(&body),
+            author,
+            was_relayed: was_relayed(header),
+            body,
+        })
+    }
+
+    pub(super) fn failure_of(&self, address: &EmailAddress) -> Option<&ReportedFailure> {
+        self.failures.iter().find(|failure| {
+            failure.is_final_recipient(address) || is_same(failure.original.as_ref(), address)
+        })
+    }
+
+    pub(super) fn contains(&self, word: &str) -> bool {
+        self.body.contains(word)
+    }
+
+    /// That of the returned message, with its brackets.
+    pub(super) fn message_id(&self) -> Option<&str> {
+        const NAME: &str = "\nmessage-id:";
+        let start = self.body.to_ascii_lowercase().find(NAME)? + NAME.len();
+        self.body.get(start..)?.split_whitespace().next()
+    }
+}
+
+impl ReportedFailure {
+    pub(super) fn is_final_recipient(&self, address: &EmailAddress) -> bool {
+        is_same(self.recipient.as_ref().or(self.original.as_ref()), address)
+    }
+
+    /// What the same reply would have meant in a session.
+    pub(super) fn status(&self) -> EnhancedCode {
+        match ReplyReader::default().receive(format!("{}\n", self.reply()).as_bytes()) {
+            Ok((_, Some(reply))) => judge(ClientPhase::Recipient, &reply, true).status,
+            _ => UNKNOWN_CAUSE,
+        }
+    }
+
+    /// The reply, which says so if only an address behind this one has failed.
+    pub(super) fn reply_about(&self, address: &EmailAddress) -> String {
+        match &self.recipient {
+            Some(other) if !self.is_final_recipient(address) => {
+                format!("{} (for {other}, to which it leads)", self.reply())
+            }
+            _ => self.reply(),
+        }
+    }
+
+    /// The cause as one line of an SMTP reply. Many servers report 5.0.0, and have the real status only in the reply that they quote.
+    fn reply(&self) -> String {
+        let mut code = None;
+        let mut quoted_status = None;
+        let mut words = Vec::new();
+        for word in self.diagnosis.split_whitespace() {
+            let (first, rest) = word.split_once('-').unwrap_or((word, ""));
+            let number = first
+                .parse::<u16>()
+                .ok()
+                .filter(|number| (400..600).contains(number));
+            let is_code = number.is_some() && (code.is_none() || code == number);
+            code = code.or(number);
+
+            let word = if is_code { rest } else { word };
+            match word.trim_matches(['(', '#', ')']).parse::<EnhancedCode>() {
+                Ok(status) => quoted_status = quoted_status.or(Some(status)),
+                Err(_) if word.is_empty() => {}
+                Err(_) => words.push(word),
+            }
+        }
+
+        let status = quoted_status.or(self.status).unwrap_or(UNKNOWN_CAUSE);
+        let text = if words.is_empty() {
+            "the bounce gives no reason".to_owned()
+        } else {
+            words.join(" ").replace(is_unfit, "?")
+        };
+        format!("{} {status} {text:.600}", code.unwrap_or(550))
+    }
+}
+
+/// Whether an address is that of a mail server, and of none of its users.
+pub(super) fn is_mail_system(address: &EmailAddress) -> bool {
+    let name = address.local().as_str();
+    name.eq_ignore_ascii_case("mailer-daemon")
+        || name.eq_ignore_ascii_case("postmaster")
+        || name.starts_with("MicrosoftExchange329e71ec88ae4615")
+}
+
+/// Whether a Received field below ours names the IP address of a client. Content filters connect over loopback.
+fn was_relayed(header: &[u8]) -> bool {
+    let received = split_header(header)
+        .filter_map(split_field)
+        .filter(|(name, _)| name == b"received");
+    received.skip(1).any(|(_, value)| {
+        value
+            .split(|byte| *byte == b'[')
+            .skip(1)
+            .any(|rest| !rest.starts_with(b"127.0.0.1]"))
+    })
+}
+
+fn is_same(one: Option<&EmailAddress>, other: &EmailAddress) -> bool {
+    one.is_some_and(|one| one.domain() == other.domain() && one.lookup_key() == other.lookup_key())
+}
+
+fn decoded(message: &[u8], part: &MimePart) -> Option<String> {
+    let content =
+        message.get(usize::try_from(part.body_start).ok()?..usize::try_from(part.body_end).ok()?)?;
+    let mut bytes = Vec::new();
+    TransferDecoder::new(&part.encoding)?.decode(content, true, &mut bytes);
+    Some(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Each recipient has a paragraph of fields. RFC 3464 §2.3
+fn from_status(status: &str) -> Vec<ReportedFailure> {
+    let mut failures = Vec::new();
+    for paragraph in status.split("\r\n\r\n").take(MAX_TRAIL_RECIPIENTS + 1) {
+        let mut failure = ReportedFailure::default();
+        let mut has_failed = false;
+        for (name, value) in split_header(paragraph.trim_start().as_bytes()).filter_map(split_field) {
+            let value = String::from_utf8_lossy(value);
+            let first_word = value.split_whitespace().next().unwrap_or_default();
+            let without_type = value.split_once(';').map_or(&*value, |(_, rest)| rest);
+
+            // Some servers leave out the empty line between two recipients.
+            let is_next = (name == b"final-recipient" && failure.recipient.is_some())
+                || (name == b"original-recipient" && failure.original.is_some());
+            if is_next {
+                let previous = std::mem::take(&mut failure);
+                if std::mem::take(&mut has_failed) {
+                    failures.push(previous);
+                }
+            }
+            match &*name {
+                b"final-recipient" => failure.recipient = address(without_type),
+                b"original-recipient" => failure.original = address(without_type),
+                b"action" => {
+                    has_failed = ["failed", "failure", "expired"].contains(&&*first_word.to_ascii_lowercase())
+                }
+                b"status" => failure.status = first_word.parse().ok(),
+                b"diagnostic-code" => without_type.clone_into(&mut failure.diagnosis),
+                _ => {}
+            }
+        }
+        if has_failed {
+            failures.push(failure);
+        }
+    }
+    failures.truncate(MAX_TRAIL_RECIPIENTS);
+    failures
+}
+
+/// Exim names the recipients in a header field, and qmail and GMX begin a paragraph with `<address>:` for each.
+fn from_text(header: &[u8], body: &str) -> Vec<ReportedFailure> {
+    let mut names = Vec::new();
+    for (name, value) in split_header(header).filter_map(split_field) {
+        if name == b"x-failed-recipients" {
+            names.extend(
+                str::from_utf8(value)
+                    .unwrap_or_default()
+                    .split(',')
+                    .map(str::trim),
+            );
+        }
+    }
+    if let Some((explanation, _)) = body.split_once("\n--- ")
+        && !explanation.to_ascii_lowercase().contains("warning")
+        && names.is_empty()
+    {
+        names.extend(explanation.lines().filter_map(|line| {
+            line.trim_end()
+                .strip_prefix(['<', '"'])?
+                .strip_suffix(':')?
+                .strip_suffix(['>', '"'])
+        }));
+    }
+    names.truncate(MAX_TRAIL_RECIPIENTS);
+
+    let mut failures = Vec::new();
+    for name in &names {
+        // The reason follows the address, up to an empty line or the next address.
+        let (_, after) = body.split_once(name).unwrap_or_default();
+        let lines = after
+            .lines()
+            .skip(1)
+            .take(12)
+            .map(str::trim)
+            .skip_while(|line| line.is_empty());
+        let reason = Vec::from_iter(lines.take_while(|line| !line.is_empty() && !names.contains(line)));
+        failures.push(ReportedFailure {
+            recipient: address(name),
+            diagnosis: reason.join(" "),
+            ..ReportedFailure::default()
+        });
+    }
+    failures
+}
+
+fn address(text: &str) -> Option<EmailAddress> {
+    let text = text.trim().trim_matches(['<', '>']);
+    let after_route = text.strip_prefix('@').and_then(|routed| routed.split_once(':'));
+    EmailAddress::parse_utf8(after_route.map_or(text, |(_, address)| address)).ok()
+}
+
+/// Only after the word "id", so that References does not lead to an earlier message.
+fn ids_in(body: &str) -> Vec<MessageId> {
+    let words = body
+        .split(|it: char| !it.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty());
+    let labelled = words
+        .clone()
+        .zip(words.skip(1))
+        .filter(|(label, _)| label.eq_ignore_ascii_case("id"));
+    labelled
+        .filter_map(|(_, id)| id.parse().ok())
+        .take(MAX_IDS)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: &str = "01m85634d6000000000vwxnsmm";
+
+    /// The status and the reply for a@b.example.
+    fn read(text: &str) -> Option<String> {
+        let report = FailureReport::parse(text.replace('\n', "\r\n").as_bytes())?;
+        assert_eq!(report.ids[0].to_string(), ID);
+        let address = "a@b.example".parse().unwrap();
+        let failure = report.failure_of(&address)?;
+        Some(format!("{}: {}", failure.status(), failure.reply_about(&address)))
+    }
+
+    fn notification(fields: &str) -> Option<String> {
+        read(&format!(
+            "Content-Type: multipart/report; boundary=b\n\n--b\nContent-Type: message/delivery-status\n\nReporting-MTA: dns; x\n\n\
+             Final-Recipient: RFC822;<A@b.example>\n{fields}\n--b\nContent-Type: text/rfc822-headers\n\n\
+             References: <01m85634d6000000000vwxnsmn@x>\nReceived: by x\n id {ID};\n--b--\n"
+        ))
+    }
+
+    #[test]
+    fn the_quoted_reply_decides() {
+        for (diagnosis, expected) in [
+            (
+                "550-5.1.1 no such\n 550 5.1.1 user",
+                "5.1.1: 550 5.1.1 no such user",
+            ),
+            (
+                "550 5.1.1 Sender address unknown",
+                "5.1.7: 550 5.1.1 Sender address unknown",
+            ),
+            ("452 4.2.2 full", "4.2.2: 452 4.2.2 full"),
+            ("no \x1broute", "5.0.0: 550 5.0.0 no ?route"),
+        ] {
+            let fields = format!("Action: Failed\nStatus: 5.0.0 (x)\nDiagnostic-Code: smtp; {diagnosis}");
+            assert_eq!(notification(&fields).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_failure_counts() {
+        assert_eq!(
+            read(&format!(
+                "From: c@b.example\n\n<a@b.example>:\ngone\n\n--- id {ID}\n"
+            )),
+            None
+        );
+        assert!(
+            notification("Action: failed\nFinal-Recipient: rfc822; c@b.example\nAction: delayed").is_some()
+        );
+
+        for action in ["delayed", "delivered", "relayed", "expanded"] {
+            assert_eq!(notification(&format!("Action: {action}\nStatus: 5.1.1")), None);
+        }
+        assert_eq!(read(&format!("Subject: away\n\n<a@b.example>:\nid {ID}\n")), None);
+    }
+
+    #[test]
+    fn older_forms_are_read() {
+        for beginning in [
+            "X-Failed-Recipients: a@b.example,\n c@b.example\n\n  a@b.example\n    550 5.1.1 gone\n  c@b.example\n    full\n",
+            "Subject: failure\n\n<a@b.example>:\ngone (#5.1.1)\n",
+        ] {
+            assert_eq!(
+                read(&format!("{beginning}\n--- copy\n\nMessage-ID: <{ID}@x>\n")).unwrap(),
+                "5.1.1: 550 5.1.1 gone"
+            );
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! Recognises refusals of the sending address. They have no status code of their own, so their words decide. Pure code.
+
+/// A provider or a block list that removes an address on request.
+#[derive(Debug)]
+pub struct Blocker {
+    /// Its name.
+    pub name: &'static str,
+    /// Where to ask. It is never taken from a reply, which anybody can write.
+    pub page: &'static str,
+    /// Its replies have one of these, in lower case.
+    words: &'static [&'static str],
+}
+
+/// The lists come first: a provider that names one cannot remove the address itself.
+const BLOCKERS: &[Blocker] = &[
+    Blocker {
+        name: "Spamhaus",
+        page: "https://check.spamhaus.org/",
+        words: &["spamhaus"],
+    },
+    Blocker {
+        name: "SpamCop",
+        page: "https://www.spamcop.net/bl.shtml",
+        words: &["spamcop"],
+    },
+    Blocker {
+        name: "Barracuda",
+        page: "https://www.barracudacentral.org/rbl/removal-request",
+        words: &["barracuda"],
+    },
+    Blocker {
+        name: "Proofpoint",
+        page: "https://ipcheck.proofpoint.com/",
+        words: &["proofpoint"],
+    },
+    Blocker {
+        name: "Cloudmark",
+        page: "https://csi.cloudmark.com/en/reset",
+        words: &["cloudmark"],
+    },
+    Blocker {
+        name: "Abusix",
+        page: "https://lookup.abusix.com/",
+        words: &["abusix"],
+    },
+    Blocker {
+        name: "UCEPROTECT",
+        page: "https://www.uceprotect.net/en/rblcheck.php",
+        words: &["uceprotect"],
+    },
+    Blocker {
+        name: "Microsoft 365",
+        page: "https://sender.office.com/",
+        words: &[
+            "banned sending ip",
+            "traffic not accepted from this ip",
+            "sender.office.com",
+            "delist@",
+        ],
+    },
+    Blocker {
+        name: "Microsoft Outlook.com",
+        page: "https://olcsupport.office.com/",
+        words: &["(s3140)", "(s3150)", "mail.live.com"],
+    },
+    Blocker {
+        name: "Google Gmail",
+        page: "https://support.google.com/mail/contact/gmail_bulk_sender_escalation",
+        words: &[
+            "support.google.com",
+            "gsmtp",
+            "ip you're using",
+            "low reputation of the sending ip",
+            "unsolicited mail originating",
+        ],
+    },
+    Blocker {
+        name: "Yahoo",
+        page: "https://senders.yahooinc.com/contact/",
+        words: &["yahoo", "[tss", "[ts03]"],
+    },
+    Blocker {
+        name: "Apple iCloud",
+        page: "https://support.apple.com/102322",
+        words: &["support.apple.com"],
+    },
+    Blocker {
+        name: "GMX and WEB.DE",
+        page: "https://postmaster.gmx.net/en/contact",
+        words: &["gmx.", "postmaster.web.de", "nemesis esmtp"],
+    },
+    Blocker {
+        name: "Telekom",
+        page: "https://postmaster.t-online.de/",
+        words: &["t-online.de"],
+    },
+    Blocker {
+        name: "Comcast",
+        page: "https://spa.xfinity.com/report",
+        words: &["comcast"],
+    },
+    Blocker {
+        name: "AT&T",
+        page: "abuse_rbl@abuse-att.net",
+        words: &["abuse-att.net"],
+    },
+];
+
+/// Each of these means a block by itself.
+const BLOCKS: &[&str] = &[
+    "(s3140)",
+    "(s3150)",
+    "network is on our block list",
+    "banned sending ip",
+    "banned sender[",
+    "traffic not accepted from this ip",
+    "ip you're using to send",
+    "low reputation of the sending ip",
+    "permanently deferred",
+    "dnsbl-lookup",
+    "dnsbl:",
+    "spamhaus.org/query/bl",
+    "spamhaus.org/query/ip",
+    "bl.shtml",
+    "comcast block",
+    "host network not allowed",
+    "none/bad reputation",
+    "to clarify.)",
+    "mta's poor reputation",
+];
+
+/// Each of these does if the reply speaks of an IP address.
+const LISTINGS: &[&str] = &[
+    "blocked using",
+    "block list",
+    "blocklist",
+    "black list",
+    "blacklist",
+    "denylist",
+    " listed in",
+    " listed on",
+    " listed at",
+    " listed by",
+    "dnsbl",
+    " rbl ",
+    "spamhaus",
+    "host blocked",
+    "ip blocked",
+    "ip is blocked",
+    "ip address is blocked",
+    "ip address has been blocked",
+    "ip has been blocked",
+    "bad reputation",
+    "poor reputation",
+    "open proxy",
+];
+
+/// With one of these it is about a domain, the content, a recipient or a rate, or about a list that refuses the receiver's query.
+const OTHER_CAUSES: &[&str] = &[
+    "dbl",
+    "uribl",
+    "surbl",
+    "rhsbl",
+    "content",
+    "contains",
+    "a url",
+    "attachment",
+    "domain is",
+    "domain listed",
+    "sender domain",
+    "sending domain",
+    "sender address [",
+    "helo command [",
+    "by recipient",
+    "by the recipient",
+    "recipient's",
+    "user's",
+    "greylist",
+    "graylist",
+    "rate limit",
+    " spf",
+    "not listed",
+];
+
+/// Whether a refusal, with its code, is one of the address of this server.
+pub(crate) fn is_block(reply: &str) -> bool {
+    // Replies repeat the addresses of the envelope, which the sender chooses.
+    let text = sentence(reply, |word| !word.contains('@'));
+    if text.contains(" 5.1.1 ") {
+        return false;
+    }
+    if has_any(&text, BLOCKS) {
+        return true;
+    }
+    // With a 4xx code the same words ask for less mail.
+    if text.contains(" 550 ") && text.contains("originating from your ip") {
+        return true;
+    }
+
+    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric() && !matches!(it, '.' | ':'));
+    let names_address = words.any(|word| {
+        matches!(word, "ip" | "client")
+            || word
+                .trim_end_matches(['.', ':'])
+                .parse::<std::net::IpAddr>()
+                .is_ok()
+    });
+    names_address && has_any(&text, LISTINGS) && !has_any(&text, OTHER_CAUSES)
+}
+
+impl Blocker {
+    /// Who is behind a refusal, or behind the zone of a DNS list.
+    pub fn named_in(text: &str) -> Option<&'static Self> {
+        let text = sentence(text, |_| true);
+        BLOCKERS.iter().find(|blocker| has_any(&text, blocker.words))
+    }
+}
+
+fn has_any(text: &str, phrases: &[&str]) -> bool {
+    phrases.iter().any(|phrase| text.contains(phrase))
+}
+
+/// The wanted words in lower case, without the marks and status codes between the lines: a line can end anywhere in a sentence.
+fn sentence(reply: &str, is_wanted: fn(&str) -> bool) -> String {
+    let mut text = " ".to_owned();
+    for line in reply.split(" / ") {
+        let words = line
+            .split_whitespace()
+            .skip_while(|word| word.parse::<message::dsn::EnhancedCode>().is_ok());
+        for word in words.filter(|word| is_wanted(word)) {
+            text.extend([word, " "]);
+        }
+    }
+    text.to_ascii_lowercase()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_names_who_can_lift_it() {
+        for (reply, name) in [
+            (
+                "550 5.7.1 messages from [192.0.2.1] weren't sent, see our block list (S3150).",
+                "Microsoft Outlook.com",
+            ),
+            (
+                "550 5.7.606 Access denied, banned sending IP [192.0.2.1].",
+                "Microsoft 365",
+            ),
+            (
+                "550 5.7.1 due to the very low reputation of / 5.7.1 the sending IP address",
+                "Google Gmail",
+            ),
+            (
+                "553 5.7.2 [TSS09] All messages from 192.0.2.1 will be permanently deferred",
+                "Yahoo",
+            ),
+            (
+                "554 5.7.1 Client host [2001:db8::1] blocked using zen.spamhaus.org",
+                "Spamhaus",
+            ),
+            (
+                "554 gmx.net / No SMTP service / IP address is block listed.",
+                "GMX and WEB.DE",
+            ),
+            ("550 192.0.2.1 is listed at bl.example", ""),
+        ] {
+            assert!(is_block(reply), "{reply}");
+            assert_eq!(Blocker::named_in(reply).map_or("", |it| it.name), name);
+        }
+    }
+
+    #[test]
+    fn other_refusals_are_none() {
+        for reply in [
+            "550 5.7.1 [192.0.2.1] this message is likely unsolicited mail, and has been blocked",
+            "550 5.7.1 [192.0.2.1] very low reputation of the sending domain",
+            "554 5.7.1 Sender address [a@example.org] blocked using dbl.spamhaus.org; client 192.0.2.1",
+            "550 5.7.1 IP address blacklisted by recipient",
+            "550 5.7.1 the sender is on a block list",
+            "550 192.0.2.1 is not listed in the SPF record",
+            "451 4.7.1 192.0.2.1 is greylisted at this time",
+            "550 <dnsbl-lookup@example.org> is unknown",
+            "550 5.1.1 dnsbl: no such user",
+        ] {
+            assert!(!is_block(reply), "{reply}");
+        }
+    }
+}

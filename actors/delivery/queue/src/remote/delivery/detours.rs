@@ -1,0 +1,170 @@
+//! What is tried at once after a refusal: a new connection, another server of the domain, or the fallback route.
+
+use std::time::Duration;
+
+use directory::{DirectorySnapshot, suspects::is_suspect};
+use message::{ReversePath, TenantId, Timestamp};
+use smtp::client::{DeliveryFailure, RecipientResult};
+use store::{
+    record::spool::{Route, SpoolMessage},
+    view::View,
+};
+use tokio::time::timeout;
+
+use super::{Delivery, DueMail, Outcome, Progress, transaction::outcomes};
+use crate::remote::{
+    blocks::is_block,
+    connection::Connection,
+    pool::Lease,
+    replies::may_concern_connection,
+    target::{NextHop, Target},
+};
+
+/// How long other mail waits for the connection to a second server. Some domains name one that never answers.
+const OTHER_SERVER_TIME: Duration = Duration::from_secs(40);
+
+/// Whether a message may go around a block: only what a user in good standing has submitted. Junk, forwarded mail or the mail of a
+/// stolen account may have caused the block, and would get the smart host blocked too. Blocks.
+pub(super) fn may_use_fallback(
+    view: &View,
+    directory: &DirectorySnapshot,
+    tenant: TenantId,
+    message: &SpoolMessage,
+    route: &Route,
+    now: Timestamp,
+) -> bool {
+    let Some(account) = message.login else {
+        return false;
+    };
+
+    // An alias may have led the message to another tenant.
+    let tenant = directory.tenant(account).unwrap_or(tenant);
+    let is_clean = message.screening.junk.is_none() && message.screening.quarantine.is_none();
+    // A smart host takes DANE and MTA-STS out of our hands. RFC 8689 §4.2.1
+    let must_go_directly = message.options.require_tls || matches!(route, Route::Archive(_));
+    is_clean
+        && !must_go_directly
+        && !directory.is_suspended(account)
+        && matches!(is_suspect(view, tenant, account, now), Ok(false))
+}
+
+/// Whether nobody has the message, and a connection without earlier messages may do better.
+pub(super) fn needs_new_connection(results: &[RecipientResult]) -> bool {
+    let may_have_arrived = results
+        .iter()
+        .any(|result| matches!(result, Ok(_) | Err(DeliveryFailure::Unconfirmed)));
+    !may_have_arrived
+        && results.iter().any(|result| match result {
+            Err(DeliveryFailure::Unsent) => true,
+            Err(DeliveryFailure::Refused(phase, reply)) => may_concern_connection(*phase, reply),
+            _ => false,
+        })
+}
+
+/// Whether the message must be sent again to each of its recipients.
+pub(super) fn is_deferred_for_all(results: &[RecipientResult]) -> bool {
+    results.iter().all(|result| match result {
+        Err(DeliveryFailure::Unsent | DeliveryFailure::Interrupted | DeliveryFailure::Unconfirmed) => true,
+        Err(DeliveryFailure::Refused(_, reply)) => reply.code < 500,
+        _ => false,
+    })
+}
+
+/// The reply, if the message was refused for all recipients because of the address of this server.
+pub(super) fn block_in(
+    mail: &DueMail,
+    connection: &Connection,
+    results: &[RecipientResult],
+) -> Option<String> {
+    let mut block = None;
+    for result in results {
+        let reply = match result {
+            Err(DeliveryFailure::Refused(_, reply)) => reply.to_string(),
+            Err(DeliveryFailure::Unsent) => connection.failure().to_owned(),
+            _ => return None,
+        };
+        if !is_block(&reply) {
+            return None;
+        }
+        block = Some(reply);
+    }
+
+    // Servers repeat addresses, so a sender could write the words of a block into one.
+    let mut addresses = Vec::from_iter(mail.recipients.iter().map(|(_, to)| &to.address));
+    if let ReversePath::Address(sender) = &mail.return_path {
+        addresses.push(sender);
+    }
+    block.filter(|_| {
+        !addresses.iter().any(|address| {
+            address.local().as_str().contains(char::is_whitespace)
+                || is_block(&format!("ip {}", address.local()))
+        })
+    })
+}
+
+impl Delivery {
+    /// Records that a server blocks this one. Returns whether the message now has another way.
+    pub(super) async fn note_block(
+        &self,
+        mail: &DueMail,
+        target: &Target,
+        host: &str,
+        reply: &str,
+        progress: &mut Progress,
+    ) -> bool {
+        self.pool
+            .blocks()
+            .refused(&self.node, &self.config, target, host, reply)
+            .await;
+        if !matches!(target.server, mx::ServerChoice::Domain(_)) {
+            return false;
+        }
+
+        progress.was_blocked = true;
+        matches!(self.next_hop(mail, progress), Ok(NextHop::Server(next)) if next.is_fallback)
+    }
+
+    /// Offers a deferred message to one more server, and replaces the outcomes of the recipients that it takes. Its refusals do
+    /// not count: a backup MX that is set up wrongly must not return what the first server will take later. RFC 5321 §5.1
+    pub(super) async fn try_other_server(
+        &self,
+        mail: &DueMail,
+        first: Lease,
+        deferred: &mut [Outcome],
+        progress: &mut Progress,
+    ) {
+        let target = first.target.clone();
+        let avoided = first.connection.address;
+        first.end().await;
+        progress.has_tried_other_server = true;
+
+        let connecting = timeout(
+            OTHER_SERVER_TIME,
+            self.pool
+                .connect(&target, &self.config, false, false, Some(avoided)),
+        );
+        let connected = tokio::select! {
+            connected = connecting => connected,
+            () = self.draining_for(Duration::ZERO) => return,
+        };
+        let Ok(Ok(Some(mut lease))) = connected else {
+            return;
+        };
+
+        let results = self.send(mail, None, &mut lease, &mut progress.permit).await;
+        if !results.iter().any(Result::is_ok) {
+            return lease.end().await;
+        }
+
+        self.pool
+            .learn(&lease, &results, self.config.outbound.warm_up)
+            .await;
+        for (outcome, second) in deferred.iter_mut().zip(outcomes(&lease, &results)) {
+            if matches!(second, Some(Ok(_))) {
+                *outcome = second;
+            }
+        }
+        progress.has_tried_other_server = false;
+        progress.lease = Some(lease);
+    }
+}

@@ -1,0 +1,121 @@
+//! Chooses the route of a message: by the recipient's domain, the sender, the tenant, the MX records, or else `*`.
+
+use config::{Config, RouteConfig};
+use directory::DirectorySnapshot;
+use dkim::signing_domain;
+use message::{Domain, EmailAddress, LocalPart, MessageId, ReversePath, TenantId};
+use store::{
+    read::{ReadError, trail},
+    record::{
+        spool::{Route, SpoolMessage, SpoolRecipient},
+        trail::TrailEvent,
+    },
+    view::View,
+};
+
+use super::target::{RouteFacts, Unreachable};
+use crate::bounce::original_address;
+
+/// In the trail of mail that this server has written or redirected, it precedes the address for which that was done.
+pub(crate) const SENT_FOR: &str = "sent-for=";
+
+/// The primary mail servers of a domain, or why they are unknown. Empty if no setting needs them.
+pub(crate) type MailServers = Result<Vec<String>, Unreachable>;
+
+/// The route of a message. Without one it goes to the mail servers of the domain.
+///
+/// # Errors
+/// If the MX records decide, and are unknown.
+pub(crate) fn choose<'c>(
+    config: &'c Config,
+    facts: RouteFacts<'_>,
+    servers: &MailServers,
+) -> Result<Option<&'c RouteConfig>, Unreachable> {
+    if let Some(route) = config.specific_route(facts.domain, facts.sender, facts.tenant) {
+        return Ok(Some(route));
+    }
+
+    if config.routes_by_mx() {
+        let servers = servers.as_ref().map_err(Clone::clone)?;
+        if let Some(route) = servers.iter().find_map(|host| config.route_of_mx(host)) {
+            return Ok(Some(route));
+        }
+    }
+    Ok(config.routes.get("*"))
+}
+
+/// The return path with which a recipient gets a message.
+pub(crate) fn return_path(message: &SpoolMessage, route: &Route) -> ReversePath {
+    match route {
+        Route::Forward { return_path, .. } => ReversePath::Address(return_path.clone()),
+        Route::Archive(_) => ReversePath::Null,
+        _ => message.reverse_path.clone(),
+    }
+}
+
+/// The sender whose route a message in the spool takes. Blocks.
+pub(crate) fn read_sender(
+    view: &View,
+    config: &Config,
+    directory: &DirectorySnapshot,
+    tenant: TenantId,
+    id: MessageId,
+    message: &SpoolMessage,
+    recipient: &SpoolRecipient,
+) -> ReversePath {
+    let return_path = return_path(message, &recipient.route);
+    if !config.routes_by_sender() || matches!(recipient.route, Route::Archive(_)) {
+        return return_path;
+    }
+
+    let account = match message.login {
+  Some(login) => directory.address(login).cloned(),
+  None => sent_for(view, tenant, id).unwrap_or_else(|error| {
+   tracing::error!(target: "angarium::queue", message = %id, %error, "cannot read whose mail it is; its return path and signature choose its route");
+   None
+  }),
+ };
+    let alias = Some(original_address(recipient)).filter(|named| *named != recipient.address);
+    sender(config, return_path, account, &message.signatures, alias)
+}
+
+fn sent_for(view: &View, tenant: TenantId, id: MessageId) -> Result<Option<EmailAddress>, ReadError> {
+    let Some(TrailEvent::Accepted { arrival, .. }) =
+        trail::accepted(view, tenant, id)?.map(|step| step.event)
+    else {
+        return Ok(None);
+    };
+
+    // With a client, the verdicts are those of scanners.
+    let verdict = arrival.verdicts.last().filter(|_| arrival.peer.is_none());
+    Ok(verdict.and_then(|verdict| EmailAddress::parse_utf8(verdict.strip_prefix(SENT_FOR)?).ok()))
+}
+
+/// The sender whose route a message takes. `account` has submitted or caused it, and `alias` has led it to its recipient.
+pub fn sender(
+    config: &Config,
+    return_path: ReversePath,
+    account: Option<EmailAddress>,
+    signatures: &[u8],
+    alias: Option<EmailAddress>,
+) -> ReversePath {
+    if let ReversePath::Address(path) = &return_path {
+        // Only within its domain: the SPF record of another one need not allow the account's smart host.
+        let account = account.filter(|account| {
+            account.domain() == path.domain()
+                && config.has_address_route(account)
+                && !config.has_address_route(path)
+        });
+        return account.map_or(return_path, ReversePath::Address);
+    }
+
+    let with_own_route = account
+        .clone()
+        .filter(|account| config.has_address_route(account));
+    let signer = signing_domain(signatures)
+        .and_then(|domain| EmailAddress::new(LocalPart::postmaster(), Domain::Name(domain)).ok());
+    let mut candidates = [with_own_route, signer, account, alias].into_iter().flatten();
+    candidates
+        .find(|address| config.has_sender_route(address))
+        .map_or(ReversePath::Null, ReversePath::Address)
+}
