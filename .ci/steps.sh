@@ -24,6 +24,7 @@ shards           run      servers  nodes that share databases: moves, outages, t
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
 cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
+sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix
 imap             run      servers  IMAP clients
 pages            run      servers  types, ESLint, format and catalogues of the pages
 people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
@@ -254,6 +255,12 @@ step_irregular() {
     interop differential/irregular.py interop/{sendmail.py,resolvers.py,old_tls.py}
 }
 
+step_sending() {
+    need_clients
+    need_exim
+    interop differential/sending.py interop/{routes.py,outcomes.py,neighbours.py}
+}
+
 step_imap() {
     need_clients
     tests/interop/imap_clients.py "$ANGARIUM" angarium
@@ -264,6 +271,7 @@ step_clients_all() {
     need_clients
     tests/interop/imap_clients.py "$ANGARIUM"
     tests/differential/irregular.py "$ANGARIUM"
+    tests/differential/sending.py "$ANGARIUM"
     step_attacks
 }
 

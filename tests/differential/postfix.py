@@ -6,6 +6,7 @@ example.org with a few mailboxes, no relay. What was changed beside that has its
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -73,11 +74,22 @@ anvil unix - - n - 1 anvil
 postlog unix-dgram n - n - 1 postlogd
 """
 
+SMTP_CLIENT = """
+smtp unix - - n - 10 smtp
+scache unix - - n - 1 scache
+"""
+
+
+def without_overridden(settings):
+    """Postfix warns of each repeated setting, and with ten such warnings its logger waits for itself."""
+    entries = re.findall(r"^(\w+)( *=.*(?:\n[ \t].*)*)", settings, re.MULTILINE)
+    return "".join(f"{name}{value}\n" for name, value in dict(entries).items())
+
 
 class Postfix:
     """A running Postfix that takes mail for these addresses."""
 
-    def __init__(self, directory, addresses, max_message_size=50_000_000, max_recipients=100, settings=""):
+    def __init__(self, directory, addresses, max_message_size=50_000_000, max_recipients=100, settings="", sends=False):
         self.directory = pathlib.Path(directory)
         self.program = shutil.which("postfix", path=f"{os.environ.get('PATH', '')}:/usr/sbin")
         if not self.program or os.getuid() != 0:
@@ -98,8 +110,8 @@ class Postfix:
             max_recipients=max_recipients,
             settings=settings.format(directory=self.directory),
         )
-        (self.directory / "etc/main.cf").write_text(main)
-        (self.directory / "etc/master.cf").write_text(MASTER.format(port=self.port))
+        (self.directory / "etc/main.cf").write_text(without_overridden(main))
+        (self.directory / "etc/master.cf").write_text(MASTER.format(port=self.port) + (SMTP_CLIENT if sends else ""))
         self.run("start")
 
     def certify(self):
