@@ -35,14 +35,11 @@ def blocks(site, command="today"):
 
 
 def all_mail_of_an_account_takes_its_route(site):
-    site.run(f"alias add {at('sales')} {at('alice')}")
     for name in ["from:example.org", "from:alice@example.org"]:
         relay = ScriptedServer()
         site.configure(route(name, relay))
         site.send(DAVE, "receipt", sender="")
-        site.send(DAVE, "as-alias", sender="sales")
         assert arrives(relay, "receipt").sender == ""
-        arrives(relay, "as-alias")
 
         for word, action, sender in [
             ("away", 'vacation :seconds 0 "text"', DAVE),
@@ -58,6 +55,11 @@ def all_mail_of_an_account_takes_its_route(site):
 
     site.send(DAVE, "of-bob", sender="", name="bob")
     arrives(site.mx, "of-bob")
+
+    # As in Postfix, the address that the user has chosen decides.
+    site.run(f"alias add {at('sales')} {at('alice')}")
+    site.send(DAVE, "as-alias", sender="sales")
+    arrives(site.mx, "as-alias")
 
 
 def bounces_take_the_route_of_their_domain(site):

@@ -252,6 +252,7 @@ async fn plan(
         .arrival
         .login
         .and_then(|login| snapshot.address(login).cloned());
+    let account = account.filter(|_| sender == message::ReversePath::Null);
     let sender = queue::remote::routing::sender(&config, sender, account, &spooled.signatures, None);
     let route = config
         .route_of_sender(domain, &sender, &tenant)

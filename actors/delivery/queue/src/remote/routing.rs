@@ -69,12 +69,14 @@ pub(crate) fn read_sender(
     }
 
     let account = match message.login {
-  Some(login) => directory.address(login).cloned(),
-  None => sent_for(view, tenant, id).unwrap_or_else(|error| {
-   tracing::error!(target: "angarium::queue", message = %id, %error, "cannot read whose mail it is; its return path and signature choose its route");
-   None
-  }),
- };
+        // The user has chosen the return path, and the smart host of the account may refuse or replace it.
+        Some(_) if return_path != ReversePath::Null => return return_path,
+        Some(login) => directory.address(login).cloned(),
+        None => sent_for(view, tenant, id).unwrap_or_else(|error| {
+            tracing::error!(target: "angarium::queue", message = %id, %error, "cannot read the sender");
+            None
+        }),
+    };
     let alias = Some(original_address(recipient)).filter(|named| *named != recipient.address);
     sender(config, return_path, account, &message.signatures, alias)
 }
@@ -91,7 +93,8 @@ fn sent_for(view: &View, tenant: TenantId, id: MessageId) -> Result<Option<Email
     Ok(verdict.and_then(|verdict| EmailAddress::parse_utf8(verdict.strip_prefix(SENT_FOR)?).ok()))
 }
 
-/// The sender whose route a message takes. `account` has submitted or caused it, and `alias` has led it to its recipient.
+/// The sender whose route a message takes. `account` has caused it, or submitted it without a return path.
+/// `alias` has led it to its recipient.
 pub fn sender(
     config: &Config,
     return_path: ReversePath,
