@@ -74,7 +74,7 @@ def stored(server, account):
 def a_copy_has_the_envelope_and_is_never_given_up(server):
     assert "not one of the tenant's" in refused(server, "archive", "copy", ANN)
     server.shell("archive", "copy", "journal@archive.example")
-    ExternalArchive.answers[:] = [b"550 5.1.1 Unknown", b"451 4.3.0 Later", b"nonsense", None]
+    ExternalArchive.answers[:] = [b"550 5.1.1 Unknown", b"451 4.3.0 Later", b"999 nonsense", None]
     send(server, ANN, [BOB, EVE], "Copied")
     until("the copy", lambda: ExternalArchive.messages, 60)
     [(sender, copy)] = ExternalArchive.messages
