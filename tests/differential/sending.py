@@ -151,6 +151,9 @@ def compare(program, forms):
         if form.name in ("regular", "login offers:PLAIN", "backup greeting:drop"):
             assert theirs[f"good2@{domain}"] == "delivered", f"Postfix does not deliver to the form {form.name}"
         worse = [to for to in addresses(domain) if ours[to] not in (theirs[to], "bounced" if to.startswith("typo") else "delivered")]
+        # Unlike Postfix, we keep mail that the first server defers and a backup refuses: the backup may be set up wrongly.
+        if form.has_backup:
+            worse = [to for to in worse if not (to.startswith("typo") and ours[to] == "waits")]
         differences[form.name] = [f"{to.partition('@')[0]} {ours[to]}, with Postfix {theirs[to]}" for to in worse]
     return differences
 

@@ -152,6 +152,8 @@ impl Delivery {
         };
 
         let results = self.send(mail, None, &mut lease, &mut progress.permit).await;
+        // A server that refuses this message for good may well take the next one.
+        progress.has_tried_other_server = is_deferred_for_all(&results);
         if !results.iter().any(Result::is_ok) {
             return lease.end().await;
         }
@@ -164,7 +166,7 @@ impl Delivery {
                 *outcome = second;
             }
         }
-        progress.has_tried_other_server = false;
+
         progress.lease = Some(lease);
     }
 }
