@@ -37,9 +37,13 @@ section! {
         /// Networks from which the console can be used; `["0.0.0.0/0", "::/0"]` opens it to all. The API is open to all.
         console: Vec<Network> = loopback();
 
-        /// Networks of reverse proxies. They must add the address of their client to X-Forwarded-For, and set
+        /// Networks of reverse proxies. They must add the address of their client to client_header, and set
         /// X-Forwarded-Proto.
         proxies: Vec<Network> = Vec::new();
+
+        /// The header field in which these proxies name their client, such as "Forwarded", "X-Real-IP" or "CF-Connecting-IP".
+        /// They must write it in every request, or clients can choose their address.
+        client_header: String = "X-Forwarded-For".to_owned();
 
         /// The longest wait for a client: for the header of its next request, and for each 16 KiB that it sends or reads.
         timeout: Duration = MINUTE, SECOND..=HOUR;

@@ -308,7 +308,8 @@ impl Limits {
         offence.counter().count(u64::from(times));
         let policy = self.shared.policy.load();
         let points = offence.points(&policy.limits).saturating_mul(times);
-        if points == 0 || policy.is_exempt(peer) {
+        // The unspecified address stands for all clients that a proxy has not named.
+        if points == 0 || policy.is_exempt(peer) || peer.is_unspecified() {
             return None;
         }
         let now = policy.times(self.shared.clock.tick());

@@ -6,6 +6,7 @@
 
 mod activity;
 mod exchange;
+mod forwarded;
 mod socket;
 mod transport;
 

@@ -185,7 +185,10 @@ impl Header {
                 false => Err(ProxyError::Malformed("line too long")),
             };
         };
-        let line = line.get(..end).and_then(|line| line.strip_suffix(b"\r"));
+        // Health checks in shell scripts leave the CR out.
+        let line = line
+            .get(..end)
+            .map(|line| line.strip_suffix(b"\r").unwrap_or(line));
         let line = line.and_then(|line| std::str::from_utf8(line).ok());
         let header = line.and_then(parse_words);
         let header = header.ok_or(ProxyError::Malformed("line without an address"))?;

@@ -2,14 +2,12 @@
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
-use config::Network;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, BodyStream, StreamBody, combinators::UnsyncBoxBody};
 use hyper::{
@@ -25,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     GRACE, Msg, State, WebConnection,
     activity::{WatchedBody, with_time_limit},
+    forwarded::find_client,
 };
 use crate::{
     Site,
@@ -47,9 +46,6 @@ static SECURITY_HEADERS: [(HeaderName, HeaderValue); 6] = [
 const fn field(name: &'static str, value: &'static str) -> (HeaderName, HeaderValue) {
     (HeaderName::from_static(name), HeaderValue::from_static(value))
 }
-
-/// The address of a client that a proxy does not name. It is in no network but `0.0.0.0/0`.
-const UNKNOWN: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
 pub(super) fn answer(
     request: hyper::Request<Incoming>,
@@ -80,7 +76,7 @@ pub(super) fn answer(
         is_draining: state.activity.is_draining.subscribe(),
         waiting: state.activity.waiting.clone(),
     };
-    find_client(&mut request, &site.config.web.proxies);
+    find_client(&mut request, &site.config.web);
     // Boxed, or each of the futures below would have room for it as long as the handler waits.
     respond(site, Box::new(request), unread, state, actor)
 }
@@ -121,30 +117,6 @@ async fn respond(
     WEB_REQUESTS_FAILED.count(response.status().is_server_error().into());
     WEB_REQUESTS_TIME.took(began.elapsed());
     shorten(response, is_head, &state).map(|body| open.answer(body))
-}
-
-/// Replaces the address of a reverse proxy by that of its client.
-fn find_client(request: &mut Request, proxies: &[Network]) {
-    let headers = &request.head.headers;
-    let mut client = request.peer.ip().to_canonical();
-    if Network::any_contains(proxies, client) && headers.contains_key("x-forwarded-for") {
-        let lists = headers.get_all("x-forwarded-for").iter();
-        let mut hops = lists.flat_map(|list| list.to_str().unwrap_or_default().split(','));
-        // Each proxy appends its peer. What is before that of the first proxy was written by the client.
-        while Network::any_contains(proxies, client)
-            && let Some(hop) = hops.next_back()
-        {
-            client = hop.trim().parse().unwrap_or(UNKNOWN).to_canonical();
-        }
-        request.is_secure |= request.header("x-forwarded-proto") == Some("https");
-    } else if client.is_loopback() {
-        // A proxy on this machine must not make everybody a local client. By default nginx adds no field, but uses HTTP/1.0.
-        let signs = ["x-forwarded-for", "forwarded", "x-real-ip", "via"];
-        if request.head.version == Version::HTTP_10 || signs.iter().any(|name| headers.contains_key(*name)) {
-            client = UNKNOWN;
-        }
-    }
-    request.peer = SocketAddr::new(client, request.peer.port());
 }
 
 async fn handle(

@@ -53,6 +53,10 @@ fn parses_the_address_of_the_client() {
         ),
         (b"PROXY UNKNOWN\r\n".to_vec(), Some(None)),
         (long.into_bytes(), Some(None)),
+        (
+            b"PROXY TCP4 192.0.2.1 192.0.2.9 56324 25\n".to_vec(),
+            peer("192.0.2.1:56324"),
+        ),
         (block(0x21, 0x11, &four()), peer("192.0.2.1:56324")),
         (block(0x21, 0x11, &with_more), peer("192.0.2.1:56324")),
         (block(0x21, 0x21, &six()), peer("[2001:db8::1]:56324")),
@@ -78,7 +82,6 @@ fn refuses_malformed_headers() {
     for header in [
         b"EHLO client.example\r\n".to_vec(),
         b"proxy TCP4 192.0.2.1 192.0.2.9 56324 25\r\n".to_vec(),
-        b"PROXY TCP4 192.0.2.1 192.0.2.9 56324 25\n".to_vec(),
         b"PROXY TCP4 192.0.2.1 192.0.2.9 56324\r\n".to_vec(),
         b"PROXY TCP4 192.0.2.1 192.0.2.9 56324 25 1\r\n".to_vec(),
         b"PROXY TCP4  192.0.2.1 192.0.2.9 56324 25\r\n".to_vec(),
