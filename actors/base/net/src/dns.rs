@@ -3,6 +3,7 @@
 //! An answer without records means that there are none; an error, that this could not be found out. Confusing the two would
 //! send mail to the web server of a domain whose MX records are unavailable for a moment.
 
+mod authoritative;
 mod denials;
 mod servers;
 mod validator;
@@ -30,7 +31,8 @@ use hickory_resolver::{
 use message::DomainName;
 use tokio::{net::lookup_host, sync::Semaphore, time::timeout};
 
-use self::{servers::NameServers, validator::Validator};
+pub use self::authoritative::DnsZone;
+use self::{authoritative::ZoneServers, servers::NameServers, validator::Validator};
 use crate::trust::TrustRoots;
 
 /// The time for a lookup with all queries for its keys and signatures, in units of [`DnsSettings::timeout`]. Each server adds
@@ -126,6 +128,7 @@ pub struct Mx {
 enum Client {
     Validating(Box<CachingClient<Validator>>, Validator),
     Plain(CachingClient<NameServers>),
+    Authoritative(CachingClient<ZoneServers>),
 }
 
 /// Looks up DNS records. Clones share the cache. A name without records gives an empty answer, never an error.
@@ -347,6 +350,7 @@ impl Resolver {
                 match &self.client {
                     Client::Validating(client, _) => client.lookup(query.clone(), options).await,
                     Client::Plain(client) => client.lookup(query.clone(), options).await,
+                    Client::Authoritative(client) => client.lookup(query.clone(), options).await,
                 }
             };
             let permit = self.permits.acquire().await;

@@ -24,7 +24,7 @@ pub use self::{
     address::is_public,
     aws_signature::AwsCredentials,
     dial::{Socket, SocketStream, dial, dial_socket},
-    dns::{DnsAnswer, DnsError, DnsSettings, Mx, Resolver, policy_tag},
+    dns::{DnsAnswer, DnsError, DnsSettings, DnsZone, Mx, Resolver, policy_tag},
     https::{HttpsClient, HttpsError, USER_AGENT, connect as connect_http, request_url},
     openid::OpenIdProvider,
     tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, file_roots, public_roots},

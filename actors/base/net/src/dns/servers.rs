@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use super::{DnsError, DnsSettings};
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-const DNS_PORT: u16 = 53;
+pub(super) const DNS_PORT: u16 = 53;
 /// How often each server is asked while none replies.
 const ROUNDS: usize = 2;
 /// For so long, a server is asked last after another had to answer in its place.

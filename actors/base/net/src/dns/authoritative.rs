@@ -1,0 +1,189 @@
+//! Asks the name servers of a zone themselves. A resolver shows a change only after the TTL, and once it was asked for a record
+//! that is not published yet, it remembers the absence.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use futures_util::{
+    StreamExt as _,
+    future::join_all,
+    stream::{self, BoxStream},
+};
+use hickory_resolver::{
+    caching_client::CachingClient,
+    net::{DnsError as Refusal, DnsHandle, NetError, runtime::TokioRuntimeProvider},
+    proto::{
+        op::{DnsRequest, DnsRequestOptions, DnsResponse, Query, ResponseCode},
+        rr::{Name, RData, RecordType},
+    },
+};
+
+use super::{
+    Client, DnsError, DnsSettings, Resolver,
+    servers::{DNS_PORT, NameServers},
+    shown, unanswered,
+};
+use crate::is_public;
+
+/// Name servers of a zone that are asked.
+const MAX_SERVERS: usize = 8;
+/// Addresses of one of them that are tried.
+const MAX_ADDRESSES: usize = 4;
+
+/// A zone, with those of its name servers that answer for it: at least one.
+#[derive(Clone, Debug)]
+pub struct DnsZone {
+    apex: Name,
+    servers: Vec<(Box<str>, SocketAddr)>,
+}
+
+impl DnsZone {
+    /// Finds the zone that a name belongs to. Without `allow_private`, only public addresses are asked.
+    ///
+    /// # Errors
+    /// When it has no name server that answers this machine.
+    pub async fn find(settings: &DnsSettings, name: &str, allow_private: bool) -> Result<Self, DnsError> {
+        let resolver = Resolver::new(settings, false)?;
+        let (apex, hosts) = delegation(&resolver, name).await?;
+
+        let tests = hosts
+            .iter()
+            .take(MAX_SERVERS)
+            .map(|host| answering_address(&resolver, settings, &apex, host, allow_private));
+        let addresses = join_all(tests).await;
+        let servers = Vec::from_iter(
+            hosts
+                .into_iter()
+                .zip(addresses)
+                .filter_map(|(host, address)| Some((host, address?))),
+        );
+
+        if servers.is_empty() {
+            return Err(unanswered(name, "none of its name servers answers this machine"));
+        }
+        Ok(Self { apex, servers })
+    }
+
+    /// The name of each server, and the zone with only that one.
+    pub fn each_server(&self) -> impl Iterator<Item = (&str, Self)> {
+        self.servers.iter().map(|server| {
+            (
+                &*server.0,
+                Self {
+                    apex: self.apex.clone(),
+                    servers: vec![server.clone()],
+                },
+            )
+        })
+    }
+}
+
+/// The closest name with NS records below the top-level domain, and their hosts.
+async fn delegation(resolver: &Resolver, name: &str) -> Result<(Name, Vec<Box<str>>), DnsError> {
+    let mut apex = Name::from_ascii(format!("{name}.")).map_err(|error| unanswered(name, error))?;
+    while apex.num_labels() > 1 {
+        let mut answer = resolver
+            .records(apex.clone(), RecordType::NS, false, |data| match data {
+                RData::NS(host) => Some(shown(&host.0)),
+                _ => None,
+            })
+            .await?;
+
+        if answer.alias_of.is_none() && !answer.records.is_empty() {
+            answer.records.sort();
+            return Ok((apex, answer.records));
+        }
+        apex = apex.base_name();
+    }
+    Err(unanswered(name, "it has no name servers"))
+}
+
+async fn answering_address(
+    resolver: &Resolver,
+    settings: &DnsSettings,
+    apex: &Name,
+    host: &str,
+    allow_private: bool,
+) -> Option<SocketAddr> {
+    let mut addresses = resolver.addresses(host).await.ok()?.records;
+    addresses.retain(|address| allow_private || is_public(*address));
+
+    let request = DnsRequest::from_query(
+        Query::query(apex.clone(), RecordType::SOA),
+        DnsRequestOptions::default(),
+    );
+    let tests = addresses.into_iter().take(MAX_ADDRESSES).map(|address| {
+        let request = &request;
+        async move {
+            let address = SocketAddr::new(address, DNS_PORT);
+            let server = NameServers::new(&DnsSettings {
+                servers: vec![address],
+                ..settings.clone()
+            })
+            .ok()?;
+            // A network that diverts port 53 to its own resolver does not set this bit.
+            server.ask(request).await.ok()?.1.authoritative.then_some(address)
+        }
+    });
+    join_all(tests).await.into_iter().flatten().next()
+}
+
+impl Resolver {
+    /// Asks the servers of these zones for their names, and those of `settings` for all others. It does not validate.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn of_zones(settings: &DnsSettings, zones: &[DnsZone]) -> Result<Self, DnsError> {
+        let mut by_apex = Vec::new();
+        for zone in zones {
+            let servers = zone.servers.iter().map(|(_, address)| *address).collect();
+            by_apex.push((
+                zone.apex.clone(),
+                NameServers::new(&DnsSettings {
+                    servers,
+                    ..settings.clone()
+                })?,
+            ));
+        }
+
+        let servers = ZoneServers {
+            by_apex: by_apex.into(),
+            recursive: NameServers::new(settings)?,
+        };
+        Ok(Self {
+            client: Client::Authoritative(CachingClient::new(0, servers, true)),
+            ..Self::new(settings, false)?
+        })
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct ZoneServers {
+    by_apex: Arc<[(Name, NameServers)]>,
+    recursive: NameServers,
+}
+
+impl ZoneServers {
+    async fn ask(self, request: DnsRequest) -> Result<DnsResponse, NetError> {
+        let zones = self
+            .by_apex
+            .iter()
+            .filter(|(apex, _)| request.queries.iter().all(|query| apex.zone_of(query.name())));
+        if let Some((_, servers)) = zones.max_by_key(|(apex, _)| apex.num_labels()) {
+            match servers.ask(&request).await {
+                // The name is delegated to other servers.
+                Err(NetError::Dns(Refusal::ResponseCode(ResponseCode::Refused))) => {}
+                answer => return Ok(answer?.1),
+            }
+        }
+        Ok(self.recursive.ask(&request).await?.1)
+    }
+}
+
+impl DnsHandle for ZoneServers {
+    type Response = BoxStream<'static, Result<DnsResponse, NetError>>;
+    type Runtime = TokioRuntimeProvider;
+
+    fn send(&self, request: DnsRequest) -> Self::Response {
+        stream::once(self.clone().ask(request)).boxed()
+    }
+}
