@@ -8,6 +8,7 @@ mod check;
 mod cluster;
 mod commands;
 mod completion;
+mod domain_check;
 mod filter;
 mod help;
 mod import;

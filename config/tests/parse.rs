@@ -74,6 +74,7 @@ fn the_sample_has_the_defaults() {
     config.log.file = None;
     config.webhooks.ca_file = None;
     config.tenants.domain = None;
+    config.outbound.probe = None;
     config.statsd.address = None;
     config.shell.readers = None;
     (config.oauth.issuer, config.oauth.audience) = (None, None);

@@ -115,7 +115,7 @@ groups:
         for: 1m
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
-        annotations: {summary: "MX or TXT records of a domain are missing or wrong", evidence: "angarium domain check DOMAIN"}
+        annotations: {summary: "A DNS record of a domain is missing, or does not have its effect", evidence: "angarium domain check DOMAIN"}
       - alert: AngariumWebhook
         expr: angarium_alerts_level{rule="webhook"} > 0
         for: 1m
@@ -176,3 +176,9 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "A provider or a block list blocks an address of this server", evidence: "angarium today"}
+      - alert: AngariumTlsReport
+        expr: angarium_alerts_level{rule="tls_report"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "Other servers report failures of TLS", evidence: "angarium tls reports DOMAIN"}

@@ -20,10 +20,10 @@ use shell::table;
 use super::{
     arguments::{self, Invocation},
     client::{Client, Unreachable},
-    cluster, filter,
+    cluster, domain_check, filter,
     import::Files,
     input, locked, offline, password,
-    printer::Printer,
+    printer::{Printer, print},
     runtime,
 };
 use crate::{
@@ -58,6 +58,7 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
     match invocation.operation.spec.name {
         // Each run takes as long as it measures.
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
+        "domain check" if is_page => check_domain(target, invocation),
         "filter score" => perform_once(target, &filter::score(invocation)?, None),
         "filter signals" => perform_once(target, &filter::signals(invocation)?, None),
         "restore" => perform_once(
@@ -79,8 +80,22 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
 
 /// Runs an operation without printing its answer.
 pub(super) fn succeeds(target: &Installation, invocation: &Invocation) -> anyhow::Result<bool> {
-    let end = execute(target, invocation, &mut Printer::new(invocation, None))?;
-    Ok(end.exit == Exit::DONE)
+    Ok(ask(target, invocation)?.exit == Exit::DONE)
+}
+
+/// Runs an operation, and returns its answer.
+pub(super) fn ask(target: &Installation, invocation: &Invocation) -> anyhow::Result<End> {
+    execute(target, invocation, &mut Printer::new(invocation, None))
+}
+
+fn check_domain(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {
+    let end = ask(target, invocation)?;
+    let Some(serde_json::Value::Array(rows)) = &end.answer else {
+        return Printer::new(invocation, None).end(end);
+    };
+
+    print(&domain_check::summary(rows))?;
+    Ok(end.exit)
 }
 
 /// Runs the requests of `filter learn`, and prints the last answer with the number of all messages.

@@ -26,7 +26,7 @@ pub(super) const FIRST_STEPS: [(&str, &str); 7] = [
 const TASKS: [(&str, &str); 11] = [
     (
         "Run a server",
-        "setup adopt serve status today check reload setting web certificate",
+        "setup adopt serve status today check reload setting web proxy certificate",
     ),
     (
         "Accounts and addresses",
@@ -34,7 +34,7 @@ const TASKS: [(&str, &str); 11] = [
     ),
     (
         "Follow a message",
-        "find trail refusals queue trace whatif sendmail suppression dmarc",
+        "find trail refusals queue trace whatif sendmail suppression dmarc tls",
     ),
     (
         "Mailboxes, rules and spam",
@@ -147,6 +147,8 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "device" => "List, block and wipe phones that use ActiveSync",
         "directory" => "Synchronise accounts and groups with LDAP directories",
         "dmarc" => "Show the DMARC reports of other servers",
+        "tls" => "Show the TLS reports of other servers",
+        "proxy" => "Print the configuration for a reverse proxy",
         "domain" => "Manage domains, their DNS records and their DKIM keys",
         "domain branding" => "Manage the name and colour on the login page",
         "domain key" => "Manage DKIM keys",

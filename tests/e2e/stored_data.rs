@@ -4,6 +4,7 @@
 mod administration;
 mod adopted;
 mod encryption;
+mod enforced;
 mod keys;
 mod mail;
 mod passkeys;

@@ -357,7 +357,7 @@ async fn the_records_of_the_web_listener_are_checked() -> Result<()> {
     ])
     .await?;
     let states = async || -> Result<_> {
-        let rows = node.run("domain check example.org").await?;
+        let rows = node.shell().await?.ask("domain check example.org").await?.value;
         Ok(
             ["mta-sts", "autoconfig", "autodiscover", "_mta-sts"].map(|label| {
                 let mut rows = rows.as_array().unwrap().iter();

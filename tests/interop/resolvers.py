@@ -261,7 +261,7 @@ def smart_hosts_are_found_as_other_programs_find_them(world: World) -> None:
 
 def reverse_names_are_checked(world: World) -> None:
     with world.server([VALIDATING], "server.hostname=mail.plain.example") as server:
-        rows = server.shell("domain", "check", "example.org")
+        rows = server.shell("domain", "check", "example.org", status=1)
         states = {row["name"]: row["state"] for row in rows if row["type"] == "PTR"}
         assert states == {"1.2.0.192.in-addr.arpa": "published", "2.2.0.192.in-addr.arpa": "missing"}, rows
 

@@ -201,7 +201,7 @@ def a_delegate_acts_for_the_owner(server):
 def an_organizer_invites_from_its_own_alias(server):
     alias, other = "ceo@example.org", "ceo@example.net"
     server.shell("domain", "add", "example.net")
-    server.keys |= {row["name"] + ".": row["value"] for row in server.shell("domain", "check", "example.net")}
+    server.keys |= {row["name"] + ".": row["value"] for row in server.shell("domain", "check", "example.net", status=1)}
     for it in alias, other:
         server.shell("alias", "add", it, BOB)
     server.create(BOB, event("elsewhere", other, FAY))

@@ -91,11 +91,11 @@ class Server:
         # The certificate of the development profile is for the name, not for the address.
         self.tls = ssl.create_default_context(cafile=self.data / "development-certificate.pem")
 
-    def shell(self, *words, input=""):
+    def shell(self, *words, input="", status=0):
         """Runs an administration command and returns its JSON answer."""
         command = [self.program, *words, "--json", "--data", self.data]
         done = subprocess.run(command, input=input, capture_output=True, text=True, timeout=180)
-        assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
+        assert done.returncode == status, f"{words}: {done.stdout}{done.stderr}"
         return json.loads(done.stdout or "null")
 
     def end(self):

@@ -1,4 +1,4 @@
-// The side panel of a domain: its DNS records, DKIM keys, DMARC reports and addresses.
+// The side panel of a domain: its DNS records, DKIM keys, reports and addresses.
 import { Action, change } from '../shared/action';
 import { type Answer, path, type Row, withQuery } from '../shared/api';
 import { capital, count, day, plural, sentence } from '../shared/format';
@@ -9,34 +9,35 @@ import { deleteSelected, type Selected } from './list';
 
 type DnsRecord = Row<'domain_check'>;
 
-const isPublished = ({ state }: DnsRecord): boolean => state === 'published';
+const RESULTS = ['fails', 'not checked', 'works'];
 
 const recordEntry = (record: DnsRecord) => (
   <details key={`${record.name} ${record.value}`} class="entry">
     <summary>
       <b>{record.type}</b>
       <span>{record.name}</span>
-      {badge(capital(record.state), !isPublished(record) && 'warning')}
+      {badge(capital(record.result), record.result === 'fails' && 'warning')}
     </summary>
-    {record.detail && <p class="secondary">{sentence(record.detail)}</p>}
+    <p class="secondary">{sentence(`${record.check}: ${record.reason}`)}</p>
     <Copyable text={record.name} what="name" />
     <Copyable text={record.value} what="value" />
   </details>
 );
 
 function recordList(records: DnsRecord[]) {
-  const published = records.filter(isPublished);
-  const open = records.filter((record) => !isPublished(record));
-  const result = open.length
-    ? `${published.length} of ${records.length} records are published. Open the others and copy them to your DNS provider.`
-    : `All ${records.length} records are published.`;
+  const groups = RESULTS.map((result) => records.filter((record) => record.result === result));
+  const [failing, unchecked, working] = groups.map((group) => group.length);
+
+  let result = `${working} of ${records.length} records work.`;
+  if (unchecked) result += ` ${unchecked} could not be checked.`;
+  if (failing) result += ' Open those that fail to see what to do.';
 
   return (
     <>
       <div role="status">
-        <Notice level={open.length ? 'warning' : undefined}>{result}</Notice>
+        <Notice level={failing ? 'warning' : undefined}>{result}</Notice>
       </div>
-      <div>{[...open, ...published].map(recordEntry)}</div>
+      <div>{groups.flat().map(recordEntry)}</div>
     </>
   );
 }
@@ -117,6 +118,31 @@ const Reports = ({ at }: { at: string }) => (
   <Section title="DMARC reports">{loaded(useData<'dmarc_reports'>(`${at}/dmarc-reports`), reportSummary)}</Section>
 );
 
+function tlsSummary({ reports, reporters, passed, failed, failures }: Answer<'tls_reports'>) {
+  if (!reports) return <p class="muted">None in the last 30 days.</p>;
+
+  return (
+    <>
+      {facts({
+        'Last 30 days': `${plural(reports, 'report')} from ${plural(reporters.length, 'sender')}`,
+        Passed: plural(passed, 'session'),
+        Failed: plural(failed, 'session'),
+      })}
+      {failures.map(({ reporter, result, host, sessions }) => (
+        <Item
+          key={`${reporter} ${result} ${host}`}
+          title={`${result} ${host}`}
+          detail={`${plural(sessions, 'session')} from ${reporter}`}
+        />
+      ))}
+    </>
+  );
+}
+
+const TlsReports = ({ at }: { at: string }) => (
+  <Section title="TLS reports">{loaded(useData<'tls_reports'>(`${at}/tls-reports`), tlsSummary)}</Section>
+);
+
 const Addresses = ({ at, domain }: { at: string; domain: Answer<'domain_show'> }) => (
   <Section title="Addresses">
     {facts({
@@ -167,6 +193,7 @@ export function DomainDetails({ id }: Selected) {
           <Dns at={at} />
           <Keys at={at} />
           <Reports at={at} />
+          <TlsReports at={at} />
           <Branding at={at} />
           <Addresses at={at} domain={data} />
         </>

@@ -93,6 +93,10 @@ section! {
         /// recipient's provider blocks the address of this server. Add that smart host to your SPF records.
         fallback: Option<String> = None;
 
+        /// A domain elsewhere. "domain check" and the routine checks greet its mail server, to see whether port 25 is open. They
+        /// send no mail.
+        probe: Option<DomainName> = None;
+
         /// Whether domains that ask for it get a daily report about the mail that came in their name (DMARC).
         dmarc_reports: bool = true;
 

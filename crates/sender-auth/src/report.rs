@@ -1,12 +1,14 @@
 //! DMARC aggregate reports: their XML, who gets them, and reading those of others. RFC 9990
 
 mod received;
+mod tls;
 mod xml;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
 use message::{EmailAddress, Timestamp};
 pub use received::ReceivedReport;
+pub use tls::{TlsReport, TlsSessions};
 
 pub use crate::dmarc::record::report_address;
 use crate::dmarc::record::{PolicyRecord, TreeWalk};

@@ -33,6 +33,7 @@ pub mod spool;
 pub mod tenant;
 pub mod trail;
 pub mod webhook;
+pub mod zone;
 
 mod range;
 mod table;
@@ -72,6 +73,7 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         bulk::TABLES,
         directory::TABLES,
         dmarc::TABLES,
+        zone::TABLES,
         encryption::TABLES,
         expunged::TABLES,
         filter::TABLES,

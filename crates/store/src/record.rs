@@ -41,6 +41,7 @@ pub mod state;
 pub mod tenant;
 pub mod trail;
 pub mod webhook;
+pub mod zone;
 
 use bytes::{Buf as _, Bytes};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -107,6 +108,8 @@ records! {
     outbound::SourceAddress: "source address",
     dmarc::DmarcCounts: "DMARC counts",
     dmarc::DmarcDay: "DMARC reports",
+    zone::Enforcement: "enforcement",
+    zone::TlsDay: "TLS reports",
     outbound::TlsCounts: "TLS counts",
     state::TenantState: "tenant's usage",
     tenant::TenantPlan: "tenant's plan",

@@ -165,10 +165,16 @@ async fn dns_backups_certificates_and_the_disk_are_checked() -> Result<()> {
     )
     .await?;
     let report = api.post("/api/v1/today/checks", json!({})).await?.expect(200)?;
-    assert_eq!(report["checks"][2]["result"], "correct for 1 of 7 domains");
+    // The records of example.org are there, but its MX has no address.
+    assert!(
+        report["checks"][2]["result"]
+            .as_str()
+            .unwrap()
+            .starts_with("correct for 0 of 7 domains")
+    );
     assert_eq!(
         (problems(&report, "dns").len(), &report["more_problems"]),
-        (5, &json!(1))
+        (5, &json!(2))
     );
     assert!(problems(&report, "backup").is_empty());
 

@@ -14,6 +14,7 @@ import basics
 import neighbours
 import traffic
 import users
+from reports import tls_report
 from server import PASSWORD, until
 from writer import ALICE, BOB, Writer, letter
 
@@ -40,7 +41,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         writer.pack(target)
         has_features = writer.format() > 3
 
-    with_features = [adopted, cluster, encrypted, interrupted, passkeys, people, plain, preferences, sealed]
+    with_features = [adopted, cluster, encrypted, enforced, interrupted, passkeys, people, plain, preferences, sealed]
     write(program, target, with_features if has_features else [plain])
 
 
@@ -272,6 +273,19 @@ def passkeys(writer: Writer) -> None:
     basics.accounts(writer)
     writer.start(*NETWORK)
     administration.passkey(writer)
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def enforced(writer: Writer) -> None:
+    """A domain with a TLS report, and with strict policies."""
+    basics.accounts(writer)
+    writer.start(*NETWORK, "inbound.authentication=false", "web.url=https://mail.example.org")
+    writer.deliver(ALICE, tls_report("one", 1, failed=2).as_string())
+    writer.wait_for("tls reports example.org", "certificate-expired")
+    writer.run("domain enforce example.org --force")
 
     writer.note_inboxes(ALICE)
     writer.back_up()

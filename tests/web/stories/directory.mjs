@@ -14,12 +14,12 @@ story('add a domain, check its DNS, and add an account', async (tab, server) => 
   await tab.check();
   await tab.submit({ Domain: 'example.org' });
 
-  const dmarc = tab.panel.locator('details', { hasText: '_dmarc.example.org' });
-  await dmarc.getByText('Missing').click();
+  const key = tab.panel.locator('details', { hasText: /ed25519-\d+\._domainkey/ });
+  await key.getByText('Fails', { exact: true }).click();
   await tab.check();
-  server.records.set(...(await dmarc.locator('code').allTextContents()));
+  server.records.set(...(await key.locator('code').allTextContents()));
   await tab.click('Check again');
-  await tab.see('Published', dmarc);
+  await tab.see('Works', key);
 
   await tab.visit('Accounts');
   await tab.act('Add account', { Address: 'alice@example.org', Password: PASSWORD });

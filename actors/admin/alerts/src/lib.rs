@@ -5,6 +5,7 @@
 
 mod actor;
 mod blocked;
+mod domains;
 pub mod notify;
 mod people;
 mod placeholders;
@@ -120,6 +121,7 @@ enum AttentionKind {
     Memory,
     Password,
     Blocked,
+    TlsReport,
 }
 
 /// The result of a routine check.

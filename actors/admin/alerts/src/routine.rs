@@ -6,8 +6,7 @@ use std::{
     time::Duration,
 };
 
-use config::Config;
-use directory::dns::{self, DnsRow};
+use directory::dns::has_records;
 use message::{AccountId, DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
@@ -21,9 +20,10 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
+use zones::Checker;
 
 use super::{
-    Attention, AttentionKind, counted,
+    domains::DnsResult,
     notify::ledger::AlertResults,
     placeholders::{self, Examined},
     surveys::{LastBackup, Survey, SurveyResult},
@@ -61,12 +61,6 @@ pub(crate) struct CheckResults {
     pub(crate) passwords: HashMap<AccountId, Examined>,
 }
 
-#[derive(Clone)]
-pub(crate) struct DnsResult {
-    pub(crate) at: Timestamp,
-    pub(crate) problem: Option<Box<Attention>>,
-}
-
 impl Default for RoutineChecks {
     fn default() -> Self {
         Self {
@@ -75,11 +69,6 @@ impl Default for RoutineChecks {
             thread: BlockingPool::new(1),
         }
     }
-}
-
-/// A server for development or tests has no public records, and asks only a DNS server that is configured.
-pub(crate) fn checks_dns(config: &Config) -> bool {
-    config.server.profile.is_public() || !config.outbound.dns.is_empty()
 }
 
 impl RoutineChecks {
@@ -123,7 +112,7 @@ impl RoutineChecks {
         let listings = own_listings::look_up(&config).await;
         self.results().own_listings = listings.map(|listings| (listings, context.clock.timestamp()));
 
-        let tenants = if checks_dns(&config) {
+        let tenants = if has_records(&config) {
             tenants(context).await?
         } else {
             Vec::new()
@@ -131,6 +120,7 @@ impl RoutineChecks {
         self.results()
             .dns
             .retain(|tenant, _| tenants.binary_search(tenant).is_ok());
+        let checker = Checker::new(context, &config);
         for tenant in tenants {
             let mut old = self.results().dns.get(&tenant).cloned().unwrap_or_default();
             let (mut new, mut last) = (BTreeMap::new(), None);
@@ -145,11 +135,8 @@ impl RoutineChecks {
                 for domain in domains {
                     let at = context.clock.timestamp();
                     let result = match old.remove(&domain.name) {
-                        Some(old) if old.problem.is_none() && at.since(old.at) < lifetime => old,
-                        _ => DnsResult {
-                            at,
-                            problem: dns_problem(&domain.name, dns::check(domain, &config).await?),
-                        },
+                        Some(old) if !old.has_problem() && at.since(old.at) < lifetime => old,
+                        _ => DnsResult::find(context, &checker, tenant, domain).await,
                     };
                     new.insert(last.insert(domain.name.clone()).clone(), result);
                 }
@@ -163,29 +150,6 @@ impl RoutineChecks {
 async fn tenants(context: &AdminContext) -> Result<Vec<TenantId>, Problem> {
     let tenants = context.read(|store| records::tenants(&store.snapshot())).await?;
     Ok(tenants.into_iter().map(|(id, _)| id).collect())
-}
-
-/// Mail works without the SRV and CNAME records, which help to set up mail programs.
-fn dns_problem(domain: &DomainName, mut rows: Vec<DnsRow>) -> Option<Box<Attention>> {
-    rows.retain(|row| row.state != "published" && matches!(row.kind, "MX" | "TXT"));
-    let first = rows.first()?;
-    let what = match rows.iter().filter(|row| row.state != "not checked").count() {
-        0 => format!("The DNS records of {domain} cannot be looked up"),
-        wrong => format!(
-            "{domain} has {}",
-            counted(
-                wrong,
-                "missing or wrong DNS record",
-                "missing or wrong DNS records"
-            )
-        ),
-    };
-    let why = format!("The {} record of {} is {}.", first.kind, first.name, first.state);
-    Some(Box::new(
-        AttentionKind::Dns
-            .problem(what, &why, &format!("domain check {domain}"))
-            .about(domain.as_str()),
-    ))
 }
 
 pub(crate) async fn store_rounds((checks, context): (RoutineChecks, AdminContext)) {

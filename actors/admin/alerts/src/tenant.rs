@@ -11,11 +11,7 @@ use store::{
     view::View,
 };
 
-use super::{
-    AttentionKind, AttentionList, DailyReport, counted,
-    routine::{RoutineChecks, checks_dns},
-    surveys::Survey,
-};
+use super::{AttentionKind, AttentionList, DailyReport, counted, routine::RoutineChecks, surveys::Survey};
 
 /// Records that a survey reads while the caller waits.
 pub(crate) const BUDGET: usize = 2000;
@@ -248,6 +244,8 @@ fn add_dns(
 ) -> Result<(), Problem> {
     let checks = context.service::<RoutineChecks>()?;
     let (mut checked, mut wrong, mut at) = (0, 0, None);
+    let mut unchecked = std::collections::BTreeSet::new();
+    let mut enforceable = Vec::new();
     for tenant in tenants {
         let mut found = AttentionList::default();
         let results = checks.results().dns.get(&tenant.id).cloned();
@@ -256,14 +254,23 @@ fn add_dns(
             if directory::tenant_of_domain(view, &domain)? == Some(tenant.id) {
                 checked += 1;
                 at = Some(result.at.min(at.unwrap_or(result.at)));
-                result.problem.into_iter().for_each(|problem| found.add(*problem));
+                wrong += usize::from(result.has_problem());
+                for problem in result.problem.into_iter().chain(result.reported) {
+                    found.add(*problem);
+                }
+                unchecked.extend(result.unchecked);
+                if !result.enforceable.is_empty() && enforceable.len() < crate::MAX_SHOWN {
+                    enforceable.push(format!("{} for {domain}", result.enforceable.join(" and ")));
+                }
             }
         }
-        wrong += found.len();
+
         report.found.merge(found, tenant.name.as_deref());
     }
-    let result = match checked {
-        0 if !checks_dns(&context.config()) => "not checked on a server for development or tests".to_owned(),
+    let mut result = match checked {
+        0 if !::directory::dns::has_records(&context.config()) => {
+            "not checked on a server for development or tests".to_owned()
+        }
         // A result, so that the alert of the last domain ends when that is deleted.
         0 if context.service::<Directory>()?.snapshot().domains() == 0 => "no domains".to_owned(),
         0 => NOT_CHECKED.to_owned(),
@@ -273,6 +280,18 @@ fn add_dns(
             counted(checked, "domain", "domains")
         ),
     };
-    report.check("DNS", result, at, &[AttentionKind::Dns]);
+    if !unchecked.is_empty() {
+        result += &format!("; not checked: {}", Vec::from_iter(unchecked).join(", "));
+    }
+    report.check("DNS", result, at, &[AttentionKind::Dns, AttentionKind::TlsReport]);
+
+    if !enforceable.is_empty() {
+        report.check(
+            "Reports",
+            format!("clean; domain enforce can turn on {}", enforceable.join(", ")),
+            at,
+            &[],
+        );
+    }
     Ok(())
 }

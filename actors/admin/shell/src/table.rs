@@ -1,5 +1,6 @@
 //! The table of all operations, and how a request becomes a call of one.
 
+use crate::proxy::ProxyConfig;
 use access::{invitation::AccountInvite, link::WebLink, roles::*, sessions::*, tokens::*, totp::TotpReset};
 use alerts::notify::operations::*;
 use calendar_api::*;
@@ -10,7 +11,6 @@ use directory::{
     aliases::*,
     deleted::{AccountDeleted, AccountPurge, AccountUndelete},
     dkim_keys::*,
-    dns::{DomainCheck, DomainDns},
     domains::*,
     history::AccountHistory,
     lists::{members::*, settings::*},
@@ -46,7 +46,7 @@ use provisioning::{csv::*, operations::*};
 use queue::{
     admin::{changes::*, domains::QueueDomains, messages::*, trace::Trace, trail, webhook::WebhookDelete},
     moderation::*,
-    reports::received::DmarcReports,
+    reports::{received::DmarcReports, received_tls::TlsReports},
 };
 use runtime::{
     admin::{
@@ -284,9 +284,10 @@ const TABLE: &[Registered] = &[
     of::<DomainAlias>().put("/domains/{domain}/alias", DomainsWrite, Level::Tenant),
     of::<DomainRecipients>().put("/domains/{domain}/recipients", AccountsWrite, Level::Domain),
     of::<DomainCatchAll>().put("/domains/{domain}/catch-all", DomainsWrite, Level::Domain),
-    of::<DomainCheck>().get("/domains/{domain}/dns", DomainsRead, Level::Domain),
+    of::<zones::DomainCheck>().get("/domains/{domain}/dns", DomainsRead, Level::Domain),
     of::<DomainDelete>().delete("/domains/{domain}", DomainsWrite, Level::Tenant),
-    of::<DomainDns>().get("/domains/{domain}/zone", DomainsRead, Level::Domain),
+    of::<zones::DomainDns>().get("/domains/{domain}/zone", DomainsRead, Level::Domain),
+    of::<zones::DomainEnforce>().post("/domains/{domain}/enforce", DomainsWrite, Level::Domain),
     of::<DomainKeyAdd>().post("/domains/{domain}/keys", DomainsWrite, Level::Domain),
     of::<DomainKeyImport>().post("/domains/{domain}/keys/import", DomainsWrite, Level::Domain),
     of::<DomainKeyList>().get("/domains/{domain}/keys", DomainsRead, Level::Domain),
@@ -302,6 +303,8 @@ const TABLE: &[Registered] = &[
     of::<LogoSet>().put("/domains/{domain}/logo", DomainsWrite, Level::Domain),
     of::<LogoShow>().get("/domains/{domain}/logo", DomainsRead, Level::Domain).produces("image/png"),
     of::<DmarcReports>().get("/domains/{domain}/dmarc-reports", DomainsRead, Level::Domain),
+    of::<TlsReports>().get("/domains/{domain}/tls-reports", DomainsRead, Level::Domain),
+    of::<ProxyConfig>().get("/proxies/{proxy}", ServerRead, Level::Server),
     of::<AliasAdd>().post("/aliases", AccountsWrite, Level::Domain),
     of::<AliasSet>().put("/aliases/{address}", AccountsWrite, Level::Domain),
     of::<AliasMemberAdd>().post("/aliases/{address}/add-members", AccountsWrite, Level::Domain),

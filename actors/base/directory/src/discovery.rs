@@ -1,12 +1,45 @@
 //! What other servers and mail programs are told about a domain: its MTA-STS policy, and the names at which they ask.
 
-use config::{Config, Protocol, TlsMode};
+use config::{Config, MtaStsMode, Protocol, TlsMode};
+use message::TenantId;
 use net::{DnsError, Resolver};
+use operation_schema::Problem;
+use runtime::node::Node;
+use store::{
+    key::zone::ENFORCEMENTS,
+    record::{directory::Domain, zone::Enforcement},
+};
 
-/// The MTA-STS policy of every domain. RFC 8461 §3.2
+/// The MTA-STS policy of a domain that is not enforced by itself. RFC 8461 §3.2
 pub fn mta_sts_policy(config: &Config) -> String {
+    mta_sts_policy_with(config, Enforcement::default())
+}
+
+/// What `domain enforce` has set for a domain.
+pub async fn enforcement(node: &Node, tenant: TenantId, domain: &Domain) -> Result<Enforcement, Problem> {
+    let saved = node
+        .read_saved(ENFORCEMENTS, tenant, domain.name.as_str())
+        .await?;
+    Ok(saved
+        .filter(|saved| saved.domain_created == domain.created)
+        .unwrap_or_default())
+}
+
+/// The mode of a domain. With `none`, the operator withdraws the policies of all.
+pub fn mta_sts_mode(config: &Config, enforcement: Enforcement) -> MtaStsMode {
+    if enforcement.mta_sts && config.web.mta_sts == MtaStsMode::Testing {
+        return MtaStsMode::Enforce;
+    }
+    config.web.mta_sts
+}
+
+/// The MTA-STS policy of a domain.
+pub fn mta_sts_policy_with(config: &Config, enforcement: Enforcement) -> String {
     let web = &config.web;
-    let mut policy = format!("version: STSv1\r\nmode: {}\r\n", web.mta_sts);
+    let mut policy = format!(
+        "version: STSv1\r\nmode: {}\r\n",
+        mta_sts_mode(config, enforcement)
+    );
     for host in config.hostnames().into_iter().chain(&web.mta_sts_mx) {
         policy += &format!("mx: {host}\r\n");
     }

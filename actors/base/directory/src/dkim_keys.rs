@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use config::Config;
 use dkim::{Algorithm, KeyError, MessageSigner, SignatureIdentity, SigningKey};
 use message::{address::DomainName, id::TenantId, time::Timestamp};
 use operation_schema::{Problem, Spec, Time, command::TEXT};
@@ -21,7 +22,7 @@ use store::{
 };
 use tokio::sync::OnceCell;
 
-use super::{Directory, commit, find_domain, require_adoption_level};
+use super::{Directory, commit, dns, find_domain, require_adoption_level};
 
 /// Mail is signed with both: some verifiers do not know Ed25519.
 const ALGORITHMS: [Algorithm; 2] = [Algorithm::Rsa, Algorithm::Ed25519];
@@ -38,7 +39,9 @@ pub struct DomainKeys {
 pub(super) type KeyCell = Arc<OnceCell<Arc<DomainKeys>>>;
 
 impl DomainKeys {
-    fn read(domain: DomainName, stored: &[DkimKey]) -> Self {
+    /// The first usable key of each algorithm.
+    #[must_use]
+    pub fn read(domain: DomainName, stored: &[DkimKey]) -> Self {
         let mut keys: Vec<(DomainName, SigningKey)> = Vec::new();
         for DkimKey {
             selector,
@@ -86,6 +89,12 @@ impl DomainKeys {
             Some(identity) => message.seal(&identity, at),
             None => Ok(String::new()),
         }
+    }
+
+    /// Whether the key with this selector signs.
+    #[must_use]
+    pub fn signs_with(&self, selector: &DomainName) -> bool {
+        self.keys.iter().any(|(own, _)| own == selector)
     }
 
     fn sealing_identity(&self) -> Option<SignatureIdentity<'_>> {
@@ -325,6 +334,9 @@ pub struct DomainKeyRetire {
     /// Selectors of the keys, as in domain key list
     #[schemars(extend("format" = "name"))]
     selectors: Vec<Arg<DomainName>>,
+    /// Also if the keys that sign next are not in DNS, as after a theft
+    #[serde(default)]
+    force: bool,
 }
 
 impl Operation for DomainKeyRetire {
@@ -335,12 +347,17 @@ impl Operation for DomainKeyRetire {
         let name = self.domain.0;
         let selectors: Vec<DomainName> = self.selectors.into_iter().map(|selector| selector.0).collect();
         let (tenant, mut domain) = find_domain(context, &name).await?;
+        let before = DomainKeys::read(name.clone(), &domain.dkim_keys);
         for selector in &selectors {
             let place = domain.dkim_keys.iter().position(|key| key.selector == *selector);
             let place =
                 place.ok_or_else(|| Problem::not_found(format!("{name} has no DKIM key {selector}")))?;
             domain.dkim_keys.remove(place);
         }
+        if !self.force {
+            require_published_successors(&context.config(), &before, &domain.dkim_keys).await?;
+        }
+
         let shown: Vec<&str> = selectors.iter().map(DomainName::as_str).collect();
         let change = call
             .change(format!("delete the DKIM keys {} of {name}", shown.join(" ")))
@@ -367,4 +384,39 @@ impl Operation for DomainKeyRetire {
         };
         change.make(context, work).await
     }
+}
+
+/// Refuses to let a key begin to sign before all name servers have it: its signatures would fail.
+async fn require_published_successors(
+    config: &Config,
+    before: &DomainKeys,
+    remaining: &[DkimKey],
+) -> Result<(), Problem> {
+    let name = &before.domain;
+    let after = DomainKeys::read(name.clone(), remaining);
+    let successors = Vec::from_iter(
+        remaining
+            .iter()
+            .filter(|key| after.signs_with(&key.selector) && !before.signs_with(&key.selector)),
+    );
+    if successors.is_empty() || !dns::has_records(config) {
+        return Ok(());
+    }
+
+    let lookups = dns::Lookups::new(name, config).await;
+    for key in successors {
+        if let Some(row) = dns::check_key(name, key, &lookups).await
+            && row.state != "published"
+        {
+            let detail = row
+                .detail
+                .map(|detail| format!(" ({detail})"))
+                .unwrap_or_default();
+            return Err(Problem::failed(format!(
+                "the key {} would sign next, but its DNS record is {}{detail}; publish what domain dns {name} shows, or add --force",
+                key.selector, row.state
+            )));
+        }
+    }
+    Ok(())
 }

@@ -219,7 +219,7 @@ impl Connector {
     /// The resolver for domains. While the DNS server removes signatures, every signed domain would seem forged, so nothing is
     /// validated. The same goes for a private network whose DNS server does not know the root. Once signatures have arrived,
     /// nobody can turn DANE off by removing them.
-    async fn domain_dns(&self, is_private: bool) -> Result<&Resolver, DnsError> {
+    pub async fn domain_dns(&self, is_private: bool) -> Result<&Resolver, DnsError> {
         if !self.has_signatures.initialized() {
             match self.dns.check_signatures().await {
                 // Another attempt may have been faster.

@@ -34,7 +34,7 @@ pub(crate) async fn look_up(dns: &Resolver, host: &MxHost, port: u16) -> Result<
     for base in host.alias_of.iter().chain([&host.name]) {
         let answer = dns.tlsa(&base.to_str(), port).await?;
         if answer.is_secure {
-            let usable = answer.records.into_iter().filter(is_usable);
+            let usable = answer.records.into_iter().filter(is_usable_tlsa);
             return Ok(Some(Tlsa {
                 base: base.clone(),
                 usable: usable.take(MAX_RECORDS).collect(),
@@ -44,8 +44,8 @@ pub(crate) async fn look_up(dns: &Resolver, host: &MxHost, port: u16) -> Result<
     Ok(None)
 }
 
-/// PKIX-TA(0) and PKIX-EE(1) have no meaning for SMTP (§3.1.3).
-fn is_usable(record: &TLSA) -> bool {
+/// Whether senders use a TLSA record. PKIX-TA(0) and PKIX-EE(1) have no meaning for SMTP (§3.1.3).
+pub fn is_usable_tlsa(record: &TLSA) -> bool {
     matches!(record.cert_usage, CertUsage::DaneTa | CertUsage::DaneEe)
         && matches!(record.selector, Selector::Full | Selector::Spki)
         && match record.matching {

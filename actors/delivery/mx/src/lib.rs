@@ -24,6 +24,7 @@ pub use self::{
     connect::{
         AttemptSettings, ConnectAttempt, Connector, HostError, HostFailure, OpenSocket, ServerChoice, site_of,
     },
+    dane::is_usable_tlsa,
     maildir::{Maildir, write_file},
     mta_sts::{MtaSts, StsLookup, StsMode, StsPolicy, announced_id},
     route::{RouteError, RouteRules},

@@ -257,7 +257,8 @@ impl MtaSts {
         }
     }
 
-    async fn fetch(
+    /// Fetches the policy that is announced with `id`, and does not keep it.
+    pub async fn fetch(
         &self,
         dns: &Resolver,
         domain: &DomainName,

@@ -15,6 +15,7 @@ mod connection;
 mod delivery;
 pub mod direct;
 pub mod pool;
+pub mod probe;
 pub(crate) mod replies;
 pub mod routing;
 mod shaping;

@@ -8,6 +8,7 @@
 
 pub mod dmarc;
 pub mod received;
+pub mod received_tls;
 pub mod tls;
 
 use std::{marker::PhantomData, sync::Arc, time::Duration};

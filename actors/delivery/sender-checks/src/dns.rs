@@ -61,6 +61,19 @@ impl LazyResolver {
 
 impl Dns for TimedDns<'_> {
     async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
+        let dns = SenderDns(self.resolver.get().ok_or(DnsFailure)?);
+        let answer = timeout_at(self.deadline, dns.lookup(name, kind))
+            .await
+            .unwrap_or(Err(DnsFailure));
+        answer.inspect_err(|_| INBOUND_LOOKUPS_FAILED.count(1))
+    }
+}
+
+/// Lets SPF, DKIM and DMARC use any resolver.
+pub struct SenderDns<'r>(pub &'r Resolver);
+
+impl Dns for SenderDns<'_> {
+    async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
         let Ok(labels) = Name::from_labels(name.split('.').map(str::as_bytes)) else {
             // Such a name cannot exist.
             return Ok(None);
@@ -73,15 +86,11 @@ impl Dns for TimedDns<'_> {
             RecordType::Ptr => rr::RecordType::PTR,
         };
         let read = |data: &RData| record(data).filter(|_| data.record_type() == kind);
-        let lookup = self
-            .resolver
-            .get()
-            .ok_or(DnsFailure)?
-            .records(labels, kind, false, read);
-        let Ok(Ok(answer)) = timeout_at(self.deadline, lookup).await else {
-            INBOUND_LOOKUPS_FAILED.count(1);
-            return Err(DnsFailure);
-        };
+        let answer = self
+            .0
+            .records(labels, kind, false, read)
+            .await
+            .map_err(|_| DnsFailure)?;
         Ok(answer.name_exists.then(|| answer.records.into()))
     }
 }

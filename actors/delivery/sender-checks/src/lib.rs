@@ -33,6 +33,7 @@ use telemetry::{
 
 use self::{dns::LazyResolver, policy::FailedCheck, reputation::Reputation};
 pub use self::{
+    dns::SenderDns,
     dns_lists::{ListFault, faulty_lists},
     findings::Findings,
     header::HeaderCleaner,

@@ -24,8 +24,11 @@ pub async fn challenge(site: &Site, request: Request) -> Result<Response, Proble
 /// The policy of the domain in the host name. RFC 8461 §3.2
 pub(crate) async fn mta_sts(site: &Site, request: &Request) -> Result<Response, Problem> {
     let host = request.host();
-    local_domain(site, host.strip_prefix("mta-sts.").unwrap_or_default()).await?;
-    let policy = directory::discovery::mta_sts_policy(&site.config);
+    let name = local_domain(site, host.strip_prefix("mta-sts.").unwrap_or_default()).await?;
+    let (tenant, domain) = directory::find_domain(&site.admin, &name).await?;
+
+    let enforcement = directory::discovery::enforcement(&site.admin, tenant, &domain).await?;
+    let policy = directory::discovery::mta_sts_policy_with(&site.config, enforcement);
     Ok(http::whole(StatusCode::OK, "text/plain", policy.into()))
 }
 

@@ -22,7 +22,9 @@ use supervision::{Actor, ActorError, Context, Settings, boxed};
 use tokio::task::JoinSet;
 
 pub use self::{
-    operations::{CertificateList, CertificateRenew, CertificateRollKey, CertificateRow, certificates},
+    operations::{
+        CertificateList, CertificateRenew, CertificateRollKey, CertificateRow, certificates, tlsa_records,
+    },
     renewal::Renewals,
 };
 

@@ -159,7 +159,8 @@ impl Operation for CertificateRenew {
                     (record.renew_at, record.next_attempt) = (None, Timestamp::EPOCH)
                 })
                 .await?;
-            renewals.absent().remove(&name);
+            // The records of the other names were probably published, too.
+            renewals.absent().clear();
             renewals.wake();
             Ok(vec!["certificate list shows the result in a moment".to_owned()].into())
         };
@@ -205,4 +206,32 @@ impl Operation for CertificateRollKey {
         };
         change.make(context, work).await
     }
+}
+
+/// The TLSA records of a host: for its key, and for one that is to replace it. None for the self-signed certificate that it has
+/// until its first order succeeds.
+///
+/// # Errors
+/// When the server is not running, or the store cannot be read.
+pub async fn tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<String>, Problem> {
+    for (certificate, is_own) in inventory::files(context)? {
+        if !is_own && certificate.covers(host) {
+            return Ok(Vec::from_iter(
+                CertificateRow::of(&certificate, "file", context.clock.timestamp()).tlsa,
+            ));
+        }
+    }
+
+    let record = context
+        .of_tenant(None)
+        .read_saved(ACME_CERTIFICATES, SYSTEM_TENANT, host)
+        .await?;
+    let Some(record) = record.filter(|_| inventory::installed(context, host).is_some()) else {
+        return Ok(Vec::new());
+    };
+    Ok([record.key]
+        .into_iter()
+        .chain(record.next_key)
+        .filter_map(|key| tlsa_of_key(&key))
+        .collect())
 }

@@ -5,7 +5,11 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use aws_lc_rs::digest::{SHA256, digest};
 use connection::tls::Certificate;
-use directory::{Directory, discovery::targets, dns::resolver};
+use directory::{
+    Directory,
+    discovery::targets,
+    dns::{Lookups, resolver},
+};
 use futures_util::future::join_all;
 use message::time::Timestamp;
 use operation_schema::Problem;
@@ -220,7 +224,8 @@ impl Renewer {
             return Ok(false);
         }
         let config = self.context.config();
-        let resolver = resolver(&config)?;
+        let domain = name.split_once('.').map_or(name, |(_, domain)| domain).parse()?;
+        let resolver = Lookups::new(&domain, &config).await?.any;
         for host in inventory::hosts(&config) {
             if targets(&resolver, name, &host)
                 .await

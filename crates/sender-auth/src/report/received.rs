@@ -13,7 +13,7 @@ use crate::{dmarc::author_domain, dns::normal_name};
 /// Octets of a decompressed report: about 15,000 records.
 const MAX_XML: usize = 8 << 20;
 /// Characters that are kept of an id.
-const MAX_ID: usize = 128;
+pub(super) const MAX_ID: usize = 128;
 /// Octets of a message in which its subject or the name of its file is expected.
 const BEGINNING: usize = 16 << 10;
 
@@ -33,22 +33,24 @@ pub struct ReceivedReport {
 }
 
 impl ReceivedReport {
-    /// Whether a message that begins with these octets may have one.
+    /// Whether a message that begins with these octets may have one, or a report about TLS.
     pub fn is_possible(beginning: &[u8]) -> bool {
-        static SIGNS: LazyLock<[memmem::Finder<'_>; 3]> =
-            LazyLock::new(|| ["Report Domain:", "Report domain:", ".xml.gz"].map(memmem::Finder::new));
+        static SIGNS: LazyLock<[memmem::Finder<'_>; 4]> = LazyLock::new(|| {
+            [
+                "Report Domain:",
+                "Report domain:",
+                ".xml.gz",
+                "application/tlsrpt",
+            ]
+            .map(memmem::Finder::new)
+        });
         let beginning = beginning.get(..BEGINNING).unwrap_or(beginning);
         SIGNS.iter().any(|sign| sign.find(beginning).is_some())
     }
 
     /// Reads the first file of a message: gzip, zip or plain XML. The error says why it has no report.
     pub fn parse(message: &[u8]) -> Result<Self, &'static str> {
-        let fields = split_header(message).take_while(|field| !field.starts_with(b"\r\n"));
-        let from = fields.filter_map(split_field).filter(|(name, _)| name == b"from");
-        let from: Vec<_> = from.map(|(_, value)| value).collect();
-        let reporter = author_domain(&from).ok_or("it has no single author")?;
-        let file = attachment(message).ok_or("it has no file")?;
-        let text = unpack(&file).ok_or("its file is damaged or too large")?;
+        let (reporter, text) = reporter_and_file(message)?;
         Self::from_xml(reporter, &String::from_utf8_lossy(&text)).ok_or("its file is not a valid report")
     }
 
@@ -85,6 +87,17 @@ impl ReceivedReport {
         })?;
         (!report.id.is_empty() && !report.domain.is_empty()).then_some(report)
     }
+}
+
+/// The domain in From, and the first file of a message, unpacked.
+pub(super) fn reporter_and_file(message: &[u8]) -> Result<(String, Vec<u8>), &'static str> {
+    let fields = split_header(message).take_while(|field| !field.starts_with(b"\r\n"));
+    let from = fields.filter_map(split_field).filter(|(name, _)| name == b"from");
+    let from: Vec<_> = from.map(|(_, value)| value).collect();
+    let reporter = author_domain(&from).ok_or("it has no single author")?;
+
+    let file = attachment(message).ok_or("it has no file")?;
+    Ok((reporter, unpack(&file).ok_or("its file is damaged or too large")?))
 }
 
 fn attachment(message: &[u8]) -> Option<Vec<u8>> {

@@ -71,7 +71,7 @@ rules! {
     Backup, "backup", Object, ServerRead, "audit show RECEIPT", "The last backup has failed or is older than 8 days, or there is none";
     Tenant, "tenant", Tenant, TenantsRead, "tenant show TENANT", "A tenant has used 80 % of a limit";
     Mailbox, "mailbox", Object, AccountsRead, "account show ACCOUNT", "An account has used 90 % of its quota";
-    Dns, "dns", Object, DomainsRead, "domain check DOMAIN", "MX or TXT records of a domain are missing or wrong";
+    Dns, "dns", Object, DomainsRead, "domain check DOMAIN", "A DNS record of a domain is missing, or does not have its effect";
     Webhook, "webhook", Object, WebhooksRead, "webhook show ID", "A webhook is disabled, or its events are on hold";
     PendingDomain, "pending_domain", Object, DomainsRead, "domain pending", "A domain is not verified yet";
     Notify, "notify", Object, ServerRead, "alert list", "Alerts or the heartbeat cannot be sent";
@@ -82,6 +82,7 @@ rules! {
     Memory, "memory", Node, ServerRead, "today", "The memory is nearly used up, and connections are refused";
     Password, "password", Tenant, PasswordsWrite, "today", "An account has a placeholder as its password";
     Blocked, "blocked", ObjectOfAnyNode, ServerRead, "today", "A provider or a block list blocks an address of this server";
+    TlsReport, "tls_report", Object, DomainsRead, "tls reports DOMAIN", "Other servers report failures of TLS";
 }
 
 impl AlertRule {

@@ -195,6 +195,8 @@ struct Findings {
     junk: Option<String>,
     /// Of the built-in signals, if it was examined.
     points: Option<Points>,
+    /// Whether it goes to the folder for reports, in place of the INBOX.
+    is_report: bool,
 }
 
 /// What an attempt has learned from rejected commands.
@@ -382,7 +384,8 @@ impl State {
         ]
         .concat();
         let has_scripts = directory.has_scripts(account) || directory.runs_global_scripts();
-        let needs_filter = prefix.len() > MAX_PREFIX_OCTETS || findings.junk.is_some() || has_scripts;
+        let needs_filter =
+            prefix.len() > MAX_PREFIX_OCTETS || findings.junk.is_some() || findings.is_report || has_scripts;
         if needs_filter {
             return Box::pin(self.filter(attempt, account, findings)).await;
         }

@@ -180,7 +180,7 @@ impl Connection {
     }
 
     /// Begins a session.
-    async fn greet(
+    pub(super) async fn greet(
         tls: &TlsClient,
         mut settings: ClientSettings,
         mechanism: Option<&str>,

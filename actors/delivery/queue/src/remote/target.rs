@@ -253,7 +253,7 @@ fn choose_source(
 }
 
 impl Target {
-    fn new(
+    pub(super) fn new(
         config: &Config,
         route: Option<&RouteConfig>,
         facts: RouteFacts<'_>,

@@ -14,7 +14,7 @@ use runtime::{
     node::Node,
 };
 use schemars::JsonSchema;
-use sender_auth::report::ReceivedReport;
+use sender_auth::report::{ReceivedReport, TlsReport};
 use serde::{Deserialize, Serialize};
 use store::{
     apply::Rejected,
@@ -27,10 +27,10 @@ use store::{
     store::Store,
 };
 
-use super::{DAY, counts_name};
+use super::{DAY, counts_name, received_tls};
 
 /// Days before today whose reports are kept.
-const KEPT_DAYS: u64 = 30;
+pub(super) const KEPT_DAYS: u64 = 30;
 /// Octets of a mail with a report.
 const MAX_MAIL_OCTETS: u64 = 4 << 20;
 /// Reports about one domain and day. They must fit into a record of the store.
@@ -40,26 +40,70 @@ const MAX_PER_REPORTER: usize = 20;
 /// Addresses that are listed; the others are added up.
 const MAX_SOURCES: usize = 40;
 
-type NotKept = Box<dyn Error + Send + Sync>;
+pub(crate) type NotKept = Box<dyn Error + Send + Sync>;
 
-/// Reads the report in a message, and keeps its summary for the tenant of the domain. A repeated report is counted once.
-pub(crate) async fn read_report(node: &Node, tenant: TenantId, blob: BlobRef) -> Result<(), NotKept> {
-    let parse = move |store: &Store| -> Result<_, NotKept> {
-        Ok(ReceivedReport::parse(
-            &store.blob_reader(tenant, &blob).whole(MAX_MAIL_OCTETS)?,
-        )?)
-    };
-    keep(node, node.read(parse).await??).await
+/// A report of another server.
+pub(crate) enum Report {
+    Dmarc(ReceivedReport),
+    Tls(TlsReport),
+}
+
+impl Report {
+    /// Reads the report in a message.
+    pub(crate) async fn read(node: &Node, tenant: TenantId, blob: BlobRef) -> Result<Self, NotKept> {
+        node.read(move |store| -> Result<Self, NotKept> {
+            let message = store.blob_reader(tenant, &blob).whole(MAX_MAIL_OCTETS)?;
+            if !ReceivedReport::is_possible(&message) {
+                return Err("it is no report".into());
+            }
+
+            match ReceivedReport::parse(&message) {
+                Ok(report) => Ok(Self::Dmarc(report)),
+                Err(_) => Ok(Self::Tls(TlsReport::parse(&message)?)),
+            }
+        })
+        .await?
+    }
+
+    /// Keeps its summary for the tenant of the domain. A repeated report is counted once.
+    pub(crate) async fn keep(self, node: &Node) -> Result<(), NotKept> {
+        match self {
+            Self::Dmarc(report) => keep(node, report).await,
+            Self::Tls(report) => received_tls::keep(node, report).await,
+        }
+    }
+}
+
+/// The days whose reports are kept, or only today and so many before it.
+pub(super) fn kept_days(node: &Node, days: Option<u32>) -> std::ops::RangeInclusive<u64> {
+    let today = node.clock.timestamp().as_secs() / DAY;
+    today.saturating_sub(days.map_or(KEPT_DAYS, u64::from).min(KEPT_DAYS))..=today
+}
+
+/// The day under which a report is kept.
+pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, NotKept> {
+    let day = begin.as_secs() / DAY;
+    if !kept_days(node, None).contains(&day) {
+        return Err("its period is too old or has not begun".into());
+    }
+    Ok(day)
+}
+
+/// Refuses a repeated report, and one too many. `known` has the reporter and id of each report of that day.
+pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Result<(), NotKept> {
+    if known.contains(&(reporter, id)) {
+        return Err("it has arrived before".into());
+    }
+
+    let of_reporter = known.iter().filter(|(other, _)| *other == reporter).count();
+    if of_reporter >= MAX_PER_REPORTER || known.len() >= MAX_REPORTS {
+        return Err("there are too many reports about that day".into());
+    }
+    Ok(())
 }
 
 async fn keep(node: &Node, report: ReceivedReport) -> Result<(), NotKept> {
-    let (day, today) = (
-        report.begin.as_secs() / DAY,
-        node.clock.timestamp().as_secs() / DAY,
-    );
-    if day > today || day + KEPT_DAYS < today {
-        return Err("its period is too old or has not begun".into());
-    }
+    let day = day_of(node, report.begin)?;
     let domain: DomainName = report.domain.parse()?;
     let sources = report
         .sources
@@ -70,12 +114,16 @@ async fn keep(node: &Node, report: ReceivedReport) -> Result<(), NotKept> {
         id: report.id,
         sources: main_sources(sources),
     };
-    // A command is stale after another report was added.
+    add_to_day(node, move |store| addition(store, &domain, day, summary)).await
+}
+
+/// Makes and proposes a command, again if another report was added meanwhile.
+pub(super) async fn add_to_day(
+    node: &Node,
+    addition: impl FnOnce(&Store) -> Result<Save, NotKept> + Clone + Send + 'static,
+) -> Result<(), NotKept> {
     for _ in 0..=MAX_REPORTS {
-        let (domain, summary) = (domain.clone(), summary.clone());
-        let save = node
-            .read(move |store| addition(store, &domain, day, summary))
-            .await??;
+        let save = node.read(addition.clone()).await??;
         match node.propose(Command::Save(save)).await {
             Err(ProposeError::Rejected(Rejected::Stale(_))) => {}
             answer => return Ok(answer.map(drop)?),
@@ -90,13 +138,9 @@ fn addition(store: &Store, domain: &DomainName, day: u64, summary: DmarcSummary)
     let (tenant, _) = find_domain(&view, domain)?.ok_or("it is not about a local domain")?;
     let old = saved(&view, &DMARC_REPORTS, tenant, &name)?;
     let mut reports = old.clone().map(|old| old.reports).unwrap_or_default();
-    let of_reporter = reports.iter().filter(|known| known.reporter == summary.reporter);
-    if of_reporter.clone().any(|known| known.id == summary.id) {
-        return Err("it has arrived before".into());
-    }
-    if of_reporter.count() >= MAX_PER_REPORTER || reports.len() >= MAX_REPORTS {
-        return Err("there are too many reports about that day".into());
-    }
+    let known = Vec::from_iter(reports.iter().map(|report| (&*report.reporter, &*report.id)));
+    check_room(&known, &summary.reporter, &summary.id)?;
+
     reports.push(summary);
     let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * DAY);
     Ok(Save::new(&DMARC_REPORTS, tenant, &name, &DmarcDay { expires, reports })?.replacing(old.as_ref())?)
@@ -140,9 +184,12 @@ pub struct DmarcOverview {
     /// The domains that sent them.
     reporters: BTreeSet<String>,
     /// Messages that passed DMARC.
-    passed: u64,
+    pub passed: u64,
     /// Messages that failed.
-    failed: u64,
+    pub failed: u64,
+    /// Days about which there is a report.
+    #[serde(skip)]
+    pub days: usize,
     /// Who sent the most messages.
     sources: Vec<DmarcSource>,
 }
@@ -164,31 +211,40 @@ impl Operation for DmarcReports {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<DmarcOverview, Problem> {
         let (tenant, domain) = directory::find_domain(context, &self.domain).await?;
-        let today = context.clock.timestamp().as_secs() / DAY;
-        let first = today.saturating_sub(self.days.map_or(KEPT_DAYS, u64::from).min(KEPT_DAYS));
+        DmarcOverview::read(context, tenant, domain.name, self.days).await
+    }
+}
+
+impl DmarcOverview {
+    /// Adds up the reports of today and of so many days before it.
+    pub async fn read(
+        context: &AdminContext,
+        tenant: TenantId,
+        domain: DomainName,
+        days: Option<u32>,
+    ) -> Result<Self, Problem> {
+        let days = kept_days(context, days);
         let read = move |store: &Store| {
             let (view, names) = (
                 store.snapshot(),
-                (first..=today).map(|day| counts_name(day, domain.name.as_str())),
+                days.map(|day| counts_name(day, domain.as_str())),
             );
             names
                 .map(|name| saved(&view, &DMARC_REPORTS, tenant, &name))
                 .collect::<Result<Vec<_>, _>>()
         };
-        let reports: Vec<_> = context
-            .read(read)
-            .await?
-            .into_iter()
-            .flatten()
-            .flat_map(|day| day.reports)
-            .collect();
+        let days = Vec::from_iter(context.read(read).await?.into_iter().flatten());
+        let reported_days = days.len();
+        let reports = Vec::from_iter(days.into_iter().flat_map(|day| day.reports));
+
         let sources = main_sources(reports.iter().flat_map(|report| &report.sources).copied());
         let sources = sources.into_iter().map(|(address, passed, failed)| DmarcSource {
             source: address.map_or_else(|| "others".to_owned(), |address| address.to_string()),
             passed,
             failed,
         });
-        Ok(DmarcOverview {
+        Ok(Self {
+            days: reported_days,
             reports: reports.len(),
             reporters: reports.into_iter().map(|report| report.reporter).collect(),
             passed: sources.clone().map(|source| source.passed).sum(),

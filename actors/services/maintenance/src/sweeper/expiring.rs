@@ -19,6 +19,7 @@ use store::{
         outbound::SUPPRESSIONS,
         people::OWN_SEEN,
         trail::{TENANT_AUDIT, TRACKED},
+        zone::TLS_REPORTS,
     },
     read::{directory, filter::next_forget, outbound::all_saved, spool},
     record::{
@@ -49,6 +50,7 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     },
     |view, search, now| first(view, search, &CREDENTIALS, |_, it| has_ended(view, it, now)),
     |view, search, now| first(view, search, &DMARC_REPORTS, |_, it| it.expires < now),
+    |view, search, now| first(view, search, &TLS_REPORTS, |_, it| it.expires < now),
     |view, search, now| first(view, search, &IDEMPOTENT_REQUESTS, |_, it| it.expires < now),
     |view, search, now| first(view, search, &TENANT_AUDIT, |_, it| it.expires < now),
     |view, search, now| {

@@ -20,7 +20,7 @@ use store::{
 use supervision::ActorError;
 
 use super::{DeliveryAttempt, State};
-use crate::reports::received::read_report;
+use crate::reports::received::{NotKept, Report};
 
 /// The kind of complaint about unwanted mail. RFC 5965 §7.3
 const ABUSE: &str = "abuse";
@@ -33,16 +33,31 @@ type Complained = (TenantId, MessageId, EmailAddress);
 
 impl State {
     /// Keeps the summary of a report. The mail is delivered in any case.
-    pub(super) async fn read_dmarc_report(&self, attempt: &DeliveryAttempt) {
-        let screening = &attempt.spool.message.screening;
-        let kept = if screening.is_checked && !screening.is_author_proven {
-            Err("its mail did not pass DMARC".into())
-        } else {
-            read_report(&self.args.node, self.args.tenant, attempt.spool.blob.clone()).await
-        };
-        if let Err(why) = kept {
-            tracing::info!(target: "angarium::queue", message = %attempt.recipient.message, %why, "DMARC report ignored");
+    pub(super) async fn summarise_report(&self, attempt: &DeliveryAttempt) {
+        let kept = async { self.read_report(attempt).await?.keep(&self.args.node).await };
+        if let Err(error) = kept.await {
+            tracing::info!(target: "angarium::queue", message = %attempt.recipient.message, why = %error, "TLS or DMARC report ignored");
         }
+    }
+
+    /// Whether it is a report to the address that `domain dns` names. At another address, a program may expect it in the INBOX.
+    pub(super) async fn is_report_to_postmaster(&self, attempt: &DeliveryAttempt) -> bool {
+        if attempt.deaths > 0
+            || !crate::bounce::original_address(&attempt.spool.recipient)
+                .lookup_key()
+                .starts_with("postmaster@")
+        {
+            return false;
+        }
+        Box::pin(self.read_report(attempt)).await.is_ok()
+    }
+
+    async fn read_report(&self, attempt: &DeliveryAttempt) -> Result<Report, NotKept> {
+        let screening = &attempt.spool.message.screening;
+        if screening.is_checked && !screening.is_author_proven {
+            return Err("its mail did not pass DMARC".into());
+        }
+        Report::read(&self.args.node, self.args.tenant, attempt.spool.blob.clone()).await
     }
 
     /// Suppresses the recipients who complain with this message. It is delivered in any case.

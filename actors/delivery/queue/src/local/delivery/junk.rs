@@ -99,6 +99,7 @@ impl State {
             private_fields: fields,
             junk,
             points,
+            is_report: self.is_report_to_postmaster(attempt).await,
         })
     }
 

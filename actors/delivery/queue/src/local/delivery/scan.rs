@@ -25,19 +25,19 @@ pub(super) struct Scanned {
     pub(super) may_have_calendar: bool,
     /// Whether it may be a complaint about a message of this server.
     may_be_complaint: bool,
-    may_be_dmarc_report: bool,
+    may_be_report: bool,
 }
 
 /// The result of parsing, which does not depend on the recipient.
 pub(super) struct Content {
     outline: MessageOutline,
     may_be_complaint: bool,
-    may_be_dmarc_report: bool,
+    may_be_report: bool,
 }
 
 impl State {
     /// Scans the message as clients will read it, with `prefix` in place of its first `replaced` octets. The first `private` octets
-    /// of the prefix are only for this recipient. If it is a complaint or a DMARC report, that is acted on.
+    /// of the prefix are only for this recipient. If it is a complaint or a report, that is acted on.
     pub(super) async fn scan(
         &self,
         attempt: &DeliveryAttempt,
@@ -53,7 +53,7 @@ impl State {
             thread: ThreadId::new(message.id().tail()),
             may_have_calendar: false,
             may_be_complaint: false,
-            may_be_dmarc_report: false,
+            may_be_report: false,
         };
         let mut scanned = if attempt.deaths >= MAX_CRASHES_SCANNING {
             tracing::error!(target: "angarium::queue", %message, "delivery crashed repeatedly; storing the message without its summary");
@@ -81,8 +81,8 @@ impl State {
             let thread = mailbox::thread::of_ancestor(node, self.args.tenant, account, scanned.thread);
             scanned.thread = Box::pin(thread).await;
         }
-        if scanned.may_be_dmarc_report {
-            Box::pin(self.read_dmarc_report(attempt)).await;
+        if scanned.may_be_report {
+            Box::pin(self.summarise_report(attempt)).await;
         }
         if scanned.may_be_complaint {
             Box::pin(self.follow_complaint(attempt)).await?;
@@ -134,13 +134,13 @@ impl Content {
         chunks: impl IntoIterator<Item = Result<Bytes, BlobError>>,
     ) -> Result<Self, BlobError> {
         let mut may_be_complaint = false;
-        let mut may_be_dmarc_report = false;
+        let mut may_be_report = false;
         let mut scanner = SummaryScanner::default();
 
         scanner.feed(fields);
         for (number, chunk) in chunks.into_iter().enumerate() {
             let chunk = chunk?;
-            may_be_dmarc_report |= number == 0 && ReceivedReport::is_possible(&chunk);
+            may_be_report |= number == 0 && ReceivedReport::is_possible(&chunk);
             may_be_complaint |= number == 0 && Complaint::is_possible(&chunk);
             scanner.feed(skip(&chunk, &mut replaced));
         }
@@ -148,7 +148,7 @@ impl Content {
         Ok(Self {
             outline: scanner.outline(),
             may_be_complaint,
-            may_be_dmarc_report,
+            may_be_report,
         })
     }
 }
@@ -157,7 +157,7 @@ impl Scanned {
     fn with(mut self, content: &Content, private_fields: &[u8]) -> Self {
         let found = content.outline.summarize(private_fields);
         self.may_be_complaint = content.may_be_complaint;
-        self.may_be_dmarc_report = content.may_be_dmarc_report;
+        self.may_be_report = content.may_be_report;
         self.parsed = match found.is_truncated {
             true => Parsed::Partly,
             false => Parsed::Whole,

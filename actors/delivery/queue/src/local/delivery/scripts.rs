@@ -45,6 +45,9 @@ const MAX_SEARCHED_OCTETS: usize = 4 << 20;
 /// Octets of the scripts of one delivery, and of those that a queue keeps compiled.
 const MAX_SOURCE_OCTETS: usize = 4 * MAX_SCRIPT_OCTETS;
 
+/// The folder for DMARC and TLS reports.
+const REPORTS: &str = "Reports";
+
 /// Compiled scripts by their text, so that none is ever out of date.
 #[derive(Clone, Default)]
 pub struct CompiledScripts(Arc<Mutex<HashMap<String, Arc<Script>>>>);
@@ -111,6 +114,12 @@ impl ScriptJob {
         };
         let (mut plan, header_octets) = account.run(&spooled, &owner)?;
         self.drop_second_copy(&view, &mut plan)?;
+        if self.findings.is_report
+            && let [copy] = plan.stored.as_mut_slice()
+            && copy.mailbox.is_inbox()
+        {
+            copy.mailbox = MailboxName::new(REPORTS)?;
+        }
         let rejection = self.reject_once(&view, &spooled, &mut plan, now)?;
 
         let (mut copies, mut new_mailboxes) = (Vec::new(), Vec::new());

@@ -175,6 +175,7 @@ mod tests {
                 "mx",
                 Some(&arrival),
                 &Findings {
+                    is_report: false,
                     private_fields,
                     junk,
                     points: None,

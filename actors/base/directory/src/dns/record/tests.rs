@@ -4,6 +4,7 @@ use message::time::Timestamp;
 use store::record::directory::DkimKey;
 
 use super::*;
+use crate::dns::{reverse, smart_host_note};
 
 const SETTINGS: [&str; 5] = [
     "server.hostname=mail.example.org",
@@ -27,7 +28,11 @@ fn records(settings: &[&str], algorithms: &[Algorithm]) -> Vec<Record> {
         addresses: 0,
         dkim_keys: algorithms.iter().map(key).collect(),
     };
-    needed(&domain, &parse(&sources, Profile::Development).unwrap())
+    needed(
+        &domain,
+        &parse(&sources, Profile::Development).unwrap(),
+        Enforcement::default(),
+    )
 }
 
 #[test]

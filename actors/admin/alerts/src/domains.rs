@@ -1,0 +1,120 @@
+//! What `today` says about a domain: the result of `domain check`, and what other servers report.
+
+use message::{DomainName, TenantId, Timestamp};
+use operation_schema::Problem;
+use queue::reports::received_tls::TlsOverview;
+use runtime::admin::AdminContext;
+use store::record::directory::Domain;
+use zones::{CheckResult, CheckedRecord, Checker, Readiness};
+
+use super::{Attention, AttentionKind, counted};
+
+/// Days before today whose TLS reports need attention. A report comes on the day after.
+const REPORT_DAYS: u32 = 2;
+
+#[derive(Clone, Default)]
+pub(crate) struct DnsResult {
+    pub(crate) at: Timestamp,
+    pub(crate) problem: Option<Box<Attention>>,
+    pub(crate) reported: Option<Box<Attention>>,
+    /// The purposes whose effect could not be observed.
+    pub(crate) unchecked: Vec<&'static str>,
+    /// The policies that can be enforced.
+    pub(crate) enforceable: Vec<&'static str>,
+}
+
+impl DnsResult {
+    pub(crate) async fn find(
+        context: &AdminContext,
+        checker: &Checker<'_>,
+        tenant: TenantId,
+        domain: &Domain,
+    ) -> Self {
+        let mut result = Self {
+            at: context.clock.timestamp(),
+            ..Self::default()
+        };
+        if let Err(error) = result.fill(context, checker, tenant, domain).await {
+            result.problem = Some(attention(
+                &domain.name,
+                format!("{} cannot be checked", domain.name),
+                &error.message,
+            ));
+        }
+        result
+    }
+
+    async fn fill(
+        &mut self,
+        context: &AdminContext,
+        checker: &Checker<'_>,
+        tenant: TenantId,
+        domain: &Domain,
+    ) -> Result<(), Problem> {
+        let reports = TlsOverview::read(context, tenant, domain.name.clone(), Some(REPORT_DAYS)).await?;
+        self.reported = reported_problem(&domain.name, &reports);
+
+        let mut rows = checker.check(tenant, domain).await?;
+        rows.retain(CheckedRecord::concerns_mail);
+        self.problem = dns_problem(&domain.name, &rows);
+        self.unchecked = rows
+            .iter()
+            .filter(|row| row.result == CheckResult::NotChecked)
+            .map(|row| row.check)
+            .collect();
+        self.enforceable = Readiness::suggestions(context, tenant, domain, &rows).await?;
+        Ok(())
+    }
+
+    pub(crate) const fn has_problem(&self) -> bool {
+        self.problem.is_some()
+    }
+}
+
+fn dns_problem(domain: &DomainName, rows: &[CheckedRecord]) -> Option<Box<Attention>> {
+    let failed = Vec::from_iter(rows.iter().filter(|row| row.result == CheckResult::Fails));
+    let Some(first) = failed.first() else {
+        let unanswered = rows.iter().find(|row| row.is_problem())?;
+        return Some(attention(
+            domain,
+            format!("The DNS records of {domain} cannot be looked up"),
+            &unanswered.reason,
+        ));
+    };
+
+    let what = format!("{domain} fails {}", counted(failed.len(), "check", "checks"));
+    let why = format!(
+        "For {} ({} of {}), {}.",
+        first.check, first.record.kind, first.record.name, first.reason
+    );
+    Some(attention(domain, what, &why))
+}
+
+fn attention(domain: &DomainName, what: String, why: &str) -> Box<Attention> {
+    Box::new(
+        AttentionKind::Dns
+            .problem(what, why, &format!("domain check {domain}"))
+            .about(domain.as_str()),
+    )
+}
+
+fn reported_problem(domain: &DomainName, reports: &TlsOverview) -> Option<Box<Attention>> {
+    if reports.failed == 0 {
+        return None;
+    }
+
+    let what = format!(
+        "TLS to {domain} has failed in {} of {} reported sessions",
+        reports.failed,
+        reports.failed + reports.passed
+    );
+    let why = match reports.failures.first() {
+        Some(cause) => format!("{} reports {}.", cause.reporter, cause.result),
+        None => "The reports name no cause.".to_owned(),
+    };
+    Some(Box::new(
+        AttentionKind::TlsReport
+            .problem(what, &why, &format!("tls reports {domain}"))
+            .about(domain.as_str()),
+    ))
+}

@@ -1,0 +1,349 @@
+//! The records that a domain needs, and their comparison with those that are published.
+
+use std::fmt;
+
+use config::{Config, Listener, Protocol, TlsMode};
+use dkim::SigningKey;
+use message::DomainName;
+use net::{DnsError, Resolver};
+use store::record::{
+    directory::{DkimKey, Domain},
+    zone::Enforcement,
+};
+
+use super::{DnsRow, Lookups};
+use crate::discovery;
+
+/// Octets of one string in a TXT record. RFC 1035 §3.3
+const MAX_STRING: usize = 255;
+/// The strictest policy of DMARC.
+const REJECT: &str = "p=reject";
+
+/// A record that a domain needs.
+pub(super) struct Record {
+    name: String,
+    kind: Kind,
+    /// As [`Record::published`] returns it.
+    value: String,
+    /// What a published record must contain, between blanks or semicolons: one of these. The rest is up to the administrator.
+    needed: Vec<String>,
+}
+
+enum Kind {
+    /// With the domain, and all hosts that may get its mail.
+    Mx(DomainName, Vec<String>),
+    Srv,
+    Cname,
+    /// With the beginning of the text, because a name can have records for several purposes.
+    Txt(&'static str),
+}
+
+impl Kind {
+    const fn name(&self) -> &'static str {
+        match self {
+            Self::Mx(..) => "MX",
+            Self::Srv => "SRV",
+            Self::Cname => "CNAME",
+            Self::Txt(_) => "TXT",
+        }
+    }
+}
+
+/// The records of a domain for the services that this server has.
+pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<Record> {
+    let (name, host) = (&domain.name, &config.server.hostname);
+    let is_receiver = config.listeners.values().any(|it| it.protocol == Protocol::Smtp);
+    let known_hosts = Vec::from_iter(
+        config
+            .hostnames()
+            .into_iter()
+            .chain(&config.web.mta_sts_mx)
+            .map(|host| format!("{host}.")),
+    );
+    let mx = |host: &DomainName| {
+        Record::new(
+            name,
+            Kind::Mx(name.clone(), known_hosts.clone()),
+            format!("10 {host}."),
+            &[&format!("{host}.")],
+        )
+    };
+    let mut records = Vec::from_iter(config.hostnames().into_iter().filter(|_| is_receiver).map(mx));
+    records.extend(for_spf(name, config));
+    records.extend(domain.dkim_keys.iter().filter_map(|key| for_dkim(name, key)));
+    let policy = |label: &str, version, tags: &str| {
+        Record::new(
+            format!("{label}.{name}"),
+            Kind::Txt(version),
+            format!("{version}{tags}"),
+            &[version],
+        )
+    };
+    // Other servers send their DMARC and TLS reports (RFC 8460 §3) to the postmaster.
+    let reports = is_receiver.then(|| format!("; rua=mailto:postmaster@{name}"));
+    let level = if enforcement.dmarc { REJECT } else { "p=none" };
+    let mut dmarc = policy(
+        "_dmarc",
+        "v=DMARC1",
+        &format!("; {level}{}", reports.as_deref().unwrap_or_default()),
+    );
+    if enforcement.dmarc {
+        dmarc.needed = vec![REJECT.to_owned()];
+    }
+    records.push(dmarc);
+    records.extend(
+        config
+            .listeners
+            .values()
+            .filter_map(|it| for_listener(name, host, it)),
+    );
+    records.extend(reports.map(|reports| policy("_smtp._tls", "v=TLSRPTv1", &reports)));
+    records.extend(for_web(name, config, is_receiver, enforcement));
+    records
+}
+
+fn for_spf(domain: &DomainName, config: &Config) -> Vec<Record> {
+    let record = |name: &DomainName, mechanisms: &str, needed: &[&str]| {
+        Record::new(
+            name,
+            Kind::Txt("v=spf1"),
+            format!("v=spf1 {mechanisms} -all"),
+            needed,
+        )
+    };
+    let mut senders = Vec::from_iter(config.mail_sources().into_iter().map(|source| source.name));
+    senders.dedup();
+    let hosts = Vec::from_iter(senders.iter().map(|sender| format!("a:{sender}"))).join(" ");
+    let mut records = vec![record(domain, &hosts, &[&hosts, "mx"])];
+    // Bounces have no sender: the name in EHLO is checked instead. RFC 7208 §2.4
+    senders.retain(|sender| sender.as_str().ends_with(&format!(".{domain}")));
+    records.extend(senders.iter().map(|sender| record(sender, "a", &["a"])));
+    records
+}
+
+/// `None` for a damaged key, which is reported when it should sign.
+pub(super) fn for_dkim(domain: &DomainName, key: &DkimKey) -> Option<Record> {
+    let value = SigningKey::parse(&key.private_key).ok()?.record();
+    let public = value.rsplit(' ').next()?.to_owned();
+    let name = format!("{}._domainkey.{domain}", key.selector);
+    Some(Record::new(name, Kind::Txt(""), value, &[&public]))
+}
+
+/// The SRV record by which mail programs find a public listener.
+fn for_listener(domain: &DomainName, host: &DomainName, listener: &Listener) -> Option<Record> {
+    // RFC 6186, RFC 8314 §5.1, RFC 5804 §1.8
+    let service = match (listener.protocol, listener.tls) {
+        (Protocol::Submission, TlsMode::Implicit) => "submissions",
+        (Protocol::Submission, TlsMode::Starttls) => "submission",
+        (Protocol::Imap, TlsMode::Implicit) => "imaps",
+        (Protocol::Imap, TlsMode::Starttls) => "imap",
+        (Protocol::Pop3, TlsMode::Implicit) => "pop3s",
+        (Protocol::Pop3, TlsMode::Starttls) => "pop3",
+        (Protocol::ManageSieve, TlsMode::Starttls) => "sieve",
+        _ => return None,
+    };
+    let public = listener.bind.iter().find(|address| !address.ip().is_loopback())?;
+    let target = format!("{} {host}.", public.port());
+    let name = format!("_{service}._tcp.{domain}");
+    Some(Record::new(name, Kind::Srv, format!("0 1 {target}"), &[&target]))
+}
+
+/// The records that lead to a web listener: for the setup of mail, calendar and contact programs, and for MTA-STS.
+fn for_web(domain: &DomainName, config: &Config, is_receiver: bool, enforcement: Enforcement) -> Vec<Record> {
+    let Some((host, port)) = discovery::web_host(config) else {
+        return Vec::new();
+    };
+    let record = |label: &str, kind, beginning: &str, needed: String| Record {
+        name: format!("{label}.{domain}"),
+        kind,
+        value: format!("{beginning}{needed}"),
+        needed: vec![needed],
+    };
+    let alias = |label| record(label, Kind::Cname, "", format!("{host}."));
+    let service = |label| record(label, Kind::Srv, "0 1 ", format!("{port} {host}."));
+    let mut records = vec![
+        alias("autoconfig"),
+        alias("autodiscover"),
+        service("_autodiscover._tcp"),
+    ];
+    // RFC 8620 §2.2
+    records.extend(config.web.jmap.then(|| service("_jmap._tcp")));
+    // RFC 6764 §3, §4
+    for label in ["_caldavs._tcp", "_carddavs._tcp"]
+        .into_iter()
+        .filter(|_| config.groupware.dav)
+    {
+        let path = record(label, Kind::Txt("path="), "", "path=/dav/".to_owned());
+        records.extend([service(label), path]);
+    }
+    if is_receiver {
+        // Other servers fetch the policy again when its id changes. RFC 8461 §3.1
+        let id = crc32fast::hash(discovery::mta_sts_policy_with(config, enforcement).as_bytes());
+        records.push(alias("mta-sts"));
+        records.push(record(
+            "_mta-sts",
+            Kind::Txt("v=STSv1"),
+            "v=STSv1; ",
+            format!("id={id:08x}"),
+        ));
+    }
+    records
+}
+
+impl Record {
+    fn new(name: impl ToString, kind: Kind, value: String, needed: &[&str]) -> Self {
+        Self {
+            name: name.to_string(),
+            kind,
+            value,
+            needed: needed.iter().map(ToString::to_string).collect(),
+        }
+    }
+
+    /// Compares it with what each name server has.
+    pub(super) async fn check(mut self, lookups: Result<Lookups, DnsError>) -> DnsRow {
+        let looked_up = async { self.look_up(&lookups?).await };
+        let (state, detail) = looked_up
+            .await
+            .unwrap_or_else(|error| ("not checked", Some(error.to_string())));
+        DnsRow {
+            line: self.to_string(),
+            name: self.name,
+            kind: self.kind.name(),
+            state,
+            value: self.value,
+            detail,
+        }
+    }
+
+    async fn look_up(&mut self, lookups: &Lookups) -> Result<(&'static str, Option<String>), DnsError> {
+        let published = self.published(&lookups.any).await?;
+        self.keep_published(&published);
+
+        let mut behind = Vec::new();
+        for (server, resolver) in &lookups.each {
+            if self.compare(&self.published(resolver).await?).0 != "published" {
+                behind.push(server.as_str());
+            }
+        }
+
+        if !behind.is_empty() && behind.len() < lookups.each.len() {
+            return Ok((
+                "different",
+                Some(format!(
+                    "not all name servers have it yet: wait for {}",
+                    behind.join(", ")
+                )),
+            ));
+        }
+        Ok(self.compare(&published))
+    }
+
+    /// What is published under the name for the same purpose.
+    async fn published(&self, resolver: &Resolver) -> Result<Vec<String>, DnsError> {
+        match &self.kind {
+            Kind::Mx(domain, _) => {
+                let found = resolver.mx(domain).await?.records.into_iter();
+                Ok(found
+                    .map(|mx| format!("{} {}.", mx.preference, mx.host))
+                    .collect())
+            }
+            Kind::Cname => discovery::targets(resolver, &self.name, &self.value).await,
+            Kind::Srv => Ok(resolver.srv(&self.name).await?.records),
+            Kind::Txt(beginning) => {
+                let mut found = resolver.txt(&self.name, true).await?.records;
+                found.retain(|text| {
+                    text.get(..beginning.len())
+                        .is_some_and(|start| start.eq_ignore_ascii_case(beginning))
+                });
+                Ok(found)
+            }
+        }
+    }
+
+    fn is_met_by(&self, published: &str) -> bool {
+        let words = format!(" {} ", published.replace(';', " ").replace(" +", " "));
+        self.needed
+            .iter()
+            .any(|needed| words.contains(&format!(" {needed} ")))
+    }
+
+    /// Changes the value so that pasting it loses nothing: a record that is enough stays, and SPF keeps its other senders.
+    fn keep_published(&mut self, published: &[String]) {
+        // Such a text cannot be shown as a line of a zone file.
+        let is_plain = |text: &&String| {
+            text.bytes()
+                .all(|byte| (b' '..=b'~').contains(&byte) && !b"\"\\".contains(&byte))
+        };
+        let mut plain = published.iter().filter(is_plain);
+
+        if let Some(enough) = plain.clone().find(|text| self.is_met_by(text)) {
+            self.value.clone_from(enough);
+        } else if let (Some(others), Some(own)) = (
+            plain.clone().find_map(|text| text.strip_prefix("v=spf1 ")),
+            self.needed.first(),
+        ) {
+            self.value = format!("v=spf1 {own} {others}");
+        } else if let Some(weaker) = plain.find(|_| self.needed == [REJECT]) {
+            let others = weaker.split(';').skip(1).map(str::trim).filter(|tag| {
+                let name = tag.split('=').next().unwrap_or_default().trim();
+                !["", "p", "pct", "t"].contains(&name)
+            });
+            self.value = Vec::from_iter(["v=DMARC1", REJECT].into_iter().chain(others)).join("; ");
+        }
+    }
+
+    /// Why other records make this one useless.
+    fn conflict(&self, published: &[String]) -> Option<String> {
+        match &self.kind {
+            Kind::Mx(_, known_hosts) => {
+                let foreign = published
+                    .iter()
+                    .find(|mx| !known_hosts.iter().any(|host| mx.split(' ').nth(1) == Some(host)))?;
+                Some(format!(
+                    "mail also goes to MX {foreign} Delete that record, or add its host to web.mta_sts_mx if it is yours"
+                ))
+            }
+            // RFC 7208 §4.5, RFC 6376 §3.6.2.2, RFC 9989 §4.10, RFC 8460 §3, RFC 8461 §3.1
+            Kind::Txt(_) if published.len() > 1 => Some(format!(
+                "there must be only one such record, but published are: {}",
+                published.join(", ")
+            )),
+            _ => None,
+        }
+    }
+
+    fn compare(&self, published: &[String]) -> (&'static str, Option<String>) {
+        if published.is_empty() {
+            ("missing", None)
+        } else if published.iter().any(|text| self.is_met_by(text)) {
+            match self.conflict(published) {
+                Some(conflict) => ("different", Some(conflict)),
+                None => ("published", None),
+            }
+        } else {
+            (
+                "different",
+                Some(format!("published is: {}", published.join(", "))),
+            )
+        }
+    }
+}
+
+/// As in a zone file. RFC 1035 §5.1
+impl fmt::Display for Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, value, .. } = self;
+        match self.kind {
+            Kind::Mx(..) | Kind::Srv | Kind::Cname => write!(f, "{name}. IN {} {value}", self.kind.name()),
+            Kind::Txt(_) => {
+                write!(f, "{name}. IN TXT")?;
+                let mut strings = value.as_bytes().chunks(MAX_STRING);
+                strings.try_for_each(|string| write!(f, " \"{}\"", String::from_utf8_lossy(string)))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

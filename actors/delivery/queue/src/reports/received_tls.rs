@@ -1,0 +1,189 @@
+//! Reports of other servers about TLS to local domains: their summaries, and `tls reports`.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use message::{DomainName, TenantId, Timestamp};
+use operation_schema::{Problem, Spec};
+use runtime::{
+    admin::{AdminContext, Arg, Call, Operation},
+    node::Node,
+};
+use schemars::JsonSchema;
+use sender_auth::report::{TlsReport, TlsSessions};
+use serde::{Deserialize, Serialize};
+use store::{
+    command::Save,
+    key::zone::TLS_REPORTS,
+    read::{directory::tenant_of_domain, outbound::saved},
+    record::zone::{TlsDay, TlsSummary},
+    store::Store,
+};
+
+use super::{
+    DAY, counts_name,
+    received::{KEPT_DAYS, NotKept, add_to_day, check_room, day_of, kept_days},
+};
+
+/// Causes of failures that are listed.
+const MAX_CAUSES: usize = 40;
+
+pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), NotKept> {
+    let day = day_of(node, report.begin)?;
+    let domains = node
+        .read(move |store| by_local_domain(store, report.domains))
+        .await??;
+
+    let mut result = Err("it is not about a local domain".into());
+    for ((tenant, domain), sessions) in domains {
+        let summary = TlsSummary {
+            reporter: report.reporter.clone(),
+            id: report.id.clone(),
+            passed: sessions.passed,
+            passed_mta_sts: sessions.passed_mta_sts,
+            failed: sessions.failed,
+            failures: sessions.failures,
+        };
+        result = add_to_day(node, move |store| addition(store, tenant, &domain, day, summary)).await;
+    }
+    result
+}
+
+/// A policy of DANE may have the name of the mail server. It counts for the domain above that name.
+fn by_local_domain(
+    store: &Store,
+    named: BTreeMap<String, TlsSessions>,
+) -> Result<BTreeMap<(TenantId, DomainName), TlsSessions>, NotKept> {
+    let view = store.snapshot();
+    let mut local = BTreeMap::<_, TlsSessions>::new();
+    for (name, sessions) in named {
+        let parent = name.split_once('.').unwrap_or_default().1;
+        for domain in [name.as_str(), parent]
+            .into_iter()
+            .flat_map(str::parse::<DomainName>)
+        {
+            if let Some(tenant) = tenant_of_domain(&view, &domain)? {
+                local.entry((tenant, domain)).or_default().merge(sessions);
+                break;
+            }
+        }
+    }
+    Ok(local)
+}
+
+fn addition(
+    store: &Store,
+    tenant: TenantId,
+    domain: &DomainName,
+    day: u64,
+    summary: TlsSummary,
+) -> Result<Save, NotKept> {
+    let name = counts_name(day, domain.as_str());
+    let old = saved(&store.snapshot(), &TLS_REPORTS, tenant, &name)?;
+    let mut reports = old.clone().map(|old| old.reports).unwrap_or_default();
+    let known = Vec::from_iter(reports.iter().map(|report| (&*report.reporter, &*report.id)));
+    check_room(&known, &summary.reporter, &summary.id)?;
+
+    reports.push(summary);
+    let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * DAY);
+    Ok(Save::new(&TLS_REPORTS, tenant, &name, &TlsDay { expires, reports })?.replacing(old.as_ref())?)
+}
+
+/// Summarise the TLS reports of other servers: whether they could deliver securely to a domain
+#[derive(Deserialize, JsonSchema)]
+pub struct TlsReports {
+    /// Name of the domain
+    domain: Arg<DomainName>,
+    /// Only so many days before today; reports are kept for 30
+    days: Option<u32>,
+}
+
+/// What the TLS reports about a domain say together.
+#[derive(Default, Serialize, JsonSchema)]
+pub struct TlsOverview {
+    /// Their number.
+    reports: usize,
+    /// The domains that sent them.
+    reporters: BTreeSet<String>,
+    /// Sessions that succeeded.
+    pub passed: u64,
+    /// Sessions that failed.
+    pub failed: u64,
+    /// The most frequent causes.
+    pub failures: Vec<TlsFailureRow>,
+    /// Days on which a sender has applied the MTA-STS policy with success.
+    #[serde(skip)]
+    pub mta_sts_days: usize,
+}
+
+/// A cause of failed sessions.
+#[derive(Serialize, JsonSchema)]
+pub struct TlsFailureRow {
+    /// The domain that reports it.
+    pub reporter: String,
+    /// A result type of RFC 8460, such as `certificate-expired`.
+    pub result: String,
+    /// The mail server, if the report names it.
+    host: String,
+    sessions: u64,
+}
+
+impl Operation for TlsReports {
+    const SPEC: Spec = Spec::read("tls reports");
+    type Answer = TlsOverview;
+
+    async fn run(self, context: &AdminContext, _: &Call) -> Result<TlsOverview, Problem> {
+        let (tenant, domain) = directory::find_domain(context, &self.domain).await?;
+        TlsOverview::read(context, tenant, domain.name, self.days).await
+    }
+}
+
+impl TlsOverview {
+    /// Adds up the reports of today and of so many days before it.
+    pub async fn read(
+        context: &AdminContext,
+        tenant: TenantId,
+        domain: DomainName,
+        days: Option<u32>,
+    ) -> Result<Self, Problem> {
+        let days = kept_days(context, days);
+        let days = context
+            .read(move |store| {
+                let view = store.snapshot();
+                days.map(|day| saved(&view, &TLS_REPORTS, tenant, &counts_name(day, domain.as_str())))
+                    .collect::<Result<Vec<_>, _>>()
+            })
+            .await?;
+
+        let mut overview = Self::default();
+        let mut causes = BTreeMap::new();
+        for day in days.into_iter().flatten() {
+            if day.reports.iter().any(|report| report.passed_mta_sts > 0) {
+                overview.mta_sts_days += 1;
+            }
+            for report in day.reports {
+                overview.reports += 1;
+                overview.passed += report.passed;
+                overview.failed += report.failed;
+                for (cause, sessions) in report.failures {
+                    *causes.entry((report.reporter.clone(), cause)).or_default() += sessions;
+                }
+                overview.reporters.insert(report.reporter);
+            }
+        }
+
+        for ((reporter, (result, host)), sessions) in causes {
+            overview.failures.push(TlsFailureRow {
+                reporter,
+                result,
+                host,
+                sessions,
+            });
+        }
+        overview.failures.sort_by_key(|row| Reverse(row.sessions));
+        overview.failures.truncate(MAX_CAUSES);
+        Ok(overview)
+    }
+}

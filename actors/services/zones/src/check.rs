@@ -1,0 +1,297 @@
+//! Tests the effect of each record of a domain.
+//!
+//! It connects to name servers, to this server's own names and to hosts in the configuration. It sends no mail.
+
+mod addresses;
+mod incoming;
+mod outgoing;
+mod senders;
+mod web;
+
+use std::collections::HashMap;
+
+use config::Config;
+use directory::{
+    discovery,
+    dns::{self, DnsRow, Lookups},
+};
+use futures_util::future::{BoxFuture, join_all};
+use message::{DomainName, TenantId};
+use net::Resolver;
+use operation_schema::Problem;
+use queue::remote::probe::Prober;
+use runtime::admin::AdminContext;
+use schemars::JsonSchema;
+use serde::Serialize;
+use store::{
+    read::directory as records,
+    record::{directory::Domain, zone::Enforcement},
+};
+use tokio::sync::{Mutex, OnceCell};
+
+/// What was observed, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub enum CheckResult {
+    /// It has its effect.
+    #[serde(rename = "works")]
+    Works,
+    /// That cannot be seen from here.
+    #[serde(rename = "not checked")]
+    NotChecked,
+    /// It does not have its effect.
+    #[serde(rename = "fails")]
+    Fails,
+}
+
+/// A DNS record that a domain needs, and whether it has its effect.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct CheckedRecord {
+    /// The record.
+    #[serde(flatten)]
+    pub record: DnsRow,
+    /// What it is for: incoming mail, outgoing mail, SPF, DKIM, DMARC, MTA-STS, DANE, TLS reports, reverse name or mail programs.
+    pub check: &'static str,
+    /// Whether that works.
+    pub result: CheckResult,
+    /// What was observed, and the remedy.
+    pub reason: String,
+    #[serde(skip)]
+    pub(crate) purpose: Purpose,
+}
+
+impl CheckedRecord {
+    /// Whether it fails, or DNS has not even answered.
+    #[must_use]
+    pub fn is_problem(&self) -> bool {
+        self.result == CheckResult::Fails || self.record.state == "not checked"
+    }
+
+    /// Mail works without the records that help to set up mail programs.
+    #[must_use]
+    pub fn concerns_mail(&self) -> bool {
+        self.purpose != Purpose::MailPrograms
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Incoming,
+    Outgoing,
+    Spf,
+    Dkim,
+    Dmarc,
+    MtaSts,
+    Dane,
+    TlsReports,
+    ReverseName,
+    MailPrograms,
+}
+
+impl Purpose {
+    fn of(record: &DnsRow) -> Self {
+        let label = record.name.split('.').next().unwrap_or_default();
+        match (record.kind, label) {
+            ("MX", _) => Self::Incoming,
+            ("A" | "AAAA", _) => Self::Outgoing,
+            ("PTR", _) => Self::ReverseName,
+            ("TLSA", _) => Self::Dane,
+            ("TXT", _) if record.name.contains("._domainkey.") => Self::Dkim,
+            ("TXT", "_dmarc") => Self::Dmarc,
+            ("TXT", "_smtp") => Self::TlsReports,
+            ("TXT", "_mta-sts") | ("CNAME", "mta-sts") => Self::MtaSts,
+            ("TXT", _) if !label.starts_with('_') => Self::Spf,
+            _ => Self::MailPrograms,
+        }
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Incoming => "incoming mail",
+            Self::Outgoing => "outgoing mail",
+            Self::Spf => "SPF",
+            Self::Dkim => "DKIM",
+            Self::Dmarc => "DMARC",
+            Self::MtaSts => "MTA-STS",
+            Self::Dane => "DANE",
+            Self::TlsReports => "TLS reports",
+            Self::ReverseName => "reverse name",
+            Self::MailPrograms => "mail programs",
+        }
+    }
+}
+
+/// A result with its reason.
+#[derive(Clone, Debug)]
+struct Verdict {
+    result: CheckResult,
+    reason: String,
+}
+
+impl Verdict {
+    fn works(reason: impl ToString) -> Self {
+        Self {
+            result: CheckResult::Works,
+            reason: reason.to_string(),
+        }
+    }
+
+    fn fails(reason: impl ToString) -> Self {
+        Self {
+            result: CheckResult::Fails,
+            reason: reason.to_string(),
+        }
+    }
+
+    fn not_checked(reason: impl ToString) -> Self {
+        Self {
+            result: CheckResult::NotChecked,
+            reason: reason.to_string(),
+        }
+    }
+
+    /// The first of those with the worst result.
+    fn worst(verdicts: impl IntoIterator<Item = Self>) -> Self {
+        let worst = verdicts
+            .into_iter()
+            .reduce(|worst, next| if next.result > worst.result { next } else { worst });
+        worst.unwrap_or_else(|| Self::not_checked("there is nothing to try"))
+    }
+
+    /// What follows from the comparison with DNS alone.
+    fn of_state(record: &DnsRow) -> Self {
+        match (record.state, &record.detail) {
+            ("published", _) => Self::works("the record is published"),
+            ("not checked", detail) => Self::not_checked(detail.as_deref().unwrap_or_default()),
+            (state, Some(detail)) => Self::fails(format!("the record is {state}: {detail}")),
+            (state, None) => Self::fails(format!("the record is {state}: publish it")),
+        }
+    }
+}
+
+/// Checks domains. What does not depend on the domain is tried once.
+pub struct Checker<'c> {
+    context: &'c AdminContext,
+    config: &'c Config,
+    prober: Result<Prober<'c>, String>,
+    /// Whether it may connect to smart hosts and to `outbound.probe`.
+    pub(crate) tries_routes: bool,
+    servers: OnceCell<Vec<incoming::MailServer>>,
+    /// By the name of the route.
+    routes: Mutex<HashMap<String, Verdict>>,
+}
+
+/// The check of one domain.
+struct DomainTest<'t> {
+    checker: &'t Checker<'t>,
+    config: &'t Config,
+    prober: &'t Prober<'t>,
+    dns: &'t Resolver,
+    /// Whether `dns` asks the name servers of the domain.
+    is_authoritative: bool,
+    domain: &'t Domain,
+    tenant_name: String,
+    enforcement: Enforcement,
+}
+
+impl<'c> Checker<'c> {
+    /// `context` is that of the whole server.
+    #[must_use]
+    pub fn new(context: &'c AdminContext, config: &'c Config) -> Self {
+        Self {
+            context,
+            config,
+            prober: Prober::new(context, config).map_err(|error| error.message),
+            tries_routes: true,
+            servers: OnceCell::new(),
+            routes: Mutex::default(),
+        }
+    }
+
+    /// The records of a domain, compared with DNS.
+    pub(crate) fn records<'a>(
+        &'a self,
+        tenant: TenantId,
+        domain: &'a Domain,
+    ) -> BoxFuture<'a, Result<Vec<DnsRow>, Problem>> {
+        Box::pin(async move {
+            let lookups = Lookups::new(&domain.name, self.config).await;
+            let enforcement = discovery::enforcement(self.context, tenant, domain).await?;
+            let mut records = dns::compare(domain, self.config, enforcement, &lookups).await?;
+
+            if let Ok(lookups) = &lookups {
+                let tlsa = self.tlsa_records(&lookups.any).await.into_iter();
+                records.extend(tlsa.filter(|record| {
+                    !record.value.is_empty() && record.name.ends_with(&format!(".{}", domain.name))
+                }));
+            }
+            Ok(records)
+        })
+    }
+
+    /// The records of a domain with their effects.
+    pub fn check<'a>(
+        &'a self,
+        tenant: TenantId,
+        domain: &'a Domain,
+    ) -> BoxFuture<'a, Result<Vec<CheckedRecord>, Problem>> {
+        Box::pin(async move {
+            let prober = self.prober.as_ref().map_err(Problem::failed)?;
+            let lookups = Lookups::new(&domain.name, self.config).await?;
+            let owner = self
+                .context
+                .read(move |store| records::tenant(&store.snapshot(), tenant))
+                .await?;
+            let test = DomainTest {
+                checker: self,
+                config: self.config,
+                prober,
+                dns: &lookups.any,
+                is_authoritative: !lookups.each.is_empty(),
+                domain,
+                tenant_name: owner.map(|owner| owner.name).unwrap_or_default(),
+                enforcement: discovery::enforcement(self.context, tenant, domain).await?,
+            };
+
+            let mut records =
+                dns::compare(domain, self.config, test.enforcement, &Ok(lookups.clone())).await?;
+            records.extend(self.tlsa_records(test.dns).await);
+            records.push(test.address_record().await);
+            Ok(join_all(records.into_iter().map(|record| test.checked(record))).await)
+        })
+    }
+}
+
+impl DomainTest<'_> {
+    const fn name(&self) -> &DomainName {
+        &self.domain.name
+    }
+
+    async fn checked(&self, mut record: DnsRow) -> CheckedRecord {
+        let purpose = Purpose::of(&record);
+        let Verdict { result, mut reason } = match purpose {
+            Purpose::Outgoing => self.outgoing().await,
+            _ if record.state == "not checked" => Verdict::of_state(&record),
+            Purpose::Spf => self.spf(&mut record).await,
+            Purpose::Dane => self.dane(&record).await,
+            _ if record.state != "published" => Verdict::of_state(&record),
+            Purpose::Incoming => self.incoming(&record).await,
+            Purpose::Dkim => self.dkim(&record).await,
+            Purpose::Dmarc => self.dmarc().await,
+            _ if record.kind == "CNAME" => self.web_server(&record.name).await,
+            Purpose::MtaSts => self.mta_sts().await,
+            _ => Verdict::of_state(&record),
+        };
+
+        if !self.is_authoritative && result == CheckResult::Fails && record.state != "published" {
+            reason += " (the name servers could not be asked, and the resolver may have an old answer)";
+        }
+        CheckedRecord {
+            record,
+            check: purpose.name(),
+            result,
+            reason,
+            purpose,
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Connects to the mail servers of the domains, as senders with and without DANE and MTA-STS do.
+
+use std::net::{IpAddr, SocketAddr};
+
+use config::{Protocol, TlsRequired};
+use directory::dns::DnsRow;
+use futures_util::future::join_all;
+use message::DomainName;
+use net::{DnsError, Resolver, ServerName, TlsPolicy, TlsRequirement};
+
+use super::{
+    CheckResult, Checker, DomainTest, Verdict,
+    addresses::{MAX_ADDRESSES, connect, default_sources, is_local},
+};
+
+/// RFC 7672 §2.2.3
+const SMTP_PORT: u16 = 25;
+
+/// What a mail server in the configuration has shown.
+pub(super) struct MailServer {
+    pub(super) host: DomainName,
+    answers: Verdict,
+    /// Whether MTA-STS accepts its certificate.
+    pub(super) certificate: Verdict,
+    dane: Verdict,
+}
+
+impl Checker<'_> {
+    /// The TLSA records that the hosts should have. Senders use them only in a signed zone.
+    pub(super) async fn tlsa_records(&self, dns: &Resolver) -> Vec<DnsRow> {
+        let mut rows = Vec::new();
+        if !self
+            .config
+            .listeners
+            .values()
+            .any(|listener| listener.protocol == Protocol::Smtp)
+        {
+            return rows;
+        }
+
+        for host in self.config.hostnames() {
+            let name = format!("_{SMTP_PORT}._tcp.{host}");
+            let published = match dns.tlsa(host.as_str(), SMTP_PORT).await {
+                Ok(answer) => Vec::from_iter(
+                    answer
+                        .records
+                        .iter()
+                        .map(|record| record.to_string().to_ascii_lowercase()),
+                ),
+                Err(error) => {
+                    let mut row = DnsRow::new(name, "TLSA", String::new(), "not checked");
+                    row.detail = Some(error.to_string());
+                    rows.push(row);
+                    continue;
+                }
+            };
+            if published.is_empty() && !self.is_signed(dns, host).await {
+                continue;
+            }
+
+            // A stopped server knows no certificates. What is published is still tested.
+            let mut wanted = acme::tlsa_records(self.context, host.as_str())
+                .await
+                .unwrap_or_default();
+            if wanted.is_empty() {
+                wanted.extend(published.first().cloned());
+            }
+            for value in wanted {
+                let state = if published.contains(&value) {
+                    "published"
+                } else {
+                    "missing"
+                };
+                rows.push(DnsRow::new(name.clone(), "TLSA", value, state));
+            }
+        }
+        rows
+    }
+
+    async fn is_signed(&self, dns: &Resolver, host: &DomainName) -> bool {
+        // The resolver is not asked for a name that is not there yet.
+        let exists = dns
+            .addresses(host.as_str())
+            .await
+            .is_ok_and(|answer| !answer.records.is_empty());
+        let Some(prober) = self.prober.as_ref().ok().filter(|_| exists) else {
+            return false;
+        };
+
+        let lookup = async {
+            prober
+                .connector()
+                .domain_dns(true)
+                .await?
+                .addresses(host.as_str())
+                .await
+        };
+        lookup.await.is_ok_and(|answer| answer.is_secure)
+    }
+}
+
+impl DomainTest<'_> {
+    pub(super) async fn incoming(&self, record: &DnsRow) -> Verdict {
+        let validated = async {
+            self.prober
+                .connector()
+                .domain_dns(true)
+                .await?
+                .mx(self.name())
+                .await
+        };
+        if let Err(error @ DnsError::Bogus(_)) = validated.await {
+            return Verdict::fails(format!("{error}: sign the zone again, or correct its DS record"));
+        }
+
+        // Those of `web.mta_sts_mx` have no row of their own.
+        let own = self.config.hostnames();
+        let servers = self.mail_servers().await.into_iter();
+        let meant = servers.filter(|server| {
+            record.value.ends_with(&format!(" {}.", server.host)) || !own.contains(&server.host)
+        });
+        Verdict::worst(meant.map(|server| server.answers.clone()))
+    }
+
+    pub(super) async fn dane(&self, record: &DnsRow) -> Verdict {
+        let servers = self.mail_servers().await.into_iter();
+        let meant = servers.filter(|server| record.name.ends_with(&format!("._tcp.{}", server.host)));
+        Verdict::worst(meant.map(|server| server.dane.clone()))
+    }
+
+    /// The hosts of this server, and those of `web.mta_sts_mx` that the domain uses.
+    pub(super) async fn mail_servers(&self) -> Vec<&MailServer> {
+        let own = self.config.hostnames();
+        let hosts = Vec::from_iter(own.iter().copied().chain(&self.config.web.mta_sts_mx));
+        let all = self
+            .checker
+            .servers
+            .get_or_init(|| join_all(hosts.into_iter().map(|host| self.try_host(host))))
+            .await;
+
+        let records = self
+            .dns
+            .mx(self.name())
+            .await
+            .map(|answer| answer.records)
+            .unwrap_or_default();
+        all.iter()
+            .filter(|server| {
+                own.contains(&server.host) || records.iter().any(|mx| *mx.host == *server.host.as_str())
+            })
+            .collect()
+    }
+
+    async fn try_host(&self, host: &DomainName) -> MailServer {
+        let unreached = Verdict::not_checked(format!("{host} was not reached"));
+        let mut server = MailServer {
+            host: host.clone(),
+            answers: unreached.clone(),
+            certificate: unreached.clone(),
+            dane: unreached,
+        };
+        let Ok(name) = ServerName::try_from(host.to_string()) else {
+            return server;
+        };
+        let addresses = match self.addresses_of(host.as_str()).await {
+            Ok(addresses) => addresses,
+            Err(answers) => return MailServer { answers, ..server },
+        };
+
+        let mut tls = TlsRequirement::new(name, TlsPolicy::None, TlsRequired::Encrypted);
+        let mut to = Vec::from_iter(
+            addresses
+                .iter()
+                .map(|address| SocketAddr::new(*address, self.config.outbound.port)),
+        );
+        server.answers = self
+            .try_addresses(&to, &tls, "answers this machine, with STARTTLS", "see its log")
+            .await;
+        if *host == self.config.server.hostname {
+            // Many routers do not lead the public address back inside. The certificate is the same at the listener.
+            if server.answers.result == CheckResult::NotChecked {
+                to = Vec::from_iter(self.own_listener());
+            }
+            server.answers = Verdict::worst(
+                [server.answers]
+                    .into_iter()
+                    .chain(leads_elsewhere(host, &addresses)),
+            );
+        }
+
+        tls.level = TlsRequired::Verified;
+        server.certificate = self
+            .try_addresses(&to, &tls, "has a valid certificate", "see certificate list")
+            .await;
+        server.dane = self.try_dane(host, &to, tls).await;
+        server
+    }
+
+    async fn try_dane(&self, host: &DomainName, to: &[SocketAddr], mut tls: TlsRequirement) -> Verdict {
+        tls.tlsa = match self.dns.tlsa(host.as_str(), SMTP_PORT).await {
+            Ok(answer) => answer.records.into_iter().filter(mx::is_usable_tlsa).collect(),
+            Err(error) => return Verdict::not_checked(error),
+        };
+        if tls.tlsa.is_empty() {
+            return Verdict::not_checked("DANE is not in use: publish this record to turn it on");
+        }
+
+        tls.policy = TlsPolicy::Dane;
+        let verdict = self
+            .try_addresses(
+                to,
+                &tls,
+                "has a certificate that matches a TLSA record",
+                "correct or delete its TLSA records",
+            )
+            .await;
+        if verdict.result == CheckResult::Works && !self.checker.is_signed(self.dns, host).await {
+            return Verdict::not_checked(
+                "the certificate matches, but no DNSSEC signature was seen: senders use DANE only in a signed zone",
+            );
+        }
+        verdict
+    }
+
+    async fn try_addresses(
+        &self,
+        addresses: &[SocketAddr],
+        tls: &TlsRequirement,
+        success: &str,
+        remedy: &str,
+    ) -> Verdict {
+        let host = &tls.name.to_str();
+        let attempts = addresses.iter().map(|to| async move {
+            let stream = match connect(host, *to).await {
+                Ok(stream) => stream,
+                Err(verdict) => return verdict,
+            };
+            match self.prober.try_server(stream, to.ip(), tls).await {
+                Ok(()) => Verdict::works(format!("{host} {success}")),
+                Err(error) => Verdict::fails(format!("{host} at {to}: {error}; {remedy}")),
+            }
+        });
+        Verdict::worst(join_all(attempts).await)
+    }
+
+    /// At least one.
+    pub(super) async fn addresses_of(&self, host: &str) -> Result<Vec<IpAddr>, Verdict> {
+        let mut addresses = self
+            .dns
+            .addresses(host)
+            .await
+            .map_err(Verdict::not_checked)?
+            .records;
+        if addresses.is_empty() {
+            return Err(Verdict::fails(format!("{host} has no address: publish it")));
+        }
+
+        addresses.truncate(MAX_ADDRESSES);
+        Ok(addresses)
+    }
+
+    /// On Linux, a connection to the unspecified address goes to loopback.
+    fn own_listener(&self) -> Option<SocketAddr> {
+        let listeners = self
+            .config
+            .listeners
+            .values()
+            .filter(|listener| listener.protocol == Protocol::Smtp);
+        listeners
+            .flat_map(|listener| &listener.bind)
+            .find(|address| address.port() != 0)
+            .copied()
+    }
+}
+
+/// The server that answers at the host name may be the previous one.
+fn leads_elsewhere(host: &DomainName, addresses: &[IpAddr]) -> Option<Verdict> {
+    let foreign = addresses.iter().find(|address| !is_local(**address))?;
+    let own = default_sources()
+        .into_iter()
+        .find(|own| net::is_public(*own) && own.is_ipv4() == foreign.is_ipv4())?;
+    Some(Verdict::not_checked(format!(
+        "{host} has the address {foreign}, but this machine has {own}: correct it, unless it is forwarded here"
+    )))
+}

@@ -1,0 +1,113 @@
+//! Tries the ways on which the mail of a domain leaves: its smart hosts, or port 25.
+
+use config::{RouteConfig, RouteKind};
+use directory::dns::DnsRow;
+use store::record::reason::ReasonKind;
+
+use super::{DomainTest, Verdict, addresses::default_sources};
+
+/// A route with its name. Without one, mail goes to the recipient's MX.
+pub(super) type Way<'c> = (&'c str, Option<&'c RouteConfig>);
+
+impl DomainTest<'_> {
+    /// The first address of the host name, or else the one that it should have.
+    pub(super) async fn address_record(&self) -> DnsRow {
+        let host = self.config.server.hostname.as_str();
+        let (address, state) = match self.dns.addresses(host).await {
+            Ok(answer) if answer.records.is_empty() => (
+                default_sources().into_iter().find(|own| net::is_public(*own)),
+                "missing",
+            ),
+            Ok(answer) => (answer.records.into_iter().min(), "published"),
+            Err(_) => (None, "not checked"),
+        };
+
+        let kind = if address.is_some_and(|address| address.is_ipv6()) {
+            "AAAA"
+        } else {
+            "A"
+        };
+        DnsRow::new(
+            host.to_owned(),
+            kind,
+            address.map(|address| address.to_string()).unwrap_or_default(),
+            state,
+        )
+    }
+
+    /// The usual way first. Routes to single domains are left out: they often lead to an internal server.
+    pub(super) fn ways(&self) -> Vec<Way<'_>> {
+        let routes = &self.config.routes;
+        let names = [
+            format!("from:{}", self.name()),
+            format!("tenant:{}", self.tenant_name),
+            "*".to_owned(),
+        ];
+        let usual = names.iter().find_map(|name| routes.get_key_value(name.as_str()));
+        let usual: Way<'_> = usual.map_or(("*", None), |(name, route)| (name.as_ref(), Some(route)));
+
+        let mut ways = vec![usual];
+        for (name, route) in routes {
+            let name: &str = name.as_ref();
+            let is_of_account = name.starts_with("from:") && name.ends_with(&format!("@{}", self.name()));
+            let is_by_mx = name.starts_with("mx:") && usual.0 == "*";
+            if is_of_account || is_by_mx || self.config.outbound.fallback.as_deref() == Some(name) {
+                ways.push((name, Some(route)));
+            }
+        }
+        ways.retain(|(_, route)| {
+            route.is_none_or(|route| matches!(route.kind, RouteKind::Mx | RouteKind::SmartHost))
+        });
+        ways
+    }
+
+    pub(super) async fn outgoing(&self) -> Verdict {
+        if !self.checker.tries_routes {
+            return Verdict::not_checked("only the operator of the server can try that");
+        }
+
+        let mut tried = self.checker.routes.lock().await;
+        let mut verdicts = Vec::new();
+        for (name, route) in self.ways() {
+            if !tried.contains_key(name) {
+                tried.insert(name.to_owned(), self.try_way(name, route).await);
+            }
+            verdicts.extend(tried.get(name).cloned());
+        }
+        Verdict::worst(verdicts)
+    }
+
+    async fn try_way(&self, name: &str, route: Option<&RouteConfig>) -> Verdict {
+        if let Some(smart_host) = route.filter(|route| route.kind == RouteKind::SmartHost) {
+            return match self.prober.try_route(route, self.name()).await {
+                Ok(server) if smart_host.user.is_some() => {
+                    Verdict::works(format!("the smart host {server} accepts the login"))
+                }
+                Ok(server) => Verdict::works(format!(
+                    "the smart host {server} answers; no mail was offered to it"
+                )),
+                Err(reason) => Verdict::fails(format!(
+                    "the smart host fails: {}; correct the route {name}",
+                    reason.text
+                )),
+            };
+        }
+
+        let Some(probe) = &self.config.outbound.probe else {
+            return Verdict::not_checked(
+                "to try port 25, name another domain with --probe or outbound.probe",
+            );
+        };
+        match self.prober.try_route(route, probe).await {
+            Ok(server) => Verdict::works(format!("{server} answers on port 25")),
+            Err(reason) if reason.kind == ReasonKind::Unreachable => Verdict::fails(format!(
+                "port 25 of {probe} cannot be reached ({}): ask your provider to open it, or use a smart host",
+                reason.text
+            )),
+            Err(reason) => Verdict::not_checked(format!(
+                "{probe} takes no mail from here ({}): try another domain",
+                reason.text
+            )),
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The operations `domain dns` and `domain check`.
+
+use config::Config;
+use directory::{dns::zone_file, find_domain};
+use message::DomainName;
+use operation_schema::{Exit, Problem, Scope, Spec};
+use runtime::admin::{AdminContext, Arg, Call, Operation};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::{CheckedRecord, Checker};
+
+/// Show the DNS records that a domain needs, as lines of a zone file, and check which of them are published
+#[derive(Deserialize, JsonSchema)]
+pub struct DomainDns {
+    /// Name of the domain
+    domain: Arg<DomainName>,
+}
+
+impl Operation for DomainDns {
+    const SPEC: Spec = Spec::read("domain dns");
+    type Answer = Vec<String>;
+
+    async fn run(self, context: &AdminContext, _: &Call) -> Result<Vec<String>, Problem> {
+        let (tenant, domain) = find_domain(context, &self.domain).await?;
+        let config = context.config();
+        let server = context.of_tenant(None);
+
+        let records = Checker::new(&server, &config).records(tenant, &domain).await?;
+        Ok(zone_file(&domain, &config, records))
+    }
+}
+
+/// Test whether mail works for a domain: look up each DNS record, and use it as other servers do
+#[derive(Deserialize, JsonSchema)]
+pub struct DomainCheck {
+    /// Name of the domain
+    domain: Arg<DomainName>,
+    /// Greet the mail server of this other domain, to see whether port 25 is open (default: outbound.probe)
+    probe: Option<Arg<DomainName>>,
+}
+
+impl Operation for DomainCheck {
+    const SPEC: Spec = Spec::read("domain check");
+    type Answer = Vec<CheckedRecord>;
+
+    async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
+        let (tenant, domain) = find_domain(context, &self.domain).await?;
+        let is_operator = context.store.tenant().is_none() && call.caller.scopes.has(Scope::ServerWrite);
+        let mut config = Config::clone(&context.config());
+        if let Some(probe) = self.probe {
+            if !is_operator {
+                return Err(Problem::not_allowed(
+                    "only the operator of the server may name a domain to probe",
+                ));
+            }
+            config.outbound.probe = Some(probe.0);
+        }
+
+        let server = context.of_tenant(None);
+        let mut checker = Checker::new(&server, &config);
+        checker.tries_routes = is_operator;
+        checker.check(tenant, &domain).await
+    }
+
+    fn exit(rows: &Self::Answer) -> Exit {
+        if rows.iter().any(CheckedRecord::is_problem) {
+            Exit::FAILED
+        } else {
+            Exit::DONE
+        }
+    }
+}
