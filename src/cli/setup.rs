@@ -3,12 +3,14 @@
 
 mod dns_lists;
 mod encryption;
+mod proxy;
+mod sending;
 
 use std::{
     fs::{self, File, Permissions},
     io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _},
     net::{Ipv6Addr, TcpListener},
-    os::unix::fs::PermissionsExt as _,
+    os::unix::fs::{PermissionsExt as _, chown},
     path::{self, Path, PathBuf},
     process::{Command, ExitCode, Stdio},
 };
@@ -16,8 +18,11 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use config::Config;
 use message::{DomainName, EmailAddress};
+use nix::unistd::User;
 use operation_schema::Exit;
+use rustix::process::geteuid;
 use serde_json::Value;
+use store::disk::NewFile;
 
 use super::{
     arguments::{self, Invocation},
@@ -43,7 +48,7 @@ const MAX_ANSWER: u64 = 1024;
 #[command(after_help = "\
 On a terminal it asks for what the options leave open. The password is asked for, or read from standard input.
 Without --certificate, certificates come from Let's Encrypt, whose terms of service you accept.
-A configuration file that exists is not changed.")]
+A configuration file that exists is not changed, except that a smart host is added to it.")]
 pub(super) struct FirstSetup {
     /// The domain of the addresses, such as example.org
     #[arg(long)]
@@ -54,6 +59,14 @@ pub(super) struct FirstSetup {
     /// The first account, such as alice for alice@DOMAIN
     #[arg(long, value_name = "NAME")]
     account: Option<String>,
+    /// The name of its owner, such as "Alice Smith"
+    #[arg(long)]
+    name: Option<String>,
+    /// Run behind this web server, and print its configuration
+    #[arg(long, value_parser = proxy::PROXIES)]
+    proxy: Option<String>,
+    #[command(flatten)]
+    sending: sending::Sending,
     /// Use this certificate chain (PEM) instead of ACME
     #[arg(long, value_name = "FILE", requires = "key")]
     certificate: Option<PathBuf>,
@@ -87,10 +100,18 @@ impl FirstSetup {
         EmailAddress::parse_utf8(&address).with_context(|| format!("{address:?} is not an address"))?;
 
         let encrypts = self.encrypt || encryption::ask(file)?;
+        let mut proxy = self.proxy.clone();
         if file.exists() {
             print(&format!("{INSTALLED} exists and is not changed\n"))?;
         } else {
-            let mut text = self.configuration(domain)?;
+            if let Err(error) = proxy::check_mail_ports() {
+                // The other server may be stopped before this one is started.
+                ensure!(self.no_start, error);
+                eprintln!("angarium: warning: {error}");
+            }
+            proxy = proxy::choose(self.proxy.as_deref())?;
+
+            let mut text = self.configuration(domain, proxy.is_some())?;
             text += &dns_lists::sections(&self.dns_list)?;
             if encrypts {
                 text += &encryption::section(self.master_key.as_deref())?;
@@ -117,18 +138,23 @@ impl FirstSetup {
         if encrypts && had_store {
             encryption::enable(&target, &config)?;
         }
-        let exit = populate(&target, &address, domain)?;
-        if exit == Exit::DONE {
-            if encrypts && !had_store {
-                encryption::enable(&target, &config)?;
-            }
-            print(&next_steps(&config, domain))?;
+        let exit = populate(&target, &address, self.name.as_deref(), domain)?;
+        if exit != Exit::DONE {
+            return Ok(ExitCode::from(exit.0));
         }
+        if encrypts && !had_store {
+            encryption::enable(&target, &config)?;
+        }
+
+        // Incoming mail can work without it, so the records are printed in any case.
+        let sending = self.sending.arrange(&target, &config, domain);
+        let exit = print_instructions(&target, &config, domain, proxy.as_deref())?;
+        sending?;
         Ok(ExitCode::from(exit.0))
     }
 
     /// The template with the answers in it. Its comments stay.
-    fn configuration(&self, domain: &str) -> anyhow::Result<String> {
+    fn configuration(&self, domain: &str, has_proxy: bool) -> anyhow::Result<String> {
         let usual = format!("mail.{domain}");
         let name = answer(self.hostname.as_deref(), "hostname", "Host name", Some(&usual))?;
         let hostname =
@@ -150,8 +176,14 @@ impl FirstSetup {
             settings.push(("sendmail", "/run/angarium/sendmail.sock".into()));
         }
         let has_ipv6 = TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok();
+        let template = if has_proxy {
+            proxy::template(TEMPLATE, hostname.as_str())?
+        } else {
+            TEMPLATE.to_owned()
+        };
+
         let mut text = String::new();
-        for line in TEMPLATE.lines() {
+        for line in template.lines() {
             let key = line.trim_start_matches('#').split_once(" = ").map(|(key, _)| key);
             text += &match (
                 settings.iter().find(|it| Some(it.0) == key),
@@ -165,6 +197,27 @@ impl FirstSetup {
         }
         Ok(text)
     }
+}
+
+/// Prints the file for the proxy, the DNS records, and what to do with them.
+fn print_instructions(
+    target: &Installation,
+    config: &Config,
+    domain: &str,
+    proxy: Option<&str>,
+) -> anyhow::Result<Exit> {
+    let mut commands = Vec::from_iter(proxy.map(|proxy| ["proxy", "config", proxy]));
+    commands.push(["domain", "dns", domain]);
+    for words in commands {
+        print(&format!("\n$ angarium {}\n", words.join(" ")))?;
+        let exit = perform(target, &operation(&words)?)?;
+        if exit != Exit::DONE {
+            return Ok(exit);
+        }
+    }
+
+    print(&next_steps(config, domain))?;
+    Ok(Exit::DONE)
 }
 
 fn next_steps(config: &Config, domain: &str) -> String {
@@ -182,12 +235,19 @@ fn next_steps(config: &Config, domain: &str) -> String {
     text + &format!("    angarium domain check {domain}\n")
 }
 
-/// Adds the account and the alias for mail from cron, and prints the DNS records.
-fn populate(target: &Installation, address: &str, domain: &str) -> anyhow::Result<Exit> {
+/// Adds the account and the alias for mail from cron.
+fn populate(target: &Installation, address: &str, name: Option<&str>, domain: &str) -> anyhow::Result<Exit> {
     if succeeds(target, &operation(&["account", "show", "--", address])?)? {
         print(&format!("the account {address} exists and is not changed\n"))?;
     } else {
-        let exit = perform(target, &operation(&["account", "add", "--", address])?)?;
+        let name = answer(name, "name", "Full name", Some("none"))?;
+        let mut words = vec!["account", "add"];
+        if name != "none" {
+            words.extend(["--name", &name]);
+        }
+        words.extend(["--", address]);
+
+        let exit = perform(target, &operation(&words)?)?;
         if exit != Exit::DONE {
             return Ok(exit);
         }
@@ -199,8 +259,7 @@ fn populate(target: &Installation, address: &str, domain: &str) -> anyhow::Resul
             perform(target, &alias)?;
         }
     }
-    print("\n")?;
-    perform(target, &operation(&["domain", "dns", domain])?)
+    Ok(Exit::DONE)
 }
 
 fn operation(words: &[&str]) -> anyhow::Result<Invocation> {
@@ -254,6 +313,21 @@ fn write_checked(file: &Path, text: &str) -> anyhow::Result<()> {
         return Err(why);
     }
     Ok(fs::rename(&draft, file)?)
+}
+
+/// Writes a file that only the server can read.
+fn write_secret(file: &Path, secret: &str) -> anyhow::Result<()> {
+    create_parent(file)?;
+    let mut new = NewFile::create(file, 0o400)?;
+    writeln!(new, "{secret}")?;
+    new.finish()?;
+
+    if geteuid().is_root()
+        && let Some(user) = User::from_name(SERVICE_USER)?
+    {
+        chown(file, Some(user.uid.as_raw()), None)?;
+    }
+    Ok(())
 }
 
 fn create_parent(file: &Path) -> io::Result<()> {

@@ -80,8 +80,8 @@ if child == 0:
     os.execvp("angarium", ["angarium", "setup"])
 shown = b""
 answers = [(b"domain: ", b"example.org"), (b"account: ", b"alice"), (b"[no]: ", b""), (b"[mail.example.org]: ", b"")]
-answers += [(b"[none]: ", b"")]
-for question, answer in [*answers, (b"password: ", b"secret")]:
+answers += [(b"use [none]: ", b""), (b"name [none]: ", b"Alice")]
+for question, answer in [*answers, (b"password: ", b"secret"), (b"greeted [none]: ", b"")]:
     while not shown.endswith(question):
         shown += (part := os.read(terminal, 4096))
         print(part.decode(), end="")

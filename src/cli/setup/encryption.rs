@@ -1,18 +1,13 @@
 //! The part of `angarium setup` that turns encryption on.
 
-use std::{
-    io::Write as _,
-    os::unix::fs::chown,
-    path::{self, Path},
-};
+use std::path::{self, Path};
 
 use anyhow::{Context as _, bail, ensure};
 use config::Config;
-use nix::unistd::User;
+
 use operation_schema::Exit;
-use rustix::process::geteuid;
+
 use serde_json::Value;
-use store::disk::NewFile;
 
 use super::{Installation, Sources, answer, operation, overrides, perform, print, succeeds};
 
@@ -60,18 +55,8 @@ pub(super) fn section(given: Option<&Path>) -> anyhow::Result<String> {
 }
 
 fn create_key(file: &Path) -> anyhow::Result<()> {
-    super::create_parent(file)?;
     let [high, low] = rand::random::<[u128; 2]>();
-    let mut new = NewFile::create(file, 0o400)?;
-    writeln!(new, "{high:032x}{low:032x}")?;
-    new.finish()?;
-
-    if geteuid().is_root()
-        && let Some(user) = User::from_name("angarium")?
-    {
-        chown(file, Some(user.uid.as_raw()), None)?;
-    }
-    Ok(())
+    super::write_secret(file, &format!("{high:032x}{low:032x}"))
 }
 
 /// Turns encryption on, and says where to keep the keys.

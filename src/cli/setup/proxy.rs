@@ -1,0 +1,75 @@
+//! The part of `angarium setup` that notices taken ports, and puts the server behind a web server.
+
+use std::{
+    io::{self, ErrorKind, IsTerminal as _},
+    net::{Ipv4Addr, TcpListener},
+};
+
+use anyhow::{Context as _, bail, ensure};
+
+use super::answer;
+
+/// The programs for which `proxy config` has a file.
+pub(super) const PROXIES: [&str; 4] = ["nginx", "caddy", "apache", "traefik"];
+
+const MAIL_PORTS: [u16; 4] = [25, 465, 587, 993];
+const HTTPS_PORT: u16 = 443;
+/// The web listener takes the first of these that is free.
+const BACKEND_PORTS: std::ops::Range<u16> = 2080..2100;
+
+/// Names the ports of mail that another program has. The server could not start.
+pub(super) fn check_mail_ports() -> anyhow::Result<()> {
+    let taken = Vec::from_iter(
+        MAIL_PORTS
+            .into_iter()
+            .filter(|port| is_taken(*port))
+            .map(|port| port.to_string()),
+    );
+    ensure!(
+        taken.is_empty(),
+        "another program has port {}; ss -ltnp names it. Stop it, or take it over with angarium adopt",
+        taken.join(", ")
+    );
+    Ok(())
+}
+
+/// The proxy that was named, or that is asked for because port 443 is taken.
+pub(super) fn choose(given: Option<&str>) -> anyhow::Result<Option<String>> {
+    if given.is_some() || !is_taken(HTTPS_PORT) {
+        return Ok(given.map(str::to_owned));
+    }
+
+    let choices = PROXIES.join(", ");
+    if !io::stdin().is_terminal() {
+        bail!("another program has port {HTTPS_PORT}: stop it, or name it with --proxy ({choices})");
+    }
+    let name = answer(
+        None,
+        "proxy",
+        &format!("Port {HTTPS_PORT} is taken. By which web server ({choices})"),
+        None,
+    )?
+    .to_lowercase();
+    ensure!(PROXIES.contains(&name.as_str()), "{name:?} is none of {choices}");
+    Ok(Some(name))
+}
+
+/// The template of the configuration, with the web listener on loopback.
+pub(super) fn template(usual: &str, hostname: &str) -> anyhow::Result<String> {
+    let port = BACKEND_PORTS
+        .into_iter()
+        .find(|port| !is_taken(*port))
+        .context("there is no free port for the web listener")?;
+    let listener = format!("bind = \"127.0.0.1:{port}\"\ntls = \"none\"");
+    let web = format!("[web]\nurl = \"https://{hostname}\"\nproxies = [\"127.0.0.1\"]\n");
+    let acme = "[acme]\n# The proxy forwards the challenges, and has the certificates of the other names.\nchallenge = \"http-01\"\nsubdomains = [\"mail\"]\n";
+
+    Ok(usual
+        .replace(r#"bind = ["0.0.0.0:443", "[::]:443"]"#, &listener)
+        .replace("#[web]\n", &web)
+        .replace("[acme]\n", acme))
+}
+
+fn is_taken(port: u16) -> bool {
+    TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+}

@@ -1,0 +1,176 @@
+//! The part of `angarium setup` that tries port 25, and adds a smart host once that has worked.
+
+use std::{
+    fs,
+    path::{self, Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail, ensure};
+use config::Config;
+use operation_schema::{Exit, text::cell};
+use serde_json::Value;
+
+use super::{
+    Client, INSTALLED, Installation, SERVICE_USER, answer, operation, print, write_checked, write_secret,
+};
+use crate::{
+    cli::{commands::ask, password},
+    privileges::check_readable,
+};
+
+const PASSWORD_FILE: &str = "/etc/angarium/smart-host.password";
+const SUBMISSION_PORT: u16 = 587;
+
+#[derive(clap::Args)]
+pub(super) struct Sending {
+    /// Greet the mail server of this other domain, to see whether port 25 is open
+    #[arg(long, value_name = "DOMAIN")]
+    probe: Option<String>,
+    /// Send all mail through this server, if it can be used (default port: 587)
+    #[arg(long, value_name = "HOST[:PORT]")]
+    smart_host: Option<String>,
+    /// The login name at the smart host
+    #[arg(long, value_name = "NAME", requires_all = ["smart_host", "smart_host_password"])]
+    smart_host_user: Option<String>,
+    /// The file with its password, which stays in use
+    #[arg(long, value_name = "FILE", requires = "smart_host_user")]
+    smart_host_password: Option<PathBuf>,
+}
+
+impl Sending {
+    /// Fails if it was seen that mail cannot leave.
+    pub(super) fn arrange(&self, target: &Installation, config: &Config, domain: &str) -> anyhow::Result<()> {
+        if config.routes.contains_key("*") {
+            print("the route * exists and is not changed\n")?;
+            ensure!(
+                may_leave(target, domain, None)?,
+                "mail cannot leave: correct the route in {INSTALLED}"
+            );
+            return Ok(());
+        }
+        if let Some(host) = &self.smart_host {
+            let login = self
+                .smart_host_user
+                .as_deref()
+                .zip(self.smart_host_password.as_deref());
+            return add_route(target, domain, &route(host, login)?);
+        }
+
+        let question = "To try port 25, another domain whose mail server may be greeted";
+        let probe = answer(self.probe.as_deref(), "probe", question, Some("none"))?;
+        if probe == "none" && config.outbound.probe.is_none() {
+            return Ok(print(
+                "not checked: whether port 25 is open; --probe DOMAIN tries it\n",
+            )?);
+        }
+        if may_leave(
+            target,
+            domain,
+            Some(probe.as_str()).filter(|probe| *probe != "none"),
+        )? {
+            return Ok(());
+        }
+
+        while let Some(section) = ask_for_route()? {
+            match add_route(target, domain, &section) {
+                Ok(()) => return Ok(()),
+                Err(error) => eprintln!("{error:#}"),
+            }
+        }
+        bail!("mail cannot leave: run this command again when port 25 is open, or with --smart-host")
+    }
+}
+
+/// Prints what `domain check` says about outgoing mail. False if that fails.
+fn may_leave(target: &Installation, domain: &str, probe: Option<&str>) -> anyhow::Result<bool> {
+    let mut words = vec!["domain", "check", domain];
+    if let Some(probe) = probe {
+        words.extend(["--probe", probe]);
+    }
+
+    let end = ask(target, &operation(&words)?)?;
+    let mut rows = end.answer.iter().filter_map(Value::as_array).flatten();
+    let row = rows
+        .find(|row| row["check"] == "outgoing mail")
+        .with_context(|| end.error.clone().unwrap_or_default())?;
+    print(&format!(
+        "{}: {}\n",
+        cell(&row["result"], &Value::Null),
+        cell(&row["reason"], &Value::Null)
+    ))?;
+    Ok(row["result"] != "fails")
+}
+
+fn ask_for_route() -> anyhow::Result<Option<String>> {
+    let host = answer(
+        None,
+        "smart-host",
+        "Smart host, as HOST or HOST:PORT",
+        Some("none"),
+    )?;
+    if host == "none" {
+        return Ok(None);
+    }
+
+    let user = answer(None, "smart-host-user", "Login name there", Some("none"))?;
+    if user == "none" {
+        return route(&host, None).map(Some);
+    }
+    let file = Path::new(PASSWORD_FILE);
+    write_secret(file, &password::ask("password there")?)?;
+    route(&host, Some((&user, file))).map(Some)
+}
+
+/// The section of the configuration. A string in JSON is also TOML.
+fn route(server: &str, login: Option<(&str, &Path)>) -> anyhow::Result<String> {
+    let (host, port) = match server.rsplit_once(':').filter(|_| !server.ends_with(']')) {
+        Some((host, port)) => (
+            host,
+            port.parse().with_context(|| format!("{port:?} is not a port"))?,
+        ),
+        None => (server, SUBMISSION_PORT),
+    };
+
+    // Postfix writes its relayhost in brackets.
+    let mut section = format!(
+        "\n[routes.\"*\"]\nhost = {}\nport = {port}\n",
+        Value::from(host.trim_matches(['[', ']']))
+    );
+    if let Some((user, file)) = login {
+        let file = path::absolute(file)?;
+        check_readable(SERVICE_USER, &file)?;
+        section += &format!(
+            "user = {}\npassword = {}\n",
+            Value::from(user),
+            Value::from(format!("file:{}", file.display()))
+        );
+    }
+    Ok(section)
+}
+
+/// The server itself tries the route, as its own user. One that fails is removed again.
+fn add_route(target: &Installation, domain: &str, section: &str) -> anyhow::Result<()> {
+    let before = fs::read_to_string(INSTALLED)?;
+    let tried = apply(target, &format!("{before}{section}")).and_then(|()| may_leave(target, domain, None));
+    if matches!(tried, Ok(true)) {
+        return Ok(print(&format!("done: add the route * to {INSTALLED}\n"))?);
+    }
+
+    apply(target, &before)?;
+    tried?;
+    bail!("the smart host was not added")
+}
+
+fn apply(target: &Installation, text: &str) -> anyhow::Result<()> {
+    write_checked(Path::new(INSTALLED), text)?;
+    if Client::connect(&target.data).is_ok() {
+        let end = ask(target, &operation(&["reload"])?)?;
+        ensure!(
+            end.exit == Exit::DONE,
+            "the server has not taken the configuration: {}",
+            end.error
+                .unwrap_or_else(|| end.answer.unwrap_or_default().to_string())
+        );
+    }
+    Ok(())
+}
