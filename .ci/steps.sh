@@ -25,6 +25,7 @@ adoption         run      servers  angarium adopt with Postfix and Dovecot: clie
 cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix
+installation     run      servers  setup and domain check in a private internet, also behind four proxies; reports
 imap             run      servers  IMAP clients
 pages            run      servers  types, ESLint, format and catalogues of the pages
 people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
@@ -259,6 +260,15 @@ step_sending() {
     need_clients
     need_exim
     interop differential/sending.py interop/{routes.py,outcomes.py,neighbours.py}
+}
+
+step_installation() {
+    [ "$(id -u)" -eq 0 ] || skip "it needs root"
+    unshare --net --mount true || skip "this machine forbids namespaces"
+    need_clients
+    need_debian bind9:named bind9-dnsutils:nsupdate nginx:nginx caddy:caddy apache2:apache2
+    need_conda traefik traefik
+    interop interop/{installation.py,reports.py}
 }
 
 step_imap() {
