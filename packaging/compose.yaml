@@ -17,6 +17,8 @@ x-angarium: &angarium
     - config:/etc/angarium
     - data:/var/lib/angarium
     - backups:/var/backups/angarium
+    # For the API of a DNS provider.
+    - /etc/ssl/certs:/etc/ssl/certs:ro
 
 services:
   setup:

@@ -52,7 +52,7 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Set up a new server: write the configuration, start it, add the first account and print the DNS records
-    Setup(setup::FirstSetup),
+    Setup(Box<setup::FirstSetup>),
     /// Take the place of Postfix and Dovecot, or of any IMAP server, with all passwords, mail and client caches
     Adopt(Box<adopt::Adopt>),
     /// Run the server until SIGTERM or SIGINT

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod directories;
+mod dns_providers;
 mod naming;
 mod relays;
 mod routes;
@@ -49,6 +50,7 @@ pub(crate) fn check(draft: &mut Draft) {
     checks.certificates();
     checks.web();
     checks.acme();
+    checks.dns_providers();
     checks.scanners();
     checks.routes();
     checks.relays();
@@ -300,8 +302,15 @@ impl Checks<'_> {
             AcmeChallenge::Http if http.next().is_none() => {
                 "a listener with protocol = \"acme\", to which port 80 leads"
             }
+            AcmeChallenge::Dns
+                if acme.dns_command.is_none()
+                    && acme.dns_url.is_none()
+                    && !config.dns_providers.is_empty() =>
+            {
+                return;
+            }
             AcmeChallenge::Dns if acme.dns_command.is_some() == acme.dns_url.is_some() => {
-                "either acme.dns_command or acme.dns_url"
+                "either acme.dns_command or acme.dns_url, or else a section dns_providers"
             }
             AcmeChallenge::Dns if acme.dns_url.is_some() && !has_login => {
                 "acme.dns_user, acme.dns_password and acme.dns_subdomain"

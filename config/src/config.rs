@@ -31,6 +31,7 @@ use crate::{
         tenants::{TenantsConfig, Tier},
         web::{AcmeConfig, WebConfig},
         webhooks::WebhooksConfig,
+        zones::{DkimConfig, DnsProviderConfig},
     },
     values::secret::SecretReference,
 };
@@ -96,6 +97,10 @@ sections! {
     certificates: BTreeMap<String, CertificateConfig>,
     /// Certificates by ACME.
     acme: AcmeConfig,
+    /// Providers of DNS zones, by any name.
+    dns_providers: BTreeMap<String, DnsProviderConfig>,
+    /// The rotation of DKIM keys.
+    dkim: DkimConfig,
     /// Where secrets come from.
     secrets: SecretsConfig,
     /// Passwords and log-ins.

@@ -78,6 +78,7 @@ pub use sections::store::{BucketConfig, EncryptionConfig, QueueConfig, StoreConf
 pub use sections::tenants::{Feature, TenantsConfig, Tier};
 pub use sections::web::{AcmeChallenge, AcmeConfig, MtaStsMode, WebConfig};
 pub use sections::webhooks::WebhooksConfig;
+pub use sections::zones::{DkimConfig, DnsProviderConfig, DnsProviderKind};
 pub use setting::InvalidSetting;
 pub use source::{CONFIG_FILE, MAX_FILE, SettingOrigin, Source, environment};
 pub use usual::{SettingKind, USUAL_SETTINGS, UsualSetting};

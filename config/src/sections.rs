@@ -20,3 +20,4 @@ pub(crate) mod store;
 pub(crate) mod tenants;
 pub(crate) mod web;
 pub(crate) mod webhooks;
+pub(crate) mod zones;

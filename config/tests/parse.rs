@@ -56,6 +56,13 @@ fn the_sample_has_the_defaults() {
     let all = all.replace("\ndomains = []\n", "\ndomains = [\"example.org\"]\n");
     // The example of any text is no URL.
     let all = all.replace("\npostgres = \"name\"\n", "\npostgres = \"env:URL\"\n");
+    // A DNS provider needs a zone, and has only the settings of its kind.
+    let (before, provider) = all.split_once("[dns_providers.example]").unwrap();
+    let provider = provider
+        .replace("\nzones = []", "\nzones = [\"example.org\"]")
+        .replacen("\nurl =", "\n#url =", 1)
+        .replacen("\ncommand =", "\n#command =", 1);
+    let all = format!("{before}[dns_providers.example]{provider}");
     // Some settings of a route exclude each other.
     let (others, _) = all.split_once("[routes.example]").unwrap();
     for error in errors(&[file(&all)], Profile::Production) {
@@ -103,6 +110,7 @@ fn the_sample_has_the_defaults() {
     (config.otlp.url, config.otlp.headers, config.otlp.ca_file) = (None, None, None);
     config.encryption.master_key = None;
     config.dns_lists.clear();
+    config.dns_providers.clear();
     (config.inbound.reverse_name, config.inbound.helo) = (None, None);
     let first = config.listeners.get_mut("imap").unwrap();
     (first.client_ca, first.min_tls, first.inbound_policy) = (None, None, None);

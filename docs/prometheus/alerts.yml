@@ -182,3 +182,9 @@ groups:
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
         annotations: {summary: "Other servers report failures of TLS", evidence: "angarium tls reports DOMAIN"}
+      - alert: AngariumDnsProvider
+        expr: angarium_alerts_level{rule="dns_provider"} > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
+        annotations: {summary: "DNS records cannot be changed at their provider", evidence: "angarium today"}

@@ -59,6 +59,7 @@ pub(super) fn perform(target: &Installation, invocation: &Invocation) -> anyhow:
         // Each run takes as long as it measures.
         "top" if is_page => repeat(target, invocation, Duration::ZERO),
         "domain check" if is_page => check_domain(target, invocation),
+        "domain publish" if is_page && !invocation.request.dry_run => publish_domain(target, invocation),
         "filter score" => perform_once(target, &filter::score(invocation)?, None),
         "filter signals" => perform_once(target, &filter::signals(invocation)?, None),
         "restore" => perform_once(
@@ -86,6 +87,26 @@ pub(super) fn succeeds(target: &Installation, invocation: &Invocation) -> anyhow
 /// Runs an operation, and returns its answer.
 pub(super) fn ask(target: &Installation, invocation: &Invocation) -> anyhow::Result<End> {
     execute(target, invocation, &mut Printer::new(invocation, None))
+}
+
+/// On a terminal, the changes are shown and confirmed first.
+fn publish_domain(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {
+    if io::stdin().is_terminal() {
+        let mut trial = invocation.clone();
+        trial.request.dry_run = true;
+        let exit = perform_once(target, &trial, None)?;
+        if exit != Exit::DONE {
+            return Ok(exit);
+        }
+
+        eprint!("Publish? [y/N] ");
+        let mut line = String::new();
+        io::stdin().read_line(&mut line)?;
+        if !matches!(line.trim().to_ascii_lowercase().as_str(), "y" | "yes") {
+            return Ok(Exit::FAILED);
+        }
+    }
+    perform_once(target, invocation, None)
 }
 
 fn check_domain(target: &Installation, invocation: &Invocation) -> anyhow::Result<Exit> {

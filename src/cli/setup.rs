@@ -4,6 +4,7 @@
 mod dns_lists;
 mod encryption;
 mod proxy;
+mod publishing;
 mod sending;
 
 use std::{
@@ -27,7 +28,7 @@ use store::disk::NewFile;
 use super::{
     arguments::{self, Invocation},
     client::Client,
-    commands::{Installation, perform, succeeds},
+    commands::{Installation, ask, perform, succeeds},
     printer::print,
 };
 use crate::{
@@ -48,7 +49,7 @@ const MAX_ANSWER: u64 = 1024;
 #[command(after_help = "\
 On a terminal it asks for what the options leave open. The password is asked for, or read from standard input.
 Without --certificate, certificates come from Let's Encrypt, whose terms of service you accept.
-A configuration file that exists is not changed, except that a smart host is added to it.")]
+A configuration file that exists is not changed, except that a smart host or a DNS provider is added to it.")]
 pub(super) struct FirstSetup {
     /// The domain of the addresses, such as example.org
     #[arg(long)]
@@ -67,6 +68,8 @@ pub(super) struct FirstSetup {
     proxy: Option<String>,
     #[command(flatten)]
     sending: sending::Sending,
+    #[command(flatten)]
+    publishing: publishing::Publishing,
     /// Use this certificate chain (PEM) instead of ACME
     #[arg(long, value_name = "FILE", requires = "key")]
     certificate: Option<PathBuf>,
@@ -91,13 +94,16 @@ impl FirstSetup {
     pub(super) fn run(&self) -> anyhow::Result<ExitCode> {
         let file = Path::new(INSTALLED);
         let domain = answer(self.domain.as_deref(), "domain", "Mail domain", None)?;
-        let domain =
-            DomainName::parse_utf8(&domain).with_context(|| format!("{domain:?} is not a domain"))?;
+        let domain = DomainName::parse_utf8(domain.trim_end_matches('.'))
+            .with_context(|| format!("{domain:?} is not a domain"))?;
         let domain = domain.as_str();
         let name = answer(self.account.as_deref(), "account", "First account", None)?;
         let name = name.strip_suffix(&format!("@{domain}")).unwrap_or(&name);
         let address = format!("{name}@{domain}");
         EmailAddress::parse_utf8(&address).with_context(|| format!("{address:?} is not an address"))?;
+
+        // Wrong options are named before anything is written.
+        self.publishing.section(domain)?;
 
         let encrypts = self.encrypt || encryption::ask(file)?;
         let mut proxy = self.proxy.clone();
@@ -122,7 +128,8 @@ impl FirstSetup {
         let config = Sources::from(overrides(file)).read()?.config;
         let hostname = config.server.hostname.as_str();
         if let Some(wanted) = &self.hostname {
-            let is_same = DomainName::parse_utf8(wanted).is_ok_and(|it| it.as_str() == hostname);
+            let is_same =
+                DomainName::parse_utf8(wanted.trim_end_matches('.')).is_ok_and(|it| it.as_str() == hostname);
             ensure!(
                 is_same,
                 "{INSTALLED} has the host name {hostname}: edit or delete that file"
@@ -146,10 +153,31 @@ impl FirstSetup {
             encryption::enable(&target, &config)?;
         }
 
-        // Incoming mail can work without it, so the records are printed in any case.
         let sending = self.sending.arrange(&target, &config, domain);
-        let exit = print_instructions(&target, &config, domain, proxy.as_deref())?;
-        sending?;
+        if let Some(proxy) = &proxy {
+            ensure!(
+                show(&target, &["proxy", "config", proxy])? == Exit::DONE,
+                "there is no configuration for {proxy}"
+            );
+        }
+
+        let exit = if self.publishing.is_wanted() {
+            // SPF depends on it.
+            sending?;
+            self.publishing.publish(
+                &target,
+                &config,
+                domain,
+                proxy.as_deref(),
+                self.sending.probe.as_deref(),
+            )?
+        } else {
+            // Incoming mail can work without it, so the records are printed in any case.
+            let exit = show(&target, &["domain", "dns", domain])?;
+            print(&next_steps(&config, domain))?;
+            sending?;
+            exit
+        };
         Ok(ExitCode::from(exit.0))
     }
 
@@ -157,8 +185,8 @@ impl FirstSetup {
     fn configuration(&self, domain: &str, has_proxy: bool) -> anyhow::Result<String> {
         let usual = format!("mail.{domain}");
         let name = answer(self.hostname.as_deref(), "hostname", "Host name", Some(&usual))?;
-        let hostname =
-            DomainName::parse_utf8(&name).with_context(|| format!("{name:?} is not a host name"))?;
+        let hostname = DomainName::parse_utf8(name.trim_end_matches('.'))
+            .with_context(|| format!("{name:?} is not a host name"))?;
         let mut settings = vec![
             ("hostname", Value::from(hostname.as_str())),
             ("contact", format!("postmaster@{domain}").into()),
@@ -199,25 +227,10 @@ impl FirstSetup {
     }
 }
 
-/// Prints the file for the proxy, the DNS records, and what to do with them.
-fn print_instructions(
-    target: &Installation,
-    config: &Config,
-    domain: &str,
-    proxy: Option<&str>,
-) -> anyhow::Result<Exit> {
-    let mut commands = Vec::from_iter(proxy.map(|proxy| ["proxy", "config", proxy]));
-    commands.push(["domain", "dns", domain]);
-    for words in commands {
-        print(&format!("\n$ angarium {}\n", words.join(" ")))?;
-        let exit = perform(target, &operation(&words)?)?;
-        if exit != Exit::DONE {
-            return Ok(exit);
-        }
-    }
-
-    print(&next_steps(config, domain))?;
-    Ok(Exit::DONE)
+/// Prints a command, and runs it.
+fn show(target: &Installation, words: &[&str]) -> anyhow::Result<Exit> {
+    print(&format!("\n$ angarium {}\n", words.join(" ")))?;
+    perform(target, &operation(words)?)
 }
 
 fn next_steps(config: &Config, domain: &str) -> String {
@@ -293,6 +306,21 @@ fn answer(
     Ok(answer
         .with_context(|| format!("--{option} is required"))?
         .to_owned())
+}
+
+/// Replaces the configuration, also in a running server.
+fn apply(target: &Installation, text: &str) -> anyhow::Result<()> {
+    write_checked(Path::new(INSTALLED), text)?;
+    if Client::connect(&target.data).is_ok() {
+        let end = ask(target, &operation(&["reload"])?)?;
+        ensure!(
+            end.exit == Exit::DONE,
+            "the server has not taken the configuration: {}",
+            end.error
+                .unwrap_or_else(|| end.answer.unwrap_or_default().to_string())
+        );
+    }
+    Ok(())
 }
 
 /// Creates the file only if it is complete and valid, because a later run would keep it.

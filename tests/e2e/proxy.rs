@@ -55,7 +55,7 @@ async fn malformed_headers_are_closed() -> Result<()> {
         for header in [
             &b"EHLO client.example\r\n"[..],
             b"PROXY TCP4 192.0.2.1\r\n",
-            b"PROXY TCP4 192.0.2.1 192.0.2.9 56324 25\n",
+            b"PROXY TCP4 192.0.2.1 192.0.2.9 56324\n",
             &[b"PROXY UNKNOWN ", &[b'f'; 200][..]].concat(),
             b"\r\n\r\n\0\r\nQUIT\n\x21\x11\xff\xff",
             b"\r\n\r\n\0\r\nQUIT\n\x31\x11\0\0",

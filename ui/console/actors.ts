@@ -27,6 +27,7 @@ const SESSION = 'The connection stays open. The command that is running may fail
 const CLASSES: Partial<Record<string, [purpose: string, loss?: string]>> = {
   acceptor: ['accepts connections', 'New clients wait a moment; open connections continue.'],
   acme: ['orders and renews certificates'],
+  dns_publisher: ['keeps DNS records right, and replaces DKIM keys'],
   authenticator: ['verifies passwords', 'Failed log-ins are forgotten.'],
   connection_pool: ['connections to other servers'],
   directory: ['index of domains and accounts', 'The index is read again from the store.'],

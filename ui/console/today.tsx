@@ -46,6 +46,7 @@ const REMEDIES: Partial<Record<Problem['kind'], Remedy>> = {
   encryption: { label: 'Show store', page: '/store' },
   backup: { label: 'Back up', page: '/store' },
   dns: { label: 'Show records', page: '/domains', parameter: 'id' },
+  dns_provider: { label: 'Show records', page: '/domains', parameter: 'id' },
   tls_report: { label: 'Show records', page: '/domains', parameter: 'id' },
   pending_domain: { label: 'Verify domain', page: '/domains?show=pending' },
   tenant: { label: 'Show limits', page: '/tenants', parameter: 'id', scope: 'tenants:read' },

@@ -38,6 +38,7 @@
 //! ├── tls_reports                       reports to other domains how connections to them were secured
 //! ├── dmarc_reports                     reports to other domains about the mail that came in their name
 //! ├── certificates                      orders and renews certificates by ACME
+//! ├── dns                               keeps records right at DNS providers; in a cluster only on the leader
 //! ├── tenants/<name>                    rest for one; started on demand, ends when it is idle
 //! │   ├── mailboxes/<account>.<mailbox> started on demand: publishes the view, wakes its watchers, grants the lock of POP3
 //! │   └── queues                        one for one; in a cluster only on the leader
@@ -271,6 +272,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .with(reloader_address.clone())
         .with(parts.ports.clone())
         .with(Renewals::default())
+        .with(zones::Publishing::default())
         .with(provisioning::Synchronisations::default())
         .with(otlp::OtlpReports::default())
         .with(parts.stop.clone())
@@ -335,6 +337,11 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
             parts
                 .node
                 .restarted_with_role(permanent::<CertificateKeeper>("certificates", admin.clone())),
+        )
+        .child(
+            parts
+                .node
+                .on_leader(permanent::<zones::DnsPublisher>("dns", admin.clone())),
         )
         .child(&tenants)
         .child(permanent::<ChangeFeed>("feed", feed_args))

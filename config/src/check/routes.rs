@@ -5,7 +5,7 @@ use crate::{
     draft::path,
     section::Section as _,
     sections::outbound::{RouteConfig, RouteKind, TlsRequired},
-    values::endpoint::Host,
+    values::{endpoint::Host, network::Network},
 };
 
 impl Checks<'_> {
@@ -44,6 +44,7 @@ impl Checks<'_> {
                 ("refresh_token", TO_SERVER),
                 ("scope", TO_SERVER),
                 ("both_signatures", &[SmartHost]),
+                ("spf", &[SmartHost]),
                 ("text", &[Reject]),
                 ("sources", &[Mx, SmartHost, Lmtp]),
             ] {
@@ -55,6 +56,16 @@ impl Checks<'_> {
                     self.error(&[&setting, &kind], message);
                     is_misplaced = true;
                 }
+            }
+            if route
+                .spf
+                .as_ref()
+                .is_some_and(|terms| !terms.split(' ').all(is_spf_sender))
+            {
+                self.error(
+                    &[&key("spf")],
+                    "must name only senders, such as \"include:spf.example.net\" or \"ip4:192.0.2.1\"",
+                );
             }
             match route.kind {
                 _ if is_misplaced => {}
@@ -126,5 +137,21 @@ impl Checks<'_> {
             }
             Some(_) => {}
         }
+    }
+}
+
+/// RFC 7208 §5
+fn is_spf_sender(term: &str) -> bool {
+    match term.split_once(':') {
+        Some(("include" | "a" | "mx", name)) => {
+            name.contains('.')
+                && name
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+        }
+        Some((kind @ ("ip4" | "ip6"), network)) => network
+            .parse::<Network>()
+            .is_ok_and(|network| network.is_ipv4() == (kind == "ip4")),
+        _ => false,
     }
 }

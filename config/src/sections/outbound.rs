@@ -211,6 +211,9 @@ section! {
         /// Amazon SES refuses a message with two.
         both_signatures: bool = false;
 
+        /// What domain publish adds to SPF records for the smart host, such as "include:spf.example.net". Its provider names that.
+        spf: Option<String> = None;
+
         /// What the sender is told when mail is refused.
         text: Option<String> = None;
 

@@ -122,7 +122,7 @@ section! {
         subdomains: Vec<DomainName> = subdomains();
 
         /// The challenge: "tls-alpn-01" (port 443 must lead to a "web" listener with TLS), "http-01" (port 80 must lead to an
-        /// "acme" or "web" listener, also through another web server) or "dns-01" (needs dns_command or dns_url).
+        /// "acme" or "web" listener, also through another web server) or "dns-01" (needs dns_command, dns_url or dns_providers).
         challenge: AcmeChallenge = AcmeChallenge::TlsAlpn;
 
         /// The program that changes TXT records. Its arguments are "present" or "cleanup", the name and the text.

@@ -109,6 +109,7 @@ records! {
     dmarc::DmarcCounts: "DMARC counts",
     dmarc::DmarcDay: "DMARC reports",
     zone::Enforcement: "enforcement",
+    zone::Publication: "publication",
     zone::TlsDay: "TLS reports",
     outbound::TlsCounts: "TLS counts",
     state::TenantState: "tenant's usage",

@@ -12,6 +12,12 @@ use super::answer;
 /// The programs for which `proxy config` has a file.
 pub(super) const PROXIES: [&str; 4] = ["nginx", "caddy", "apache", "traefik"];
 
+/// How the server gets its own certificate behind a proxy.
+pub(super) const BY_HTTP: &str = "# The proxy forwards the challenges, and has the certificates of the other names.\nchallenge = \"http-01\"\nsubdomains = [\"mail\"]\n";
+/// The same with a DNS provider. Mail then works before the proxy is configured.
+pub(super) const BY_DNS: &str =
+    "# The proxy has the certificates of the other names.\nchallenge = \"dns-01\"\nsubdomains = []\n";
+
 const MAIL_PORTS: [u16; 4] = [25, 465, 587, 993];
 const HTTPS_PORT: u16 = 443;
 /// The web listener takes the first of these that is free.
@@ -62,12 +68,12 @@ pub(super) fn template(usual: &str, hostname: &str) -> anyhow::Result<String> {
         .context("there is no free port for the web listener")?;
     let listener = format!("bind = \"127.0.0.1:{port}\"\ntls = \"none\"");
     let web = format!("[web]\nurl = \"https://{hostname}\"\nproxies = [\"127.0.0.1\"]\n");
-    let acme = "[acme]\n# The proxy forwards the challenges, and has the certificates of the other names.\nchallenge = \"http-01\"\nsubdomains = [\"mail\"]\n";
+    let acme = format!("[acme]\n{BY_HTTP}");
 
     Ok(usual
         .replace(r#"bind = ["0.0.0.0:443", "[::]:443"]"#, &listener)
         .replace("#[web]\n", &web)
-        .replace("[acme]\n", acme))
+        .replace("[acme]\n", &acme))
 }
 
 fn is_taken(port: u16) -> bool {

@@ -7,12 +7,10 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use config::Config;
-use operation_schema::{Exit, text::cell};
+use operation_schema::text::cell;
 use serde_json::Value;
 
-use super::{
-    Client, INSTALLED, Installation, SERVICE_USER, answer, operation, print, write_checked, write_secret,
-};
+use super::{INSTALLED, Installation, SERVICE_USER, answer, apply, operation, print, write_secret};
 use crate::{
     cli::{commands::ask, password},
     privileges::check_readable,
@@ -25,7 +23,7 @@ const SUBMISSION_PORT: u16 = 587;
 pub(super) struct Sending {
     /// Greet the mail server of this other domain, to see whether port 25 is open
     #[arg(long, value_name = "DOMAIN")]
-    probe: Option<String>,
+    pub(super) probe: Option<String>,
     /// Send all mail through this server, if it can be used (default port: 587)
     #[arg(long, value_name = "HOST[:PORT]")]
     smart_host: Option<String>,
@@ -35,6 +33,9 @@ pub(super) struct Sending {
     /// The file with its password, which stays in use
     #[arg(long, value_name = "FILE", requires = "smart_host_user")]
     smart_host_password: Option<PathBuf>,
+    /// What its provider names for SPF, such as include:spf.example.net; --dns publishes it
+    #[arg(long, value_name = "TERM", requires = "smart_host")]
+    smart_host_spf: Option<String>,
 }
 
 impl Sending {
@@ -53,7 +54,11 @@ impl Sending {
                 .smart_host_user
                 .as_deref()
                 .zip(self.smart_host_password.as_deref());
-            return add_route(target, domain, &route(host, login)?);
+            let mut section = route(host, login)?;
+            if let Some(terms) = &self.smart_host_spf {
+                section += &format!("spf = {}\n", Value::from(terms.as_str()));
+            }
+            return add_route(target, domain, &section);
         }
 
         let question = "To try port 25, another domain whose mail server may be greeted";
@@ -159,18 +164,4 @@ fn add_route(target: &Installation, domain: &str, section: &str) -> anyhow::Resu
     apply(target, &before)?;
     tried?;
     bail!("the smart host was not added")
-}
-
-fn apply(target: &Installation, text: &str) -> anyhow::Result<()> {
-    write_checked(Path::new(INSTALLED), text)?;
-    if Client::connect(&target.data).is_ok() {
-        let end = ask(target, &operation(&["reload"])?)?;
-        ensure!(
-            end.exit == Exit::DONE,
-            "the server has not taken the configuration: {}",
-            end.error
-                .unwrap_or_else(|| end.answer.unwrap_or_default().to_string())
-        );
-    }
-    Ok(())
 }

@@ -1,4 +1,4 @@
-//! A TLS report and strict policies that an earlier program has stored.
+//! A TLS report, strict policies and a publication that an earlier program has stored.
 
 use super::*;
 
@@ -16,6 +16,7 @@ async fn the_report_is_shown_and_the_policy_stays_strict() -> Result<()> {
                 .to_string()
                 .contains("p=reject")
         );
+        stored.run("domain release example.org").await?;
         stored.stop().await?;
     }
     Ok(())

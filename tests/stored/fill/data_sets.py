@@ -280,12 +280,18 @@ def passkeys(writer: Writer) -> None:
 
 
 def enforced(writer: Writer) -> None:
-    """A domain with a TLS report, and with strict policies."""
+    """A domain with a TLS report and strict policies, whose records were published."""
     basics.accounts(writer)
-    writer.start(*NETWORK, "inbound.authentication=false", "web.url=https://mail.example.org")
+    script = pathlib.Path("/srv/provider")
+    script.write_text('#!/bin/sh\nif [ "$1" = add ]; then echo "$5" >>"/srv/$3-$4"; else cat "/srv/$3-$4" 2>&- || true; fi\n')
+    script.chmod(0o755)
+    provider = [f"dns_providers.own.{setting}" for setting in ("kind=command", f"command={script}", "zones=example.org")]
+
+    writer.start(*NETWORK, *provider, "inbound.authentication=false", "web.url=https://mail.example.org")
     writer.deliver(ALICE, tls_report("one", 1, failed=2).as_string())
     writer.wait_for("tls reports example.org", "certificate-expired")
     writer.run("domain enforce example.org --force")
+    writer.run("domain publish example.org --address 192.0.2.1")
 
     writer.note_inboxes(ALICE)
     writer.back_up()

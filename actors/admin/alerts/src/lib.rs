@@ -122,6 +122,7 @@ enum AttentionKind {
     Password,
     Blocked,
     TlsReport,
+    DnsProvider,
 }
 
 /// The result of a routine check.

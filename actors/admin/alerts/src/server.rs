@@ -41,6 +41,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_secrets(report, context);
     crate::people::add_to(report, context)?;
     add_dns_lists(report, context)?;
+    add_dns_providers(report, context).await?;
     crate::blocked::add_to(report, context).await?;
     add_scanners(report, context).await?;
     add_actors(report, context.running()?).await
@@ -280,6 +281,18 @@ fn add_secrets(report: &mut DailyReport, context: &AdminContext) {
             .found
             .add(problem.about(&row.setting).error_if(row.read.is_none()));
     }
+}
+
+async fn add_dns_providers(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
+    for (domain, error) in zones::failures(context).await? {
+        let problem = AttentionKind::DnsProvider.problem(
+            format!("The DNS records of {domain} cannot be kept right"),
+            &format!("Reason: {error}"),
+            &format!("domain publish {domain}"),
+        );
+        report.found.add(problem.about(&domain).shown_by("today"));
+    }
+    Ok(())
 }
 
 fn add_dns_lists(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {

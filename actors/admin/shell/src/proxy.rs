@@ -48,6 +48,12 @@ impl Operation for ProxyConfig {
             ));
         };
 
+        if !config.web.client_header.eq_ignore_ascii_case("X-Forwarded-For") {
+            return Err(Problem::failed(
+                "the file sets only X-Forwarded-For, so clients could choose their address: remove web.client_header",
+            ));
+        }
+
         // The proxy has the certificates of the first names. This server orders those of the others, through port 80.
         let mut web_names = vec![url.host.clone()];
         let mut mail_names = Vec::from_iter(

@@ -288,6 +288,8 @@ const TABLE: &[Registered] = &[
     of::<DomainDelete>().delete("/domains/{domain}", DomainsWrite, Level::Tenant),
     of::<zones::DomainDns>().get("/domains/{domain}/zone", DomainsRead, Level::Domain),
     of::<zones::DomainEnforce>().post("/domains/{domain}/enforce", DomainsWrite, Level::Domain),
+    of::<zones::DomainPublish>().on_leader().post("/domains/{domain}/publish", ServerWrite, Level::Server),
+    of::<zones::DomainRelease>().on_leader().post("/domains/{domain}/release", ServerWrite, Level::Server),
     of::<DomainKeyAdd>().post("/domains/{domain}/keys", DomainsWrite, Level::Domain),
     of::<DomainKeyImport>().post("/domains/{domain}/keys/import", DomainsWrite, Level::Domain),
     of::<DomainKeyList>().get("/domains/{domain}/keys", DomainsRead, Level::Domain),

@@ -144,18 +144,30 @@ pub async fn add(
     created: Timestamp,
 ) -> Result<(), Problem> {
     for algorithm in ALGORITHMS {
-        let private_key = context
-            .reads
-            .run(move || SigningKey::generate(algorithm))
-            .await??;
-        let key = DkimKey {
-            selector: selector(algorithm, created)?,
-            private_key: private_key.into(),
-            created,
-        };
-        let name = name.clone();
-        commit(context, Command::AddDkimKey(AddDkimKey { tenant, name, key })).await?;
+        add_key(context, tenant, name, algorithm, created).await?;
     }
+    Ok(())
+}
+
+/// Makes one key and adds it to a domain.
+pub async fn add_key(
+    context: &AdminContext,
+    tenant: TenantId,
+    name: &DomainName,
+    algorithm: Algorithm,
+    created: Timestamp,
+) -> Result<(), Problem> {
+    let private_key = context
+        .reads
+        .run(move || SigningKey::generate(algorithm))
+        .await??;
+    let key = DkimKey {
+        selector: selector(algorithm, created)?,
+        private_key: private_key.into(),
+        created,
+    };
+    let name = name.clone();
+    commit(context, Command::AddDkimKey(AddDkimKey { tenant, name, key })).await?;
     Ok(())
 }
 

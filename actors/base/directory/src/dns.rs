@@ -18,7 +18,7 @@ use store::record::{
 };
 use supervision::boxed;
 
-pub use self::lookups::Lookups;
+pub use self::{lookups::Lookups, record::with_reject};
 use super::{discovery, find_domain};
 
 /// Show the DNS records that a domain needs, as lines of a zone file, and check which of them are published
@@ -144,8 +144,17 @@ pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Prob
     .await
 }
 
+/// The records that a domain needs in an empty zone. Nothing is looked up.
+#[must_use]
+pub fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<DnsRow> {
+    record::needed(domain, config, enforcement)
+        .into_iter()
+        .map(|record| record.into_row("not checked", None))
+        .collect()
+}
+
 /// Looks up the record of one DKIM key; `None` if the key is damaged.
-pub(crate) async fn check_key(
+pub async fn check_key(
     domain: &DomainName,
     key: &DkimKey,
     lookups: &Result<Lookups, DnsError>,

@@ -8,7 +8,7 @@ use std::{
 };
 
 use rustix::process::{Pid, Signal, kill_process_group};
-use tokio::time::sleep;
+use tokio::{io::AsyncReadExt as _, net::unix::pipe, time::sleep};
 
 /// How often it is checked whether the program has ended.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -28,6 +28,26 @@ pub async fn run_program(mut command: Command) -> io::Result<()> {
             None => sleep(CHECK_INTERVAL).await,
         }
     }
+}
+
+/// The same, and returns its standard output.
+///
+/// # Errors
+/// Also when that has more than `limit` bytes.
+pub async fn program_output(mut command: Command, limit: u64) -> io::Result<Vec<u8>> {
+    let (reader, writer) = io::pipe()?;
+    command.stdout(writer);
+    let mut reader = pipe::Receiver::from_owned_fd(reader.into())?.take(limit + 1);
+
+    let read = async move {
+        let mut bytes = Vec::new();
+        reader.read_to_end(&mut bytes).await?;
+        if bytes.len() as u64 > limit {
+            return Err(io::Error::other("the output is too long"));
+        }
+        Ok(bytes)
+    };
+    Ok(tokio::try_join!(read, run_program(command))?.0)
 }
 
 struct KillOnDrop(Child);

@@ -65,6 +65,7 @@ pub const CLASSES: &[&str] = &[
     "dav_push",
     "directory",
     "dmarc_reporter",
+    "dns_publisher",
     "event_hub",
     "event_stream",
     "imap_session",

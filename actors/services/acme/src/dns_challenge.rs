@@ -1,4 +1,4 @@
-//! Publishes the TXT record of a challenge: by a program of the operator, or at an acme-dns server.
+//! Publishes the TXT record of a challenge: by a program of the operator, at an acme-dns server, or else at the DNS provider.
 
 use std::{
     io,
@@ -8,6 +8,7 @@ use std::{
 };
 
 use config::Config;
+use dns_provider::DnsProviders;
 use hyper::Request;
 use operation_schema::Problem;
 use runtime::{program::run_program, secret::read_secret};
@@ -25,7 +26,9 @@ pub(crate) async fn present(config: &Config, name: &str, text: &str) -> Result<(
         return run(program, "present", name, text).await;
     }
     let (Some(url), Some(user), Some(password)) = (&acme.dns_url, &acme.dns_user, &acme.dns_password) else {
-        return Err(Problem::failed("acme-dns is not configured"));
+        return DnsProviders::new(config)
+            .change(&format!("_acme-challenge.{name}"), "TXT", &[text.to_owned()], &[])
+            .await;
     };
     let password =
         read_secret(password).map_err(|why| Problem::failed(format!("acme.dns_password: {why}")))?;
@@ -46,9 +49,16 @@ pub(crate) async fn present(config: &Config, name: &str, text: &str) -> Result<(
 
 /// A record that stays does no harm. acme-dns replaces old ones itself.
 pub(crate) async fn clean_up(config: &Config, name: &str, text: &str) {
-    if let Some(program) = &config.acme.dns_command
-        && let Err(why) = run(program, "cleanup", name, text).await
-    {
+    let removed = match &config.acme.dns_command {
+        Some(program) => run(program, "cleanup", name, text).await,
+        None if config.acme.dns_url.is_some() => return,
+        None => {
+            DnsProviders::new(config)
+                .change(&format!("_acme-challenge.{name}"), "TXT", &[], &[text.to_owned()])
+                .await
+        }
+    };
+    if let Err(why) = removed {
         tracing::warn!(target: "angarium::tls", name, %why, "cannot remove the TXT record of a challenge");
     }
 }

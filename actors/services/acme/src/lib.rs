@@ -23,7 +23,8 @@ use tokio::task::JoinSet;
 
 pub use self::{
     operations::{
-        CertificateList, CertificateRenew, CertificateRollKey, CertificateRow, certificates, tlsa_records,
+        CertificateList, CertificateRenew, CertificateRollKey, CertificateRow, certificates,
+        own_tlsa_records, tlsa_records,
     },
     renewal::Renewals,
 };

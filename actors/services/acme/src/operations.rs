@@ -156,12 +156,13 @@ impl Operation for CertificateRenew {
             let renewals = at.service::<Renewals>()?;
             renewals
                 .edit(&at, &name, &|record| {
-                    (record.renew_at, record.next_attempt) = (None, Timestamp::EPOCH)
+                    record.renew_at = None;
+                    record.next_attempt = Timestamp::EPOCH;
+                    record.error = None;
                 })
                 .await?;
             // The records of the other names were probably published, too.
-            renewals.absent().clear();
-            renewals.wake();
+            renewals.dns_has_changed();
             Ok(vec!["certificate list shows the result in a moment".to_owned()].into())
         };
         change.make(context, work).await
@@ -198,10 +199,13 @@ impl Operation for CertificateRollKey {
                 tlsa_of_key(&key).unwrap_or_default(),
                 config::print_duration(at.config().acme.tlsa_delay),
             );
-            let notes = vec![
+            let mut notes = vec![
                 format!("if {name} has TLSA records, add: _25._tcp.{name}. IN TLSA {tlsa}"),
                 format!("the key is used {delay} after that (acme.tlsa_delay), or now if there are none"),
             ];
+            if at.config().dns_provider(&name).is_some() {
+                notes.push("after domain publish, the server changes these records itself".to_owned());
+            }
             Ok(notes.into())
         };
         change.make(context, work).await
@@ -222,6 +226,14 @@ pub async fn tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<Stri
         }
     }
 
+    own_tlsa_records(context, host).await
+}
+
+/// The same, but none for a certificate from a file: another program may replace its key without notice.
+///
+/// # Errors
+/// When the store cannot be read.
+pub async fn own_tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<String>, Problem> {
     let record = context
         .of_tenant(None)
         .read_saved(ACME_CERTIFICATES, SYSTEM_TENANT, host)

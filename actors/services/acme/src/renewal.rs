@@ -4,14 +4,11 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use aws_lc_rs::digest::{SHA256, digest};
+use config::AcmeChallenge;
 use connection::tls::Certificate;
-use directory::{
-    Directory,
-    discovery::targets,
-    dns::{Lookups, resolver},
-};
+use directory::{Directory, discovery::targets, dns::Lookups};
 use futures_util::future::join_all;
-use message::time::Timestamp;
+use message::{DomainName, time::Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
 use rcgen::{KeyPair, PublicKeyData as _};
@@ -24,6 +21,7 @@ use store::{
     key::{
         SYSTEM_TENANT,
         acme::{ACME_CERTIFICATES, ACME_CHALLENGES},
+        zone::PUBLICATIONS,
     },
     record::acme::AcmeCertificate,
 };
@@ -75,6 +73,12 @@ impl Renewals {
     /// Has all names checked now.
     pub(crate) fn wake(&self) {
         self.wake.notify_one();
+    }
+
+    /// Has all names looked up again, because records were published.
+    pub fn dns_has_changed(&self) {
+        self.absent().clear();
+        self.wake();
     }
 
     pub(crate) fn absent(&self) -> MutexGuard<'_, HashMap<String, Instant>> {
@@ -224,7 +228,23 @@ impl Renewer {
             return Ok(false);
         }
         let config = self.context.config();
-        let domain = name.split_once('.').map_or(name, |(_, domain)| domain).parse()?;
+        let domain: DomainName = name.split_once('.').map_or(name, |(_, domain)| domain).parse()?;
+
+        // The operator's credentials serve only the domains that the operator has published.
+        let acme = &config.acme;
+        let uses_provider =
+            acme.challenge == AcmeChallenge::Dns && acme.dns_command.is_none() && acme.dns_url.is_none();
+        if uses_provider
+            && self
+                .context
+                .read_saved(PUBLICATIONS, SYSTEM_TENANT, domain.as_str())
+                .await?
+                .is_none()
+        {
+            self.shared.absent().insert(name.to_owned(), Instant::now());
+            return Ok(false);
+        }
+
         let resolver = Lookups::new(&domain, &config).await?.any;
         for host in inventory::hosts(&config) {
             if targets(&resolver, name, &host)
@@ -244,19 +264,28 @@ impl Renewer {
             return Ok(false);
         };
         let (now, config) = (self.context.clock.timestamp(), self.context.config());
-        // If DNS does not answer, the certificate is still renewed with the old key.
-        let Ok(answer) = resolver(&config)?.tlsa(name, SMTP_PORT).await else {
-            return Ok(false);
-        };
-        let is_published = answer
-            .records
-            .iter()
-            .any(|it| it.to_string().eq_ignore_ascii_case(&wanted));
+
+        // A resolver may remember that there was no record.
+        let lookups = Lookups::new(&name.parse()?, &config).await?;
+        let mut is_published = true;
+        let mut has_records = false;
+        for resolver in lookups.resolvers() {
+            // If DNS does not answer, the certificate is still renewed with the old key.
+            let Ok(answer) = resolver.tlsa(name, SMTP_PORT).await else {
+                return Ok(false);
+            };
+            is_published &= answer
+                .records
+                .iter()
+                .any(|it| it.to_string().eq_ignore_ascii_case(&wanted));
+            has_records |= !answer.records.is_empty();
+        }
+
         let since = is_published.then(|| record.next_key_published.unwrap_or(now));
         self.shared
             .edit(&self.context, name, &|record| record.next_key_published = since)
             .await?;
-        Ok(answer.records.is_empty() || since.is_some_and(|since| now >= since + config.acme.tlsa_delay))
+        Ok(!has_records || since.is_some_and(|since| now >= since + config.acme.tlsa_delay))
     }
 
     async fn order(&self, managed: &ManagedName, key: &str) -> Result<(), Problem> {

@@ -8,11 +8,11 @@ use std::{
 
 use config::{SecretManager, SecretReference};
 use runtime::{
-    program::run_program,
+    program::program_output,
     secret::{MAX_SECRET, read_local, record_secrets, secret_text},
 };
 use serde_json::Value;
-use tokio::{io::AsyncReadExt as _, net::unix::pipe, time::timeout};
+use tokio::time::timeout;
 
 use crate::{
     aws, azure,
@@ -81,17 +81,8 @@ fn select(secret: &SecretReference, mut text: String) -> Result<String> {
 
 /// Standard error is discarded, because a script may write the secret there.
 async fn output(line: &str) -> io::Result<String> {
-    let (mut words, (reader, writer)) = (line.split_whitespace(), io::pipe()?);
+    let mut words = line.split_whitespace();
     let mut command = Command::new(words.next().unwrap_or_default());
-    command.args(words).stdout(writer).stderr(Stdio::null());
-    let mut reader = pipe::Receiver::from_owned_fd(reader.into())?.take(MAX_SECRET + 1);
-    let read = async move {
-        let mut octets = Vec::new();
-        reader.read_to_end(&mut octets).await?;
-        match octets.len() as u64 > MAX_SECRET {
-            true => Err(io::Error::other("the output is too long")),
-            false => Ok(octets),
-        }
-    };
-    secret_text(tokio::try_join!(read, run_program(command))?.0)
+    command.args(words).stderr(Stdio::null());
+    secret_text(program_output(command, MAX_SECRET).await?)
 }

@@ -2,9 +2,9 @@
 //!
 //! It connects to name servers, to this server's own names and to hosts in the configuration. It sends no mail.
 
-mod addresses;
+pub(crate) mod addresses;
 mod incoming;
-mod outgoing;
+pub(crate) mod outgoing;
 mod senders;
 mod web;
 
@@ -89,7 +89,7 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    fn of(record: &DnsRow) -> Self {
+    pub(crate) fn of(record: &DnsRow) -> Self {
         let label = record.name.split('.').next().unwrap_or_default();
         match (record.kind, label) {
             ("MX", _) => Self::Incoming,
@@ -275,6 +275,9 @@ impl DomainTest<'_> {
             Purpose::Spf => self.spf(&mut record).await,
             Purpose::Dane => self.dane(&record).await,
             _ if record.state != "published" => Verdict::of_state(&record),
+            Purpose::Dmarc | Purpose::TlsReports if has_invalid_report_address(&record.value) => {
+                Verdict::fails("no reports can come: begin each address in rua with mailto:")
+            }
             Purpose::Incoming => self.incoming(&record).await,
             Purpose::Dkim => self.dkim(&record).await,
             Purpose::Dmarc => self.dmarc().await,
@@ -283,6 +286,9 @@ impl DomainTest<'_> {
             _ => Verdict::of_state(&record),
         };
 
+        if !self.is_authoritative && record.state == "not checked" {
+            reason += "; check the NS and DS records at the registrar, and the resolver";
+        }
         if !self.is_authoritative && result == CheckResult::Fails && record.state != "published" {
             reason += " (the name servers could not be asked, and the resolver may have an old answer)";
         }
@@ -294,4 +300,14 @@ impl DomainTest<'_> {
             purpose,
         }
     }
+}
+
+/// RFC 9989 §4.7, RFC 8460 §3
+fn has_invalid_report_address(record: &str) -> bool {
+    let record = record.replace(' ', "").to_ascii_lowercase();
+    let mut addresses = record
+        .split(';')
+        .filter_map(|tag| tag.strip_prefix("rua="))
+        .flat_map(|list| list.split(','));
+    addresses.any(|address| !address.starts_with("mailto:") && !address.starts_with("https:"))
 }

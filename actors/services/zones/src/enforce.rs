@@ -44,11 +44,13 @@ impl Readiness {
                 "tls reports",
                 tls.failed,
                 tls.mta_sts_days,
+                tls.is_incomplete,
             )),
             dmarc: none_fails(rows, &[Purpose::Spf, Purpose::Dmarc]).and(are_clean(
                 "dmarc reports",
                 dmarc.failed,
                 dmarc.days,
+                dmarc.is_incomplete,
             )),
         })
     }
@@ -90,13 +92,18 @@ fn none_fails(rows: &[CheckedRecord], purposes: &[Purpose]) -> Result<(), String
     }
 }
 
-fn are_clean(command: &str, failed: u64, days: usize) -> Result<(), String> {
+fn are_clean(command: &str, failed: u64, days: usize, is_incomplete: bool) -> Result<(), String> {
+    if is_incomplete {
+        return Err(format!(
+            "{command} may lack failures, because too many reports have come"
+        ));
+    }
     if failed > 0 {
         return Err(format!("{command} shows failures in the last {CLEAN_DAYS} days"));
     }
     if days < REPORTED_DAYS {
         return Err(format!(
-            "there are reports about {days} of the last {CLEAN_DAYS} days, and {REPORTED_DAYS} are needed"
+            "senders have found the policy, by their reports, on {days} of the last {CLEAN_DAYS} days, and {REPORTED_DAYS} are needed"
         ));
     }
     Ok(())
@@ -153,6 +160,15 @@ impl Operation for DomainEnforce {
             notes.push(format!(
                 "DMARC changes when you publish p={policy} in the record of _dmarc.{name}"
             ));
+        }
+
+        if crate::publish::read(&context.of_tenant(None), name.as_str())
+            .await?
+            .is_some()
+        {
+            notes = vec![format!(
+                "the server now changes the records; domain check {name} shows the result"
+            )];
         }
 
         let (policies, option) = match self.only {

@@ -1,13 +1,21 @@
-//! Whether the DNS records of a domain have their effect, and when its policies can be enforced. It has no actors.
+//! Whether the DNS records of a domain have their effect, and when its policies can be enforced.
 //!
 //! `directory::dns` lists the records and compares them with DNS. [`Checker`] then does what other servers would do with each.
+//! With a DNS provider, [`DomainPublish`] publishes them, and the actor [`DnsPublisher`] keeps them right.
 
 mod check;
 mod enforce;
 mod operations;
+mod publish;
+mod publisher;
 
 pub use self::{
     check::{CheckResult, CheckedRecord, Checker},
     enforce::{DomainEnforce, Readiness},
     operations::{DomainCheck, DomainDns},
+    publish::{
+        Publishing, failures,
+        operations::{DomainPublish, DomainRelease},
+    },
+    publisher::DnsPublisher,
 };

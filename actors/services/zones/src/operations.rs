@@ -15,6 +15,8 @@ use crate::{CheckedRecord, Checker};
 pub struct DomainDns {
     /// Name of the domain
     domain: Arg<DomainName>,
+    /// Give each record this TTL in seconds, which some providers need for an import
+    ttl: Option<u32>,
 }
 
 impl Operation for DomainDns {
@@ -27,7 +29,13 @@ impl Operation for DomainDns {
         let server = context.of_tenant(None);
 
         let records = Checker::new(&server, &config).records(tenant, &domain).await?;
-        Ok(zone_file(&domain, &config, records))
+        let mut lines = zone_file(&domain, &config, records);
+        if let Some(ttl) = self.ttl {
+            for line in lines.iter_mut().filter(|line| !line.starts_with(';')) {
+                *line = line.replacen(" IN ", &format!(" {ttl} IN "), 1);
+            }
+        }
+        Ok(lines)
     }
 }
 

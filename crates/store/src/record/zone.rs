@@ -41,3 +41,35 @@ pub struct TlsSummary {
     /// Failed sessions by result type and mail server.
     pub failures: BTreeMap<(String, String), u64>,
 }
+
+/// A domain whose DNS records the server keeps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publication {
+    /// When the domain was created: the record does not apply to a later one of the same name.
+    pub domain_created: Timestamp,
+    /// The names of the server when the operator last published it.
+    pub hostnames: Vec<String>,
+    /// Whether its mail came here then.
+    pub has_mail: bool,
+    /// The foreign DMARC record that `domain enforce` has made strict.
+    pub replaced_dmarc: Option<String>,
+    /// The records that the server may replace and delete. Each is stored before it is published.
+    pub own: Vec<OwnRecord>,
+    /// By selector: since when the name servers have had a DKIM key that is to sign next.
+    pub keys_seen: BTreeMap<String, Timestamp>,
+    /// Why the last attempt failed.
+    pub error: Option<String>,
+}
+
+/// A DNS record of this server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnRecord {
+    /// Without a dot at its end.
+    pub name: String,
+    /// Its type, such as `MX`.
+    pub kind: String,
+    /// As in a zone file, but a text has no quotes.
+    pub value: String,
+    /// The record of a key stays for a while after that.
+    pub unneeded_since: Option<Timestamp>,
+}

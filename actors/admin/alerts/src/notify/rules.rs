@@ -83,6 +83,7 @@ rules! {
     Password, "password", Tenant, PasswordsWrite, "today", "An account has a placeholder as its password";
     Blocked, "blocked", ObjectOfAnyNode, ServerRead, "today", "A provider or a block list blocks an address of this server";
     TlsReport, "tls_report", Object, DomainsRead, "tls reports DOMAIN", "Other servers report failures of TLS";
+    DnsProvider, "dns_provider", Object, ServerRead, "today", "DNS records cannot be changed at their provider";
 }
 
 impl AlertRule {

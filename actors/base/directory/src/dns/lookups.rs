@@ -15,6 +15,15 @@ pub struct Lookups {
 }
 
 impl Lookups {
+    /// At least one.
+    pub fn resolvers(&self) -> Vec<&Resolver> {
+        self.each
+            .iter()
+            .map(|(_, resolver)| resolver)
+            .chain([&self.any])
+            .collect()
+    }
+
     /// Finds the name servers.
     ///
     /// # Errors

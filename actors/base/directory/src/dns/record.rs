@@ -32,17 +32,28 @@ pub(super) struct Record {
 enum Kind {
     /// With the domain, and all hosts that may get its mail.
     Mx(DomainName, Vec<String>),
-    Srv,
+    /// With all hosts of this server.
+    Srv(Vec<String>),
     Cname,
     /// With the beginning of the text, because a name can have records for several purposes.
     Txt(&'static str),
 }
 
 impl Kind {
+    fn srv(config: &Config) -> Self {
+        Self::Srv(
+            config
+                .hostnames()
+                .into_iter()
+                .map(|host| format!("{host}."))
+                .collect(),
+        )
+    }
+
     const fn name(&self) -> &'static str {
         match self {
             Self::Mx(..) => "MX",
-            Self::Srv => "SRV",
+            Self::Srv(_) => "SRV",
             Self::Cname => "CNAME",
             Self::Txt(_) => "TXT",
         }
@@ -51,7 +62,7 @@ impl Kind {
 
 /// The records of a domain for the services that this server has.
 pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<Record> {
-    let (name, host) = (&domain.name, &config.server.hostname);
+    let name = &domain.name;
     let is_receiver = config.listeners.values().any(|it| it.protocol == Protocol::Smtp);
     let known_hosts = Vec::from_iter(
         config
@@ -95,7 +106,7 @@ pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement)
         config
             .listeners
             .values()
-            .filter_map(|it| for_listener(name, host, it)),
+            .filter_map(|it| for_listener(name, config, it)),
     );
     records.extend(reports.map(|reports| policy("_smtp._tls", "v=TLSRPTv1", &reports)));
     records.extend(for_web(name, config, is_receiver, enforcement));
@@ -130,7 +141,7 @@ pub(super) fn for_dkim(domain: &DomainName, key: &DkimKey) -> Option<Record> {
 }
 
 /// The SRV record by which mail programs find a public listener.
-fn for_listener(domain: &DomainName, host: &DomainName, listener: &Listener) -> Option<Record> {
+fn for_listener(domain: &DomainName, config: &Config, listener: &Listener) -> Option<Record> {
     // RFC 6186, RFC 8314 §5.1, RFC 5804 §1.8
     let service = match (listener.protocol, listener.tls) {
         (Protocol::Submission, TlsMode::Implicit) => "submissions",
@@ -143,9 +154,14 @@ fn for_listener(domain: &DomainName, host: &DomainName, listener: &Listener) -> 
         _ => return None,
     };
     let public = listener.bind.iter().find(|address| !address.ip().is_loopback())?;
-    let target = format!("{} {host}.", public.port());
+    let target = format!("{} {}.", public.port(), config.server.hostname);
     let name = format!("_{service}._tcp.{domain}");
-    Some(Record::new(name, Kind::Srv, format!("0 1 {target}"), &[&target]))
+    Some(Record::new(
+        name,
+        Kind::srv(config),
+        format!("0 1 {target}"),
+        &[&target],
+    ))
 }
 
 /// The records that lead to a web listener: for the setup of mail, calendar and contact programs, and for MTA-STS.
@@ -160,7 +176,7 @@ fn for_web(domain: &DomainName, config: &Config, is_receiver: bool, enforcement:
         needed: vec![needed],
     };
     let alias = |label| record(label, Kind::Cname, "", format!("{host}."));
-    let service = |label| record(label, Kind::Srv, "0 1 ", format!("{port} {host}."));
+    let service = |label| record(label, Kind::srv(config), "0 1 ", format!("{port} {host}."));
     let mut records = vec![
         alias("autoconfig"),
         alias("autodiscover"),
@@ -206,6 +222,10 @@ impl Record {
         let (state, detail) = looked_up
             .await
             .unwrap_or_else(|error| ("not checked", Some(error.to_string())));
+        self.into_row(state, detail)
+    }
+
+    pub(super) fn into_row(self, state: &'static str, detail: Option<String>) -> DnsRow {
         DnsRow {
             line: self.to_string(),
             name: self.name,
@@ -249,7 +269,7 @@ impl Record {
                     .collect())
             }
             Kind::Cname => discovery::targets(resolver, &self.name, &self.value).await,
-            Kind::Srv => Ok(resolver.srv(&self.name).await?.records),
+            Kind::Srv(_) => Ok(resolver.srv(&self.name).await?.records),
             Kind::Txt(beginning) => {
                 let mut found = resolver.txt(&self.name, true).await?.records;
                 found.retain(|text| {
@@ -285,11 +305,7 @@ impl Record {
         ) {
             self.value = format!("v=spf1 {own} {others}");
         } else if let Some(weaker) = plain.find(|_| self.needed == [REJECT]) {
-            let others = weaker.split(';').skip(1).map(str::trim).filter(|tag| {
-                let name = tag.split('=').next().unwrap_or_default().trim();
-                !["", "p", "pct", "t"].contains(&name)
-            });
-            self.value = Vec::from_iter(["v=DMARC1", REJECT].into_iter().chain(others)).join("; ");
+            self.value = with_reject(weaker);
         }
     }
 
@@ -302,6 +318,17 @@ impl Record {
                     .find(|mx| !known_hosts.iter().any(|host| mx.split(' ').nth(1) == Some(host)))?;
                 Some(format!(
                     "mail also goes to MX {foreign} Delete that record, or add its host to web.mta_sts_mx if it is yours"
+                ))
+            }
+            Kind::Srv(known_hosts) => {
+                let foreign = published.iter().find(|srv| {
+                    !self.is_met_by(srv)
+                        && !known_hosts
+                            .iter()
+                            .any(|host| srv.rsplit(' ').next() == Some(host))
+                })?;
+                Some(format!(
+                    "mail programs are also sent to {foreign} Delete that record"
                 ))
             }
             // RFC 7208 §4.5, RFC 6376 §3.6.2.2, RFC 9989 §4.10, RFC 8460 §3, RFC 8461 §3.1
@@ -330,12 +357,22 @@ impl Record {
     }
 }
 
+/// A DMARC record that rejects all failing mail, with the other tags of this one.
+#[must_use]
+pub fn with_reject(record: &str) -> String {
+    let others = record.split(';').skip(1).map(str::trim).filter(|tag| {
+        let name = tag.split('=').next().unwrap_or_default().trim();
+        !["", "p", "pct", "t"].contains(&name)
+    });
+    Vec::from_iter(["v=DMARC1", REJECT].into_iter().chain(others)).join("; ")
+}
+
 /// As in a zone file. RFC 1035 §5.1
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, value, .. } = self;
         match self.kind {
-            Kind::Mx(..) | Kind::Srv | Kind::Cname => write!(f, "{name}. IN {} {value}", self.kind.name()),
+            Kind::Mx(..) | Kind::Srv(_) | Kind::Cname => write!(f, "{name}. IN {} {value}", self.kind.name()),
             Kind::Txt(_) => {
                 write!(f, "{name}. IN TXT")?;
                 let mut strings = value.as_bytes().chunks(MAX_STRING);

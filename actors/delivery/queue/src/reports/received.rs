@@ -34,8 +34,8 @@ pub(super) const KEPT_DAYS: u64 = 30;
 /// Octets of a mail with a report.
 const MAX_MAIL_OCTETS: u64 = 4 << 20;
 /// Reports about one domain and day. They must fit into a record of the store.
-const MAX_REPORTS: usize = 100;
-/// Those of one reporter among them.
+pub(super) const MAX_REPORTS: usize = 100;
+/// Those of one reporter and its subdomains among them.
 const MAX_PER_REPORTER: usize = 20;
 /// Addresses that are listed; the others are added up.
 const MAX_SOURCES: usize = 40;
@@ -95,7 +95,11 @@ pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Re
         return Err("it has arrived before".into());
     }
 
-    let of_reporter = known.iter().filter(|(other, _)| *other == reporter).count();
+    let organisation = psl2::registrable_domain(reporter);
+    let of_reporter = known
+        .iter()
+        .filter(|(other, _)| psl2::registrable_domain(other) == organisation)
+        .count();
     if of_reporter >= MAX_PER_REPORTER || known.len() >= MAX_REPORTS {
         return Err("there are too many reports about that day".into());
     }
@@ -190,6 +194,9 @@ pub struct DmarcOverview {
     /// Days about which there is a report.
     #[serde(skip)]
     pub days: usize,
+    /// Whether a day has had no room for further reports.
+    #[serde(skip)]
+    pub is_incomplete: bool,
     /// Who sent the most messages.
     sources: Vec<DmarcSource>,
 }
@@ -235,6 +242,7 @@ impl DmarcOverview {
         };
         let days = Vec::from_iter(context.read(read).await?.into_iter().flatten());
         let reported_days = days.len();
+        let is_incomplete = days.iter().any(|day| day.reports.len() >= MAX_REPORTS);
         let reports = Vec::from_iter(days.into_iter().flat_map(|day| day.reports));
 
         let sources = main_sources(reports.iter().flat_map(|report| &report.sources).copied());
@@ -245,6 +253,7 @@ impl DmarcOverview {
         });
         Ok(Self {
             days: reported_days,
+            is_incomplete,
             reports: reports.len(),
             reporters: reports.into_iter().map(|report| report.reporter).collect(),
             passed: sources.clone().map(|source| source.passed).sum(),
@@ -265,7 +274,7 @@ mod tests {
         let fixture = fixture::Fixture::new().await;
         let (node, begin) = (&fixture.node, fixture.clock.timestamp());
         let report = |id: usize| ReceivedReport {
-            reporter: "example.net".into(),
+            reporter: format!("host{id}.example.net"),
             id: id.to_string(),
             domain: "example.org".into(),
             begin,

@@ -24,7 +24,7 @@ use store::{
 
 use super::{
     DAY, counts_name,
-    received::{KEPT_DAYS, NotKept, add_to_day, check_room, day_of, kept_days},
+    received::{KEPT_DAYS, MAX_REPORTS, NotKept, add_to_day, check_room, day_of, kept_days},
 };
 
 /// Causes of failures that are listed.
@@ -114,8 +114,10 @@ pub struct TlsOverview {
     /// The most frequent causes.
     pub failures: Vec<TlsFailureRow>,
     /// Days on which a sender has applied the MTA-STS policy with success.
-    #[serde(skip)]
     pub mta_sts_days: usize,
+    /// Whether a day has had no room for further reports.
+    #[serde(skip)]
+    pub is_incomplete: bool,
 }
 
 /// A cause of failed sessions.
@@ -160,6 +162,7 @@ impl TlsOverview {
         let mut overview = Self::default();
         let mut causes = BTreeMap::new();
         for day in days.into_iter().flatten() {
+            overview.is_incomplete |= day.reports.len() >= MAX_REPORTS;
             if day.reports.iter().any(|report| report.passed_mta_sts > 0) {
                 overview.mta_sts_days += 1;
             }

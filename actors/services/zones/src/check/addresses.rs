@@ -28,7 +28,7 @@ const ELSEWHERE: [(IpAddr, IpAddr); 2] = [
 ];
 
 /// The addresses that the system chooses for connections to the internet. Connecting a UDP socket sends nothing.
-pub(super) fn default_sources() -> Vec<IpAddr> {
+pub(crate) fn default_sources() -> Vec<IpAddr> {
     let sources = ELSEWHERE.into_iter().filter_map(|(any, elsewhere)| {
         let socket = UdpSocket::bind((any, 0)).ok()?;
         socket.connect((elsewhere, 25)).ok()?;
@@ -38,7 +38,7 @@ pub(super) fn default_sources() -> Vec<IpAddr> {
 }
 
 /// Whether an interface of this machine has the address.
-pub(super) fn is_local(address: IpAddr) -> bool {
+pub(crate) fn is_local(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_ok()
 }
 

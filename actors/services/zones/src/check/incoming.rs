@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use config::{Protocol, TlsRequired};
 use directory::dns::DnsRow;
 use futures_util::future::join_all;
+use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use message::DomainName;
 use net::{DnsError, Resolver, ServerName, TlsPolicy, TlsRequirement};
 
@@ -77,7 +78,52 @@ impl Checker<'_> {
         rows
     }
 
-    async fn is_signed(&self, dns: &Resolver, host: &DomainName) -> bool {
+    /// Whether the mail server at an address has a key of ours. A stopped server has none.
+    pub(crate) async fn is_this_server(&self, address: IpAddr) -> bool {
+        let certificates = acme::certificates(self.context).await.unwrap_or_default();
+        let keys = Vec::from_iter(
+            certificates
+                .into_iter()
+                .filter_map(|certificate| certificate.tlsa),
+        );
+        !keys.is_empty() && self.shows_key(&self.config.server.hostname, address, &keys).await == Some(true)
+    }
+
+    /// Whether the mail server at an address shows the key of one of these records; `None` if it cannot be reached.
+    pub(crate) async fn shows_key(
+        &self,
+        host: &DomainName,
+        address: IpAddr,
+        records: &[String],
+    ) -> Option<bool> {
+        let mut tls = TlsRequirement::new(
+            ServerName::try_from(host.to_string()).ok()?,
+            TlsPolicy::Dane,
+            TlsRequired::Verified,
+        );
+        let records =
+            records
+                .iter()
+                .filter_map(|record| match RData::try_from_str(RecordType::TLSA, record) {
+                    Ok(RData::TLSA(tlsa)) => Some(tlsa),
+                    _ => None,
+                });
+        tls.tlsa = records.collect();
+
+        let stream = connect(host.as_str(), SocketAddr::new(address, self.config.outbound.port))
+            .await
+            .ok()?;
+        Some(
+            self.prober
+                .as_ref()
+                .ok()?
+                .try_server(stream, address, &tls)
+                .await
+                .is_ok(),
+        )
+    }
+
+    pub(crate) async fn is_signed(&self, dns: &Resolver, host: &DomainName) -> bool {
         // The resolver is not asked for a name that is not there yet.
         let exists = dns
             .addresses(host.as_str())
@@ -87,15 +133,22 @@ impl Checker<'_> {
             return false;
         };
 
-        let lookup = async {
-            prober
-                .connector()
-                .domain_dns(true)
-                .await?
-                .addresses(host.as_str())
-                .await
+        let Ok(validator) = prober.connector().domain_dns(true).await else {
+            return false;
         };
-        lookup.await.is_ok_and(|answer| answer.is_secure)
+        if let Some((zone, ..)) = self.config.dns_provider(host.as_str())
+            && let Ok(apex) = Name::from_ascii(format!("{zone}."))
+        {
+            // The resolver may remember that the host, which was just published, did not exist.
+            let soa = validator.records(apex, RecordType::SOA, false, |data| {
+                matches!(data, RData::SOA(_)).then_some(())
+            });
+            return soa.await.is_ok_and(|answer| answer.is_secure);
+        }
+        validator
+            .addresses(host.as_str())
+            .await
+            .is_ok_and(|answer| answer.is_secure)
     }
 }
 
@@ -181,11 +234,12 @@ impl DomainTest<'_> {
             if server.answers.result == CheckResult::NotChecked {
                 to = Vec::from_iter(self.own_listener());
             }
-            server.answers = Verdict::worst(
-                [server.answers]
-                    .into_iter()
-                    .chain(leads_elsewhere(host, &addresses)),
-            );
+            let stranger = if server.answers.result == CheckResult::Works {
+                self.find_stranger(host, &addresses).await
+            } else {
+                leads_elsewhere(host, &addresses)
+            };
+            server.answers = Verdict::worst([server.answers].into_iter().chain(stranger));
         }
 
         tls.level = TlsRequired::Verified;
@@ -194,6 +248,26 @@ impl DomainTest<'_> {
             .await;
         server.dane = self.try_dane(host, &to, tls).await;
         server
+    }
+
+    /// The server that answers at the host name may be the previous one.
+    async fn find_stranger(&self, host: &DomainName, addresses: &[IpAddr]) -> Option<Verdict> {
+        for address in addresses {
+            if self.checker.is_this_server(*address).await {
+                continue;
+            }
+
+            let what = format!("another mail server answers for {host} at {address}");
+            if self.checker.context.cluster.is_some() {
+                return Some(Verdict::not_checked(format!(
+                    "{what}, or a node with another certificate"
+                )));
+            }
+            return Some(Verdict::fails(format!(
+                "{what}: correct the address, or stop that server and start this one"
+            )));
+        }
+        None
     }
 
     async fn try_dane(&self, host: &DomainName, to: &[SocketAddr], mut tls: TlsRequirement) -> Verdict {
@@ -273,7 +347,6 @@ impl DomainTest<'_> {
     }
 }
 
-/// The server that answers at the host name may be the previous one.
 fn leads_elsewhere(host: &DomainName, addresses: &[IpAddr]) -> Option<Verdict> {
     let foreign = addresses.iter().find(|address| !is_local(**address))?;
     let own = default_sources()

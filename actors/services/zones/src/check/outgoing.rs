@@ -1,13 +1,14 @@
 //! Tries the ways on which the mail of a domain leaves: its smart hosts, or port 25.
 
-use config::{RouteConfig, RouteKind};
+use config::{Config, RouteConfig, RouteKind};
 use directory::dns::DnsRow;
+use message::DomainName;
 use store::record::reason::ReasonKind;
 
 use super::{DomainTest, Verdict, addresses::default_sources};
 
 /// A route with its name. Without one, mail goes to the recipient's MX.
-pub(super) type Way<'c> = (&'c str, Option<&'c RouteConfig>);
+pub(crate) type Way<'c> = (&'c str, Option<&'c RouteConfig>);
 
 impl DomainTest<'_> {
     /// The first address of the host name, or else the one that it should have.
@@ -35,30 +36,8 @@ impl DomainTest<'_> {
         )
     }
 
-    /// The usual way first. Routes to single domains are left out: they often lead to an internal server.
     pub(super) fn ways(&self) -> Vec<Way<'_>> {
-        let routes = &self.config.routes;
-        let names = [
-            format!("from:{}", self.name()),
-            format!("tenant:{}", self.tenant_name),
-            "*".to_owned(),
-        ];
-        let usual = names.iter().find_map(|name| routes.get_key_value(name.as_str()));
-        let usual: Way<'_> = usual.map_or(("*", None), |(name, route)| (name.as_ref(), Some(route)));
-
-        let mut ways = vec![usual];
-        for (name, route) in routes {
-            let name: &str = name.as_ref();
-            let is_of_account = name.starts_with("from:") && name.ends_with(&format!("@{}", self.name()));
-            let is_by_mx = name.starts_with("mx:") && usual.0 == "*";
-            if is_of_account || is_by_mx || self.config.outbound.fallback.as_deref() == Some(name) {
-                ways.push((name, Some(route)));
-            }
-        }
-        ways.retain(|(_, route)| {
-            route.is_none_or(|route| matches!(route.kind, RouteKind::Mx | RouteKind::SmartHost))
-        });
-        ways
+        ways(self.config, self.name(), &self.tenant_name)
     }
 
     pub(super) async fn outgoing(&self) -> Verdict {
@@ -110,4 +89,30 @@ impl DomainTest<'_> {
             )),
         }
     }
+}
+
+/// The usual way first. Routes to single domains are left out: they often lead to an internal server.
+pub(crate) fn ways<'c>(config: &'c Config, domain: &DomainName, tenant: &str) -> Vec<Way<'c>> {
+    let routes = &config.routes;
+    let names = [
+        format!("from:{domain}"),
+        format!("tenant:{tenant}"),
+        "*".to_owned(),
+    ];
+    let usual = names.iter().find_map(|name| routes.get_key_value(name.as_str()));
+    let usual: Way<'_> = usual.map_or(("*", None), |(name, route)| (name.as_ref(), Some(route)));
+
+    let mut ways = vec![usual];
+    for (name, route) in routes {
+        let name: &str = name.as_ref();
+        let is_of_account = name.starts_with("from:") && name.ends_with(&format!("@{domain}"));
+        let is_by_mx = name.starts_with("mx:") && usual.0 == "*";
+        if is_of_account || is_by_mx || config.outbound.fallback.as_deref() == Some(name) {
+            ways.push((name, Some(route)));
+        }
+    }
+    ways.retain(|(_, route)| {
+        route.is_none_or(|route| matches!(route.kind, RouteKind::Mx | RouteKind::SmartHost))
+    });
+    ways
 }

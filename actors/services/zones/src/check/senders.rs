@@ -116,7 +116,7 @@ impl DomainTest<'_> {
                 }
                 _ => {
                     return Verdict::fails(format!(
-                        "mail leaves from {address}, which the record does not allow: give {0} that address, and add a:{0}",
+                        "mail leaves from {address}, which the record does not allow: {0} must have that address, and the record a:{0}",
                         source.name
                     ));
                 }

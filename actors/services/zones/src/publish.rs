@@ -1,0 +1,116 @@
+//! Publishes records at DNS providers: first a plan is made, which changes nothing, and then it is carried out.
+//!
+//! Unless the operator asks, no MX is moved and no foreign record is deleted. A record is stored as our own before it is added, and
+//! forgotten after it is deleted, so the next plan completes one that a kill has interrupted.
+//!
+//! `domain` and `hosts` make plans, if the `conditions` hold, by the `rules` for what is there already. `rotation` replaces DKIM keys.
+
+mod conditions;
+mod domain;
+mod hosts;
+pub(crate) mod operations;
+pub(crate) mod plan;
+pub(crate) mod rotation;
+mod rules;
+mod spf;
+
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+
+use config::Config;
+use dns_provider::DnsProviders;
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use store::{
+    key::{SYSTEM_TENANT, zone::PUBLICATIONS},
+    read::outbound::saved_after,
+    record::zone::Publication,
+};
+use tokio::sync::Mutex;
+
+/// The key of the publication with the addresses and TLSA records of the server, which all domains share.
+pub(crate) const HOSTS: &str = ".";
+
+/// Locked from reading a publication until it is saved. Clones share it.
+#[derive(Clone, Default)]
+pub struct Publishing(pub(crate) Arc<Mutex<()>>);
+
+/// How far a plan may go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mandate {
+    /// Nobody is watching: where mail goes stays as it is.
+    Maintain,
+    /// It may add the first MX record, and the addresses of the host.
+    Publish,
+    /// It may also replace the records that lead to another mail server.
+    MoveMail,
+}
+
+/// Makes plans and carries them out.
+pub(crate) struct Planner<'p> {
+    context: &'p AdminContext,
+    config: &'p Config,
+    providers: DnsProviders<'p>,
+    mandate: Mandate,
+    /// Those that the operator has named for this host.
+    addresses: &'p [IpAddr],
+}
+
+impl<'p> Planner<'p> {
+    pub(crate) fn new(
+        context: &'p AdminContext,
+        config: &'p Config,
+        mandate: Mandate,
+        addresses: &'p [IpAddr],
+    ) -> Self {
+        Self {
+            context,
+            config,
+            providers: DnsProviders::new(config),
+            mandate,
+            addresses,
+        }
+    }
+}
+
+pub(crate) async fn all(context: &AdminContext) -> Result<BTreeMap<String, Publication>, Problem> {
+    context
+        .read(|store| {
+            saved_after(&store.snapshot(), &PUBLICATIONS, SYSTEM_TENANT, None).collect::<Result<_, _>>()
+        })
+        .await
+}
+
+pub(crate) async fn read(context: &AdminContext, key: &str) -> Result<Option<Publication>, Problem> {
+    context.read_saved(PUBLICATIONS, SYSTEM_TENANT, key).await
+}
+
+pub(crate) async fn save(
+    context: &AdminContext,
+    key: &str,
+    publication: Option<&Publication>,
+) -> Result<(), Problem> {
+    if read(context, key).await?.as_ref() == publication {
+        return Ok(());
+    }
+    context.save(PUBLICATIONS, SYSTEM_TENANT, key, publication).await
+}
+
+/// The published domains whose records are not kept right, each with the reason. A failure of the hosts counts for the first.
+pub async fn failures(context: &AdminContext) -> Result<Vec<(String, String)>, Problem> {
+    let config = context.config();
+    let mut publications = all(context).await?;
+    let mut of_hosts = publications.remove(HOSTS).and_then(|hosts| hosts.error);
+
+    let mut failures = Vec::new();
+    for (domain, publication) in publications {
+        if config.dns_provider(&domain).is_none() {
+            failures.push((
+                domain,
+                "no section dns_providers has its zone; add one, or run domain release".to_owned(),
+            ));
+        } else if let Some(error) = publication.error.or_else(|| of_hosts.take()) {
+            failures.push((domain, error));
+        }
+    }
+    Ok(failures)
+}

@@ -1,0 +1,278 @@
+//! Plans the records of a domain.
+
+use std::time::Duration;
+
+use config::RouteKind;
+use directory::{
+    discovery,
+    dns::{self, DnsRow, Lookups},
+};
+use message::{DomainName, TenantId};
+use net::Resolver;
+use operation_schema::Problem;
+use store::{
+    read::directory::tenant,
+    record::{directory::Domain, zone::Publication},
+};
+
+use super::{
+    Mandate, Planner,
+    plan::{Decision, Plan, RecordSet},
+    read, rules, spf,
+};
+use crate::check::{Purpose, outgoing::ways};
+
+/// What the decisions about a domain depend on.
+struct Situation<'s> {
+    domain: &'s DomainName,
+    tenant: String,
+    hosts: &'s Publication,
+    dns: Resolver,
+    is_mail_elsewhere: bool,
+}
+
+impl Planner<'_> {
+    pub(crate) async fn plan_domain(
+        &mut self,
+        owner: TenantId,
+        domain: &Domain,
+        hosts: &Publication,
+    ) -> Result<Plan, Problem> {
+        let name = domain.name.as_str();
+        let stored = read(self.context, name)
+            .await?
+            .filter(|stored| stored.domain_created == domain.created);
+        let mut plan = Plan::new(
+            name,
+            Publication {
+                domain_created: domain.created,
+                ..stored.unwrap_or_default()
+            },
+        );
+
+        let dns = Lookups::new(&domain.name, self.config).await?.any;
+        self.require_consent(&mut plan.publication)?;
+        self.require_addresses(hosts, &dns).await?;
+        self.refuse_inherited_records(&domain.name, &dns).await?;
+
+        let needed = dns::needed(
+            domain,
+            self.config,
+            discovery::enforcement(self.context, owner, domain).await?,
+        );
+        let tenant = self
+            .context
+            .read(move |store| tenant(&store.snapshot(), owner))
+            .await?;
+        let situation = Situation {
+            domain: &domain.name,
+            tenant: tenant.map(|tenant| tenant.name).unwrap_or_default(),
+            hosts,
+            is_mail_elsewhere: self.plan_mx(&mut plan, name, &needed, hosts, &dns).await?,
+            dns,
+        };
+
+        let mut planned = vec![(name, "MX")];
+        for row in &needed {
+            if !planned.contains(&(row.name.as_str(), row.kind)) {
+                planned.push((&row.name, row.kind));
+                let set = self
+                    .read_set(&plan, &row.name, row.kind, values(&needed, &row.name, row.kind))
+                    .await?;
+                self.plan_set(&mut plan, set, Purpose::of(row), &situation)
+                    .await?;
+            }
+        }
+
+        let keep = self.config.dkim.keep;
+        self.expire(&mut plan, |record| {
+            if record.name.contains("._domainkey.") {
+                return Some(keep);
+            }
+            // These are only replaced.
+            if record.kind == "MX" || record.name.starts_with("_dmarc.") {
+                return None;
+            }
+            Some(Duration::ZERO)
+        })
+        .await?;
+        Ok(plan)
+    }
+
+    /// Returns whether another server has the mail of the domain.
+    async fn plan_mx(
+        &mut self,
+        plan: &mut Plan,
+        name: &str,
+        needed: &[DnsRow],
+        hosts: &Publication,
+        dns: &Resolver,
+    ) -> Result<bool, Problem> {
+        let set = self
+            .read_set(plan, name, "MX", values(needed, name, "MX"))
+            .await?;
+        if set.wanted.is_empty() {
+            return Ok(!set.found.is_empty());
+        }
+
+        let allies = Vec::from_iter(self.config.web.mta_sts_mx.iter().map(DomainName::as_str));
+        let mut decision = rules::mx(&set, &allies, self.mandate);
+        let is_arriving = matches!(decision, Decision::Set(_))
+            && (self.mandate == Mandate::MoveMail || !plan.publication.has_mail);
+        if is_arriving && self.mandate == Mandate::Maintain {
+            decision = Decision::Keep("domain publish brings the mail here".to_owned());
+        } else if is_arriving && let Some(doubt) = self.doubt_about_host(hosts, dns).await? {
+            if self.mandate == Mandate::MoveMail {
+                return Err(Problem::failed(doubt));
+            }
+            decision = Decision::Keep(doubt);
+        }
+
+        let is_elsewhere = matches!(decision, Decision::Keep(_));
+        if self.mandate != Mandate::Maintain {
+            plan.publication.has_mail = !is_elsewhere;
+        }
+        self.enter(plan, set, decision).await?;
+        Ok(is_elsewhere)
+    }
+
+    async fn plan_set(
+        &mut self,
+        plan: &mut Plan,
+        mut set: RecordSet,
+        purpose: Purpose,
+        situation: &Situation<'_>,
+    ) -> Result<(), Problem> {
+        // Other texts under the same name, such as proofs of ownership, are not looked at.
+        let beginning = match purpose {
+            _ if set.kind != "TXT" => "",
+            Purpose::Spf => "v=spf1",
+            Purpose::Dmarc => "v=dmarc1",
+            Purpose::MtaSts => "v=stsv1",
+            Purpose::TlsReports => "v=tlsrptv1",
+            Purpose::MailPrograms => "path=",
+            _ => "",
+        };
+        set.found.retain(|value| begins_with(value, beginning));
+
+        let decision = match purpose {
+            Purpose::Spf if situation.is_mail_elsewhere && self.mandate == Mandate::Maintain => {
+                Decision::Set(set.found.clone())
+            }
+            Purpose::Spf => self.decide_spf(&mut set, situation).await?,
+            Purpose::Dkim => rules::dkim(&set),
+            Purpose::Dmarc => decide_dmarc(&set, &mut plan.publication.replaced_dmarc, situation).await?,
+            // Senders who remember our policy must still learn of its changes.
+            Purpose::MtaSts if set.found.iter().any(|value| set.own.contains(value)) => {
+                rules::service(&set, self.mandate)
+            }
+            // The line about MX tells the operator.
+            _ if situation.is_mail_elsewhere => Decision::Set(set.found.clone()),
+            Purpose::TlsReports => rules::policy(&set),
+            // Each node would name itself, and the records would follow every election.
+            _ if self.names_other_node(&set) => {
+                set.wanted = set.found.clone();
+                Decision::Set(set.found.clone())
+            }
+            _ => rules::service(&set, self.mandate),
+        };
+        self.enter(plan, set, decision).await
+    }
+
+    fn names_other_node(&self, set: &RecordSet) -> bool {
+        let own = format!("{}.", self.config.server.hostname);
+        self.config.cluster.hostnames.iter().any(|node| {
+            set.wanted
+                .iter()
+                .map(|value| value.replace(&own, &format!("{node}.")))
+                .eq(set.found.iter().cloned())
+        })
+    }
+
+    async fn decide_spf(
+        &mut self,
+        set: &mut RecordSet,
+        situation: &Situation<'_>,
+    ) -> Result<Decision, Problem> {
+        // A first record ends with -all, and would refuse the senders that it does not know.
+        let mut obstacle = None;
+        if set.name == situation.domain.as_str() {
+            for (name, route) in ways(self.config, situation.domain, &situation.tenant) {
+                let Some(route) = route.filter(|route| route.kind == RouteKind::SmartHost) else {
+                    continue;
+                };
+                match &route.spf {
+                    Some(terms) => {
+                        set.wanted = vec![spf::with_senders(
+                            &set.wanted.concat(),
+                            &Vec::from_iter(terms.split(' ')),
+                        )]
+                    }
+                    None => {
+                        obstacle = Some(format!(
+                            "SPF would refuse the smart host: set spf in the route {name}"
+                        ))
+                    }
+                }
+            }
+            if situation.is_mail_elsewhere {
+                obstacle = Some(
+                    "SPF would refuse the present mail server: publish a record for that, or move the mail"
+                        .to_owned(),
+                );
+            }
+        } else if !self.has_address_record(situation.hosts, &set.name).await? {
+            obstacle = Some("the name has no address record of its own".to_owned());
+        }
+
+        if !set.found.is_empty() {
+            return Ok(spf::merge(set, &situation.dns).await?);
+        }
+        Ok(obstacle.map_or(Decision::Set(set.wanted.clone()), Decision::Keep))
+    }
+}
+
+/// A subdomain without a record has the policy of its parent, which a lenient record would override.
+async fn decide_dmarc(
+    set: &RecordSet,
+    replaced: &mut Option<String>,
+    situation: &Situation<'_>,
+) -> Result<Decision, Problem> {
+    if set.found.iter().all(|value| set.own.contains(value)) && set.wanted.concat().contains("p=none") {
+        let mut name = situation.domain.as_str();
+        while let Some((_, parent)) = name.split_once('.').filter(|(_, parent)| parent.contains('.')) {
+            let records = situation
+                .dns
+                .txt(&format!("_dmarc.{parent}"), false)
+                .await?
+                .records;
+            let tags = records.concat().replace(' ', "").to_ascii_lowercase();
+            if tags.contains("p=reject") || tags.contains("p=quarantine") {
+                if !set.found.is_empty() {
+                    return Ok(Decision::Set(Vec::new()));
+                }
+                return Ok(Decision::Keep(format!(
+                    "a record would weaken the policy of {parent}; domain enforce adds a strict one"
+                )));
+            }
+            name = parent;
+        }
+    }
+    Ok(rules::dmarc(set, replaced))
+}
+
+/// DMARC allows blanks around its equals signs.
+fn begins_with(text: &str, beginning: &str) -> bool {
+    text.replace(" =", "=")
+        .replace("= ", "=")
+        .to_ascii_lowercase()
+        .starts_with(beginning)
+}
+
+fn values(needed: &[DnsRow], name: &str, kind: &str) -> Vec<String> {
+    let rows = needed.iter().filter(|row| row.name == name && row.kind == kind);
+    let mut values = Vec::from_iter(rows.map(|row| row.value.clone()));
+    values.sort();
+    values.dedup();
+    values
+}

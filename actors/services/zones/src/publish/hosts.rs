@@ -1,0 +1,198 @@
+//! Plans the records of the server itself: its addresses, and TLSA.
+
+use std::{net::IpAddr, time::Duration};
+
+use config::Protocol;
+use directory::dns::Lookups;
+use message::DomainName;
+use net::Resolver;
+use operation_schema::Problem;
+use store::record::zone::Publication;
+
+use super::{
+    HOSTS, Mandate, Planner,
+    plan::{Decision, Plan, RecordSet},
+    read,
+};
+use crate::{Checker, check::addresses::default_sources};
+
+/// Within this time, each node of a cluster has read a new certificate.
+const CERTIFICATE_SPREAD: Duration = Duration::from_secs(60 * 60);
+
+pub(super) fn owns_address(hosts: &Publication, name: &str) -> bool {
+    hosts.own.iter().any(|record| record.name == name)
+}
+
+impl Planner<'_> {
+    pub(crate) async fn plan_hosts(&mut self) -> Result<Plan, Problem> {
+        let config = self.config;
+        let mut plan = Plan::new(HOSTS, read(self.context, HOSTS).await?.unwrap_or_default());
+        let is_running = self.context.service::<acme::Renewals>().is_ok();
+        let mut tlsa_names = Vec::new();
+
+        for host in config.hostnames() {
+            let Some((zone, ..)) = config.dns_provider(host.as_str()) else {
+                continue;
+            };
+            let dns = Lookups::new(zone, config).await?.any;
+            self.plan_addresses(&mut plan, host).await?;
+
+            // A stopped server does not know which certificates it will use.
+            if is_running && self.providers.takes_tlsa(host.as_str()) {
+                let name = format!("_25._tcp.{host}");
+                self.plan_tlsa(&mut plan, host, &name, &dns).await?;
+                tlsa_names.push(name);
+            }
+        }
+
+        // The records of an earlier host name stay: clients and other domains may still use it.
+        let grace = if self.context.cluster.is_some() {
+            CERTIFICATE_SPREAD
+        } else {
+            Duration::ZERO
+        };
+        self.expire(&mut plan, |record| {
+            tlsa_names.contains(&record.name).then_some(grace)
+        })
+        .await?;
+        Ok(plan)
+    }
+
+    /// A name that gets its address from a wildcard loses it by any record at or below the name. RFC 4592 §2.2.2
+    pub(super) async fn has_address_record(
+        &mut self,
+        hosts: &Publication,
+        name: &str,
+    ) -> Result<bool, Problem> {
+        Ok(owns_address(hosts, name)
+            || !self.providers.list(name, "A").await?.is_empty()
+            || !self.providers.list(name, "AAAA").await?.is_empty())
+    }
+
+    /// Addresses that are there stay, unless the operator names others: they may be those of a gateway, or of the previous server.
+    async fn plan_addresses(&mut self, plan: &mut Plan, host: &DomainName) -> Result<(), Problem> {
+        let name = host.as_str();
+        let ipv4 = self.read_set(plan, name, "A", plan.own(name, "A")).await?;
+        let ipv6 = self.read_set(plan, name, "AAAA", plan.own(name, "AAAA")).await?;
+        let has_foreign = ipv4.foreign().or(ipv6.foreign()).is_some();
+
+        let mut chosen = Vec::new();
+        if self.mandate != Mandate::Maintain && *host == self.config.server.hostname {
+            chosen = self.addresses.to_vec();
+            if chosen.is_empty() && !has_foreign && !owns_address(&plan.publication, name) {
+                chosen = self.public_addresses();
+            }
+            chosen.sort();
+            chosen.dedup();
+        }
+        if chosen.is_empty() && has_foreign {
+            plan.publication.own.retain(|record| record.name != name);
+            return Ok(());
+        }
+
+        for mut set in [ipv4, ipv6] {
+            if !chosen.is_empty() {
+                let of_kind = chosen
+                    .iter()
+                    .filter(|address| address.is_ipv4() == (set.kind == "A"));
+                set.wanted = of_kind.map(ToString::to_string).collect();
+                plan.publication.own.retain(|record| {
+                    record.name != name || record.kind != set.kind || set.wanted.contains(&record.value)
+                });
+            }
+            let decision = Decision::Set(set.wanted.clone());
+            self.enter(plan, set, decision).await?;
+        }
+        Ok(())
+    }
+
+    /// Those of this machine. Behind NAT they are unknown.
+    fn public_addresses(&self) -> Vec<IpAddr> {
+        let mut addresses = default_sources();
+        if addresses
+            .iter()
+            .any(|address| address.is_ipv4() && !net::is_public(*address))
+        {
+            return Vec::new();
+        }
+
+        let has_ipv6 = self
+            .config
+            .listeners
+            .values()
+            .flat_map(|listener| &listener.bind)
+            .any(|address| address.is_ipv6() && !address.ip().is_loopback());
+        addresses.retain(|address| net::is_public(*address) && (address.is_ipv4() || has_ipv6));
+        addresses
+    }
+
+    async fn plan_tlsa(
+        &mut self,
+        plan: &mut Plan,
+        host: &DomainName,
+        name: &str,
+        dns: &Resolver,
+    ) -> Result<(), Problem> {
+        let wanted = acme::own_tlsa_records(self.context, host.as_str()).await?;
+        if wanted.is_empty()
+            || !self
+                .config
+                .listeners
+                .values()
+                .any(|listener| listener.protocol == Protocol::Smtp)
+        {
+            return Ok(());
+        }
+
+        let set = self.read_set(plan, name, "TLSA", wanted).await?;
+        if set.found.is_empty()
+            && let Some(reason) = self.obstacle_to_dane(plan, host, &set, dns).await?
+        {
+            return self.enter(plan, set, Decision::Keep(reason)).await;
+        }
+
+        // Senders accept a key that matches any record, so a further one does no harm.
+        let mut values = set.found.clone();
+        values.extend(
+            set.wanted
+                .iter()
+                .filter(|value| !set.found.contains(value))
+                .cloned(),
+        );
+        self.enter(plan, set, Decision::Set(values)).await
+    }
+
+    /// After the first TLSA record, senders refuse each server of that name that has another key.
+    async fn obstacle_to_dane(
+        &mut self,
+        plan: &Plan,
+        host: &DomainName,
+        set: &RecordSet,
+        dns: &Resolver,
+    ) -> Result<Option<String>, Problem> {
+        let checker = Checker::new(self.context, self.config);
+        if !checker.is_signed(dns, host).await {
+            return Ok(Some("DANE needs DNSSEC, and no signature was seen".to_owned()));
+        }
+        if !self.has_address_record(&plan.publication, host.as_str()).await? {
+            return Ok(Some(format!("{host} has no address record of its own")));
+        }
+
+        for address in dns.addresses(host.as_str()).await?.records {
+            // Behind NAT it may not be reachable from here. Then the operator's word counts.
+            let is_own = plan
+                .publication
+                .own
+                .iter()
+                .any(|record| record.value == address.to_string());
+            if !checker
+                .shows_key(host, address, &set.wanted)
+                .await
+                .unwrap_or(is_own)
+            {
+                return Ok(Some(format!("the key of this server was not seen at {address}")));
+            }
+        }
+        Ok(None)
+    }
+}

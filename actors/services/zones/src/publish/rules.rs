@@ -1,0 +1,199 @@
+//! What becomes of the records that a zone has already.
+
+use directory::dns::with_reject;
+
+use super::{
+    Mandate,
+    plan::{Decision, RecordSet},
+};
+
+fn host(mx: &str) -> &str {
+    mx.rsplit(' ').next().unwrap_or_default().trim_end_matches('.')
+}
+
+/// Whether an MX record leads to this server.
+fn has_our_mx(set: &RecordSet) -> bool {
+    set.found.iter().any(|mx| {
+        set.own
+            .iter()
+            .chain(&set.wanted)
+            .any(|ours| host(ours) == host(mx))
+    })
+}
+
+/// `allies` are the operator's other mail servers. They and all preferences stay.
+pub(super) fn mx(set: &RecordSet, allies: &[&str], mandate: Mandate) -> Decision {
+    let mut values = set.found.clone();
+    values.retain(|mx| allies.contains(&host(mx)) || set.wanted.iter().any(|ours| host(ours) == host(mx)));
+
+    if mandate != Mandate::MoveMail {
+        let stranger = set
+            .found
+            .iter()
+            .find(|mx| !values.contains(mx) && !set.own.contains(mx));
+        // An ally alone is a gateway, which our record would bypass.
+        let gateway = set.found.first().filter(|_| !has_our_mx(set));
+        if let Some(other) = stranger.or(gateway) {
+            return Decision::Keep(format!(
+                "it is \"{other}\"; domain publish --mx moves the mail here"
+            ));
+        }
+    }
+
+    for mx in &set.wanted {
+        if !values.iter().any(|other| host(other) == host(mx)) {
+            values.push(mx.clone());
+        }
+    }
+    Decision::Set(values)
+}
+
+/// For records that lead to the mail server, and so move with the mail.
+pub(super) fn service(set: &RecordSet, mandate: Mandate) -> Decision {
+    match set.foreign() {
+        Some(other) if mandate != Mandate::MoveMail => {
+            Decision::Keep(format!("it is \"{other}\"; domain publish --mx replaces it"))
+        }
+        _ => Decision::Set(set.wanted.clone()),
+    }
+}
+
+/// A selector belongs to whoever had it first, and a key that was revoked by hand stays so.
+pub(super) fn dkim(set: &RecordSet) -> Decision {
+    if set.foreign().is_none() {
+        return Decision::Set(set.wanted.clone());
+    }
+
+    let key = set
+        .wanted
+        .first()
+        .and_then(|record| record.rsplit(' ').next())
+        .unwrap_or_default();
+    if set
+        .found
+        .iter()
+        .all(|record| record.replace(' ', "").contains(key))
+    {
+        return Decision::Set(set.found.clone());
+    }
+    Decision::Keep("the selector has another key, or was revoked".to_owned())
+}
+
+/// A foreign policy stays.
+pub(super) fn policy(set: &RecordSet) -> Decision {
+    match set.foreign() {
+        None => Decision::Set(set.wanted.clone()),
+        Some(_) => only_one(set.found.clone()),
+    }
+}
+
+/// A foreign policy is strict as long as ours is. `replaced` remembers it for the way back.
+pub(super) fn dmarc(set: &RecordSet, replaced: &mut Option<String>) -> Decision {
+    // It was put back, or the operator has written another.
+    replaced.take_if(|old| !set.found.contains(&with_reject(old)));
+
+    if set.wanted.concat().contains("p=reject") {
+        let Some(foreign) = set.found.iter().find(|value| !set.own.contains(value)) else {
+            return policy(set);
+        };
+        replaced.get_or_insert(foreign.clone());
+        return only_one(set.found.iter().map(|value| with_reject(value)).collect());
+    }
+
+    match replaced {
+        Some(old)
+            if set
+                .found
+                .iter()
+                .all(|value| with_reject(value) == with_reject(old)) =>
+        {
+            Decision::Set(vec![old.clone()])
+        }
+        _ => policy(set),
+    }
+}
+
+/// An interrupted change has left the old record and the new one, which have now become equal.
+pub(super) fn only_one(mut values: Vec<String>) -> Decision {
+    values.dedup();
+    if values.len() > 1 {
+        return Decision::Keep("there are several such records: delete all but one".to_owned());
+    }
+    Decision::Set(values)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Mandate::*, *};
+
+    fn values(text: &str) -> Vec<String> {
+        text.split_terminator('|').map(String::from).collect()
+    }
+
+    fn set(wanted: &str, found: &str, own: &str) -> RecordSet {
+        RecordSet {
+            name: "example.org".into(),
+            kind: "TXT",
+            wanted: values(wanted),
+            found: values(found),
+            own: values(own),
+        }
+    }
+
+    fn shown(decision: Decision) -> String {
+        match decision {
+            Decision::Set(values) => values.join("|"),
+            Decision::Keep(_) => "kept".into(),
+        }
+    }
+
+    #[test]
+    fn mail_moves_only_when_the_operator_asks() {
+        for (found, own, mandate, expected) in [
+            ("", "", Publish, "10 us."),
+            ("", "10 us.", Maintain, "10 us."),
+            ("0 .", "", Publish, "kept"),
+            ("5 other.", "10 us.", Maintain, "kept"),
+            ("5 other.|10 us.", "", Publish, "kept"),
+            ("20 ally.", "", Publish, "kept"),
+            ("1 us.|20 ally.", "", Publish, "1 us.|20 ally."),
+            ("10 old.", "10 old.", Publish, "10 us."),
+            ("5 other.|20 ally.", "", MoveMail, "20 ally.|10 us."),
+        ] {
+            assert_eq!(
+                shown(mx(&set("10 us.", found, own), &["ally"], mandate)),
+                expected,
+                "{found}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_foreign_policy_is_never_weaker_than_it_was() {
+        let theirs = "v=DMARC1; p=quarantine; pct=50; rua=mailto:a@example.net";
+        let strict = "v=DMARC1; p=reject; rua=mailto:a@example.net";
+        assert_eq!(
+            shown(policy(&set("v=DMARC1; p=none", theirs, "v=DMARC1; p=none"))),
+            theirs
+        );
+
+        let mut replaced = None;
+        let both = format!("{theirs}|{strict}");
+        for found in [theirs, &both, strict] {
+            assert_eq!(shown(dmarc(&set("p=reject", found, ""), &mut replaced)), strict);
+        }
+        for found in [strict, &both, theirs] {
+            assert_eq!(shown(dmarc(&set("p=none", found, ""), &mut replaced)), theirs);
+        }
+        for ours in ["p=reject", "p=none"] {
+            assert_eq!(shown(dmarc(&set(ours, strict, ""), &mut replaced)), strict);
+        }
+    }
+
+    #[test]
+    fn an_imported_key_takes_no_selector_from_another_sender() {
+        assert_eq!(shown(dkim(&set("k=rsa; p=AA", "p=BB", ""))), "kept");
+        assert_eq!(shown(dkim(&set("k=rsa; p=AA", "t=s; p=A A", ""))), "t=s; p=A A");
+        assert_eq!(shown(dkim(&set("k=rsa; p=AA", "p=", "k=rsa; p=AA"))), "kept");
+    }
+}

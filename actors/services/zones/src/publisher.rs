@@ -1,0 +1,229 @@
+//! The actor that keeps the records of published domains right.
+//!
+//! Supervised by `/` (permanent); in a cluster it runs on the leader. If it dies, only its schedule is lost: it compares all zones
+//! again. A former leader that has not ended yet makes the same changes as the new one.
+
+use std::{collections::HashMap, mem, time::Duration};
+
+use config::Config;
+use directory::discovery;
+use message::{DomainName, TenantId};
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use store::{read::directory::find_domain, record::directory::Domain};
+use supervision::{Actor, ActorError, Context, Settings, Timer, boxed};
+use tokio::{task::JoinSet, time::Instant};
+
+use crate::publish::{self, HOSTS, Mandate, Planner, Publishing, plan::ZoneChanges, rotation};
+
+/// How often the store is read for new keys and policies. Each hundred domains add as much.
+const TICK: Duration = Duration::from_secs(2);
+/// The pause after a failure, unless the interval of the provider is shorter.
+const RETRY: Duration = Duration::from_secs(10 * 60);
+
+/// What its timer sends it.
+pub struct Tick;
+
+/// The actor.
+pub struct DnsPublisher;
+
+/// Its state.
+pub struct State {
+    context: AdminContext,
+    /// None while there are no providers.
+    timer: Option<Timer>,
+    /// The latest round, which returns the schedule for the next.
+    round: JoinSet<Schedule>,
+    has_new_settings: bool,
+}
+
+/// By the key of a publication.
+type Schedule = HashMap<String, Comparison>;
+
+struct Comparison {
+    /// The keys and policies with which it was made.
+    inputs: Vec<String>,
+    next: Instant,
+}
+
+impl Actor for DnsPublisher {
+    const CLASS: &'static str = "dns_publisher";
+    type Msg = Tick;
+    type Args = AdminContext;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Tick>, context: AdminContext) -> Result<State, ActorError> {
+        Ok(State {
+            context,
+            timer: Some(ctx.after(TICK, Tick)),
+            round: JoinSet::new(),
+            has_new_settings: false,
+        })
+    }
+
+    async fn handle(ctx: &Context<Tick>, Tick: Tick, state: &mut State) -> Result<(), ActorError> {
+        let ended = state
+            .round
+            .try_join_next()
+            .transpose()
+            .map_err(ActorError::because)?;
+        let mut schedule = ended.unwrap_or_default();
+        if state.context.config().dns_providers.is_empty() {
+            state.timer = None;
+            return Ok(());
+        }
+
+        state.timer = Some(ctx.after(TICK * (1 + schedule.len() as u32 / 100), Tick));
+        if !state.round.is_empty() {
+            return Ok(());
+        }
+        if mem::take(&mut state.has_new_settings) {
+            schedule.clear();
+        }
+
+        let context = state.context.clone();
+        state.round.spawn(boxed(async move {
+            if let Err(error) = round(&context, &mut schedule).await {
+                tracing::error!(target: "angarium::directory", %error, "cannot keep the DNS records");
+            }
+            schedule
+        }));
+        Ok(())
+    }
+
+    async fn configure(ctx: &Context<Tick>, _: &Settings, state: &mut State) -> Result<(), ActorError> {
+        state.has_new_settings = true;
+        state.timer = Some(ctx.after(TICK, Tick));
+        Ok(())
+    }
+}
+
+/// Compares what is due or has changed.
+async fn round(context: &AdminContext, schedule: &mut Schedule) -> Result<(), Problem> {
+    let publications = publish::all(context).await?;
+    schedule.retain(|key, _| publications.contains_key(key));
+    if publications.keys().all(|key| key == HOSTS) {
+        return Ok(());
+    }
+
+    for key in publications.keys() {
+        let _lock = context.service::<Publishing>()?.0.lock().await;
+        let config = context.config();
+        let Some(subject) = Subject::read(context, key).await? else {
+            publish::save(context, key, None).await?;
+            continue;
+        };
+        let inputs = subject.inputs(context, &config).await?;
+        if !context.is_leading()
+            || schedule
+                .get(key)
+                .is_some_and(|last| last.inputs == inputs && Instant::now() < last.next)
+        {
+            continue;
+        }
+
+        let name = if key == HOSTS {
+            config.server.hostname.as_str()
+        } else {
+            key
+        };
+        let mut pause = config
+            .dns_provider(name)
+            .map_or(RETRY, |(.., provider)| provider.interval);
+        let compared = Box::pin(subject.maintain(context, &config)).await;
+        if compared.is_err() {
+            pause = pause.min(RETRY);
+        }
+        schedule.insert(
+            key.clone(),
+            Comparison {
+                inputs,
+                next: Instant::now() + pause,
+            },
+        );
+
+        if let Err(error) = compared
+            && let Some(mut publication) = publish::read(context, key).await?
+        {
+            tracing::warn!(target: "angarium::directory", name, %error, "cannot publish DNS records");
+            publication.error = Some(error.message);
+            publish::save(context, key, Some(&publication)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// What a publication is about.
+enum Subject {
+    Hosts,
+    Domain(TenantId, Domain),
+}
+
+impl Subject {
+    /// `None` if the domain was released or deleted. Whoever adds it again does not inherit the operator's consent.
+    async fn read(context: &AdminContext, key: &str) -> Result<Option<Self>, Problem> {
+        if key == HOSTS {
+            return Ok(Some(Self::Hosts));
+        }
+
+        let name: DomainName = key.parse()?;
+        let found = context
+            .read(move |store| find_domain(&store.snapshot(), &name))
+            .await?;
+        Ok(match (found, publish::read(context, key).await?) {
+            (Some((tenant, domain)), Some(publication)) if publication.domain_created == domain.created => {
+                Some(Self::Domain(tenant, domain))
+            }
+            _ => None,
+        })
+    }
+
+    /// What its records depend on, besides the settings.
+    async fn inputs(&self, context: &AdminContext, config: &Config) -> Result<Vec<String>, Problem> {
+        let mut inputs = Vec::new();
+        match self {
+            Self::Hosts => {
+                for host in config.hostnames() {
+                    inputs.extend(acme::own_tlsa_records(context, host.as_str()).await?);
+                }
+            }
+            Self::Domain(tenant, domain) => {
+                inputs.push(format!(
+                    "{:?}",
+                    discovery::enforcement(context, *tenant, domain).await?
+                ));
+                inputs.extend(
+                    domain
+                        .dkim_keys
+                        .iter()
+                        .map(|key| format!("{} {}", key.selector, key.created)),
+                );
+            }
+        }
+        Ok(inputs)
+    }
+
+    async fn maintain(&self, context: &AdminContext, config: &Config) -> Result<(), Problem> {
+        let mut planner = Planner::new(context, config, Mandate::Maintain, &[]);
+        let plan = match self {
+            Self::Hosts => planner.plan_hosts().await?,
+            Self::Domain(tenant, domain) => {
+                let hosts = publish::read(context, HOSTS).await?.unwrap_or_default();
+                planner.plan_domain(*tenant, domain, &hosts).await?
+            }
+        };
+        let mut outcome = ZoneChanges::default();
+        planner.carry_out(plan, &mut outcome).await?;
+
+        // The provider may have taken minutes, in which an administrator has changed the keys.
+        if let Self::Domain(_, before) = self
+            && let Some(Self::Domain(tenant, domain)) = Self::read(context, before.name.as_str()).await?
+        {
+            rotation::advance(context, config, tenant, &domain).await?;
+        }
+        match outcome.errors.first() {
+            Some(error) => Err(Problem::failed(error)),
+            None => Ok(()),
+        }
+    }
+}
