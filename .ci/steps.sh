@@ -25,7 +25,7 @@ adoption         run      servers  angarium adopt with Postfix and Dovecot: clie
 cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix
-installation     run      servers  setup and domain check in a private internet, also behind four proxies; reports
+installation     run      servers  setup and domain check in a private internet, also behind four proxies; DNS providers; reports
 imap             run      servers  IMAP clients
 pages            run      servers  types, ESLint, format and catalogues of the pages
 people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
@@ -266,9 +266,9 @@ step_installation() {
     [ "$(id -u)" -eq 0 ] || skip "it needs root"
     unshare --net --mount true || skip "this machine forbids namespaces"
     need_clients
-    need_debian bind9:named bind9-dnsutils:nsupdate nginx:nginx caddy:caddy apache2:apache2
+    need_debian bind9:named bind9-dnsutils:nsupdate nginx:nginx caddy:caddy apache2:apache2 knot:knotd pdns-server pdns-backend-sqlite3
     need_conda traefik traefik
-    interop interop/{installation.py,reports.py}
+    interop interop/{installation.py,publishing.py,reports.py}
 }
 
 step_imap() {

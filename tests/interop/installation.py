@@ -2,30 +2,23 @@
 """From an empty machine to mail both ways in a private internet, also behind each proxy; then each thing is broken in turn.
 
     tests/interop/installation.py target/debug/angarium [CHECK...]
-
-It needs root. Its /etc and /var/lib are overlays, and its network leads only to the servers of internet.py.
 """
 
 import base64
-import contextlib
-import imaplib
 import json
 import os
-import pathlib
-import shutil
 import smtplib
 import socket
 import ssl
-import subprocess
 import sys
-import tempfile
+import unittest.mock
 
-from internet import CAROL, DIRECTORY_URL, GATEWAY, MACHINE, PEER, RESOLVER, SECONDARY, Internet, certify, daemon, run, write
+from internet import GATEWAY, MACHINE, PEER, Internet, daemon, run
+from machine import ALICE, CONFIG, HOST, angarium, empty_machine, exchange_mail, main, not_working, proxy_command, serving, setup
 from reports import tls_report
-from server import PASSWORD, run_checks, until
+from server import PASSWORD, until
 
-ALICE, HOST = "alice@example.org", "mail.example.org"
-CONFIG = pathlib.Path("/etc/angarium/angarium.toml")
+ADDRESS = f"add {HOST}. A {MACHINE}"
 NO_SPF = "delete example.org. TXT"
 
 # The check that must fail, a part of its reason, and the changes of the zone.
@@ -40,28 +33,11 @@ FAULTS = [
     ("SPF", "everybody", [NO_SPF, f'add example.org. TXT "v=spf1 a:{HOST} +all"']),
     ("DMARC", "only one", ['add _dmarc.example.org. TXT "v=DMARC1; p=quarantine"']),
     ("DMARC", "ignore", ["delete _dmarc.example.org. TXT", 'add _dmarc.example.org. TXT "v=DMARC1; p=rejekt"']),
+    ("TLS reports", "mailto:", ["delete _smtp._tls.example.org. TXT", 'add _smtp._tls.example.org. TXT "v=TLSRPTv1; rua=a@example.org"']),
+    ("incoming mail", "another mail server", [f"delete {HOST}. A", f"add {HOST}. A {PEER}"]),
     ("DANE", "TLSA", [f"delete _25._tcp.{HOST}. TLSA", f"add _25._tcp.{HOST}. TLSA 3 1 1 {'ab' * 32}"]),
     ("MTA-STS", "does not lead", ["delete mta-sts.example.org. CNAME"]),
 ]
-
-
-def angarium(command: str, status: int | None = 0) -> str:
-    done = subprocess.run([PROGRAM, *command.split()], input=PASSWORD, capture_output=True, text=True, timeout=180)
-    assert status in (None, done.returncode), f"{command}: {done.returncode}: {done.stdout}{done.stderr}"
-    return done.stdout if "--json" in command else done.stdout + done.stderr
-
-
-def setup(options: str = "", status: int = 0) -> str:
-    return angarium(f"setup --no-start --domain example.org --account alice {options}", status)
-
-
-def serving():
-    return daemon(f"{PROGRAM} serve --config {CONFIG}", MACHINE, 993)
-
-
-def not_working(status: int | None) -> list[tuple[str, str, str]]:
-    rows = json.loads(angarium("domain check example.org --probe example.net --json", status))
-    return [(row["check"], row["result"], row["reason"]) for row in rows if row["result"] != "works"]
 
 
 def expect_failure(check: str, reason: str) -> None:
@@ -70,7 +46,8 @@ def expect_failure(check: str, reason: str) -> None:
 
 
 def publish(internet: Internet) -> None:
-    internet.update(*(f"add {line}" for line in angarium("domain dns example.org").splitlines() if not line.startswith(";")))
+    lines = angarium("domain dns example.org --ttl 300").splitlines()
+    internet.update(*(f"add {line}" for line in lines if not line.startswith(";")))
 
 
 def await_certificates(internet: Internet) -> None:
@@ -83,38 +60,8 @@ def await_certificates(internet: Internet) -> None:
     publish(internet)
 
 
-@contextlib.contextmanager
-def empty_machine(internet: Internet):
-    for directory in CONFIG.parent, "/var/lib/angarium":
-        shutil.rmtree(directory, ignore_errors=True)
-    with internet.changed(f"add {HOST}. A {MACHINE}"):
-        yield
-
-
-def exchange_mail(internet: Internet, leaves_from: str) -> None:
-    internet.expire_caches()
-    tls = ssl.create_default_context(cafile="roots.pem")
-    with smtplib.SMTP_SSL(HOST, context=tls) as client:
-        client.login(ALICE, PASSWORD)
-        client.sendmail(ALICE, CAROL, f"From: {ALICE}\r\nTo: {CAROL}\r\nSubject: Out\r\n\r\nHello\r\n")
-    [message] = until("Carol has mail", lambda: list(internet.peer.inbox.glob("*")))
-    verdict = internet.verdict(message, leaves_from, ALICE)
-    message.unlink()
-    assert verdict >= {"R_SPF_ALLOW", "R_DKIM_ALLOW", "DMARC_POLICY_ALLOW"}, verdict
-
-    policy = run(f"{internet.outside} curl -fsS --cacert roots.pem https://mta-sts.example.org/.well-known/mta-sts.txt")
-    assert f"mx: {HOST}" in policy, policy
-    with smtplib.SMTP(PEER, 587) as client:
-        client.sendmail(CAROL, ALICE, f"From: {CAROL}\r\nTo: {ALICE}\r\nSubject: In\r\n\r\nHello\r\n")
-    with imaplib.IMAP4_SSL(HOST, ssl_context=tls) as reader:
-        reader.login(ALICE, PASSWORD)
-        until("Alice has mail", lambda: reader.select()[1] == [b"1"], 60)
-        header = reader.fetch("1", "BODY[HEADER]")[1][0][1]
-    assert b"spf=pass" in header and b"dmarc=pass" in header, header
-
-
 def each_fault_is_named(internet: Internet) -> None:
-    with empty_machine(internet):
+    with empty_machine(internet, ADDRESS):
         assert "answers on port 25" in setup("--probe example.net")
         # The resolver now remembers that this record is missing.
         assert not run("dig +short _dmarc.example.org TXT")
@@ -134,6 +81,8 @@ def each_fault_is_named(internet: Internet) -> None:
             key = next(line for line in internet.records() if line.startswith("rsa-"))
             with internet.changed(f"delete {key}", "add " + key.replace("k=rsa;", "k=rsa; h=sha1;").replace("p=", 'p=" "')):
                 expect_failure("DKIM", "invalid")
+            with internet.changed("add _imaps._tcp.example.org. SRV 0 9 993 mx.example.net."):
+                expect_failure("mail programs", "also sent to")
             with internet.blocked_port_25():
                 expect_failure("outgoing mail", "use a smart host")
             with internet.changed(NO_SPF, f'add example.org. TXT "v=spf1 ip4:{MACHINE} -all"'):
@@ -148,18 +97,15 @@ def keys_wait_for_all_name_servers(internet: Internet) -> None:
     angarium("domain key add example.org")
     assert "is missing" in angarium(f"domain key retire example.org {old}", 1)
 
-    write("lagging.zone", "@ 300 SOA ns. admin. 1 300 300 300 300\n" + "".join(f"{line}\n" for line in internet.records()))
-    publish(internet)
-    secondary = daemon(f"{internet.outside} {internet.named(SECONDARY, {'example.org': 'lagging.zone'})}", SECONDARY, 53)
-    with secondary, internet.changed("add example.org. NS ns2.example.net."):
-        internet.expire_caches()
+    with internet.lagging_secondary():
+        publish(internet)
         assert "wait for ns2.example.net" in angarium(f"domain key retire example.org {old}", 1)
 
     angarium(f"domain key retire example.org {old}")
 
 
 def policies_are_enforced(internet: Internet) -> None:
-    assert "reports about 0 of" in angarium("domain enforce example.org", 1)
+    assert "by their reports, on 0 of" in angarium("domain enforce example.org", 1)
     with smtplib.SMTP(PEER, 587) as client:
         for days_ago in range(1, 8):
             client.send_message(tls_report("clean", days_ago), to_addrs="postmaster@example.org")
@@ -175,31 +121,6 @@ def policies_are_enforced(internet: Internet) -> None:
     publish(internet)
     assert not_working(0) == []
     assert "p=reject" in str(internet.records())
-
-
-def proxy_command(proxy: str) -> str:
-    """Caddy and Traefik get their certificates from Pebble. The others find one where certbot would leave it."""
-    here = os.getcwd()
-    text = angarium(f"proxy config {proxy}")
-    if proxy == "caddy":
-        write("Caddyfile", f"{{\nadmin off\nemail {ALICE}\nacme_ca {DIRECTORY_URL}\nacme_ca_root ca.pem\n}}\n{text}")
-        return f"env XDG_DATA_HOME={here} XDG_CONFIG_HOME={here} caddy run"
-    if proxy == "traefik":
-        options = " ".join(word for word in text.split() if word.startswith("--"))
-        options += f" --providers.file.filename={write('routes.yaml', text)} --global.checknewversion=false"
-        return f"env LEGO_CA_CERTIFICATES=ca.pem traefik {options} --certificatesresolvers.letsencrypt.acme.caserver={DIRECTORY_URL}"
-
-    certify("proxy", *(f"DNS:{name}" for name in text.split(" -d ")[1].split()[0].split(",")))
-    run(f"install -D proxy.pem /etc/letsencrypt/live/{HOST}/fullchain.pem")
-    run(f"install -D proxy.key /etc/letsencrypt/live/{HOST}/privkey.pem")
-    if proxy == "nginx":
-        settings = write("nginx.conf", f"daemon off; pid {here}/nginx.pid; events {{ }} http {{ access_log off;\n{text}}}")
-        return f"nginx -e stderr -c {settings}"
-
-    modules = ["mpm_event", "authz_core", "alias", "ssl", "headers", "proxy", "proxy_http"]
-    main = "".join(f"LoadModule {name}_module /usr/lib/apache2/modules/mod_{name}.so\n" for name in modules)
-    main += f"ServerName {HOST}\nUser nobody\nGroup nogroup\nListen 80\nListen 443\nErrorLog apache.log\nPidFile apache.pid\n"
-    return f"setsid apache2 -DFOREGROUND -d {here} -f {write('apache.conf', main + text)}"
 
 
 def use_the_web(internet: Internet) -> None:
@@ -225,10 +146,12 @@ def await_line(url: str, fields: str, beginning: bytes) -> None:
 
 def behind(proxy: str):
     def check(internet: Internet) -> None:
-        with empty_machine(internet), internet.blocked_port_25():
+        with empty_machine(internet, ADDRESS), internet.blocked_port_25():
             with socket.create_server(("", 443)):
                 assert "--proxy" in setup(status=1) and not CONFIG.exists()
                 assert "--smart-host" in setup(f"--proxy {proxy} --probe example.net", 1)
+            with unittest.mock.patch.dict(os.environ, ANGARIUM__WEB__CLIENT_HEADER="X-Real-IP"):
+                assert "could choose" in angarium(f"proxy config {proxy}", 1)
             assert "was not added" in setup("--smart-host mx.example.net:588", 1) and "routes" not in CONFIG.read_text()
             assert "the smart host mx.example.net" in setup("--smart-host mx.example.net")
             publish(internet)
@@ -250,26 +173,5 @@ def behind(proxy: str):
 CHECKS = [each_fault_is_named, *map(behind, ["nginx", "caddy", "apache", "traefik"])]
 
 
-def main() -> int:
-    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
-        os.chdir(directory)
-        os.chmod(directory, 0o755)
-        for place in "/etc", "/var/lib":
-            run(f"mkdir -p upper{place} work{place}")
-            run(f"mount -t overlay -o lowerdir={place},upperdir=upper{place},workdir=work{place} overlay {place}")
-            stack.callback(run, f"umount --lazy {place}")
-        os.unlink("/etc/resolv.conf")
-        write("/etc/resolv.conf", f"nameserver {RESOLVER}\noptions trust-ad\n")
-
-        # All that differs from the real internet.
-        settings = {"ACME__DIRECTORY": DIRECTORY_URL, "ACME__CA": f"{directory}/ca.pem"}
-        settings |= {"OUTBOUND__CA_FILE": f"{directory}/roots.pem", "OUTBOUND__DNSSEC": "trust"}
-        os.environ.update({f"ANGARIUM__{name}": value for name, value in settings.items()}, no_proxy="*", NO_PROXY="*")
-        return run_checks([check for check in CHECKS if check.__name__ in sys.argv[3:] or not sys.argv[3:]], Internet(stack))
-
-
 if __name__ == "__main__":
-    if sys.argv[1] != "--inside":
-        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, __file__, "--inside", *sys.argv[1:]])
-    PROGRAM = os.path.abspath(sys.argv[2])
-    sys.exit(main())
+    sys.exit(main(CHECKS))

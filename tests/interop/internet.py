@@ -14,6 +14,8 @@ import socket
 import subprocess
 import sys
 
+import dkim
+
 sys.path.append(str(pathlib.Path(__file__).parents[1] / "differential"))
 
 from postfix import Postfix
@@ -123,6 +125,7 @@ class Internet:
         self.connect()
         self.start_dns()
         self.start_authority()
+        self.publish_peer_key()
 
         self.peer = Peer(self.outside)
         stack.callback(self.peer.end)
@@ -155,9 +158,11 @@ class Internet:
         options = f'directory "{os.getcwd()}"; listen-on {{ {address}; }}; listen-on-v6 {{ none; }}; allow-update {{ any; }};'
         options += " recursion no; notify no; dnssec-validation no; pid-file none; session-keyfile none;"
         entries = "".join(f'zone "{name}" {{ type primary; file "{file}"; }};\n' for name, file in zones.items())
+        entries += 'include "tsig.key";\n'
         return "named -g -n 1 -c " + str(write(f"named-{address}.conf", f"options {{ {options} }};\ncontrols {{ }};\n{entries}"))
 
     def start_dns(self) -> None:
+        write("tsig.key", run("tsig-keygen angarium"))
         delegations = "".join(f"{name} NS ns.\n{self.sign(name, records)}" for name, records in ZONES.items())
         write("anchor", self.sign(".", f"ns A {NAME_SERVER}\n{delegations}"))
         self.start(self.named(NAME_SERVER, {name: f"{name}zone.signed" for name in [".", *ZONES]}), NAME_SERVER, 53)
@@ -192,8 +197,16 @@ remote-control:
         self.start(f"env PEBBLE_VA_NOSLEEP=1 PEBBLE_WFE_NONCEREJECT=0 pebble {options}", AUTHORITY, 15000)
         write("roots.pem", run("cat ca.pem") + "\n" + run(f"curl -sS --cacert ca.pem https://{AUTHORITY}:15000/roots/0") + "\n")
 
-    def records(self) -> set[str]:
-        lines = run(f"dig +noall +answer @{NAME_SERVER} example.org AXFR").splitlines()
+    def publish_peer_key(self) -> None:
+        run("openssl genrsa -traditional -out dkim.key 2048")
+        public = " ".join(f'"{line}"' for line in run("openssl rsa -in dkim.key -pubout").splitlines()[1:-1])
+        run("nsupdate -v", f'server {NAME_SERVER}\nadd peer._domainkey.example.net. 300 TXT "v=DKIM1; p=" {public}\nsend\n')
+
+    def signed(self, text: str) -> bytes:
+        return dkim.sign(text.encode(), b"peer", b"example.net", pathlib.Path("dkim.key").read_bytes()) + text.encode()
+
+    def records(self, server: str = NAME_SERVER) -> set[str]:
+        lines = run(f"dig +noall +answer @{server} example.org AXFR").splitlines()
         return {line for line in lines if line.split()[3] not in ("SOA", "RRSIG", "NSEC", "DNSKEY")}
 
     def update(self, *changes: str) -> None:
@@ -213,6 +226,17 @@ remote-control:
         finally:
             after = self.records()
             self.update(*(f"delete {line}" for line in after - before), *(f"add {line}" for line in before - after))
+            self.expire_caches()
+
+    @contextlib.contextmanager
+    def lagging_secondary(self):
+        """A second name server of example.org, which gets no changes."""
+        write("lagging.zone", "@ 300 SOA ns. admin. 1 300 300 300 300\n" + "".join(f"{line}\n" for line in self.records()))
+        with daemon(f"{self.outside} {self.named(SECONDARY, {'example.org': 'lagging.zone'})}", SECONDARY, 53):
+            self.update("add example.org. NS ns2.example.net.")
+            self.expire_caches()
+            yield
+            self.update("delete example.org. NS ns2.example.net.")
             self.expire_caches()
 
     @contextlib.contextmanager
