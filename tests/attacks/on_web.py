@@ -71,8 +71,9 @@ def call(client, *call):
 
 @attack("rest: token guessing with a forged X-Forwarded-For")
 def guessing(client):
-    """The address that the client claims is never banned."""
-    guess = request("GET /api/v1/accounts", "Authorization: Bearer guess", "X-Forwarded-For: 127.0.0.1")
+    """The address that the client claims is never banned. A proxy has added the true one."""
+    guess = request("GET /api/v1/accounts", "Authorization: Bearer guess", f"X-Forwarded-For: 127.0.0.1, {client.address}")
+    client.address = "127.0.0.3"
     for _ in range(200):
         if "401" not in client.connect("web").ask(guess, "HTTP/1.1 (401|403|503)"):
             return

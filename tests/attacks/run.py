@@ -48,6 +48,7 @@ SETTINGS = [
     "listeners.strict.plaintext_auth=never",
     "listeners.https.protocol=web",
     "web.url=https://localhost",
+    "web.proxies=127.0.0.3",
 ]
 
 
