@@ -79,6 +79,9 @@ section! {
         /// tenant's is accepted and logged, as by a Postfix without reject_sender_login_mismatch.
         check_senders: bool = true;
 
+        /// The same for sendmail. With false, each user of this machine may write as anybody of its tenant, as with Postfix.
+        check_local_senders: bool = true;
+
         /// Whether the Received field of submitted mail tells its recipients the sender's IP address and computer name. The trail
         /// of the message has them in any case.
         reveal_clients: bool = false;

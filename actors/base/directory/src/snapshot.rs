@@ -71,6 +71,8 @@ pub struct DirectorySnapshot {
     naming: Arc<Naming>,
     /// `smtp.check_senders` is off.
     allows_any_sender: bool,
+    /// `smtp.check_local_senders` is off.
+    allows_any_local_sender: bool,
     /// The lookup keys of the accounts of relays with `any_sender`.
     unchecked_senders: Arc<[String]>,
     /// The name of this server, which has a postmaster, too.

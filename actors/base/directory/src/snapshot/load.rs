@@ -109,6 +109,7 @@ impl DirectorySnapshot {
         self.other_separators = config.smtp.tag_separators.replace('+', "");
         self.naming = Arc::new(config.imap.naming());
         self.allows_any_sender = !config.smtp.check_senders;
+        self.allows_any_local_sender = !config.smtp.check_local_senders;
         let unchecked = config.relays.values().filter(|relay| relay.any_sender);
         self.unchecked_senders = unchecked
             .filter_map(|relay| Some(relay.account.as_ref()?.lookup_key()))

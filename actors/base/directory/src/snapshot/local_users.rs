@@ -148,6 +148,10 @@ impl LocalUsers<'_> {
             return SenderRight::Foreign;
         };
 
+        if directory.allows_any_local_sender && hosted.tenant == self.tenant(login) {
+            return SenderRight::Granted;
+        }
+
         // An alias such as www-data at the host says where that user's mail goes. It does not take the address from the user.
         let is_own_alias = || {
             domain == self.host
