@@ -1,8 +1,11 @@
-//! Dovecot 2.3, through `doveconf` and `doveadm`. A plan opens no mailbox, so it makes Dovecot write nothing.
+//! Dovecot 2.3 and 2.4, through `doveconf` and `doveadm`. A plan opens no mailbox, so it makes Dovecot write nothing.
 //!
 //! `users`, `scripts` and `settings` add to the plan; `sessions` reads the mail, and `control` closes the ports.
 
+mod configuration;
 mod control;
+mod password_database;
+mod passwords;
 mod scripts;
 mod sessions;
 mod settings;
@@ -32,6 +35,9 @@ pub(crate) struct Dovecot {
     pub(crate) file: PathBuf,
     /// All settings, by paths such as `plugin/quota_rule`.
     values: BTreeMap<String, String>,
+    is_2_4: bool,
+    /// Those that differ from their defaults.
+    written: Vec<configuration::Written>,
 }
 
 /// A namespace of IMAP.
@@ -48,13 +54,38 @@ impl Dovecot {
         let mut dovecot = Self {
             file: std::path::absolute(file)?,
             values: BTreeMap::new(),
+            is_2_4: false,
+            written: Vec::new(),
         };
+        dovecot.written = configuration::parse(&program::text(dovecot.command("doveconf", &["-n", "-P"]))?);
+        dovecot.is_2_4 = dovecot.is_written("dovecot_config_version");
+        if dovecot.is_2_4 {
+            dovecot.read_version_2_4(&program::text(dovecot.command("doveconf", &["-a", "-P"]))?);
+            dovecot.read_hidden("libexec_dir")?;
+            return Ok(dovecot);
+        }
+
         let text = program::text(dovecot.command("doveconf", &["-a", "-S", "-P"]))?;
         let values = text.lines().filter_map(|line| line.split_once('='));
         dovecot.values = values
             .map(|(path, value)| (path.to_owned(), value.to_owned()))
             .collect();
         Ok(dovecot)
+    }
+
+    /// Dovecot 2.4 prints some settings only when they are named.
+    fn read_hidden(&mut self, name: &str) -> anyhow::Result<()> {
+        let found = configuration::parse(&program::text(self.command("doveconf", &[name]))?);
+        let setting = found
+            .into_iter()
+            .find(|setting| setting.name == name)
+            .with_context(|| format!("Dovecot has no setting {name}"))?;
+        self.set(name, setting.value);
+        Ok(())
+    }
+
+    fn is_written(&self, name: &str) -> bool {
+        self.written.iter().any(|written| written.name == name)
     }
 
     /// What its mirrors call it.

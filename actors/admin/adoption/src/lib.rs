@@ -1,7 +1,7 @@
 //! The client side of `angarium adopt`. It runs as root on the old machine, asks the old programs what they have, and tells the
 //! server over its socket. Nothing here runs in the server, and all of it blocks.
 //!
-//! 1. `postfix`, `dovecot` and `opendkim`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
+//! 1. `postfix`, `dovecot`, `opendkim` and `signers`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
 //!    `step`s and `settings` that bring it about.
 //! 2. The same steps are made on a throw-away server for a plan, and on the real one for a copy. So the plan has the real refusals,
 //!    and `routing` compares the real decisions.
@@ -10,6 +10,7 @@
 //! Nothing of the old site is changed before the switch, and that changes no file but the queue of Postfix. Every part can be
 //! repeated after a kill: the server knows which mirrors are finished, and the `journal` which steps were made.
 
+mod database;
 mod dovecot;
 mod journal;
 mod known;
@@ -24,7 +25,9 @@ mod remote;
 mod routing;
 mod server;
 mod settings;
+mod signers;
 mod site;
+mod sockets;
 mod step;
 mod switch;
 mod system;

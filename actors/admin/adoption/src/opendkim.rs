@@ -186,7 +186,7 @@ fn covers(pattern: &str, domain: &str) -> bool {
 }
 
 /// The first word and the rest of each line.
-fn rows(file: &Path) -> anyhow::Result<Vec<(String, String)>> {
+pub(crate) fn rows(file: &Path) -> anyhow::Result<Vec<(String, String)>> {
     let content = fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
     let text = String::from_utf8_lossy(&config::text::to_utf8(content)).into_owned();
 

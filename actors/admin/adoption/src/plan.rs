@@ -1,6 +1,6 @@
 //! The plan: what becomes of each user, map line and setting of the old site, and the steps and settings that bring it about.
 
-use std::{fmt::Write as _, path::PathBuf};
+use std::{cmp::Reverse, collections::BTreeMap, fmt::Write as _, path::PathBuf};
 
 use serde::Serialize;
 
@@ -9,6 +9,9 @@ use crate::{
     settings::{Listener, Setting, SettingValue},
     step::Step,
 };
+
+/// How the detail of a setting without consequence begins.
+const NOT_NEEDED: &str = "not needed";
 
 /// What becomes of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -170,16 +173,28 @@ impl Plan {
         self.items.iter().filter(|item| item.verdict == verdict).count()
     }
 
-    /// One line for each item from this verdict on, the worst last, and the sum.
+    /// The items from this verdict on, the worst first, and the sum. Those with the same fate share a line.
     #[must_use]
     pub fn text(&self, least: Verdict) -> String {
-        let mut items = Vec::from_iter(self.items.iter().filter(|item| item.verdict >= least));
-        items.sort_by_key(|item| item.verdict);
+        let mut lines = BTreeMap::<_, Vec<&str>>::new();
+        for item in self.items.iter().filter(|item| item.verdict >= least) {
+            let detail = if item.detail.starts_with(NOT_NEEDED) {
+                NOT_NEEDED
+            } else {
+                &item.detail
+            };
+            lines.entry((item.verdict, detail)).or_default().push(&item.name);
+        }
+        let mut lines = Vec::from_iter(lines);
+        lines.sort_by_key(|((verdict, detail), names)| {
+            (Reverse(*verdict), *detail == NOT_NEEDED, names.first().copied())
+        });
 
         let mut text = String::new();
-        for item in items {
+        for ((verdict, detail), mut names) in lines {
+            names.dedup();
             // Names of folders and the like come from users, and must not control the terminal.
-            let line = format!("{:<12}  {:<44}  {}", item.verdict.words(), item.name, item.detail);
+            let line = format!("{:<12}  {:<44}  {detail}", verdict.words(), names.join(", "));
             let _ = writeln!(text, "{}", line.replace(char::is_control, " "));
         }
 

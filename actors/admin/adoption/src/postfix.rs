@@ -4,6 +4,9 @@
 //! for an address, and `queue` stops Postfix and takes over what waits there.
 
 mod addresses;
+mod databases;
+mod filters;
+mod homes;
 mod listeners;
 mod maps;
 mod pattern;
@@ -176,12 +179,15 @@ impl Postfix {
             accounts,
         };
 
-        self.plan_addresses(plan, &mut site);
+        let homes = self.homes()?;
+        self.plan_addresses(plan, &mut site, &homes);
+        self.plan_rule_files(plan, &homes);
         self.plan_routes(plan, &mut site);
         let services = self.services()?;
         self.plan_senders(plan, &site, &services);
         self.plan_listeners(plan, &services, dkim);
         self.plan_settings(plan)?;
+        self.plan_signers(plan, &services, &site.domains);
         self.plan_queue(plan);
         Ok((site.known, site.domains.into_iter().collect()))
     }

@@ -133,11 +133,11 @@ impl Site {
         self.dovecot.plan_settings(&mut plan)?;
 
         let (addresses, domains) = self.postfix.plan(&mut plan, &users, self.dkim.as_ref())?;
-        match &self.dkim {
-            Some(dkim) => dkim.plan(&mut plan, &domains),
-            None => {
-                plan.changed("dkim", "no keys were found, so mail is not signed; use --opendkim FILE, domain key import or domain key add");
-            }
+        if let Some(dkim) = &self.dkim {
+            dkim.plan(&mut plan, &domains);
+        }
+        if !plan.items.iter().any(|item| item.name.starts_with("dkim:")) {
+            plan.changed("dkim", "no keys were found, so mail is not signed; use --opendkim FILE, domain key import or domain key add");
         }
         Ok(Survey {
             plan,

@@ -118,6 +118,7 @@ impl Dovecot {
             plan.amend(item, Verdict::NotPossible, "doveadm sieve get cannot read it");
             return None;
         };
+        let script = &with_standard_flags(script);
         let address = user.address.clone();
         let compiled = match sieve::Script::compile(script) {
             Ok(compiled) => compiled,
@@ -246,7 +247,14 @@ impl Dovecot {
                         format!("sieve:{setting}/{file}"),
                         format!("the global script {name}"),
                     );
-                    plan.step(item, Step::GlobalScript { name, stage, script });
+                    plan.step(
+                        item,
+                        Step::GlobalScript {
+                            name,
+                            stage,
+                            script: with_standard_flags(&script),
+                        },
+                    );
                 }
             }
         }
@@ -286,4 +294,12 @@ fn scripts_at(location: &str) -> Result<Vec<(String, String)>, String> {
         Ok((name, String::from_utf8_lossy(&content).into_owned()))
     };
     files.iter().map(read).collect()
+}
+
+/// `imapflags` is the draft of RFC 5232. Its commands stay valid, except for `mark` and `unmark`.
+fn with_standard_flags(script: &str) -> String {
+    if script.contains("\"imapflags\"") && sieve::Script::compile(script).is_err() {
+        return script.replacen("\"imapflags\"", "\"imap4flags\"", 1);
+    }
+    script.to_owned()
 }

@@ -2,11 +2,12 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
-use super::Dovecot;
+use anyhow::Context as _;
+
+use super::{Dovecot, configuration::Written};
 use crate::{
     known::{Known, plan_known},
     plan::{Plan, Verdict::*},
-    program,
     settings::{Listener, SettingValue},
 };
 
@@ -20,7 +21,7 @@ pub(super) const PROTOCOLS: [(&str, &str, &str); 4] = [
 
 const SETTINGS: &[Known] = &[
     (
-        "listen protocols ssl ssl_cert ssl_key disable_plaintext_auth",
+        "listen protocols ssl ssl_cert ssl_key disable_plaintext_auth auth_allow_cleartext",
         Kept,
         "see the ports and the certificate",
     ),
@@ -37,13 +38,18 @@ const SETTINGS: &[Known] = &[
         "each message keeps its UIDL",
     ),
     (
-        "mail_location mail_home mail_attachment_* maildir_* mdbox_* mbox_* zlib_save*",
+        "mail_driver mail_path mail_inbox_path mail_index_* mailbox_list_layout mail_compress_* \
+         mail_location mail_home mail_attachment_* maildir_* mdbox_* mbox_* zlib_save*",
         Kept,
         "Dovecot reads the mail there for the copy",
     ),
-    ("quota quota_rule", Kept, "the limit of each account"),
     (
-        "acl acl_anyone acl_shared_dict",
+        "quota quota_rule quota_storage_size quota_message_count",
+        Kept,
+        "the limit of each account",
+    ),
+    (
+        "acl acl_anyone acl_shared_dict acl_driver",
         Kept,
         "the rights in each folder",
     ),
@@ -85,17 +91,17 @@ const SETTINGS: &[Known] = &[
         "TLS is 1.2 or 1.3, with fixed ciphers; see tls.min_version",
     ),
     (
-        "mail_crypt_*",
+        "mail_crypt_* crypt_*",
         Changed,
         "the copy is decrypted; encryption enable encrypts the store",
     ),
     (
-        "fts*",
+        "fts* language*",
         Changed,
         "there is an index for searching, which needs no settings",
     ),
     (
-        "log_* *_log_path syslog_facility auth_verbose* auth_debug* mail_debug mail_log_* *_log_format* *_logout_format",
+        "log_* *_log_path syslog_facility auth_verbose* auth_debug* mail_debug mail_log_* *_log_format *_log_format_elements *_logout_format",
         Changed,
         "see the section log",
     ),
@@ -117,7 +123,8 @@ const SETTINGS: &[Known] = &[
     (
         "base_dir state_dir instance_name first_valid_* last_valid_* mail_uid mail_gid mail_privileged_group mail_access_groups default_*_user \
          default_*_group mail_fsync mail_nfs_* mmap_disable lock_method mailbox_list_index* mail_prefetch_count mail_cache_* auth_socket_path \
-         stats_* doveadm_* default_vsz_limit default_process_limit default_client_limit default_login_user default_internal_user",
+         stats_* doveadm_* default_vsz_limit default_process_limit default_client_limit default_login_user default_internal_user \
+         default_internal_group dovecot_* verbose_proctitle last_login_* sql_driver sqlite_* mysql_* pgsql_* ldap_* passdb_* userdb_* auth_allow_weak_schemes",
         Changed,
         "not needed: it is about Dovecot's own processes and files",
     ),
@@ -125,7 +132,7 @@ const SETTINGS: &[Known] = &[
 
 const PLUGINS: &[Known] = &[
     (
-        "acl imap_acl quota imap_quota sieve zlib imap_zlib",
+        "acl imap_acl quota imap_quota sieve zlib imap_zlib mail_compress",
         Kept,
         "built in",
     ),
@@ -162,11 +169,25 @@ impl Dovecot {
             );
         }
 
-        let written = non_defaults(&program::text(self.command("doveconf", &["-n", "-P"]))?);
+        let written = Vec::from_iter(self.written.iter().filter(|written| !written.is_section));
         let mut plugins = Vec::new();
-        for Written { section, name, value } in &written {
+        for Written {
+            section, name, value, ..
+        } in &written
+        {
             match (section.split(' ').next().unwrap_or_default(), name.as_str()) {
-                ("namespace" | "passdb" | "userdb" | "dict" | "metric", _) => {}
+                (
+                    "namespace" | "passdb" | "userdb" | "dict" | "metric" | "mysql" | "pgsql"
+                    | "sieve_script",
+                    _,
+                ) => {}
+                ("mailbox", "special_use" | "auto") => {}
+                ("mailbox" | "imapsieve_from", "type" | "cause" | "path") => {
+                    plan_known(plan, "dovecot:imapsieve".to_owned(), "imapsieve_", SETTINGS)
+                }
+                (kind @ ("quota" | "fts" | "language"), _) => {
+                    plan_known(plan, format!("dovecot:{kind}"), kind, SETTINGS)
+                }
                 ("service", "executable") if value.contains("script") && !section.contains("quota") => {
                     plan.impossible(
                         format!("dovecot:{section}"),
@@ -191,7 +212,12 @@ impl Dovecot {
                     );
                 }
                 (_, "mail_plugins") => {
-                    plugins.extend(value.split([' ', ',']).filter(|plugin| !plugin.is_empty()))
+                    let list = match value.strip_prefix('<') {
+                        Some(file) => std::fs::read_to_string(file.trim())
+                            .with_context(|| format!("cannot read {file}"))?,
+                        None => value.clone(),
+                    };
+                    plugins.extend(list.replace(',', " ").split_whitespace().map(str::to_owned));
                 }
                 (_, "auth_mechanisms") => self.plan_mechanisms(plan),
                 _ => plan_known(plan, format!("dovecot:{name}"), name, SETTINGS),
@@ -201,7 +227,7 @@ impl Dovecot {
         plugins.sort_unstable();
         plugins.dedup();
         for plugin in plugins {
-            plan_known(plan, format!("plugin:{plugin}"), plugin, PLUGINS);
+            plan_known(plan, format!("plugin:{plugin}"), &plugin, PLUGINS);
         }
         Ok(())
     }
@@ -268,6 +294,18 @@ impl Dovecot {
         let namespaces = self.namespaces();
         let own = namespaces.iter().find(|namespace| namespace.has_inbox);
         let separator = match own.map_or("", |own| self.get(&format!("namespace/{}/separator", own.name))) {
+            "" if self.is_2_4 => {
+                let has_dots = !self.is_written("mailbox_list_layout")
+                    || self
+                        .written
+                        .iter()
+                        .any(|written| written.value.eq_ignore_ascii_case("maildir++"));
+                if has_dots && matches!(self.get("mail_driver"), "" | "auto" | "maildir") {
+                    "."
+                } else {
+                    "/"
+                }
+            }
             "" if self.get("mail_location").starts_with("maildir:")
                 && !self.get("mail_location").contains("LAYOUT=") =>
             {
@@ -396,33 +434,4 @@ pub(crate) fn addresses(hosts: &str, port: u16) -> Vec<SocketAddr> {
     addresses.sort_unstable();
     addresses.dedup();
     addresses
-}
-
-/// A line of `doveconf -n`.
-#[derive(Debug, PartialEq, Eq)]
-struct Written {
-    /// The outermost section, such as `protocol imap`.
-    section: String,
-    name: String,
-    value: String,
-}
-
-fn non_defaults(text: &str) -> Vec<Written> {
-    let mut open = Vec::new();
-    let mut found = Vec::new();
-    for line in text.lines().map(str::trim).filter(|line| !line.starts_with('#')) {
-        if let Some((name, value)) = line.split_once(" =") {
-            let section = open.first().copied().unwrap_or("").to_owned();
-            found.push(Written {
-                section,
-                name: name.to_owned(),
-                value: value.trim().to_owned(),
-            });
-        } else if let Some(section) = line.strip_suffix(" {") {
-            open.push(section);
-        } else if line == "}" {
-            open.pop();
-        }
-    }
-    found
 }

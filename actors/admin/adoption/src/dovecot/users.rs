@@ -1,10 +1,10 @@
-//! The users of Dovecot, with their password hashes and quotas. No command prints a hash, so those come from its files.
+//! The users of Dovecot, with their password hashes and quotas.
 
-use std::{collections::BTreeMap, fs, ops::Range};
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 
-use super::{Dovecot, field};
+use super::{Dovecot, field, passwords::is_disabled};
 use crate::{
     logins::Login,
     plan::{Plan, Verdict},
@@ -15,12 +15,8 @@ use crate::{
 /// Users that one call of `doveadm` looks up.
 const LOOKED_UP_AT_ONCE: usize = 500;
 
-/// Services have the ids below this one, or those that systemd and `nobody` use.
-const FIRST_PERSON_UID: u32 = 1000;
-const DYNAMIC_UIDS: Range<u32> = 60_000..65_536;
-
 /// Fields of the user database that only say where and how the mail is stored.
-const STORAGE_FIELDS: [&str; 9] = [
+const STORAGE_FIELDS: [&str; 16] = [
     "",
     "uid",
     "gid",
@@ -30,19 +26,28 @@ const STORAGE_FIELDS: [&str; 9] = [
     "user",
     "acl_groups",
     "mail_location",
+    "mail_path",
+    "mail_driver",
+    "mail_inbox_path",
+    "protocol",
+    "master_user",
+    "quota_storage_size",
+    "quota_message_count",
 ];
 
 #[derive(Clone, Default)]
 pub(crate) struct User {
     pub(crate) login: String,
     pub(crate) address: String,
-    name: Option<String>,
-    password: Option<Password>,
-    uid: Option<u32>,
+    pub(super) name: Option<String>,
+    pub(super) password: Option<Password>,
+    /// Whether it cannot log in, whatever its password is.
+    pub(super) is_barred: bool,
+    pub(super) uid: Option<u32>,
     /// A user of the machine that belongs to a program, and has no password.
-    is_service: bool,
-    /// Those of its line in a password file.
-    login_fields: Vec<String>,
+    pub(super) is_service: bool,
+    /// What the password database says.
+    pub(super) login_fields: Vec<String>,
     /// What the user database says.
     pub(super) fields: BTreeMap<String, String>,
 }
@@ -59,28 +64,40 @@ impl Dovecot {
             self.is_running(),
             "Dovecot is not running; it reads the mail for this command, so start it"
         );
-        let mut known = BTreeMap::new();
-        let databases = Vec::from_iter(self.sections("passdb"));
-        // The first database that has a user decides.
-        for database in databases.into_iter().rev() {
-            self.read_passwords(plan, database, !given.is_empty(), &mut known)?;
+        let listed = program::text(self.command("doveadm", &["user", "*"])).unwrap_or_default();
+        let named = BTreeSet::from_iter(
+            listed
+                .lines()
+                .chain(given.iter().map(|row| row.login.as_str()))
+                .map(str::to_lowercase),
+        );
+        let mut passwords = self.passwords(plan, &named, !given.is_empty())?;
+        let mut known = passwords.known;
+        if passwords.has_query && !passwords.is_incomplete {
+            passwords
+                .denied
+                .extend(named.iter().filter(|login| !known.contains_key(*login)).cloned());
         }
+
         for row in given {
             let user = known.entry(row.login.to_lowercase()).or_default();
             user.is_service = false;
             user.address.clone_from(&row.address);
             user.name = row.name.clone().or(user.name.take());
-            user.password = row.password.clone().or(user.password.take());
+            if !passwords.queried.contains(&row.login.to_lowercase()) {
+                user.password = row.password.clone().or(user.password.take());
+            }
         }
 
         let mut users = Vec::new();
-        for login in self.logins(plan, &known) {
+        for login in self.logins(plan, &listed, &known) {
             let short = login.split('@').next().unwrap_or_default();
             let found = known.get(&login.to_lowercase()).or_else(|| known.get(short));
             let mut user = User {
                 login: login.clone(),
                 ..found.cloned().unwrap_or_default()
             };
+            user.is_barred |= passwords.denied.contains(&login.to_lowercase());
             if !user.address.contains('@') {
                 user.address = if login.contains('@') {
                     login.to_lowercase()
@@ -95,6 +112,22 @@ impl Dovecot {
             "Dovecot lists no users; name them with --logins FILE"
         );
 
+        let mut others = passwords.stored;
+        others.extend(given.iter().map(|row| row.login.to_lowercase()));
+        for user in &users {
+            others.remove(&user.login.to_lowercase());
+        }
+        for login in others {
+            if passwords.queried.contains(&login) {
+                plan.impossible(format!("user:{login}"), "it can log in, but Dovecot does not list it; correct iterate_query, or let an alias log in as its account");
+            } else {
+                plan.changed(
+                    format!("user:{login}"),
+                    "Dovecot does not list it, so it gets no account; any mail of it stays on the old disk",
+                );
+            }
+        }
+
         for part in users.chunks_mut(LOOKED_UP_AT_ONCE) {
             self.look_up(part)?;
         }
@@ -104,77 +137,13 @@ impl Dovecot {
         Ok(users)
     }
 
-    fn read_passwords(
-        &self,
-        plan: &mut Plan,
-        database: &str,
-        has_file: bool,
-        known: &mut BTreeMap<String, User>,
-    ) -> anyhow::Result<()> {
-        let get = |key| self.get(&format!("passdb/{database}/{key}"));
-        let name = format!("passdb:{database}");
-        match get("driver") {
-            _ if get("master") == "yes" => plan.changed(
-                name,
-                "there are no master users; mailbox share gives somebody the mail of an account",
-            ),
-            _ if get("deny") == "yes" => plan.impossible(
-                name,
-                "a list of users that may not log in; use account suspend for them",
-            ),
-            "passwd-file"
-                if !get("args")
-                    .split_whitespace()
-                    .last()
-                    .unwrap_or_default()
-                    .contains('%') =>
-            {
-                let mut words = get("args").split_whitespace();
-                let file = words.next_back().unwrap_or_default();
-                let scheme = words
-                    .find_map(|word| word.strip_prefix("scheme="))
-                    .unwrap_or("CRYPT");
-                known.extend(password_file(&read(file)?, scheme));
-                plan.kept(name, format!("the password hashes of {file}"))
-            }
-            "pam" | "passwd" | "shadow" => {
-                for (login, user) in system_users(&read("/etc/passwd")?, &read("/etc/shadow")?) {
-                    // Dovecot asks the next database when a service cannot log in.
-                    if !user.is_service || !known.contains_key(&login) {
-                        known.insert(login, user);
-                    }
-                }
-                plan.changed(
-                    name,
-                    "the password hashes of /etc/shadow; a later passwd does not change the mail password",
-                )
-            }
-            _ if has_file => plan.changed(
-                name,
-                "the passwords come from --logins; a later change in the old database is not seen",
-            ),
-            "ldap" => plan.impossible(
-                name,
-                "set up [directory.NAME] to check passwords there, and waive this and the users' passwords",
-            ),
-            driver => plan.impossible(
-                name,
-                format!(
-                    "{driver} cannot be listed; export the logins and hashes as CSV, and give --logins FILE"
-                ),
-            ),
-        };
-        Ok(())
-    }
-
     /// A user database such as `static` cannot be listed. Then the users are those that have a password.
-    fn logins(&self, plan: &mut Plan, known: &BTreeMap<String, User>) -> Vec<String> {
-        let listed = program::text(self.command("doveadm", &["user", "*"])).unwrap_or_default();
+    fn logins(&self, plan: &mut Plan, listed: &str, known: &BTreeMap<String, User>) -> Vec<String> {
         let mut logins = Vec::from_iter(listed.lines().map(str::to_owned));
         if logins.is_empty() {
             plan.changed(
                 "userdb:list",
-                "Dovecot cannot list its users, so only those in password files and in --logins are copied",
+                "Dovecot cannot list its users, so only those in its password databases and in --logins are copied",
             );
             let has_password = |user: &User| !matches!(&user.password, Some(Password::Hash(hash)) if hash.ends_with(['*', '!']));
             logins.extend(
@@ -231,12 +200,35 @@ impl Dovecot {
         Ok(())
     }
 
+    /// In the form of 2.3; empty if there is none.
+    fn quota_rule(&self, user: &User) -> String {
+        if let Some(root) = self.sections("quota").next() {
+            let [bytes, messages] = ["quota_storage_size", "quota_message_count"].map(|name| {
+                let limit = user
+                    .fields
+                    .get(name)
+                    .map_or(self.inherited(&format!("quota/{root}"), name), String::as_str);
+                limit.replace("unlimited", "0").replace(' ', "")
+            });
+            return format!("*:bytes={bytes}:messages={messages}");
+        }
+
+        if self.get("plugin/quota").is_empty() {
+            return String::new();
+        }
+        user.fields
+            .get("quota_rule")
+            .map_or(self.get("plugin/quota_rule"), String::as_str)
+            .to_owned()
+    }
+
     fn plan_user(&self, plan: &mut Plan, user: &User) {
         let address = user.address.clone();
-        let is_locked = user
-            .login_fields
-            .iter()
-            .any(|field| field.split('=').next() == Some("nologin"));
+        let is_locked = user.is_barred
+            || user
+                .login_fields
+                .iter()
+                .any(|field| matches!(field.split('=').next(), Some("nologin" | "fail")));
         let detail = match &user.password {
             _ if is_locked => "an account that is suspended, as it could not log in",
             Some(password) if is_disabled(password) => "an account without a password",
@@ -273,6 +265,7 @@ impl Dovecot {
                     password,
                 },
             ),
+            None if is_locked => {}
             None => plan.amend(
                 item,
                 Verdict::NotPossible,
@@ -290,11 +283,8 @@ impl Dovecot {
             plan.amend(item, Verdict::Changed, &format!("it logs in as {address} now"));
         }
 
-        let rule = user
-            .fields
-            .get("quota_rule")
-            .map_or(self.get("plugin/quota_rule"), String::as_str);
-        match quota(rule).filter(|_| !self.get("plugin/quota").is_empty()) {
+        let rule = self.quota_rule(user);
+        match quota(&rule) {
             Some((None, None)) => {}
             Some((bytes, messages)) => plan.step(
                 item,
@@ -304,7 +294,7 @@ impl Dovecot {
                     messages,
                 },
             ),
-            None if rule.is_empty() || self.get("plugin/quota").is_empty() => {}
+            None if rule.is_empty() => {}
             None => plan.amend(
                 item,
                 Verdict::NotPossible,
@@ -316,86 +306,22 @@ impl Dovecot {
             .login_fields
             .iter()
             .filter_map(|field| field.split('=').next())
-            .filter(|name| !name.starts_with("userdb_") && *name != "nologin");
+            .filter(|name| !name.starts_with("userdb_") && !["nologin", "fail"].contains(name));
         let of_user = user
             .fields
             .keys()
             .map(String::as_str)
             .filter(|name| !STORAGE_FIELDS.contains(name) && !name.starts_with("quota_rule"));
         for name in of_login.chain(of_user) {
-            plan.impossible(
-                format!("user:{}/{name}", user.login),
-                "an account has no such field",
-            );
+            let detail = match name.strip_prefix("no-") {
+                Some(service) => {
+                    format!("it could not log in to {service}, and now can; account suspend ends all logins")
+                }
+                None => "an account has no such field".to_owned(),
+            };
+            plan.impossible(format!("user:{}/{name}", user.login), detail);
         }
     }
-}
-
-fn read(file: &str) -> anyhow::Result<String> {
-    let content = fs::read(file).with_context(|| format!("cannot read {file}"))?;
-    Ok(String::from_utf8_lossy(&content).into_owned())
-}
-
-/// Whether it is a mark such as `!`, which no password matches.
-fn is_disabled(password: &Password) -> bool {
-    matches!(password, Password::Hash(hash) if hash.contains("}*") || hash.contains("}!"))
-}
-
-/// The users of the machine, from the texts of `/etc/passwd` and `/etc/shadow`.
-fn system_users(passwd: &str, shadow: &str) -> BTreeMap<String, User> {
-    let mut accounts = password_file(passwd, "CRYPT");
-    let user = |(login, entry): (String, User)| {
-        let account = accounts.remove(&login).unwrap_or_default();
-        let has_service_id = account
-            .uid
-            .is_some_and(|uid| uid < FIRST_PERSON_UID || DYNAMIC_UIDS.contains(&uid));
-        let user = User {
-            name: account.name,
-            is_service: has_service_id && entry.password.as_ref().is_some_and(is_disabled),
-            password: entry.password,
-            ..User::default()
-        };
-        (login, user)
-    };
-    password_file(shadow, "CRYPT").into_iter().map(user).collect()
-}
-
-/// Lines of `user:password:uid:gid:name:home:shell:fields`, by the login in lower case.
-fn password_file(text: &str, scheme: &str) -> BTreeMap<String, User> {
-    let mut users = BTreeMap::new();
-    for line in text
-        .lines()
-        .filter(|line| !line.trim().is_empty() && !line.starts_with('#'))
-    {
-        let parts = Vec::from_iter(line.splitn(8, ':'));
-        let part = |index: usize| parts.get(index).copied().filter(|part| !part.is_empty());
-        let hash = |hash: &str| {
-            if hash.starts_with('{') {
-                hash.to_owned()
-            } else {
-                format!("{{{scheme}}}{hash}")
-            }
-        };
-
-        let user = User {
-            password: part(1).map(hash).map(Password::Hash),
-            uid: part(2).and_then(|uid| uid.parse().ok()),
-            // Unix puts the room and phone numbers after commas.
-            name: part(4)
-                .map(|name| name.split(",,").next().unwrap_or(name).to_owned())
-                .filter(|name| !name.is_empty()),
-            login_fields: part(7)
-                .unwrap_or_default()
-                .split_whitespace()
-                .map(str::to_owned)
-                .collect(),
-            ..User::default()
-        };
-        users
-            .entry(part(0).unwrap_or_default().to_lowercase())
-            .or_insert(user);
-    }
-    users
 }
 
 /// The bytes and the messages of a rule such as `*:storage=5G:messages=1000`. A limit of 0 is none.
@@ -437,35 +363,5 @@ mod tests {
         assert_eq!(quota("*:bytes=2MB"), Some((Some(2 << 20), None)));
         assert_eq!(quota("*:bytes=0"), Some((None, None)));
         assert_eq!(quota("?:storage=10%"), None);
-    }
-
-    #[test]
-    fn services_have_a_system_id_and_no_password() {
-        let users = system_users(
-            "systemd-network:x:998:998::/:\nnobody:x:65534:65534::/:\nold:x:501:501::/:\nleft:x:1001:1001::/:\n",
-            "systemd-network:!*:1::::::\nnobody:*:1::::::\nold:$6$a$b:1::::::\nleft:!$6$a$b:1::::::\n",
-        );
-
-        let services = users
-            .iter()
-            .filter(|(_, user)| user.is_service)
-            .map(|(login, _)| login.as_str());
-        assert_eq!(Vec::from_iter(services), ["nobody", "systemd-network"]);
-    }
-
-    #[test]
-    fn a_password_file_has_hashes_names_and_fields() {
-        let users = password_file(
-            "# x\r\nJo@a.b:$1$x$y:::Jo Doe,,,:::nologin userdb_quota_rule=*:storage=1G\r\nal:{SHA}z\njo@a.b:second\n",
-            "MD5-CRYPT",
-        );
-
-        assert!(users["jo@a.b"].password == Some(Password::Hash("{MD5-CRYPT}$1$x$y".into())));
-        assert_eq!(users["jo@a.b"].name.as_deref(), Some("Jo Doe"));
-        assert_eq!(
-            users["jo@a.b"].login_fields,
-            ["nologin", "userdb_quota_rule=*:storage=1G"]
-        );
-        assert!(users["al"].password == Some(Password::Hash("{SHA}z".into())));
     }
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Postfix, Site, domain_of, is_localhost, local_of,
+    Postfix, Site, domain_of,
+    homes::Home,
+    is_localhost, local_of,
     maps::{MapEntry, logical_lines, read_text, words},
     pattern::pattern,
 };
@@ -29,7 +31,7 @@ pub(super) struct LocalTargets {
 }
 
 impl Postfix {
-    pub(super) fn plan_addresses(&self, plan: &mut Plan, site: &mut Site<'_>) {
+    pub(super) fn plan_addresses(&self, plan: &mut Plan, site: &mut Site<'_>, homes: &[Home]) {
         self.plan_domains(plan, site);
 
         let mut aliases = Aliases::new();
@@ -44,7 +46,27 @@ impl Postfix {
             }
         }
         for entry in self.entries(plan, "alias_maps") {
-            self.plan_local(plan, site, &entry, &mut aliases);
+            self.plan_local(plan, site, format!("aliases:{}", entry.key), &entry, &mut aliases);
+        }
+        for home in homes {
+            let name = format!("forward:{}/.forward", home.user);
+            match home.forward() {
+                Ok(None) => {}
+                Ok(Some(value)) => self.plan_local(
+                    plan,
+                    site,
+                    name,
+                    &MapEntry {
+                        key: home.user.clone(),
+                        value,
+                        is_pattern: false,
+                    },
+                    &mut aliases,
+                ),
+                Err(error) => {
+                    plan.impossible(name, format!("{error}; use forwarding set"));
+                }
+            }
         }
         self.plan_copies(plan, site, &mut aliases);
         self.plan_mailboxes(plan, site);
@@ -191,8 +213,14 @@ impl Postfix {
         }
     }
 
-    fn plan_local(&self, plan: &mut Plan, site: &mut Site<'_>, entry: &MapEntry, aliases: &mut Aliases) {
-        let name = format!("aliases:{}", entry.key);
+    fn plan_local(
+        &self,
+        plan: &mut Plan,
+        site: &mut Site<'_>,
+        name: String,
+        entry: &MapEntry,
+        aliases: &mut Aliases,
+    ) {
         if self.local_domains.is_empty() {
             plan.changed(name, "not needed: without mydestination, Postfix did not use it");
             return;

@@ -55,6 +55,26 @@ impl Service {
         self.get(postfix, "smtpd_sasl_auth_enable") == "yes"
     }
 
+    /// A listener takes mail either from other servers or from users. Postfix can do both on one port.
+    fn is_for_users(&self, postfix: &Postfix) -> bool {
+        let refuses_strangers = self.restrictions(postfix).iter().any(|list| {
+            list.last().is_some_and(|last| last == "reject")
+                && !list
+                    .iter()
+                    .any(|word| word == "permit_auth_destination" || word == "check_recipient_access")
+        });
+        self.has_logins(postfix) && (refuses_strangers || matches!(self.host_and_port().1, Some(465 | 587)))
+    }
+
+    /// Whether a content filter hands mail back on it.
+    fn is_return_port(&self, postfix: &Postfix) -> bool {
+        let (host, port) = self.host_and_port();
+        matches!(host, Some("127.0.0.1" | "localhost" | "[::1]"))
+            && port > Some(1024)
+            && self.get(postfix, "content_filter").is_empty()
+            && !postfix.get("content_filter").is_empty()
+    }
+
     fn host_and_port(&self) -> (Option<&str>, Option<u16>) {
         let (host, port) = self
             .name
@@ -104,6 +124,14 @@ impl Postfix {
                 continue;
             };
 
+            if service.is_return_port(self) {
+                plan.changed(
+                    format!("port:{}", service.name),
+                    "it stays closed, because no content filter hands mail back",
+                );
+                continue;
+            }
+
             let level = service.get(self, "smtpd_tls_security_level");
             let has_tls = matches!(level, "may" | "encrypt")
                 || level.is_empty() && service.get(self, "smtpd_use_tls") == "yes";
@@ -115,12 +143,7 @@ impl Postfix {
             let is_open = service.has_logins(self)
                 && level != "encrypt"
                 && service.get(self, "smtpd_tls_auth_only") != "yes";
-            // Only those who log in get past a list that ends so.
-            let needs_login = service.has_logins(self)
-                && service
-                    .restrictions(self)
-                    .iter()
-                    .any(|list| list.last().is_some_and(|last| last == "reject"));
+            let needs_login = service.is_for_users(self);
 
             let of_service = words(service.get(self, "smtpd_milters")).into_iter();
             let scanners = of_service
@@ -141,7 +164,15 @@ impl Postfix {
                 plaintext_auth: if is_open { "always" } else { "never" },
                 scanners,
             };
-            listener.plan(plan, format!("port:{}", service.name));
+            let item = listener.plan(plan, format!("port:{}", service.name));
+            if service.has_logins(self) && !needs_login {
+                let verdict = if services.iter().any(|other| other.is_for_users(self)) {
+                    Changed
+                } else {
+                    NotPossible
+                };
+                plan.amend(item, verdict, "it takes no logins any more: mail programs need a listener for submission, on port 587 or 465");
+            }
 
             for name in service
                 .overrides
@@ -155,6 +186,12 @@ impl Postfix {
                     plan.changed(
                         format!("port:{}/{name}", service.name),
                         "all listeners treat a message alike",
+                    );
+                } else if name == "content_filter" {
+                    self.plan_content_filter(
+                        plan,
+                        format!("port:{}/{name}", service.name),
+                        service.get(self, name),
                     );
                 } else {
                     plan.impossible(
@@ -183,15 +220,18 @@ impl Postfix {
     /// Returns the name of its scanner, if it becomes one.
     fn plan_milter(&self, plan: &mut Plan, milter: &str, dkim: Option<&OpenDkim>) -> Option<String> {
         let name = format!("milter:{milter}");
-        if dkim.is_some_and(|dkim| dkim.listens_on(milter)) {
+        // Of a program that does not run, only the address is known.
+        let running = self.program_at(milter);
+        let program = running.as_deref().unwrap_or(milter);
+        if dkim.is_some_and(|dkim| program == "opendkim" || running.is_none() && dkim.listens_on(milter)) {
             plan.kept(name, "OpenDKIM: mail is signed and verified without it");
             return None;
         }
-        if milter.contains("opendmarc") {
+        if program.contains("opendmarc") {
             plan.changed(name, "DMARC is checked without it; see the section inbound");
             return None;
         }
-        if milter.contains("opendkim") {
+        if program.contains("opendkim") {
             plan.impossible(name, "its keys were not found; give --opendkim FILE");
             return None;
         }
@@ -215,7 +255,9 @@ impl Postfix {
         let scanner = format!("milter-{:.8}", blake3::hash(milter.as_bytes()).to_hex().as_str());
         let item = plan.kept(
             name,
-            format!("the scanner {scanner}; the user of the server must be able to reach it"),
+            format!(
+                "{program} becomes the scanner {scanner}; the user of the server must be able to reach it"
+            ),
         );
         plan.set(item, &["scanners", &scanner, "protocol"], "milter");
         plan.set(item, &["scanners", &scanner, "address"], address);

@@ -3,7 +3,11 @@
 use std::{collections::BTreeMap, fs};
 
 use super::Postfix;
-use crate::{plan::Plan, program};
+use crate::{
+    database::{self, is_database},
+    plan::Plan,
+    program,
+};
 
 /// The types whose keys are patterns, which only their files show.
 const PATTERN_TYPES: [&str; 3] = ["regexp", "pcre", "cidr"];
@@ -75,6 +79,14 @@ impl Postfix {
             .collect()
     }
 
+    /// Those that Postfix itself asks, whatever exports there are.
+    pub(super) fn live_maps(&self, parameter: &str) -> Vec<String> {
+        words(self.get(parameter))
+            .iter()
+            .map(|map| map.trim_start_matches("proxy:").to_owned())
+            .collect()
+    }
+
     pub(super) fn readable(&self, map: &str) -> String {
         let direct = map.strip_prefix("proxy:").unwrap_or(map);
         self.replacements
@@ -104,6 +116,11 @@ impl Postfix {
 
     fn listed(&self, map: &str, has_aliases: bool) -> Result<Vec<MapEntry>, String> {
         let (kind, path) = map.split_once(':').unwrap_or(("hash", map));
+        if is_database(map) {
+            return self
+                .database_entries(kind, path)
+                .map_err(|error| error.to_string());
+        }
         if has_patterns(map) {
             let lines = logical_lines(&read_text(path)?);
             return Ok(lines
@@ -172,6 +189,13 @@ impl Postfix {
         keys: &[&String],
         has_aliases: bool,
     ) -> anyhow::Result<BTreeMap<String, String>> {
+        if is_database(map) {
+            return database::look_up(
+                self.command("postmap", &["-q", "-", map]),
+                &Vec::from_iter(keys.iter().map(|key| key.as_str())),
+            );
+        }
+
         let program = if has_aliases && !map.starts_with("texthash:") {
             "postalias"
         } else {

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    KnownAddresses, Postfix, domain_of, local_of,
+    KnownAddresses, Postfix,
+    addresses::LocalTargets,
+    domain_of, local_of,
     maps::{has_patterns, words},
     routes::NextHop,
 };
@@ -20,6 +22,8 @@ struct Tracer<'p> {
     mailbox_domains: Vec<String>,
     alias_domains: Vec<String>,
     relay_domains: Vec<String>,
+    /// The text of `.forward`, by user.
+    forwards: BTreeMap<String, String>,
     /// By map and key.
     answers: BTreeMap<(String, String), Option<String>>,
     /// The keys, by map and whether that is one of `alias_maps`.
@@ -40,6 +44,11 @@ impl Postfix {
             mailbox_domains: domains("virtual_mailbox_domains"),
             alias_domains: domains("virtual_alias_domains"),
             relay_domains: domains("relay_domains"),
+            forwards: self
+                .homes()?
+                .into_iter()
+                .filter_map(|home| Some((home.user.clone(), home.forward().ok()??)))
+                .collect(),
             answers: BTreeMap::new(),
             questions: BTreeMap::new(),
         };
@@ -66,7 +75,7 @@ impl Postfix {
 impl Tracer<'_> {
     /// The value of the first key that a map of the parameter has. Patterns are only tried with the first.
     fn find(&mut self, parameter: &str, keys: &[String]) -> Option<String> {
-        let maps = self.postfix.maps(parameter);
+        let maps = self.postfix.live_maps(parameter);
         for (index, key) in keys.iter().enumerate() {
             for map in maps.iter().filter(|map| index == 0 || !has_patterns(map)) {
                 match self.answers.get(&(map.clone(), key.clone())) {
@@ -219,14 +228,38 @@ impl Tracer<'_> {
         let keys = [local_of(address).to_owned(), local_of(&user).to_owned()];
         let found = self.find("alias_maps", &keys).filter(|_| depth < MAX_DEPTH);
         let Some(targets) = found.and_then(|value| self.postfix.local_targets(&value).ok()) else {
-            return fates.extend(self.accounts.contains(&user).then_some(Fate::Account(user)));
+            return self.deliver_to_user(user, depth, fates);
         };
+        if self.follow(targets, &user, depth, fates) {
+            self.deliver_to_user(user, depth, fates);
+        }
+    }
+
+    fn deliver_to_user(&mut self, user: String, depth: usize, fates: &mut BTreeSet<Fate>) {
+        let forward = self.forwards.get(local_of(&user)).filter(|_| depth < MAX_DEPTH);
+        let targets = forward.and_then(|value| self.postfix.local_targets(value).ok());
+        if targets.is_none_or(|targets| self.follow(targets, &user, depth, fates))
+            && self.accounts.contains(&user)
+        {
+            fates.insert(Fate::Account(user));
+        }
+    }
+
+    /// Delivers to all targets but the user itself, and returns whether that is among them.
+    fn follow(
+        &mut self,
+        targets: LocalTargets,
+        user: &str,
+        depth: usize,
+        fates: &mut BTreeSet<Fate>,
+    ) -> bool {
+        let mut names_user = false;
 
         fates.extend(targets.has_discard.then_some(Fate::Discarded));
         fates.extend(targets.others.into_iter().map(Fate::Command));
         for target in targets.addresses {
             if target == user {
-                fates.extend(self.accounts.contains(&user).then(|| Fate::Account(user.clone())));
+                names_user = true;
             } else if domain_of(&target) == self.postfix.home {
                 self.deliver_locally(&target, depth + 1, fates);
             } else {
@@ -237,5 +270,6 @@ impl Tracer<'_> {
                     .for_each(|address| self.deliver(address, depth + 1, fates));
             }
         }
+        names_user
     }
 }

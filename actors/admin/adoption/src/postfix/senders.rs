@@ -51,11 +51,6 @@ const RESTRICTIONS: &[Known] = &[
         "not checked",
     ),
     (
-        "check_policy_service",
-        NotPossible,
-        "no policy service is asked; quotas, SPF and greylisting are built in (inbound.greylisting)",
-    ),
-    (
         "check_client_access",
         NotPossible,
         "use ban add to refuse a network, and inbound.trusted to spare one the checks",
@@ -78,6 +73,7 @@ impl Postfix {
 
         for (name, argument) in &restrictions {
             match name.as_str() {
+                "check_policy_service" => self.plan_policy_service(plan, argument),
                 "check_sender_access" => self.plan_access(plan, argument),
                 "reject_rbl_client" if of_postscreen.is_empty() => plan_dns_list(plan, argument),
                 "reject_rbl_client" => plan_dns_list(
@@ -99,6 +95,9 @@ impl Postfix {
 
         self.plan_identities(plan, site, services);
         self.plan_networks(plan);
+
+        let item = plan.kept("sendmail:senders", "programs of this machine may send from any address of the site, until smtp.check_local_senders is true");
+        plan.set(item, &["smtp", "check_local_senders"], false);
     }
 
     fn plan_access(&self, plan: &mut Plan, map: &str) {

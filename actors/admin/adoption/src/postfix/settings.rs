@@ -64,7 +64,7 @@ const PARAMETERS: &[Known] = &[
         "TLS is used where it is offered, and required by DANE and MTA-STS",
     ),
     (
-        "virtual_transport mailbox_transport local_transport home_mailbox virtual_mailbox_base virtual_uid_maps virtual_gid_maps virtual_minimum_uid *_destination_recipient_limit lmtp_*",
+        "home_mailbox virtual_mailbox_base virtual_uid_maps virtual_gid_maps virtual_minimum_uid *_destination_recipient_limit lmtp_*",
         Changed,
         "not needed: one server receives and delivers",
     ),
@@ -111,7 +111,7 @@ const PARAMETERS: &[Known] = &[
         "not needed: it is about Postfix's own processes and files",
     ),
     (
-        "content_filter smtpd_proxy_filter",
+        "smtpd_proxy_filter",
         NotPossible,
         "add the filter as [scanners.NAME]: rspamd, SpamAssassin, ClamAV or a milter",
     ),
@@ -176,6 +176,7 @@ impl Postfix {
             plan.amend(item, Changed, "+ begins a tag, too");
         }
 
+        let defaults = self.parameters(&["-d"])?;
         // An empty value mostly turns off a default that this server does not have.
         for (name, value) in self
             .parameters(&["-n", "-x"])?
@@ -188,6 +189,14 @@ impl Postfix {
                 name if ELSEWHERE.contains(&name) => {}
                 "mailbox_command" if value.contains("dovecot") => {
                     plan.changed(item, "not needed: one server receives and delivers");
+                }
+                "mailbox_command" if super::homes::has_rule_files(&value) => {}
+                "content_filter" => self.plan_content_filter(plan, item, &value),
+                "virtual_transport" | "mailbox_transport" | "local_transport" => {
+                    self.plan_delivery_transport(plan, item, &value)
+                }
+                name if is_variable(name, &defaults) => {
+                    plan.changed(item, "not needed: it is a variable for other parameters");
                 }
                 "always_bcc" => {
                     let item = plan.changed(
@@ -208,4 +217,9 @@ impl Postfix {
         }
         Ok(())
     }
+}
+
+/// Parameters of a transport, such as `slow_destination_rate_delay`, have no default either.
+fn is_variable(name: &str, defaults: &[(String, String)]) -> bool {
+    !name.contains("_destination_") && defaults.iter().all(|(known, _)| known != name)
 }

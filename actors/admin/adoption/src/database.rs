@@ -1,0 +1,199 @@
+//! The SQL databases and LDAP directories of the old site. `postmap` asks them, so they need no driver here.
+//!
+//! They answer only for a given key. No schema is known, so the keys are looked for in whatever columns or attributes a query names.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::File,
+    io::Write as _,
+    path::Path,
+    process::Command,
+    time::SystemTime,
+};
+
+use anyhow::ensure;
+
+use crate::program::{self, complaint};
+
+/// As Postfix and Dovecot both call them.
+const KINDS: [&str; 4] = ["mysql", "pgsql", "sqlite", "ldap"];
+
+/// The settings of a map that belong to its question, and not to its connection.
+const OF_QUESTION: [&str; 10] = [
+    "domain",
+    "expansion_limit",
+    "query",
+    "query_filter",
+    "result_attribute",
+    "result_filter",
+    "result_format",
+    "special_result_attribute",
+    "terminal_result_attribute",
+    "leaf_result_attribute",
+];
+
+/// Values by key.
+pub(crate) type Answers = BTreeMap<String, String>;
+
+pub(crate) struct Database {
+    pub(crate) kind: String,
+    /// As in the file of a map of Postfix.
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+pub(crate) fn is_database(map: &str) -> bool {
+    KINDS.contains(&map.split(':').next().unwrap_or_default())
+}
+
+impl Database {
+    pub(crate) fn is_ldap(&self) -> bool {
+        self.kind == "ldap"
+    }
+
+    /// Asks another question over the same connection.
+    pub(crate) fn ask(&self, question: &[(&str, &str)], keys: &[&str]) -> anyhow::Result<Answers> {
+        let mut settings = BTreeMap::from_iter(
+            self.settings
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.as_str())),
+        );
+        settings.retain(|name, value| !OF_QUESTION.contains(name) && !value.is_empty());
+        settings.extend(question.iter().copied());
+
+        // Only its owner can read this file, which has the password.
+        let mut map = tempfile::NamedTempFile::new()?;
+        for (name, value) in settings {
+            writeln!(map, "{name} = {value}")?;
+        }
+        let directory = tempfile::tempdir()?;
+        let mut main = File::create(directory.path().join("main.cf"))?;
+        main.write_all(b"compatibility_level = 2\nmyhostname = adoption.invalid\n")?;
+        // Postfix waits for a file that has just been changed.
+        main.set_modified(SystemTime::UNIX_EPOCH)?;
+        map.as_file().set_modified(SystemTime::UNIX_EPOCH)?;
+
+        let mut command = program::command("postmap", [Path::new("-c"), directory.path()]);
+        command.args(["-q", "-", &format!("{}:{}", self.kind, map.path().display())]);
+        look_up(command, keys)
+    }
+
+    /// The values of each column or attribute that a query names, in lower case.
+    pub(crate) fn values(&self, query: &str) -> anyhow::Result<BTreeMap<String, BTreeSet<String>>> {
+        let mut found = BTreeMap::<_, BTreeSet<_>>::new();
+        if self.is_ldap() {
+            // A base such as `ou=%d,dc=example` depends on the key.
+            let base = self.settings.get("search_base").map_or("", String::as_str);
+            let base = base
+                .rsplit_once('%')
+                .map_or(base, |(_, rest)| rest.split_once(',').unwrap_or_default().1);
+            for (attribute, _) in query
+                .split('(')
+                .filter_map(|test| test.split_once('='))
+                .filter(|(_, value)| value.contains('%'))
+            {
+                let filter = format!("({attribute}=*)");
+                let values = self.list(&[
+                    ("search_base", base),
+                    ("scope", "sub"),
+                    ("query_filter", &filter),
+                    ("result_attribute", attribute),
+                ])?;
+                found
+                    .entry(attribute.to_lowercase())
+                    .or_default()
+                    .extend(values.iter().map(|value| value.to_lowercase()));
+            }
+        } else {
+            let named = identifiers(query);
+            let quote = if self.kind == "mysql" { '`' } else { '"' };
+            for path in self.list(&[("query", self.columns_query())])? {
+                let [schema, table, column] = Vec::from_iter(path.split('.'))[..] else {
+                    continue;
+                };
+                // A password in clear would become a key, and so reach the log of the database.
+                if named.contains(&table.to_lowercase())
+                    && named.contains(&column.to_lowercase())
+                    && !column.to_lowercase().contains("pass")
+                {
+                    let select = format!(
+                        "SELECT DISTINCT {quote}{column}{quote} FROM {quote}{schema}{quote}.{quote}{table}{quote}"
+                    );
+                    let values = self.list(&[("query", &select)])?;
+                    found
+                        .entry(column.to_lowercase())
+                        .or_default()
+                        .extend(values.iter().map(|value| value.to_lowercase()));
+                }
+            }
+        }
+
+        ensure!(
+            !found.is_empty(),
+            "its query names no column or attribute that can be read"
+        );
+        Ok(found)
+    }
+
+    /// For all tables and views, as `schema.table.column`.
+    fn columns_query(&self) -> &'static str {
+        match self.kind.as_str() {
+            "sqlite" => {
+                "SELECT 'main.' || t.name || '.' || c.name FROM sqlite_master t, pragma_table_info(t.name) c"
+            }
+            "mysql" => {
+                "SELECT CONCAT_WS('.', table_schema, table_name, column_name) FROM information_schema.columns WHERE table_schema = DATABASE()"
+            }
+            _ => {
+                "SELECT CONCAT_WS('.', table_schema, table_name, column_name) FROM information_schema.columns WHERE table_schema NOT IN ('pg_catalog', 'information_schema')"
+            }
+        }
+    }
+
+    /// The words in the answer to a question without a key.
+    fn list(&self, question: &[(&str, &str)]) -> anyhow::Result<Vec<String>> {
+        let answer = self.ask(question, &["all"])?.remove("all").unwrap_or_default();
+        Ok(answer
+            .split(|character: char| character == ',' || character.is_whitespace())
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect())
+    }
+}
+
+/// The words of a query, in lower case.
+pub(crate) fn identifiers(query: &str) -> Vec<String> {
+    query
+        .split(|character: char| !character.is_alphanumeric() && character != '_')
+        .filter(|word| !word.is_empty())
+        .map(str::to_lowercase)
+        .collect()
+}
+
+/// Runs `postmap -q -`. A database that fails must not look like one without the keys.
+pub(crate) fn look_up(command: Command, keys: &[&str]) -> anyhow::Result<Answers> {
+    let input = String::from_iter(keys.iter().flat_map(|key| [key, "\n"]));
+    let output = program::attempt(command, input.as_bytes())?;
+    let messages = String::from_utf8_lossy(&output.stderr);
+    let cause = messages.lines().find(|line| {
+        ["failed", "connect", "unsupported", "Unable", "limit exceeded"]
+            .iter()
+            .any(|word| line.contains(word))
+    });
+    ensure!(
+        output.status.code().is_some() && !messages.contains("fatal:") && !messages.contains("step failed"),
+        "{}",
+        complaint(cause.unwrap_or(&messages).as_bytes())
+    );
+
+    let asked = BTreeSet::from_iter(keys.iter().copied());
+    let mut answers: Vec<(String, String)> = Vec::new();
+    for line in String::from_utf8_lossy(&output.stdout).lines() {
+        if let Some((key, value)) = line.split_once('\t').filter(|(key, _)| asked.contains(key)) {
+            answers.push((key.to_owned(), value.to_owned()));
+        } else if let Some((_, value)) = answers.last_mut() {
+            // Web panels store lists with line ends.
+            *value += &format!(" {line}");
+        }
+    }
+    Ok(answers.into_iter().collect())
+}

@@ -1,0 +1,408 @@
+//! Who can log in to Dovecot, and with which password. No command prints a hash, so those come from its files and databases.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    ops::Range,
+    time::SystemTime,
+};
+
+use anyhow::{Context as _, ensure};
+
+use super::{Dovecot, User};
+use crate::{
+    plan::{Plan, Verdict},
+    program,
+    step::Password,
+};
+
+/// Services have the ids below this one, or those that systemd and `nobody` use.
+const FIRST_PERSON_UID: u32 = 1000;
+const DYNAMIC_UIDS: Range<u32> = 60_000..65_536;
+
+/// Modules of PAM that refuse nobody whom `/etc/shadow` lets in.
+const PLAIN_PAM_MODULES: [&str; 7] = [
+    "pam_unix.so",
+    "pam_deny.so",
+    "pam_permit.so",
+    "pam_cap.so",
+    "pam_env.so",
+    "pam_nologin.so",
+    "pam_faildelay.so",
+];
+
+/// The exit code of `doveadm` for a user that does not exist.
+const NO_USER: i32 = 67;
+const THREADS: usize = 4;
+
+/// What the password databases say. All logins are in lower case.
+#[derive(Default)]
+pub(super) struct Passwords {
+    pub(super) known: BTreeMap<String, User>,
+    /// Those whose password is from SQL or LDAP.
+    pub(super) queried: BTreeSet<String>,
+    /// The addresses that SQL or LDAP has, active or not.
+    pub(super) stored: BTreeSet<String>,
+    pub(super) denied: BTreeSet<String>,
+    /// Whether a query was run, and whether a database could not be read. Without the latter, a login that is not known is barred.
+    pub(super) has_query: bool,
+    pub(super) is_incomplete: bool,
+}
+
+impl Dovecot {
+    /// `logins` are those that Dovecot lists, and those of `--logins`.
+    pub(super) fn passwords(
+        &self,
+        plan: &mut Plan,
+        logins: &BTreeSet<String>,
+        has_file: bool,
+    ) -> anyhow::Result<Passwords> {
+        let mut passwords = Passwords::default();
+        // The first database that has a user decides.
+        for database in Vec::from_iter(self.sections("passdb")).into_iter().rev() {
+            let name = format!("passdb:{database}");
+            let section = format!("passdb/{database}");
+            let driver = self.get(&format!("{section}/driver"));
+            if self.inherited(&section, "passdb_master") == "yes" {
+                plan.changed(
+                    name,
+                    "there are no master users; mailbox share gives somebody the mail of an account",
+                );
+                continue;
+            }
+
+            let file = self.password_file_of(&section);
+            if self.inherited(&section, "passdb_deny") == "yes" {
+                match file {
+                    Some((path, scheme)) => passwords
+                        .denied
+                        .extend(password_file(&read(path)?, scheme).into_keys()),
+                    None => {
+                        plan.impossible(
+                            name,
+                            "a list of users that may not log in; use account suspend for them",
+                        );
+                    }
+                }
+            } else if let Some((path, scheme)) = file {
+                passwords.known.extend(password_file(&read(path)?, scheme));
+                plan.kept(name, format!("the password hashes of {path}"));
+            } else if matches!(driver, "pam" | "passwd" | "shadow") {
+                self.read_system_passwords(plan, name, &section, &mut passwords)?;
+            } else if let Err(error) = self.query_passwords(&section, logins, &mut passwords) {
+                passwords.is_incomplete = true;
+                self.plan_unread(plan, name, &error, logins, has_file, &mut passwords);
+            } else {
+                plan.changed(
+                    name,
+                    "the password hashes of its database; after the switch, a change there has no effect",
+                );
+            }
+        }
+        Ok(passwords)
+    }
+
+    /// The path and the usual scheme, if it is one file for all users.
+    fn password_file_of(&self, section: &str) -> Option<(&str, &str)> {
+        let mut words = self.get(&format!("{section}/args")).split_whitespace();
+        let path = words
+            .next_back()
+            .unwrap_or(self.inherited(section, "passwd_file_path"));
+        let mut scheme = words
+            .find_map(|word| word.strip_prefix("scheme="))
+            .unwrap_or(self.get(&format!("{section}/default_password_scheme")));
+
+        if scheme.is_empty() && self.is_written("passdb_default_password_scheme") {
+            scheme = self.get("passdb_default_password_scheme");
+        }
+
+        let is_file = self.get(&format!("{section}/driver")) == "passwd-file" && !path.contains('%');
+        is_file.then_some((path, if scheme.is_empty() { "CRYPT" } else { scheme }))
+    }
+
+    fn read_system_passwords(
+        &self,
+        plan: &mut Plan,
+        name: String,
+        section: &str,
+        passwords: &mut Passwords,
+    ) -> anyhow::Result<()> {
+        for (login, user) in system_users(&read("/etc/passwd")?, &read("/etc/shadow")?) {
+            // Dovecot asks the next database when a service cannot log in.
+            if !user.is_service || !passwords.known.contains_key(&login) {
+                passwords.known.insert(login, user);
+            }
+        }
+
+        let item = plan.changed(
+            name,
+            "the password hashes of /etc/shadow; a later passwd or expiry does not change the mail account",
+        );
+        if self.get(&format!("{section}/driver")) == "pam" {
+            let named = self
+                .get(&format!("{section}/args"))
+                .split_whitespace()
+                .rfind(|word| !word.contains('='));
+            let service = named
+                .or(self.sections(&format!("{section}/service_name")).next())
+                .unwrap_or("dovecot");
+            for module in other_pam_modules(&service.replace("%s", "imap")) {
+                plan.amend(
+                    item,
+                    Verdict::NotPossible,
+                    &format!("{module} may refuse further users; use account suspend for them"),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn query_passwords(
+        &self,
+        section: &str,
+        logins: &BTreeSet<String>,
+        passwords: &mut Passwords,
+    ) -> anyhow::Result<()> {
+        let driver = self.get(&format!("{section}/driver"));
+        ensure!(matches!(driver, "sql" | "ldap"), "{driver} cannot be listed");
+        let database = self.password_database(section)?;
+        let stored = database.stored_names()?;
+
+        let mut services = vec!["smtp"];
+        services.extend(
+            ["imap", "pop3"]
+                .into_iter()
+                .filter(|protocol| self.has_protocol(protocol)),
+        );
+        let users = database.users(
+            &Vec::from_iter(logins.union(&stored).map(String::as_str)),
+            &services,
+        )?;
+        ensure!(!users.is_empty(), "its query finds no user");
+
+        passwords.has_query = true;
+        passwords
+            .stored
+            .extend(stored.into_iter().filter(|name| name.contains('@')));
+        passwords.queried.extend(
+            users
+                .iter()
+                .filter(|(_, user)| user.password.is_some())
+                .map(|(login, _)| login.clone()),
+        );
+        passwords.known.extend(users);
+        Ok(())
+    }
+
+    /// An export has passwords also for those who may not log in, so Dovecot is asked for each.
+    fn plan_unread(
+        &self,
+        plan: &mut Plan,
+        name: String,
+        error: &anyhow::Error,
+        logins: &BTreeSet<String>,
+        has_file: bool,
+        passwords: &mut Passwords,
+    ) {
+        if !has_file {
+            plan.impossible(
+                name,
+                format!("{error:#}; export the logins and hashes as CSV, and give --logins FILE"),
+            );
+            return;
+        }
+
+        let item = plan.changed(
+            name,
+            "the passwords come from --logins; a later change in the old database is not seen",
+        );
+        let logins = Vec::from_iter(logins);
+        let service = if self.is_2_4 {
+            "protocol=imap"
+        } else {
+            "service=imap"
+        };
+        let outputs = program::in_parallel(&logins, THREADS, |login| {
+            program::attempt(
+                self.command("doveadm", &["auth", "lookup", "-x", service, "--", login]),
+                b"",
+            )
+        });
+
+        // Some databases find nobody without a password.
+        let can_tell = outputs.iter().flatten().any(|output| output.status.success());
+        for (login, output) in logins.into_iter().zip(outputs) {
+            match output {
+                Ok(output)
+                    if output.status.success()
+                        && !String::from_utf8_lossy(&output.stdout).contains("  nologin") => {}
+                Ok(output) if can_tell && matches!(output.status.code(), Some(0 | NO_USER)) => {
+                    passwords.denied.insert(login.clone());
+                }
+                _ => plan.amend(
+                    item,
+                    Verdict::NotPossible,
+                    "Dovecot cannot tell who may log in; use account suspend for those who may not",
+                ),
+            }
+        }
+    }
+}
+
+/// The modules that decide about logins to a service of PAM, besides the plain ones.
+fn other_pam_modules(service: &str) -> BTreeSet<String> {
+    let mut modules = BTreeSet::new();
+    let mut seen = BTreeSet::new();
+    let mut files = vec![service.to_owned()];
+    while let Some(file) = files.pop() {
+        if !seen.insert(file.clone()) {
+            continue;
+        }
+        for line in read(&format!("/etc/pam.d/{file}")).unwrap_or_default().lines() {
+            match Vec::from_iter(line.split_whitespace())[..] {
+                ["@include", other] | [_, "include" | "substack", other] => files.push(other.to_owned()),
+                ["auth" | "account", ref words @ ..] => {
+                    modules.extend(
+                        words
+                            .iter()
+                            .filter(|word| word.ends_with(".so") && !PLAIN_PAM_MODULES.contains(word))
+                            .map(ToString::to_string),
+                    );
+                }
+                _ => {}
+            }
+        }
+    }
+    modules
+}
+
+/// Whether the account or its password has expired, by a line of `/etc/shadow`. PAM then refuses the login.
+fn has_expired(line: &str) -> bool {
+    let today = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() / 86_400;
+    let days = Vec::from_iter(line.split(':').map(|field| field.parse::<u64>().ok()));
+    let [_, _, changed, _, lifetime, _, _, end, ..] = days[..] else {
+        return false;
+    };
+
+    end.is_some_and(|end| end <= today)
+        || changed == Some(0)
+        || changed
+            .zip(lifetime)
+            .is_some_and(|(changed, lifetime)| changed + lifetime < today)
+}
+
+/// As Dovecot reads it: a text that names no scheme has that of its database, unless it is a hash of MD5-crypt.
+pub(super) fn with_scheme(hash: &str, scheme: &str) -> Password {
+    if hash.starts_with('{') && hash.contains('}') {
+        return Password::Hash(hash.to_owned());
+    }
+    let scheme = if hash.starts_with("$1$") {
+        "MD5-CRYPT"
+    } else {
+        scheme
+    };
+    Password::Hash(format!("{{{scheme}}}{hash}"))
+}
+
+pub(super) fn read(file: &str) -> anyhow::Result<String> {
+    let content = fs::read(file).with_context(|| format!("cannot read {file}"))?;
+    Ok(String::from_utf8_lossy(&content).into_owned())
+}
+
+/// Whether it is a mark such as `!`, which no password matches.
+pub(super) fn is_disabled(password: &Password) -> bool {
+    matches!(password, Password::Hash(hash) if hash.contains("}*") || hash.contains("}!"))
+}
+
+/// The users of the machine, from the texts of `/etc/passwd` and `/etc/shadow`.
+fn system_users(passwd: &str, shadow: &str) -> BTreeMap<String, User> {
+    let mut accounts = password_file(passwd, "CRYPT");
+    let expired = BTreeSet::from_iter(
+        shadow
+            .lines()
+            .filter(|line| has_expired(line))
+            .filter_map(|line| line.split(':').next())
+            .map(str::to_lowercase),
+    );
+    let user = |(login, entry): (String, User)| {
+        let account = accounts.remove(&login).unwrap_or_default();
+        let has_service_id = account
+            .uid
+            .is_some_and(|uid| uid < FIRST_PERSON_UID || DYNAMIC_UIDS.contains(&uid));
+        let user = User {
+            name: account.name,
+            is_barred: expired.contains(&login),
+            is_service: has_service_id && entry.password.as_ref().is_some_and(is_disabled),
+            password: entry.password,
+            ..User::default()
+        };
+        (login, user)
+    };
+    password_file(shadow, "CRYPT").into_iter().map(user).collect()
+}
+
+/// Lines of `user:password:uid:gid:name:home:shell:fields`, by the login in lower case.
+fn password_file(text: &str, scheme: &str) -> BTreeMap<String, User> {
+    let mut users = BTreeMap::new();
+    for line in text
+        .lines()
+        .filter(|line| !line.trim().is_empty() && !line.starts_with('#'))
+    {
+        let parts = Vec::from_iter(line.splitn(8, ':'));
+        let part = |index: usize| parts.get(index).copied().filter(|part| !part.is_empty());
+
+        let user = User {
+            password: part(1).map(|hash| with_scheme(hash, scheme)),
+            uid: part(2).and_then(|uid| uid.parse().ok()),
+            // Unix puts the room and phone numbers after commas.
+            name: part(4)
+                .map(|name| name.split(",,").next().unwrap_or(name).to_owned())
+                .filter(|name| !name.is_empty()),
+            login_fields: part(7)
+                .unwrap_or_default()
+                .split_whitespace()
+                .map(str::to_owned)
+                .collect(),
+            ..User::default()
+        };
+        users
+            .entry(part(0).unwrap_or_default().to_lowercase())
+            .or_insert(user);
+    }
+    users
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_have_a_system_id_and_no_password() {
+        let users = system_users(
+            "systemd-network:x:998:998::/:\nnobody:x:65534:65534::/:\nold:x:501:501::/:\nleft:x:1001:1001::/:\n",
+            "systemd-network:!*:1::::::\nnobody:*:1::::::\nold:$6$a$b:1::::::\nleft:!$6$a$b:1::::::\n",
+        );
+
+        let services = users
+            .iter()
+            .filter(|(_, user)| user.is_service)
+            .map(|(login, _)| login.as_str());
+        assert_eq!(Vec::from_iter(services), ["nobody", "systemd-network"]);
+    }
+
+    #[test]
+    fn a_password_file_has_hashes_names_and_fields() {
+        let users = password_file(
+            "# x\r\nJo@a.b:$1$x$y:::Jo Doe,,,:::nologin userdb_quota_rule=*:storage=1G\r\nal:{SHA}z\njo@a.b:second\n",
+            "MD5-CRYPT",
+        );
+
+        assert!(users["jo@a.b"].password == Some(Password::Hash("{MD5-CRYPT}$1$x$y".into())));
+        assert_eq!(users["jo@a.b"].name.as_deref(), Some("Jo Doe"));
+        assert_eq!(
+            users["jo@a.b"].login_fields,
+            ["nologin", "userdb_quota_rule=*:storage=1G"]
+        );
+        assert!(users["al"].password == Some(Password::Hash("{SHA}z".into())));
+    }
+}

@@ -1,0 +1,127 @@
+//! The programs behind milters, content filters, policy services and the transport to the mailboxes.
+
+use std::{
+    collections::BTreeSet,
+    net::{ToSocketAddrs as _, UdpSocket},
+    path::Path,
+};
+
+use super::{Postfix, listeners::Service, maps::words, routes::NextHop};
+use crate::{plan::Plan, program, signers, sockets};
+
+const LMTP_PORT: u16 = 24;
+const INTERPRETERS: [&str; 3] = ["perl", "python", "php"];
+
+impl Postfix {
+    /// The name of the program that answers at an address such as `inet:localhost:8893`, if it runs on this machine.
+    pub(super) fn program_at(&self, address: &str) -> Option<String> {
+        // In braces, options follow the address.
+        let address = words(address.trim_matches(['{', '}'])).into_iter().next()?;
+        let commands = match address.split_once(':') {
+            Some(("unix" | "local", path)) => {
+                let in_queue = Path::new(self.get("queue_directory")).join(path.trim_start_matches('/'));
+                [
+                    Vec::from_iter(self.spawned(path)),
+                    sockets::at_path(&in_queue),
+                    sockets::at_path(Path::new(path)),
+                ]
+                .concat()
+            }
+            _ => {
+                let hop = NextHop::parse(address.trim_start_matches("inet:"), LMTP_PORT)?;
+                let mut addresses = (hop.host.as_str(), 0).to_socket_addrs().ok()?;
+                addresses.find(|address| UdpSocket::bind(address).is_ok())?;
+                sockets::on_port(hop.port)
+            }
+        };
+        commands
+            .iter()
+            .filter_map(|command| program_name(command))
+            .find(|name| name != "systemd" && name != "init")
+    }
+
+    /// The command that Postfix itself starts for one of its sockets.
+    fn spawned(&self, path: &str) -> Option<String> {
+        let service = format!("{}/unix", path.strip_prefix("private/")?);
+        let line = program::text(self.command("postconf", &["-M", &service])).ok()?;
+        Some(line.split_once("argv=")?.1.to_owned())
+    }
+
+    pub(super) fn plan_policy_service(&self, plan: &mut Plan, address: &str) {
+        let name = "restriction:check_policy_service";
+        match self.program_at(address).as_deref() {
+            Some("dovecot") => plan.changed(name, "not needed: quotas are checked without Dovecot"),
+            Some(program) if program.contains("spf") => plan.changed(name, format!("SPF is checked without {program}; see the section inbound")),
+            Some(program @ ("postgrey" | "sqlgrey")) => {
+                let item = plan.changed(name, format!("inbound.greylisting replaces {program}, without its lists"));
+                plan.set(item, &["inbound", "greylisting"], true);
+                item
+            }
+            program => plan.impossible(name, format!("{} at {address} is no longer asked; quotas, rate limits, SPF and greylisting are built in", program.unwrap_or("the program"))),
+        };
+    }
+
+    /// `transport` is written like `smtp-amavis:[127.0.0.1]:10024`.
+    fn program_of_transport(&self, transport: &str) -> Option<String> {
+        self.program_at(transport.split_once(':')?.1)
+    }
+
+    pub(super) fn plan_content_filter(&self, plan: &mut Plan, name: String, transport: &str) {
+        let program = self
+            .program_of_transport(transport)
+            .unwrap_or_else(|| transport.to_owned());
+        plan.impossible(name, format!("mail no longer passes through {program}. There is a spam filter; add ClamAV or SpamAssassin as [scanners.NAME]"));
+    }
+
+    /// A filter may stand between Postfix and Dovecot.
+    pub(super) fn plan_delivery_transport(&self, plan: &mut Plan, name: String, transport: &str) {
+        let is_direct = match self.program_of_transport(transport) {
+            Some(program) => program == "dovecot",
+            // A delivery by Postfix itself or by a pipe has no socket, and during the switch Dovecot has closed its own.
+            None => true,
+        };
+        if is_direct {
+            plan.changed(name, "not needed: one server receives and delivers");
+        } else {
+            self.plan_content_filter(plan, name, transport);
+        }
+    }
+
+    /// The DKIM keys of the filters that Postfix uses.
+    pub(super) fn plan_signers(&self, plan: &mut Plan, services: &[Service], domains: &BTreeSet<String>) {
+        let mut programs = BTreeSet::new();
+        for service in services {
+            programs.extend(
+                words(service.get(self, "smtpd_milters"))
+                    .iter()
+                    .filter_map(|milter| self.program_at(milter)),
+            );
+            programs.extend(self.program_of_transport(service.get(self, "content_filter")));
+        }
+
+        if programs.contains("rspamd") {
+            signers::plan_rspamd(plan, domains);
+        }
+        if programs.iter().any(|program| program.starts_with("amavis")) {
+            signers::plan_amavis(plan, domains);
+        }
+    }
+}
+
+/// Daemons rewrite their command lines, as in `rspamd: main process` and `dovecot/lmtp`.
+fn program_name(command: &str) -> Option<String> {
+    if command.starts_with("dovecot/") {
+        return Some("dovecot".to_owned());
+    }
+
+    let mut names = command
+        .split_whitespace()
+        .filter(|word| !word.starts_with('-'))
+        .filter_map(|word| word.rsplit('/').next());
+    let name = names.find(|name| {
+        !INTERPRETERS
+            .iter()
+            .any(|interpreter| name.starts_with(interpreter))
+    })?;
+    Some(name.trim_end_matches(':').to_owned())
+}

@@ -1,0 +1,135 @@
+//! The files in home directories that decide where mail goes: `.forward`, `.procmailrc` and `.mailfilter`.
+
+use std::{
+    fs::{self, File},
+    io::Read as _,
+    os::unix::fs::MetadataExt as _,
+    path::PathBuf,
+};
+
+use anyhow::ensure;
+use rustix::{
+    fs::{Mode, OFlags, open},
+    io::Errno,
+};
+
+use super::{Postfix, maps::logical_lines};
+use crate::{plan::Plan, program};
+
+const MAX_FORWARD_BYTES: u64 = 64 << 10;
+
+/// Programs that deliver, with the rules of each user and those for all.
+const DELIVERY_PROGRAMS: [(&str, &str, &str); 2] = [
+    ("procmail", ".procmailrc", "/etc/procmailrc"),
+    ("maildrop", ".mailfilter", "/etc/maildroprc"),
+];
+
+pub(super) struct Home {
+    pub(super) user: String,
+    uid: u32,
+    directory: PathBuf,
+}
+
+impl Home {
+    /// The targets in its `.forward`, if Postfix obeys one. Root reads it here, and the user will see the result, so it must not
+    /// lead to another file.
+    pub(super) fn forward(&self) -> anyhow::Result<Option<String>> {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = match open(self.directory.join(".forward"), flags, Mode::empty()) {
+            Err(Errno::NOENT | Errno::NOTDIR) => return Ok(None),
+            Err(Errno::LOOP) => anyhow::bail!("it is a link"),
+            opened => File::from(opened?),
+        };
+        let metadata = file.metadata()?;
+        if !metadata.is_file() || ![0, self.uid].contains(&metadata.uid()) || metadata.mode() & 0o002 != 0 {
+            return Ok(None);
+        }
+        ensure!(metadata.nlink() == 1, "it is a link");
+        ensure!(
+            metadata.len() <= MAX_FORWARD_BYTES,
+            "it has more than {MAX_FORWARD_BYTES} bytes"
+        );
+
+        let mut bytes = Vec::new();
+        file.take(MAX_FORWARD_BYTES).read_to_end(&mut bytes)?;
+        let targets = logical_lines(&String::from_utf8_lossy(&bytes)).join(",");
+        ensure!(
+            !targets.to_lowercase().contains(":include:"),
+            "it includes another file"
+        );
+        Ok(Some(targets).filter(|targets| !targets.is_empty()))
+    }
+}
+
+impl Postfix {
+    /// None unless Postfix delivers to the users of the machine.
+    pub(super) fn homes(&self) -> anyhow::Result<Vec<Home>> {
+        let mut homes = Vec::new();
+        if self.local_domains.is_empty()
+            || !self.get("local_transport").starts_with("local")
+            || self.get("forward_path").is_empty()
+        {
+            return Ok(homes);
+        }
+
+        for line in program::text(program::command("getent", ["passwd"]))?.lines() {
+            if let [user, _, uid, _, _, directory, ..] = Vec::from_iter(line.split(':'))[..] {
+                homes.push(Home {
+                    user: user.to_lowercase(),
+                    uid: uid.parse()?,
+                    directory: directory.into(),
+                });
+            }
+        }
+        Ok(homes)
+    }
+
+    /// Names each file with rules that are not translated.
+    pub(super) fn plan_rule_files(&self, plan: &mut Plan, homes: &[Home]) {
+        for (program, of_user, for_all) in DELIVERY_PROGRAMS {
+            if !self.get("mailbox_command").contains(program) {
+                continue;
+            }
+
+            // Under the name of the parameter, so that one waiver accepts all.
+            let name = "postfix:mailbox_command";
+            plan.changed(name, format!("mail is delivered without {program}"));
+            for file in homes
+                .iter()
+                .map(|home| home.directory.join(of_user))
+                .chain([for_all.into()])
+                .filter(|file| file.exists())
+            {
+                plan.impossible(
+                    name,
+                    format!(
+                        "the rules of {} no longer apply; write them in Sieve, and use sieve put",
+                        file.display()
+                    ),
+                );
+            }
+        }
+
+        let separators = self.get("recipient_delimiter");
+        for home in homes {
+            for entry in fs::read_dir(&home.directory).into_iter().flatten().flatten() {
+                let file = entry.file_name().to_string_lossy().into_owned();
+                if file
+                    .strip_prefix(".forward")
+                    .is_some_and(|tag| tag.starts_with(|first| separators.contains(first)))
+                {
+                    plan.impossible(
+                        format!("forward:{}/{file}", home.user),
+                        "add an alias for the address with this tag",
+                    );
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn has_rule_files(command: &str) -> bool {
+    DELIVERY_PROGRAMS
+        .iter()
+        .any(|(program, ..)| command.contains(program))
+}
