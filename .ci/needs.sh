@@ -228,6 +228,14 @@ need_exim() {
     export EXIM=$CACHE/exim/usr/sbin/exim4
 }
 
+# A root of Debian 13, in $CACHE/debian-13, for its Dovecot 2.4.
+need_debian_13() {
+    local packages=python3,netbase,openssl,slapd,mariadb-server,postfix,postfix-ldap,postfix-mysql,postfix-sqlite
+    packages+=,dovecot-imapd,dovecot-pop3d,dovecot-lmtpd,dovecot-sieve,dovecot-ldap,dovecot-mysql,dovecot-sqlite
+    need_debian debootstrap:debootstrap
+    install_once debian-13 "$packages" unshare --mount debootstrap --variant=minbase --include="$packages" trixie
+}
+
 install_corpus() (
     mkdir "$1"
     cd "$1" || exit
