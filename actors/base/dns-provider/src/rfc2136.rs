@@ -154,7 +154,7 @@ fn absolute(name: &str) -> Result<Name, Problem> {
     Ok(Name::from_ascii(format!("{name}."))?)
 }
 
-/// The library would print international names in Unicode.
+/// The record data as text, with names in Punycode: hickory would print them in Unicode.
 fn value(set: &RecordSet<'_>, data: &RData) -> String {
     let text = match data {
         RData::TXT(text) => String::from_utf8_lossy(&text.txt_data.concat()).into_owned(),

@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_secs(2);
 /// The pause after a failure, unless the interval of the provider is shorter.
 const RETRY: Duration = Duration::from_secs(10 * 60);
 
-/// What its timer sends it.
+/// The timer message: start the next comparison with DNS, unless one is still running.
 pub struct Tick;
 
 /// The actor.

@@ -18,7 +18,7 @@ const USUAL_LISTENERS: [(&str, &str, &str, &str); 7] = [
     ("submission", "submissions", "465", "yes"),
 ];
 
-/// The names in 2.4 and in 2.3.
+/// Settings that Dovecot 2.4 has renamed: the new name, then that of 2.3.
 const RENAMED: [(&str, &str); 3] = [
     ("auth_default_domain", "auth_default_realm"),
     ("ssl_server_cert_file", "ssl_cert"),

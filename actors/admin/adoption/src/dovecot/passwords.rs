@@ -194,7 +194,8 @@ impl Dovecot {
         Ok(())
     }
 
-    /// An export has passwords also for those who may not log in, so Dovecot is asked for each.
+    /// For a passdb that cannot be read, the hashes come from `--logins`. That export also has disabled users, so
+    /// `doveadm auth lookup` is asked whether each may log in.
     fn plan_unread(
         &self,
         plan: &mut Plan,
@@ -229,7 +230,7 @@ impl Dovecot {
             )
         });
 
-        // Some databases find nobody without a password.
+        // A passdb that needs the password for a lookup calls every user unknown. That must not suspend them all.
         let can_tell = outputs.iter().flatten().any(|output| output.status.success());
         for (login, output) in logins.into_iter().zip(outputs) {
             match output {
