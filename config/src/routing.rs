@@ -17,6 +17,14 @@ impl Config {
 
     /// The route for the recipient's domain, the sender or the tenant.
     pub fn specific_route(&self, to: &DomainName, from: &ReversePath, tenant: &str) -> Option<&RouteConfig> {
+        // This runs several times for each message, so names are only built if a route may have them.
+        if let Some(route) = self.routes.get(to.as_str()) {
+            return Some(route);
+        }
+        if !self.routes.keys().any(|name| name.as_ref().contains(':')) {
+            return None;
+        }
+
         let names = Self::specific_route_names(to, from, tenant);
         names.iter().find_map(|name| self.routes.get(name.as_str()))
     }

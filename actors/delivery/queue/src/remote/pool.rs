@@ -61,7 +61,8 @@ impl Deref for ConnectionPool {
 
 /// A connection in use.
 pub(super) struct Lease {
-    pub(super) connection: Connection,
+    /// Boxed, because a lease is moved through several futures for each message.
+    pub(super) connection: Box<Connection>,
     /// For which target it was made.
     pub(super) target: Target,
     /// Whether the target has further addresses.
@@ -134,7 +135,7 @@ impl ConnectionPool {
 
         let begun = clock.timestamp();
         let lease = |connection| Lease {
-            connection,
+            connection: Box::new(connection),
             target: target.clone(),
             has_other_servers,
             permit,
@@ -270,7 +271,7 @@ impl Lease {
         if connection.messages >= MAX_MESSAGES {
             return connection.quit().await;
         }
-        permit.site.keep_idle(connection);
+        permit.site.keep_idle(*connection);
     }
 
     /// Whether it can carry another message.

@@ -1,6 +1,6 @@
 //! Records the outcomes of attempts in the store.
 
-use std::pin::Pin;
+use std::{pin::Pin, sync::Arc};
 
 use message::dsn::DeliveryAction;
 use runtime::node::OVERLOAD_PAUSE;
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// A command, and the answer of the store to come.
-pub(super) type Proposed = (Settle, Pin<Box<dyn Future<Output = Answer> + Send>>);
+pub(super) type Proposed = (Arc<Settle>, Pin<Box<dyn Future<Output = Answer> + Send>>);
 
 impl Delivery {
     /// Records what happened. After a power cut before that is done, the message is sent again. If the next server
@@ -54,6 +54,7 @@ impl Delivery {
             if is_delivered && lacks_dsn && DeliveryAction::Relayed.is_wanted(recipient.options.notify) {
                 settle.accept = settler.success(due, DeliveryAction::Relayed).await;
             }
+            let settle = Arc::new(settle);
             let answer = Box::pin(self.propose(&settle));
             proposed.push((settle, answer));
         }
@@ -61,18 +62,24 @@ impl Delivery {
     }
 
     /// Queues the command at once, so that the next message is sent while the store syncs.
-    fn propose(&self, settle: &Settle) -> impl Future<Output = Answer> + Send + use<> {
-        let command = Command::Settle(settle.clone());
-        let proposal = Proposal::new(self.node.ids.id(), self.node.clock.timestamp(), command);
-        let first = self.node.store.propose(proposal.clone());
+    fn propose(&self, settle: &Arc<Settle>) -> impl Future<Output = Answer> + Send + use<> {
+        let id = self.node.ids.id();
+        let at = self.node.clock.timestamp();
+        let first = self
+            .node
+            .store
+            .propose(Proposal::new(id, at, Command::Settle(Settle::clone(settle))));
 
         // In the task that outlives the queue: if the result were lost with it, the message would be sent again.
         let store = self.node.store.clone();
+        let repeated = Arc::clone(settle);
         let answer = async move {
             let mut answer = first.await;
             while matches!(answer, Err(ProposeError::Overloaded)) {
                 sleep(OVERLOAD_PAUSE).await;
-                answer = store.propose(proposal.clone()).await;
+                let proposed =
+                    store.propose(Proposal::new(id, at, Command::Settle(Settle::clone(&repeated))));
+                answer = proposed.await;
             }
             answer
         };
@@ -97,7 +104,7 @@ impl Delivery {
     }
 
     /// Returns whether the command was applied.
-    async fn confirm(&self, mail: &DueMail, mut settle: Settle, mut answer: Answer) -> bool {
+    async fn confirm(&self, mail: &DueMail, mut settle: Arc<Settle>, mut answer: Answer) -> bool {
         let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
         let why = loop {
             match answer {
@@ -117,7 +124,7 @@ impl Delivery {
                 Err(why @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
                     // An administrator has released the message meanwhile: it must not be sent again.
                     match self.next_attempt(&settle).await {
-                        Some(next) if next > settle.attempt => settle.attempt = next,
+                        Some(next) if next > settle.attempt => Arc::make_mut(&mut settle).attempt = next,
                         _ => break why,
                     }
                 }

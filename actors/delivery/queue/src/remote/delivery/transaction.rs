@@ -47,7 +47,8 @@ impl Delivery {
         }
 
         let connected = tokio::select! {
-            connected = self.connect(mail, target, progress) => connected,
+            // Boxed, because DNS and TLS would make the future of each attempt large.
+            connected = Box::pin(self.connect(mail, target, progress)) => connected,
             // Behind a blocked port, the old route would hold the domain up for minutes.
             () = self.routes_change() => return Err(Attempted::Stopped),
         };
@@ -96,8 +97,7 @@ impl Delivery {
         let lease = self.pool.connect(target, &self.config, is_forced, is_last, None);
         let mut is_draining = self.is_draining.clone();
         progress.lease = tokio::select! {
-            // Boxed, because DNS and TLS would make the future of each attempt large.
-            lease = Box::pin(lease) => lease?,
+            lease = lease => lease?,
             // Nothing was sent yet, and a server that does not answer would delay each restart by the whole deadline.
             _ = is_draining.wait_for(|is_draining| *is_draining) => None,
         };
@@ -125,7 +125,7 @@ impl Delivery {
         if let Some(reply) = block_in(mail, connection, &results)
             && Box::pin(self.note_block(mail, &lease.target, &connection.host, &reply, progress)).await
         {
-            lease.end().await;
+            Box::pin(lease.end()).await;
             return Err(Attempted::Diverted);
         }
 
