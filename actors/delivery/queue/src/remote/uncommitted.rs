@@ -23,8 +23,11 @@ impl UncommittedResults {
     where
         F: Future<Output = Answer> + Send + 'static,
     {
-        self.0
-            .send_modify(|counts| *counts.entry(message).or_default() += 1);
+        // Nobody waits for a count to grow, so nobody is woken.
+        self.0.send_if_modified(|counts| {
+            *counts.entry(message).or_default() += 1;
+            false
+        });
 
         let results = self.clone();
         let task = tokio::spawn(async move {
