@@ -125,3 +125,19 @@ async fn xclient_of_a_trusted_proxy_is_a_log_in() -> Result<()> {
     }
     node.stop().await
 }
+
+#[tokio::test]
+async fn allow_from_judges_the_client_behind_the_proxy() -> Result<()> {
+    let node = Node::new(&[
+        "listeners.mx.proxy_from=127.0.0.0/8",
+        "listeners.mx.allow_from=192.0.2.1",
+    ])
+    .await?;
+
+    for (header, reply) in [(VERSION_1, "220"), (VERSION_2, "421")] {
+        let mut client = node.connect("mx").await?;
+        client.send(header).await?;
+        client.expect(reply).await?;
+    }
+    node.stop().await
+}

@@ -340,8 +340,9 @@ impl ListenerBranch {
             }
             let open = self.factory.parts.ports.open(&self.name)?;
             connections.set_limit(listener.max_connections as usize);
+            let connect = connect(&self.factory, config, listener, &open.security);
             Some(AcceptorConfig {
-                connect: connect(&self.factory, config, listener, &open.security),
+                connect: only_from(listener.allow_from.clone(), replies, connect),
                 proxies: Proxies::in_networks(&listener.proxy_from),
                 limits: Some(self.factory.shared.limits.listener(&self.name)),
                 replies,
@@ -352,6 +353,20 @@ impl ListenerBranch {
             child::<Acceptor>("acceptor", Restart::Permanent, move |_| Arc::clone(&make_config));
         supervisor.child(acceptor)
     }
+}
+
+/// Refuses the clients outside of some networks, if there are any.
+fn only_from(networks: Vec<config::Network>, replies: RefusalReplies, connect: Connect) -> Connect {
+    if networks.is_empty() {
+        return connect;
+    }
+    Arc::new(move |stream, peer, permit| {
+        if config::Network::any_contains(&networks, peer.ip()) {
+            return connect(stream, peer, permit);
+        }
+        replies.refuse_unready(stream);
+        Ok(())
+    })
 }
 
 /// Makes the function that starts connections, again for each configuration.

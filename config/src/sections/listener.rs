@@ -111,6 +111,10 @@ section! {
         /// others.
         proxy_from: Vec<Network> = Vec::new();
 
+        /// If it has any networks, only their clients are served; others get a temporary refusal. Behind proxy_from, the
+        /// client's address counts.
+        allow_from: Vec<Network> = Vec::new();
+
         /// One action for all mail that the section `inbound` would junk, quarantine or reject: "note", "junk", "quarantine" or
         /// "reject". The policy of a tenant overrides it.
         inbound_policy: Option<InboundAction> = None;
