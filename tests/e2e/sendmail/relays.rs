@@ -98,3 +98,24 @@ async fn whatif_shows_the_relay_of_a_client() -> Result<()> {
     assert!(shell.run(&whatif("127.1.1.7")).await.is_err());
     node.stop().await
 }
+
+#[tokio::test]
+async fn whatif_takes_a_login_and_a_listener() -> Result<()> {
+    let node = Node::relaying_to(MailServer::free_port().await?, &[]).await?;
+    let mut shell = node.shell().await?;
+
+    for (options, is_accepted) in [
+        ("--login alice@example.org --listener submission", true),
+        ("--login bob@example.org --listener submission", false),
+        ("--login nobody@example.org", false),
+        ("--client 192.0.2.1 --listener mx", false),
+        ("--login alice@example.org --listener mx", false),
+        ("--listener imap", false),
+    ] {
+        let decisions = shell
+            .run(&format!("whatif --from {ALICE} --to {FRIEND} {options}"))
+            .await;
+        assert_eq!(decisions.is_ok(), is_accepted, "{options}: {decisions:?}");
+    }
+    node.stop().await
+}

@@ -6,7 +6,7 @@ use std::{io::ErrorKind, net::IpAddr, path::PathBuf};
 
 use auth::Login;
 use bytes::Bytes;
-use config::{Protocol, RelayConfig};
+use config::{Config, Protocol, RelayConfig};
 use directory::{Directory, DirectorySnapshot, Resolution};
 use message::address::{EmailAddress, ReversePath};
 use operation_schema::{Exit, Problem, Server, Spec};
@@ -34,6 +34,10 @@ pub(crate) struct WhatIf {
     to: Vec<Arg<EmailAddress>>,
     /// The IP address of a client that does not log in, such as a printer
     client: Option<Arg<IpAddr>>,
+    /// The account that logs in (default: the one that may use the sender)
+    login: Option<Arg<EmailAddress>>,
+    /// The listener that gets it, whatever its allow_from is (default: the first that fits the client)
+    listener: Option<String>,
     /// File with the message, if its content matters
     #[schemars(extend("format" = operation_schema::command::FILE))]
     file: Option<PathBuf>,
@@ -83,7 +87,10 @@ impl Operation for WhatIf {
         let config = context.config();
         let snapshot = context.service::<Directory>()?.snapshot();
         let peer = self.client.map(|client| client.0);
-        let login = login(&snapshot, &from).filter(|_| peer.is_none());
+        let login = match &self.login {
+            Some(address) => Some(named_login(&snapshot, &address.0)?),
+            None => login(&snapshot, &from).filter(|_| peer.is_none()),
+        };
         let relay = peer.and_then(|peer| RelayConfig::find(&config.relays, peer));
         let (protocols, mut client): (&[Protocol], _) = match (&login, relay) {
             (Some(login), _) => (&[Protocol::Submission], format!("{}, logged in", login.name)),
@@ -102,9 +109,20 @@ impl Operation for WhatIf {
             client += ", if a listener took its mail";
         }
         let listeners = context.service::<ListenerParts>()?;
-        let parts = open
-            .or(protocols.first())
-            .and_then(|protocol| (listeners.0)(&config, *protocol));
+        let parts = match &self.listener {
+            Some(name) => {
+                let (config, protocol) = with_only_listener(&config, name)?;
+                if login.is_some() && protocol != Protocol::Submission {
+                    return Err(Problem::failed(format!(
+                        "the listener {name} takes no logins; give --client"
+                    )));
+                }
+                (listeners.0)(&config, protocol)
+            }
+            None => open
+                .or(protocols.first())
+                .and_then(|protocol| (listeners.0)(&config, *protocol)),
+        };
         let parts = parts.ok_or_else(|| Problem::failed(format!("no listener takes mail from {client}")))?;
         let text = match self.file {
             Some(path) => read(context, path, config.smtp.max_message_size.as_bytes()).await?,
@@ -148,6 +166,34 @@ impl Operation for WhatIf {
             None => Exit::DONE,
         }
     }
+}
+
+/// The configuration without the other listeners, and the protocol of this one.
+fn with_only_listener(config: &Config, name: &str) -> Result<(Config, Protocol), Problem> {
+    let protocol = match config.listeners.get(name).map(|listener| listener.protocol) {
+        Some(protocol @ (Protocol::Smtp | Protocol::Submission)) => protocol,
+        _ => {
+            return Err(Problem::failed(format!(
+                "there is no open listener {name} for smtp or submission"
+            )));
+        }
+    };
+
+    let mut config = config.clone();
+    config.listeners.retain(|other, _| other == name);
+    Ok((config, protocol))
+}
+
+fn named_login(directory: &DirectorySnapshot, address: &EmailAddress) -> Result<Login, Problem> {
+    let name = address.to_string();
+    let account = directory
+        .account(&name)
+        .ok_or_else(|| Problem::failed(format!("there is no account {name}")))?;
+    Ok(Login {
+        account,
+        name: name.into(),
+        mechanism: "whatif",
+    })
 }
 
 /// The account that can send as this address.
