@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
-use adoption::{Adoption, Machine, Outcome, Rehearsal, RemoteServer, Stage, Verdict};
+use adoption::{
+    Adoption, Containers, Machine, Outcome, PublishedPort, Rehearsal, RemoteServer, SiteOptions, Stage,
+    Verdict,
+};
 use anyhow::{bail, ensure};
 use config::Config;
 use nix::unistd::{Uid, User};
@@ -62,6 +65,24 @@ pub(super) struct Adopt {
     /// A CSV file of users, with the columns address and password or hash, and perhaps login and name
     #[arg(long, value_name = "FILE")]
     logins: Option<PathBuf>,
+    /// SQL for the password of a user who may log in, with Dovecot's variables, if Dovecot's own way cannot be followed
+    #[arg(long, value_name = "SQL", conflicts_with = "imap")]
+    password_query: Option<String>,
+    /// Log in as this user on each port of both sites; the password is asked for, or read from standard input
+    #[arg(long, value_name = "NAME", conflicts_with = "imap")]
+    try_login: Option<String>,
+    /// The command that runs a program in the container, such as "docker exec -i mailserver"; {} stands for postfix, dovecot or rspamd
+    #[arg(long, value_name = "COMMAND", requires = "publish", conflicts_with = "imap")]
+    exec: Option<String>,
+    /// The ports that the containers publish, such as 25,587,127.0.0.1:1143:143
+    #[arg(long, value_name = "PORTS", requires = "exec", value_delimiter = ',')]
+    publish: Vec<PublishedPort>,
+    /// The command that stops the containers
+    #[arg(long, value_name = "COMMAND", requires_all = ["exec", "start"], default_value = "docker compose stop")]
+    stop: String,
+    /// The command that starts them again if the switch fails
+    #[arg(long, value_name = "COMMAND", requires_all = ["exec", "stop"], default_value = "docker compose start")]
+    start: String,
     /// Copy from this IMAP server, instead of Postfix and Dovecot
     #[arg(long, value_name = "HOST", requires = "logins", conflicts_with_all = ["postfix", "dovecot", "opendkim", "map"])]
     imap: Option<String>,
@@ -103,6 +124,7 @@ impl Adopt {
             _ => Stage::Plan,
         };
         let machine = ThisMachine::of(&self.overrides)?;
+        let options = self.site_options()?;
         let adoption = Adoption {
             stage,
             data: machine.data.clone(),
@@ -117,13 +139,13 @@ impl Adopt {
             parallel: self.parallel.into(),
         };
 
-        let outcome = adoption.run(&machine);
+        let outcome = adoption.run_with(&options, &machine);
         machine.progress.lock().clear();
         let outcome = outcome?;
         if self.json {
             print(&format!(
                 "{}\n",
-                json!({"done": outcome.is_done, "summary": outcome.summary, "items": outcome.plan.items})
+                json!({"done": outcome.is_done, "summary": outcome.summary, "items": outcome.plan.json()})
             ))?;
         } else {
             print(&in_words(&outcome, stage))?;
@@ -133,6 +155,23 @@ impl Adopt {
         } else {
             ExitCode::FAILURE
         })
+    }
+
+    fn site_options(&self) -> anyhow::Result<SiteOptions> {
+        let mut options = SiteOptions::default();
+        options.password_query.clone_from(&self.password_query);
+        if let Some(name) = &self.try_login {
+            options.trial_login = Some((name.clone(), password::ask("password")?));
+        }
+
+        if let Some(exec) = &self.exec {
+            let containers = options.containers.insert(Containers::default());
+            containers.exec.clone_from(exec);
+            containers.stop.clone_from(&self.stop);
+            containers.start.clone_from(&self.start);
+            containers.ports.clone_from(&self.publish);
+        }
+        Ok(options)
     }
 
     fn remote(&self) -> anyhow::Result<Option<RemoteServer>> {

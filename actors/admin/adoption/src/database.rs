@@ -4,16 +4,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::File,
-    io::Write as _,
     path::Path,
     process::Command,
-    time::SystemTime,
 };
 
 use anyhow::ensure;
 
-use crate::program::{self, complaint};
+use crate::{
+    host::Host,
+    program::{self, complaint},
+};
 
 /// As Postfix and Dovecot both call them.
 const KINDS: [&str; 4] = ["mysql", "pgsql", "sqlite", "ldap"];
@@ -36,6 +36,8 @@ const OF_QUESTION: [&str; 10] = [
 pub(crate) type Answers = BTreeMap<String, String>;
 
 pub(crate) struct Database {
+    /// Where `postmap` runs.
+    pub(crate) host: Host,
     pub(crate) kind: String,
     /// As in the file of a map of Postfix.
     pub(crate) settings: BTreeMap<String, String>,
@@ -60,21 +62,18 @@ impl Database {
         settings.retain(|name, value| !OF_QUESTION.contains(name) && !value.is_empty());
         settings.extend(question.iter().copied());
 
-        // Only its owner can read this file, which has the password.
-        let mut map = tempfile::NamedTempFile::new()?;
-        for (name, value) in settings {
-            writeln!(map, "{name} = {value}")?;
-        }
-        let directory = tempfile::tempdir()?;
-        let mut main = File::create(directory.path().join("main.cf"))?;
-        main.write_all(b"compatibility_level = 2\nmyhostname = adoption.invalid\n")?;
-        // Postfix waits for a file that has just been changed.
-        main.set_modified(SystemTime::UNIX_EPOCH)?;
-        map.as_file().set_modified(SystemTime::UNIX_EPOCH)?;
+        let scratch = self.host.scratch()?;
+        let map = scratch.write(
+            "map.cf",
+            &String::from_iter(settings.iter().map(|(name, value)| format!("{name} = {value}\n"))),
+        )?;
+        scratch.write(
+            "main.cf",
+            "compatibility_level = 2\nmyhostname = adoption.invalid\n",
+        )?;
 
-        let mut command = program::command("postmap", [Path::new("-c"), directory.path()]);
-        command.args(["-q", "-", &format!("{}:{}", self.kind, map.path().display())]);
-        look_up(command, keys)
+        let command = self.host.command("postmap", [Path::new("-c"), &scratch.path]);
+        look_up(command, &format!("{}:{map}", self.kind), keys)
     }
 
     /// The values of each column or attribute that a query names, in lower case.
@@ -169,10 +168,14 @@ pub(crate) fn identifiers(query: &str) -> Vec<String> {
         .collect()
 }
 
-/// Runs `postmap -q -`. A database that fails must not look like one without the keys.
-pub(crate) fn look_up(command: Command, keys: &[&str]) -> anyhow::Result<Answers> {
+/// Has `postmap` look up keys. A database that fails must not look like one without them.
+pub(crate) fn look_up(mut command: Command, map: &str, keys: &[&str]) -> anyhow::Result<Answers> {
+    // A value may have line ends and tabs, and must not pass for the answer to another key. So each answer ends with a random mark.
+    let mark = format!("{:x}", rand::random::<u128>());
+    command.args(["-q", "-", &format!("unionmap:{{{map},static:{mark}}}")]);
+
     let input = String::from_iter(keys.iter().flat_map(|key| [key, "\n"]));
-    let output = program::attempt(command, input.as_bytes())?;
+    let output = program::ask(command, input.into_bytes())?;
     let messages = String::from_utf8_lossy(&output.stderr);
     let cause = messages.lines().find(|line| {
         ["failed", "connect", "unsupported", "Unable", "limit exceeded"]
@@ -180,20 +183,21 @@ pub(crate) fn look_up(command: Command, keys: &[&str]) -> anyhow::Result<Answers
             .any(|word| line.contains(word))
     });
     ensure!(
-        output.status.code().is_some() && !messages.contains("fatal:") && !messages.contains("step failed"),
+        (output.status.success() || keys.is_empty())
+            && !messages.contains("fatal:")
+            && !messages.contains("step failed"),
         "{}",
         complaint(cause.unwrap_or(&messages).as_bytes())
     );
 
-    let asked = BTreeSet::from_iter(keys.iter().copied());
-    let mut answers: Vec<(String, String)> = Vec::new();
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
-        if let Some((key, value)) = line.split_once('\t').filter(|(key, _)| asked.contains(key)) {
-            answers.push((key.to_owned(), value.to_owned()));
-        } else if let Some((_, value)) = answers.last_mut() {
-            // Web panels store lists with line ends.
-            *value += &format!(" {line}");
+    let mut answers = Answers::new();
+    for answer in String::from_utf8_lossy(&output.stdout).split(&format!("{mark}\n")) {
+        if let Some((key, value)) = answer
+            .strip_suffix(',')
+            .and_then(|answer| answer.split_once('\t'))
+        {
+            answers.insert(key.to_owned(), value.replace(['\r', '\n'], " "));
         }
     }
-    Ok(answers.into_iter().collect())
+    Ok(answers)
 }

@@ -4,6 +4,8 @@
 
 mod configuration;
 mod control;
+mod duplicates;
+mod lookup;
 mod password_database;
 mod passwords;
 mod scripts;
@@ -13,7 +15,6 @@ mod users;
 
 use std::{
     collections::BTreeMap,
-    io::Write as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -21,18 +22,33 @@ use std::{
 use anyhow::Context as _;
 
 pub(crate) use self::{
+    lookup::Admission,
     scripts::OwnScript,
     sessions::{Sessions, Statuses, count_messages, differences},
     settings::{addresses, plan_certificate},
     users::User,
 };
-use crate::program::{self, complaint};
+use crate::{
+    SiteOptions,
+    host::Host,
+    program::{self, complaint},
+};
+
+/// How the name of each Dovecot begins in its mirrors.
+pub(crate) const SOURCE: &str = "Dovecot ";
+
+/// Dovecot 2.4 prints the defaults of these only when they are named.
+const HIDDEN: [&str; 4] = ["base_dir", "libexec_dir", "listen", "auth_mechanisms"];
 
 /// A row that `doveadm` prints.
 type Row = BTreeMap<String, String>;
 
 pub(crate) struct Dovecot {
     pub(crate) file: PathBuf,
+    host: Host,
+    /// That of Postfix, whose `postmap` asks Dovecot's databases.
+    database_host: Host,
+    options: SiteOptions,
     /// All settings, by paths such as `plugin/quota_rule`.
     values: BTreeMap<String, String>,
     is_2_4: bool,
@@ -50,9 +66,17 @@ struct Namespace<'d> {
 }
 
 impl Dovecot {
-    pub(crate) fn read(file: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn read(
+        file: &Path,
+        host: Host,
+        database_host: Host,
+        options: &SiteOptions,
+    ) -> anyhow::Result<Self> {
         let mut dovecot = Self {
             file: std::path::absolute(file)?,
+            host,
+            database_host,
+            options: options.clone(),
             values: BTreeMap::new(),
             is_2_4: false,
             written: Vec::new(),
@@ -60,8 +84,8 @@ impl Dovecot {
         dovecot.written = configuration::parse(&program::text(dovecot.command("doveconf", &["-n", "-P"]))?);
         dovecot.is_2_4 = dovecot.is_written("dovecot_config_version");
         if dovecot.is_2_4 {
-            dovecot.read_version_2_4(&program::text(dovecot.command("doveconf", &["-a", "-P"]))?);
-            dovecot.read_hidden("libexec_dir")?;
+            let all = program::text(dovecot.command("doveconf", &["-a", "-P"]))?;
+            dovecot.read_version_2_4(&(program::text(dovecot.command("doveconf", &HIDDEN))? + &all));
             return Ok(dovecot);
         }
 
@@ -73,28 +97,17 @@ impl Dovecot {
         Ok(dovecot)
     }
 
-    /// Dovecot 2.4 prints some settings only when they are named.
-    fn read_hidden(&mut self, name: &str) -> anyhow::Result<()> {
-        let found = configuration::parse(&program::text(self.command("doveconf", &[name]))?);
-        let setting = found
-            .into_iter()
-            .find(|setting| setting.name == name)
-            .with_context(|| format!("Dovecot has no setting {name}"))?;
-        self.set(name, setting.value);
-        Ok(())
-    }
-
     fn is_written(&self, name: &str) -> bool {
         self.written.iter().any(|written| written.name == name)
     }
 
     /// What its mirrors call it.
     pub(crate) fn source(&self) -> String {
-        format!("Dovecot ({})", self.file.display())
+        source_of(&self.file)
     }
 
     fn command(&self, program: &str, arguments: &[&str]) -> Command {
-        let mut command = program::command(program, [Path::new("-c"), &self.file]);
+        let mut command = self.host.command(program, [Path::new("-c"), &self.file]);
         command.args(arguments);
         command
     }
@@ -116,6 +129,12 @@ impl Dovecot {
     /// The domain of logins that have none.
     pub(crate) fn realm(&self) -> Option<String> {
         Some(self.get("auth_default_realm").to_lowercase()).filter(|realm| !realm.is_empty())
+    }
+
+    /// Whether it ignores the domain of a login.
+    pub(crate) fn strips_domains(&self) -> bool {
+        let format = self.get("auth_username_format");
+        !format.contains('@') && (format.ends_with('n') || format.contains("username"))
     }
 
     fn namespaces(&self) -> Vec<Namespace<'_>> {
@@ -152,9 +171,8 @@ impl Dovecot {
         if logins.is_empty() {
             return Ok(Default::default());
         }
-        let mut list = tempfile::NamedTempFile::new()?;
-        writeln!(list, "{}", logins.join("\n"))?;
-        let path = list.path().to_string_lossy();
+        let scratch = self.host.scratch()?;
+        let path = scratch.write("users", &(logins.join("\n") + "\n"))?;
 
         let output = program::attempt(
             self.command(
@@ -167,6 +185,10 @@ impl Dovecot {
         let rows = rows.with_context(|| format!("doveadm has failed: {}", complaint(&output.stderr)))?;
         Ok((rows, String::from_utf8_lossy(&output.stderr).into_owned()))
     }
+}
+
+pub(crate) fn source_of(file: &Path) -> String {
+    format!("{SOURCE}({})", file.display())
 }
 
 /// Scripts and names need not be UTF-8.

@@ -37,6 +37,8 @@ pub(crate) struct Journal {
     pub(crate) listeners: BTreeSet<String>,
     /// Set before a switch first disturbs the old site.
     pub(crate) is_closing: bool,
+    /// Set before a switch stops the containers of the old site.
+    pub(crate) has_stopped_containers: bool,
     /// `None` in a rehearsal.
     #[serde(skip)]
     file: Option<PathBuf>,
@@ -187,6 +189,24 @@ impl Journal {
         }
         Ok(refused)
     }
+}
+
+/// Keeps other runs out while the result exists. One would take a running switch for a failed one. Before the first start of the
+/// server, there is nothing to protect.
+pub(crate) fn lock(data: &Path) -> anyhow::Result<Option<File>> {
+    let Ok(directory) = fs::metadata(data) else {
+        return Ok(None);
+    };
+    let path = data.join("adoption.lock");
+    match File::create_new(&path) {
+        Ok(file) => fchown(file, Some(directory.uid()), Some(directory.gid()))?,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        Err(error) => return Err(error).with_context(|| format!("cannot create {}", path.display())),
+    }
+
+    let file = File::open(&path)?;
+    file.try_lock().context("another angarium adopt is running")?;
+    Ok(Some(file))
 }
 
 /// Writes a file so that a kill or a power cut leaves the old content or the new one. Only root can give it another owner.

@@ -4,14 +4,17 @@
 //! 1. `postfix`, `dovecot`, `opendkim` and `signers`, or `remote` for any IMAP server, fill a [`Plan`]: items for people, and for each the
 //!    `step`s and `settings` that bring it about.
 //! 2. The same steps are made on a throw-away server for a plan, and on the real one for a copy. So the plan has the real refusals,
-//!    and `routing` compares the real decisions.
+//!    and the `rehearsal` asks that server and the old site the same questions.
 //! 3. `mail` has the server mirror the accounts, and `switch` moves the ports.
 //!
-//! Nothing of the old site is changed before the switch, and that changes no file but the queue of Postfix. Every part can be
+//! No file of the old site is changed but the queue of Postfix, where a rehearsal holds and deletes its own messages.
+//! Every part can be
 //! repeated after a kill: the server knows which mirrors are finished, and the `journal` which steps were made.
 
+mod containers;
 mod database;
 mod dovecot;
+mod host;
 mod journal;
 mod known;
 mod logins;
@@ -21,6 +24,7 @@ mod plan;
 mod postfix;
 mod processes;
 mod program;
+mod rehearsal;
 mod remote;
 mod routing;
 mod server;
@@ -38,6 +42,7 @@ use std::{any::Any, path::Path, path::PathBuf};
 use config::Config;
 
 pub use self::{
+    containers::{Containers, PublishedPort},
     plan::{Item, Plan, Verdict},
     remote::RemoteServer,
 };
@@ -83,6 +88,18 @@ pub struct Adoption {
     pub parallel: usize,
 }
 
+/// More about a site of Postfix and Dovecot.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct SiteOptions {
+    /// If they do not run on the machine itself.
+    pub containers: Option<Containers>,
+    /// SQL with the variables of Dovecot that replaces its way to a user's password.
+    pub password_query: Option<String>,
+    /// A login and its password, which are tried on each port of both sites.
+    pub trial_login: Option<(String, String)>,
+}
+
 /// A server that runs for as long as this exists.
 pub type Rehearsal = Box<dyn Any>;
 
@@ -126,9 +143,17 @@ impl Adoption {
     /// # Errors
     /// When the old site cannot be read, or the server cannot be reached. The same call continues.
     pub fn run(&self, machine: &dyn Machine) -> anyhow::Result<Outcome> {
+        self.run_with(&SiteOptions::default(), machine)
+    }
+
+    /// The same with further options.
+    ///
+    /// # Errors
+    /// As for [`run`](Self::run).
+    pub fn run_with(&self, options: &SiteOptions, machine: &dyn Machine) -> anyhow::Result<Outcome> {
         let mut outcome = match &self.remote {
             Some(remote) => remote.adopt(self, machine)?,
-            None => site::adopt(self, machine)?,
+            None => site::adopt(self, options, machine)?,
         };
         outcome.plan.waive(&self.waived);
         Ok(outcome)

@@ -100,9 +100,10 @@ impl<'a> MailCopy<'a> {
         let errors = child.as_mut().and_then(|child| child.stderr.take());
 
         let mut counted = 0;
-        let mut show = |frame| {
+        let so_far = &mut counted;
+        let mut show = move |frame| {
             match (frame, &mut commands) {
-                (Frame::Progress(progress), _) => self.count(progress.done, &mut counted),
+                (Frame::Progress(progress), _) => self.count(progress.done, so_far),
                 (Frame::Part(part), Some(commands)) => {
                     let bytes = serde_json::from_value::<Relayed>(part)?
                         .bytes()
@@ -122,6 +123,8 @@ impl<'a> MailCopy<'a> {
             };
             let answer = self.server.ask_with_input(&job.request, &facts, relay, &mut show);
 
+            // This closes its input. No signal reaches a program in a container.
+            drop(show);
             // After a failure the program may be in the middle of a message. It only reads, so nothing is lost with it.
             if let Some(child) = &mut child {
                 let _ = kill_process(Pid::from_child(child), Signal::TERM);
@@ -182,6 +185,13 @@ impl<'a> MailCopy<'a> {
                 format!("{FAILED}{account}"),
                 format!("its mail could not be copied: {why}"),
             );
+        }
+    }
+
+    /// Records that the mail was really copied, and not only counted for a plan.
+    pub(crate) fn confirm_in(&self, plan: &mut Plan) {
+        for account in self.reports.keys() {
+            plan.observe(format!("mail:{account}"));
         }
     }
 

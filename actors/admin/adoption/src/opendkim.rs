@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
 };
 
@@ -10,6 +9,7 @@ use anyhow::Context as _;
 use dkim::SigningKey;
 
 use crate::{
+    host::Host,
     plan::{Plan, Verdict},
     step::Step,
 };
@@ -29,15 +29,17 @@ pub(crate) struct OpenDkim {
     /// By their names in lower case.
     settings: BTreeMap<String, String>,
     directory: PathBuf,
+    host: Host,
 }
 
 impl OpenDkim {
-    pub(crate) fn read(file: &Path) -> anyhow::Result<Self> {
-        let settings = rows(file)?
+    pub(crate) fn read(host: &Host, file: &Path) -> anyhow::Result<Self> {
+        let settings = rows(host, file)?
             .into_iter()
             .map(|(name, value)| (name.to_lowercase(), value));
         Ok(Self {
             settings: settings.collect(),
+            host: host.clone(),
             directory: file.parent().unwrap_or(file).to_owned(),
         })
     }
@@ -86,7 +88,7 @@ impl OpenDkim {
         let mut key = entry.key.clone();
         if key.starts_with(['/', '.']) {
             let file = self.directory.join(key.replace('%', domain));
-            match fs::read(&file) {
+            match self.host.read(&file) {
                 Ok(content) => key = String::from_utf8_lossy(&config::text::to_utf8(content)).into_owned(),
                 Err(why) => {
                     plan.impossible(name, format!("cannot read {}: {why}", file.display()));
@@ -167,8 +169,8 @@ impl OpenDkim {
     /// A list with commas, or the rows of a file.
     fn data_set(&self, value: &str) -> anyhow::Result<Vec<(String, String)>> {
         match value.split_once(':') {
-            Some(("file" | "refile", path)) => rows(&self.directory.join(path)),
-            None if value.starts_with('/') => rows(Path::new(value)),
+            Some(("file" | "refile", path)) => rows(&self.host, &self.directory.join(path)),
+            None if value.starts_with('/') => rows(&self.host, Path::new(value)),
             Some((kind, _)) if kind != "csl" => anyhow::bail!("tables of the type {kind} cannot be listed"),
             _ => Ok(value
                 .trim_start_matches("csl:")
@@ -186,8 +188,10 @@ fn covers(pattern: &str, domain: &str) -> bool {
 }
 
 /// The first word and the rest of each line.
-pub(crate) fn rows(file: &Path) -> anyhow::Result<Vec<(String, String)>> {
-    let content = fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+pub(crate) fn rows(host: &Host, file: &Path) -> anyhow::Result<Vec<(String, String)>> {
+    let content = host
+        .read(file)
+        .with_context(|| format!("cannot read {}", file.display()))?;
     let text = String::from_utf8_lossy(&config::text::to_utf8(content)).into_owned();
 
     let lines = text
@@ -208,7 +212,7 @@ mod tests {
     #[test]
     fn keys_are_found_in_tables_and_in_single_settings() {
         let directory = tempfile::tempdir().unwrap();
-        let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
+        let write = |name: &str, text: &str| std::fs::write(directory.path().join(name), text).unwrap();
         write(
             "keys",
             "# Keys\r\nk1\texample.org:mail:/keys/a\r\nunused example.org:old:/keys/b\r\n",
@@ -223,7 +227,7 @@ mod tests {
             "Domain example.org, example.net\nSelector s\nKeyFile /keys/c\n",
         );
 
-        let tables = OpenDkim::read(&directory.path().join("tables.conf")).unwrap();
+        let tables = OpenDkim::read(&Host::default(), &directory.path().join("tables.conf")).unwrap();
         let expected = KeyEntry {
             signs: "*@example.org".into(),
             domain: "example.org".into(),
@@ -233,7 +237,7 @@ mod tests {
         assert_eq!(tables.entries().unwrap(), [expected]);
         assert!(tables.listens_on("inet:127.0.0.1:8891") && !tables.listens_on("inet:127.0.0.1:11332"));
 
-        let single = OpenDkim::read(&directory.path().join("single.conf"))
+        let single = OpenDkim::read(&Host::default(), &directory.path().join("single.conf"))
             .unwrap()
             .entries()
             .unwrap();

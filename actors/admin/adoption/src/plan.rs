@@ -1,8 +1,13 @@
 //! The plan: what becomes of each user, map line and setting of the old site, and the steps and settings that bring it about.
 
-use std::{cmp::Reverse, collections::BTreeMap, fmt::Write as _, path::PathBuf};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+};
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::{
     mail::FAILED,
@@ -12,12 +17,15 @@ use crate::{
 
 /// How the detail of a setting without consequence begins.
 const NOT_NEEDED: &str = "not needed";
+/// How the detail of a setting begins whose effects have lines of their own.
+const ELSEWHERE: &str = "see the ";
+const NOT_CHECKED: &str = "not checked";
 
 /// What becomes of something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// It works as before.
+    /// It is taken over. It is shown as "not checked" unless [it was observed](Plan::is_observed) to work as before.
     Kept,
     /// It works in another way, or is not needed.
     Changed,
@@ -61,6 +69,8 @@ pub struct Plan {
     pub(crate) steps: Vec<(ItemId, Step)>,
     pub(crate) settings: Vec<(ItemId, Setting)>,
     pub(crate) listeners: Vec<(ItemId, Listener)>,
+    /// The names of the items and questions in which both sites were seen to agree.
+    pub(crate) observed: BTreeSet<String>,
 }
 
 impl Plan {
@@ -140,12 +150,55 @@ impl Plan {
         }
     }
 
-    /// The file that a setting is to name.
-    pub(crate) fn file_of(&self, path: &[&str]) -> Option<PathBuf> {
+    pub(crate) fn observe(&mut self, name: impl Into<String>) {
+        self.observed.insert(name.into());
+    }
+
+    /// Adds an item in which both sites were seen to agree.
+    pub(crate) fn agreed(&mut self, name: &str, detail: impl Into<String>) {
+        self.kept(name, detail);
+        self.observe(name);
+    }
+
+    /// Adds a question that could not be asked.
+    pub(crate) fn not_checked(&mut self, name: impl Into<String>, reason: impl Into<String>) {
+        self.kept(name, reason);
+    }
+
+    pub(crate) fn name(&self, id: ItemId) -> String {
+        self.items
+            .get(id.0)
+            .map(|item| item.name.clone())
+            .unwrap_or_default()
+    }
+
+    /// Whether the old site and this server were asked about an item, and have agreed.
+    #[must_use]
+    pub fn is_observed(&self, item: &Item) -> bool {
+        self.observed.contains(&item.name)
+    }
+
+    fn words(&self, item: &Item) -> &'static str {
+        if item.verdict == Verdict::Kept && !self.is_observed(item) {
+            return NOT_CHECKED;
+        }
+        item.verdict.words()
+    }
+
+    /// The items, with the verdict `not-checked` for those that are taken over and were not observed.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        self.items.iter().map(|item| json!({"name": item.name, "verdict": self.words(item).replace(' ', "-"), "detail": item.detail})).collect()
+    }
+
+    /// The content of the file that a setting is to name.
+    pub(crate) fn content_of(&self, path: &[&str]) -> Option<Vec<u8>> {
         self.settings
             .iter()
             .find_map(|(_, setting)| match &setting.value {
-                SettingValue::File(file) if setting.path == path => Some(file.clone()),
+                SettingValue::File(host, file) if setting.path == path => {
+                    Some(host.read(file).unwrap_or_default())
+                }
                 _ => None,
             })
     }
@@ -180,34 +233,41 @@ impl Plan {
         for item in self.items.iter().filter(|item| item.verdict >= least) {
             let detail = if item.detail.starts_with(NOT_NEEDED) {
                 NOT_NEEDED
+            } else if item.verdict == Verdict::Kept && item.detail.starts_with(ELSEWHERE) {
+                "their effects have lines of their own"
             } else {
                 &item.detail
             };
-            lines.entry((item.verdict, detail)).or_default().push(&item.name);
+            lines
+                .entry((item.verdict, self.words(item), detail))
+                .or_default()
+                .push(&item.name);
         }
         let mut lines = Vec::from_iter(lines);
-        lines.sort_by_key(|((verdict, detail), names)| {
-            (Reverse(*verdict), *detail == NOT_NEEDED, names.first().copied())
+        lines.sort_by_key(|((verdict, words, detail), names)| {
+            (
+                Reverse(*verdict),
+                *words != NOT_CHECKED,
+                *detail == NOT_NEEDED,
+                names.first().copied(),
+            )
         });
 
         let mut text = String::new();
-        for ((verdict, detail), mut names) in lines {
+        for ((_, words, detail), mut names) in lines {
             names.dedup();
             // Names of folders and the like come from users, and must not control the terminal.
-            let line = format!("{:<12}  {:<44}  {detail}", verdict.words(), names.join(", "));
+            let line = format!("{words:<12}  {:<44}  {detail}", names.join(", "));
             let _ = writeln!(text, "{}", line.replace(char::is_control, " "));
         }
 
-        let all = [
-            Verdict::Kept,
-            Verdict::Changed,
-            Verdict::Waived,
-            Verdict::NotPossible,
-        ];
-        let sums = all
-            .into_iter()
-            .filter(|verdict| *verdict != Verdict::Waived || self.count(*verdict) > 0);
-        let sums = Vec::from_iter(sums.map(|verdict| format!("{} {}", self.count(verdict), verdict.words())));
+        let mut sums = Vec::new();
+        for words in ["kept", NOT_CHECKED, "changed", "waived", "not possible"] {
+            let count = self.items.iter().filter(|item| self.words(item) == words).count();
+            if count > 0 || words != "waived" {
+                sums.push(format!("{count} {words}"));
+            }
+        }
         let _ = writeln!(text, "\n{}", sums.join(", "));
         text
     }
@@ -221,6 +281,7 @@ impl Plan {
             .filter(|item| item.verdict == Verdict::NotPossible);
         let mut options =
             Vec::from_iter(impossible.map(|item| format!("--waive {}", shell_word(&item.name))));
+        options.sort();
         options.dedup();
         options.join(" ")
     }

@@ -1,9 +1,10 @@
 //! Postfix, through `postconf`, `postmap` and `postqueue`.
 //!
 //! `addresses`, `senders`, `routes`, `listeners` and `settings` add to the plan. `routing` works out where Postfix sends the mail
-//! for an address, and `queue` stops Postfix and takes over what waits there.
+//! for an address, and `trial` asks its SMTP server. `control` stops Postfix, and `queue` takes over what waits there.
 
 mod addresses;
+mod control;
 mod databases;
 mod filters;
 mod homes;
@@ -15,6 +16,7 @@ mod routes;
 mod routing;
 mod senders;
 mod settings;
+mod trial;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,13 +27,19 @@ use std::{
 use anyhow::ensure;
 
 use self::maps::words;
-use crate::{dovecot::User, opendkim::OpenDkim, plan::Plan, program};
+pub(crate) use self::{
+    queue::import_saved,
+    trial::{Envelope, OUTSIDER, STRANGER, TrialServer},
+};
+use crate::{Containers, dovecot::User, host::Host, opendkim::OpenDkim, plan::Plan, program};
 
 /// The addresses of a site, as far as its maps show them.
 pub(crate) type KnownAddresses = BTreeSet<String>;
 
 pub(crate) struct Postfix {
     directory: PathBuf,
+    host: Host,
+    containers: Option<Containers>,
     /// All parameters, with variables replaced.
     values: BTreeMap<String, String>,
     /// Maps that are read in place of others, such as an export of an SQL table.
@@ -52,22 +60,28 @@ struct Site<'s> {
     /// Those that become local domains.
     domains: BTreeSet<String>,
     known: KnownAddresses,
+    /// The accounts of local names that are not their addresses.
+    other_names: BTreeMap<String, String>,
 }
 
 impl Postfix {
     /// `realm` is the domain that Dovecot adds to logins.
     pub(crate) fn read(
         directory: &Path,
+        host: Host,
+        containers: Option<Containers>,
         replacements: &[(String, String)],
         realm: Option<String>,
     ) -> anyhow::Result<Self> {
         ensure!(
-            directory.join("main.cf").exists(),
+            host.exists(directory.join("main.cf")),
             "{} has no main.cf",
             directory.display()
         );
         let mut postfix = Self {
             directory: std::path::absolute(directory)?,
+            host,
+            containers,
             values: BTreeMap::new(),
             replacements: replacements.iter().cloned().collect(),
             default_domain: String::new(),
@@ -103,9 +117,11 @@ impl Postfix {
     }
 
     fn command(&self, program: &str, arguments: &[&str]) -> Command {
-        let mut command = program::command(program, [Path::new("-c"), &self.directory]);
         // Postfix's scripts call postconf without -c.
-        command.args(arguments).env("MAIL_CONFIG", &self.directory);
+        let mut command = self
+            .host
+            .command_with(&[("MAIL_CONFIG", &self.directory)], program);
+        command.arg("-c").arg(&self.directory).args(arguments);
         command
     }
 
@@ -123,12 +139,20 @@ impl Postfix {
         self.values.get(name).map_or("", String::as_str)
     }
 
+    pub(crate) fn hostname(&self) -> &str {
+        self.get("myhostname")
+    }
+
+    fn read_text(&self, path: &str) -> Result<String, String> {
+        self.host.text(path).map_err(|error| format!("{error:#}"))
+    }
+
     /// The domain of addresses that have none. Debian names a file that has it.
     fn origin(&self) -> String {
         let origin = self.get("myorigin");
         let of_file = origin
             .starts_with('/')
-            .then(|| std::fs::read_to_string(origin).ok())
+            .then(|| self.host.text(origin).ok())
             .flatten();
         of_file.as_deref().unwrap_or(origin).trim().to_lowercase()
     }
@@ -165,6 +189,7 @@ impl Postfix {
         users: &[User],
         dkim: Option<&OpenDkim>,
     ) -> anyhow::Result<(KnownAddresses, Vec<String>)> {
+        let homes = self.homes()?;
         let accounts = BTreeSet::from_iter(users.iter().map(|user| user.address.clone()));
         let mut site = Site {
             logins: users
@@ -175,15 +200,15 @@ impl Postfix {
                 .iter()
                 .map(|address| domain_of(address).to_owned())
                 .collect(),
+            other_names: self.other_names(users, &homes),
             known: accounts.clone(),
             accounts,
         };
 
-        let homes = self.homes()?;
         self.plan_addresses(plan, &mut site, &homes);
         self.plan_rule_files(plan, &homes);
         self.plan_routes(plan, &mut site);
-        let services = self.services()?;
+        let services = self.open_services(plan)?;
         self.plan_senders(plan, &site, &services);
         self.plan_listeners(plan, &services, dkim);
         self.plan_settings(plan)?;

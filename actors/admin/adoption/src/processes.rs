@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     thread::sleep,
     time::{Duration, Instant},
 };
@@ -33,13 +33,39 @@ impl Process {
         Pid::from_raw(pid).filter(|_| pid > 1).map(Self)
     }
 
-    /// After a restart of the machine, another program may have the number in the file.
-    pub(crate) fn of_pid_file(file: &Path, name: &str) -> Option<Self> {
-        let process = Self::new(fs::read_to_string(file).ok()?.trim().parse().ok()?)?;
-        process
-            .stat()
-            .filter(|stat| stat.name == name && !stat.is_dead)
-            .map(|_| process)
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        entries.filter_map(|entry| Self::new(entry.file_name().to_str()?.parse().ok()?))
+    }
+
+    /// A file in its directory of `/proc`.
+    pub(crate) fn file(self, name: &str) -> PathBuf {
+        format!("/proc/{}/{name}", self.0.as_raw_nonzero()).into()
+    }
+
+    /// Whether it is alive, and is this program.
+    pub(crate) fn runs(self, name: &str) -> bool {
+        self.stat().is_some_and(|stat| stat.name == name && !stat.is_dead)
+    }
+
+    pub(crate) fn arguments(self) -> Vec<String> {
+        let line = fs::read(self.file("cmdline")).unwrap_or_default();
+        String::from_utf8_lossy(&line)
+            .split_terminator('\0')
+            .map(str::to_owned)
+            .collect()
+    }
+
+    /// The same for all processes that share it. `kind` is `pid` or `net`.
+    pub(crate) fn namespace(self, kind: &str) -> Option<PathBuf> {
+        fs::read_link(self.file("ns").join(kind)).ok()
+    }
+
+    /// Its number in its own container.
+    pub(crate) fn inner_pid(self) -> Option<i32> {
+        let status = fs::read_to_string(self.file("status")).ok()?;
+        let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
+        numbers.split_whitespace().next_back()?.parse().ok()
     }
 
     fn stat(self) -> Option<Stat> {
@@ -59,15 +85,14 @@ impl Process {
 
     /// Its children with their names.
     pub(crate) fn children(self) -> Vec<(Self, String)> {
-        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let all = entries.filter_map(|entry| Self::new(entry.file_name().to_str()?.parse().ok()?));
-        all.filter_map(|process| {
-            process
-                .stat()
-                .filter(|stat| stat.parent == self.0.as_raw_nonzero().get())
-                .map(|stat| (process, stat.name))
-        })
-        .collect()
+        Self::all()
+            .filter_map(|process| {
+                process
+                    .stat()
+                    .filter(|stat| stat.parent == self.0.as_raw_nonzero().get())
+                    .map(|stat| (process, stat.name))
+            })
+            .collect()
     }
 
     pub(crate) fn has_file_in(self, directory: &Path) -> bool {

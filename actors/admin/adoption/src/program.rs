@@ -3,16 +3,30 @@
 use std::{
     env,
     ffi::OsStr,
-    io::Write as _,
+    io::{Read, Seek as _, Write as _},
     path::PathBuf,
     process::{Command, Output, Stdio},
+    sync::mpsc,
     thread,
+    time::Duration,
 };
 
 use anyhow::{Context as _, ensure};
 
 /// Where the programs of administrators are, which the PATH of cron or sudo may lack.
 const SYSTEM_DIRECTORIES: [&str; 3] = ["/usr/sbin", "/usr/local/sbin", "/sbin"];
+
+/// How long a lookup or a dialogue may take, and how much it may print. A database or a filter may be frozen.
+const QUESTION_TIME: Duration = Duration::from_secs(300);
+const MAX_ANSWER_BYTES: u64 = 256 << 20;
+
+/// The program and the arguments of a command line, which may have quotes. No shell is involved.
+pub(crate) fn split(line: &str) -> anyhow::Result<(String, Vec<String>)> {
+    let mut words = operation_schema::words::split(line)
+        .map_err(|problem| anyhow::anyhow!("{line}: {}", problem.message))?;
+    ensure!(!words.is_empty(), "a command is empty");
+    Ok((words.remove(0), words))
+}
 
 /// The path of a program, if it is installed.
 pub(crate) fn find(name: &str) -> Option<PathBuf> {
@@ -50,6 +64,53 @@ pub(crate) fn attempt(mut command: Command, input: &[u8]) -> anyhow::Result<Outp
     })
 }
 
+/// The same for a program that waits for others, with limits of time and size.
+pub(crate) fn ask(mut command: Command, input: Vec<u8>) -> anyhow::Result<Output> {
+    let name = command.get_program().display().to_string();
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut child = command.spawn().with_context(|| format!("cannot run {name}"))?;
+
+    // These threads are not joined: a process in a container can outlive the kill, and keep its pipes open.
+    let mut stdin = child.stdin.take().context("no pipe")?;
+    thread::spawn(move || stdin.write_all(&input));
+    let stdout = read_in_background(child.stdout.take().context("no pipe")?);
+    let stderr = read_in_background(child.stderr.take().context("no pipe")?);
+
+    let Ok(stdout) = stdout.recv_timeout(QUESTION_TIME) else {
+        child.kill()?;
+        child.wait()?;
+        anyhow::bail!(
+            "{name} has not answered in {} s, or with more than {} MiB",
+            QUESTION_TIME.as_secs(),
+            MAX_ANSWER_BYTES >> 20
+        );
+    };
+    Ok(Output {
+        status: child.wait()?,
+        stdout,
+        stderr: stderr.recv_timeout(QUESTION_TIME).unwrap_or_default(),
+    })
+}
+
+/// Sends nothing if there is too much.
+fn read_in_background(pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>> {
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || {
+        let mut bytes = Vec::new();
+        if pipe
+            .take(MAX_ANSWER_BYTES)
+            .read_to_end(&mut bytes)
+            .is_ok_and(|length| (length as u64) < MAX_ANSWER_BYTES)
+        {
+            let _ = sender.send(bytes);
+        }
+    });
+    receiver
+}
+
 /// What a program prints, which must succeed.
 pub(crate) fn bytes(command: Command, input: &[u8]) -> anyhow::Result<Vec<u8>> {
     let name = PathBuf::from(command.get_program());
@@ -71,12 +132,21 @@ pub(crate) fn text(command: Command) -> anyhow::Result<String> {
 /// Runs a program that leaves a daemon behind, which would keep a pipe open.
 pub(crate) fn start_daemon(mut command: Command) -> anyhow::Result<()> {
     let name = command.get_program().display().to_string();
+    let mut log = tempfile::tempfile()?;
     let status = command
         .stdout(Stdio::null())
-        .stderr(Stdio::null())
+        .stderr(log.try_clone()?)
         .status()
         .with_context(|| format!("cannot run {name}"))?;
-    ensure!(status.success(), "{name} has failed; its log says why");
+
+    let mut messages = Vec::new();
+    log.rewind()?;
+    log.read_to_end(&mut messages)?;
+    ensure!(
+        status.success(),
+        "{name} has failed: {}; see its log",
+        complaint(&messages)
+    );
     Ok(())
 }
 

@@ -84,6 +84,7 @@ impl RemoteServer {
             plan_naming(&mut plan, &report.naming, report.shared_folders > 0);
         }
         if !is_plan {
+            copy.confirm_in(&mut plan);
             target.configure(&mut plan)?;
         }
         plan.changed(

@@ -1,6 +1,6 @@
 //! Compares where the mail for each known address goes: on the old site, and according to `whatif`.
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
 use serde_json::{Value, json};
 
@@ -48,8 +48,12 @@ impl fmt::Display for Fate {
 }
 
 /// Adds an item for each address that differs, and one for the others.
-pub(crate) fn compare(plan: &mut Plan, server: &Server, old: &BTreeMap<String, Fates>) -> anyhow::Result<()> {
-    let addresses = Vec::from_iter(old);
+pub(crate) fn compare(
+    plan: &mut Plan,
+    server: &Server,
+    addresses: Vec<(&String, &Fates)>,
+) -> anyhow::Result<()> {
+    let count = addresses.len();
     let results = in_parallel(&addresses, THREADS, |(address, _)| fates(server, address));
 
     let mut same = 0;
@@ -72,7 +76,17 @@ pub(crate) fn compare(plan: &mut Plan, server: &Server, old: &BTreeMap<String, F
             )
         };
         if kept(old) == kept(&new) {
+            // An alias whose mailbox is not known here may still have one there.
+            if old.is_empty() && !address.starts_with("no-such-address@") && !address.starts_with("somebody@")
+            {
+                plan.changed(
+                    format!("routing:{address}"),
+                    "it leads to no account, so its mail is refused",
+                );
+                continue;
+            }
             same += 1;
+            plan.observe(format!("routing:{address}"));
             continue;
         }
 
@@ -85,12 +99,9 @@ pub(crate) fn compare(plan: &mut Plan, server: &Server, old: &BTreeMap<String, F
             plan.impossible(name, format!("{detail}; mend it with alias add or a route"));
         }
     }
-    plan.kept(
+    plan.agreed(
         "routing",
-        format!(
-            "the mail for {same} of {} known addresses goes where it went",
-            old.len()
-        ),
+        format!("the mail for {same} of {count} known addresses goes where it went"),
     );
     Ok(())
 }

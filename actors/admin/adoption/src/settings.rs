@@ -1,5 +1,7 @@
 //! Writes the settings of a plan into the configuration file, which keeps its comments and everything else that it has.
 
+mod rehearsal;
+
 use std::{
     collections::BTreeSet,
     fs, io,
@@ -9,12 +11,14 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use config::{Config, ConfigError, Profile, Source};
+use config::{ConfigError, Profile, Source};
 use serde_json::json;
 use toml_edit::{DocumentMut, Item, Table, TableLike, Value};
 
+pub(crate) use self::rehearsal::{PROBER, Place, Twin};
 use crate::{
     Machine,
+    host::Host,
     journal::{Journal, replace_file},
     plan::{ItemId, Plan, Verdict},
     server::{Server, strings},
@@ -22,9 +26,6 @@ use crate::{
 
 /// The listener on loopback that a server has until the switch, if it has no other.
 const PREVIEW: &str = "preview";
-
-/// The sections that matter for where mail goes, and for the names of folders.
-const REHEARSED: [&str; 5] = ["server", "auth", "smtp", "imap", "routes"];
 
 #[derive(Clone)]
 pub(crate) struct Setting {
@@ -36,7 +37,7 @@ pub(crate) struct Setting {
 pub(crate) enum SettingValue {
     Plain(Value),
     /// A file that the server must read. It gets a copy if it may not.
-    File(PathBuf),
+    File(Host, PathBuf),
     /// It gets a file of its own.
     Secret(String),
 }
@@ -58,7 +59,7 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    fn port(&self) -> u16 {
+    pub(crate) fn port(&self) -> u16 {
         self.addresses.first().map_or(0, SocketAddr::port)
     }
 
@@ -66,6 +67,10 @@ impl Listener {
     pub(crate) fn plan(mut self, plan: &mut Plan, name: String) -> ItemId {
         let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
         self.addresses.retain(|address| has_ipv6 || address.is_ipv4());
+        if self.addresses.is_empty() {
+            return plan.impossible(name, "its address is not known; add its listener by hand");
+        }
+
         let shown = Vec::from_iter(self.addresses.iter().map(ToString::to_string));
         let item = plan.kept(
             name,
@@ -126,6 +131,7 @@ impl<'m> ConfigFile<'m> {
     /// Takes the settings and the listeners of a plan; the listeners stay closed. A setting that the server would refuse makes its
     /// item impossible.
     pub(crate) fn take(&mut self, plan: &mut Plan, journal: &mut Journal) {
+        self.remove_twins();
         self.add_listeners(plan, journal);
         let mut due = Vec::new();
         let mut wanted = BTreeSet::new();
@@ -264,9 +270,11 @@ impl<'m> ConfigFile<'m> {
 
         match &setting.value {
             SettingValue::Plain(value) => Ok(value.clone()),
-            SettingValue::File(file) => {
-                let content = fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-                if self.machine.can_server_read(file) {
+            SettingValue::File(host, file) => {
+                let content = host
+                    .read(file)
+                    .with_context(|| format!("cannot read {}", file.display()))?;
+                if !host.is_container() && self.machine.can_server_read(file) {
                     return Ok(file.display().to_string().into());
                 }
                 let remedy = format!(
@@ -286,6 +294,7 @@ impl<'m> ConfigFile<'m> {
 
     /// Opens the listeners that have waited for the switch.
     pub(crate) fn open_listeners(&mut self, journal: &Journal) {
+        self.remove_twins();
         for name in &journal.listeners {
             let path = ["listeners", name, "enabled"].map(str::to_owned);
             // One that was not possible has no table.
@@ -337,60 +346,6 @@ impl<'m> ConfigFile<'m> {
         config::parse(&[source], Profile::Production)
             .err()
             .unwrap_or_default()
-    }
-
-    /// The configuration of a server that only answers where mail would go. It has no secrets, and reaches nothing.
-    pub(crate) fn for_rehearsal(&self, data: &Path) -> anyhow::Result<Config> {
-        let mut document = self.document.clone();
-        document.retain(|section, _| REHEARSED.contains(&section));
-        if let Some(server) = document.get_mut("server").and_then(Item::as_table_like_mut) {
-            let others = Vec::from_iter(
-                server
-                    .iter()
-                    .map(|(key, _)| key.to_owned())
-                    .filter(|key| key != "hostname"),
-            );
-            others.iter().for_each(|key| drop(server.remove(key)));
-        }
-        for (_, route) in document
-            .get_mut("routes")
-            .and_then(Item::as_table_like_mut)
-            .into_iter()
-            .flat_map(|routes| routes.iter_mut())
-        {
-            for key in [
-                "user",
-                "password",
-                "token_url",
-                "client_id",
-                "client_secret",
-                "refresh_token",
-                "scope",
-            ] {
-                route.as_table_like_mut().map(|route| route.remove(key));
-            }
-        }
-        set(
-            &mut document,
-            &["server", "profile"].map(str::to_owned),
-            "testing".into(),
-        );
-        set(
-            &mut document,
-            &["server", "data"].map(str::to_owned),
-            data.display().to_string().into(),
-        );
-
-        let parsed = config::parse(
-            &[Source::file("the configuration", document.to_string())],
-            Profile::Testing,
-        );
-        parsed.map_err(|errors| {
-            anyhow::anyhow!(
-                "{}",
-                Vec::from_iter(errors.iter().map(ToString::to_string)).join("\n")
-            )
-        })
     }
 
     /// Writes the file, and has a running server use it. If that refuses, the file is as it was.

@@ -1,32 +1,36 @@
 //! The DKIM keys of rspamd and amavis.
 
+mod redis;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::Path,
 };
 
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::{plan::Plan, program, step::Step};
+use self::redis::Redis;
+use crate::{host::Host, plan::Plan, program, step::Step};
 
 const USUAL_RSPAMD_KEY: &str = "/var/lib/rspamd/dkim/$domain.$selector.key";
 
-struct KeyFile {
+struct Key {
     domain: String,
     selector: String,
-    path: String,
+    /// As PEM, or why it cannot be read.
+    text: anyhow::Result<String>,
 }
 
-/// rspamd stays a scanner, and goes on signing, so nothing is lost if its keys cannot be read.
-pub(crate) fn plan_rspamd(plan: &mut Plan, domains: &BTreeSet<String>) {
-    match rspamd_keys(domains) {
-        Ok(keys) => plan_keys(
-            plan,
-            keys,
-            "rspamd signs it too, until you disable its dkim_signing",
-        ),
+/// The rehearsal shows whether a signature is lost if the keys cannot be read.
+pub(crate) fn plan_rspamd(plan: &mut Plan, host: &Host, domains: &BTreeSet<String>) {
+    let remark = if host.is_container() {
+        "it is the key of rspamd"
+    } else {
+        "rspamd signs it too, until you disable its dkim_signing"
+    };
+    match rspamd_keys(host, domains) {
+        Ok(keys) => plan_keys(plan, keys, remark),
         Err(error) => {
             plan.changed(
                 "dkim:rspamd",
@@ -36,14 +40,14 @@ pub(crate) fn plan_rspamd(plan: &mut Plan, domains: &BTreeSet<String>) {
     }
 }
 
-pub(crate) fn plan_amavis(plan: &mut Plan, domains: &BTreeSet<String>) {
-    let name = if program::find("amavisd").is_some() {
-        "amavisd"
-    } else {
+pub(crate) fn plan_amavis(plan: &mut Plan, host: &Host, domains: &BTreeSet<String>) {
+    let name = if host.exists("/usr/sbin/amavisd-new") {
         "amavisd-new"
+    } else {
+        "amavisd"
     };
-    let mut keys = match program::text(program::command(name, ["showkeys"])) {
-        Ok(text) => Vec::from_iter(text.lines().filter_map(amavis_key)),
+    let mut keys = match program::text(host.command(name, ["showkeys"])) {
+        Ok(text) => Vec::from_iter(text.lines().filter_map(|line| amavis_key(host, line))),
         Err(error) => {
             plan.impossible(
                 "dkim:amavis",
@@ -73,9 +77,9 @@ pub(crate) fn plan_amavis(plan: &mut Plan, domains: &BTreeSet<String>) {
 }
 
 /// From a line such as `; key#1 2048 bits, i=dkim, d=example.org, /var/lib/dkim/example.org.pem`.
-fn amavis_key(line: &str) -> Option<KeyFile> {
+fn amavis_key(host: &Host, line: &str) -> Option<Key> {
     let parts = Vec::from_iter(line.strip_prefix("; key#")?.split(", "));
-    Some(KeyFile {
+    Some(Key {
         domain: parts
             .iter()
             .find_map(|part| part.strip_prefix("d="))?
@@ -84,26 +88,59 @@ fn amavis_key(line: &str) -> Option<KeyFile> {
             .iter()
             .find_map(|part| part.strip_prefix("i=").or(part.strip_prefix("s=")))?
             .to_owned(),
-        path: parts.last()?.to_string(),
+        text: host.text(parts.last()?),
     })
 }
 
-fn rspamd_keys(domains: &BTreeSet<String>) -> anyhow::Result<Vec<KeyFile>> {
-    let dump = program::text(program::command("rspamadm", ["configdump", "-j", "dkim_signing"]))?;
-    let settings: Value = serde_json::from_str(&dump).context("rspamadm has printed no JSON")?;
+fn rspamd_section(host: &Host, name: &str) -> anyhow::Result<Value> {
+    let dump = program::text(host.command("rspamadm", ["configdump", "-j", name]))?;
+    serde_json::from_str(&dump).context("rspamadm has printed no JSON")
+}
+
+fn keys_in_redis(host: &Host, settings: &Value, domains: &BTreeSet<String>) -> anyhow::Result<Vec<Key>> {
+    let mut redis = if settings.get("servers").or(settings.get("read_servers")).is_some() {
+        Redis::connect(host, settings)?
+    } else {
+        Redis::connect(host, &rspamd_section(host, "redis")?)?
+    };
+
+    let mut keys = Vec::new();
+    for domain in domains {
+        let stored = match text(settings, "selector_prefix") {
+            Some(hash) => redis.ask(&["HGET", hash, domain])?,
+            None => None,
+        };
+        let selector = stored.unwrap_or(text(settings, "selector").unwrap_or("dkim").to_owned());
+        let hash = text(settings, "key_prefix").unwrap_or("DKIM_KEYS");
+        if let Some(key) = redis.ask(&["HGET", hash, &format!("{selector}.{domain}")])? {
+            keys.push(Key {
+                domain: domain.clone(),
+                selector,
+                text: Ok(key),
+            });
+        }
+    }
+    Ok(keys)
+}
+
+fn rspamd_keys(host: &Host, domains: &BTreeSet<String>) -> anyhow::Result<Vec<Key>> {
+    let settings = rspamd_section(host, "dkim_signing")?;
     let mut keys = Vec::new();
     if settings.get("enabled") == Some(&Value::Bool(false)) {
         return Ok(keys);
     }
-    for source in ["use_redis", "use_vault", "signing_table"] {
+    if settings.get("use_redis") == Some(&Value::Bool(true)) {
+        return keys_in_redis(host, &settings, domains).context("its keys in Redis cannot be read");
+    }
+    for source in ["use_vault", "signing_table"] {
         ensure!(
             settings.get(source).is_none_or(|value| value == false),
             "keys are not read with {source}"
         );
     }
 
-    let selectors = rspamd_map(text(&settings, "selector_map"))?;
-    let paths = rspamd_map(text(&settings, "path_map"))?;
+    let selectors = rspamd_map(host, text(&settings, "selector_map"))?;
+    let paths = rspamd_map(host, text(&settings, "path_map"))?;
     for domain in domains {
         let own = settings
             .pointer(&format!("/domain/{domain}"))
@@ -127,11 +164,11 @@ fn rspamd_keys(domains: &BTreeSet<String>) -> anyhow::Result<Vec<KeyFile>> {
                 .or(text(&settings, "path"))
                 .unwrap_or(USUAL_RSPAMD_KEY);
             let path = path.replace("$domain", domain).replace("$selector", selector);
-            if Path::new(&path).exists() {
-                keys.push(KeyFile {
+            if host.exists(&path) {
+                keys.push(Key {
                     domain: domain.clone(),
                     selector: selector.to_owned(),
-                    path,
+                    text: host.text(path),
                 });
             }
         }
@@ -143,36 +180,36 @@ fn text<'v>(settings: &'v Value, name: &str) -> Option<&'v str> {
     settings.get(name)?.as_str()
 }
 
-fn rspamd_map(path: Option<&str>) -> anyhow::Result<BTreeMap<String, String>> {
+fn rspamd_map(host: &Host, path: Option<&str>) -> anyhow::Result<BTreeMap<String, String>> {
     let Some(path) = path else {
         return Ok(BTreeMap::new());
     };
     Ok(
-        crate::opendkim::rows(Path::new(path.trim_start_matches("file://")))?
+        crate::opendkim::rows(host, Path::new(path.trim_start_matches("file://")))?
             .into_iter()
             .collect(),
     )
 }
 
-fn plan_keys(plan: &mut Plan, keys: Vec<KeyFile>, remark: &str) {
+fn plan_keys(plan: &mut Plan, keys: Vec<Key>, remark: &str) {
     // The first key has signed there.
     let mut signing = BTreeSet::new();
-    for KeyFile {
+    for Key {
         domain,
         selector,
-        path,
+        text,
     } in keys
     {
         let name = format!("dkim:{selector}._domainkey.{domain}");
         if !signing.insert(domain.clone()) {
             plan.changed(
                 name,
-                format!("only the first key of a domain is taken; domain key import adds {path}"),
+                "only the first key of a domain is taken; use domain key import",
             );
             continue;
         }
 
-        match fs::read_to_string(&path) {
+        match text {
             Ok(key) => {
                 let item = plan.kept(name, format!("signs the mail of {domain}; {remark}"));
                 plan.step(
@@ -185,7 +222,7 @@ fn plan_keys(plan: &mut Plan, keys: Vec<KeyFile>, remark: &str) {
                 );
             }
             Err(error) => {
-                plan.impossible(name, format!("cannot read {path}: {error}"));
+                plan.impossible(name, format!("{error:#}"));
             }
         }
     }

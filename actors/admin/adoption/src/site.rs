@@ -1,21 +1,25 @@
 //! A site of Postfix and Dovecot: its plan, and its copy.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
 
 use crate::{
-    Adoption, Machine, Outcome, Stage, USUAL_DOVECOT, USUAL_OPENDKIM, USUAL_POSTFIX,
-    dovecot::{Dovecot, OwnScript, Sessions, Statuses, User, count_messages},
-    logins,
+    Adoption, Machine, Outcome, SiteOptions, Stage, USUAL_DOVECOT, USUAL_OPENDKIM, USUAL_POSTFIX,
+    dovecot::{Dovecot, OwnScript, SOURCE, Sessions, Statuses, User, count_messages, source_of},
+    host::Host,
+    journal, logins,
     mail::{self, MailCopy},
     opendkim::OpenDkim,
     plan::Plan,
     postfix::{KnownAddresses, Postfix},
-    routing, switch,
+    rehearsal::OldAnswers,
+    settings::Place,
+    step::Step,
+    switch,
     target::Target,
 };
 
@@ -23,22 +27,30 @@ pub(crate) struct Site {
     pub(crate) postfix: Postfix,
     pub(crate) dovecot: Dovecot,
     dkim: Option<OpenDkim>,
+    pub(crate) options: SiteOptions,
 }
 
 /// What the site has at one time.
 pub(crate) struct Survey {
     pub(crate) plan: Plan,
     pub(crate) users: Vec<User>,
-    addresses: KnownAddresses,
+    pub(crate) addresses: KnownAddresses,
     scripts: Vec<OwnScript>,
 }
 
-pub(crate) fn adopt(adoption: &Adoption, machine: &dyn Machine) -> anyhow::Result<Outcome> {
-    let site = Site::find(adoption)?;
+pub(crate) fn adopt(
+    adoption: &Adoption,
+    options: &SiteOptions,
+    machine: &dyn Machine,
+) -> anyhow::Result<Outcome> {
     if adoption.stage == Stage::Plan {
+        let site = Site::find(adoption, options)?;
         let mut survey = site.survey(adoption)?;
+        let answers = OldAnswers::ask(&site, &mut survey)?;
+
         let mut target = Target::rehearsal(adoption, machine, &mut survey.plan)?;
-        site.prepare(&mut target, &mut survey)?;
+        target.prepare(&mut survey.plan)?;
+        answers.compare(&target, Place::Beside, &mut survey.plan)?;
         return Ok(Outcome {
             plan: survey.plan,
             is_done: true,
@@ -46,53 +58,113 @@ pub(crate) fn adopt(adoption: &Adoption, machine: &dyn Machine) -> anyhow::Resul
         });
     }
 
+    let _lock = journal::lock(&adoption.data)?;
     let mut target = Target::real(adoption, machine)?;
     // Only the server knows whether users have moved to it.
     if target.journal.is_closing && !target.server.is_running() {
+        // After a power cut the old site has its ports again, and twins on them would keep the server from starting.
+        target.close_twins()?;
         machine.start_server()?;
     }
-    let is_switched = target.server.is_running()
-        && mail::mirrors(&target.server, &site.dovecot.source())?
-            .iter()
-            .any(|row| row.finished);
-    match adoption.stage {
-        Stage::Switch if is_switched => switch::complete(&site, adoption, &mut target, machine),
-        Stage::Switch => switch::run(&site, adoption, &mut target, machine),
-        _ if is_switched => anyhow::bail!(
+    let source = source_of(&std::path::absolute(
+        adoption.dovecot.as_deref().unwrap_or(USUAL_DOVECOT.as_ref()),
+    )?);
+    let mirrors = if target.server.is_running() {
+        mail::all_mirrors(&target.server)?
+    } else {
+        Vec::new()
+    };
+    if let Some(finished) = mirrors
+        .iter()
+        .find(|row| row.finished && row.source.starts_with(SOURCE))
+    {
+        anyhow::ensure!(
+            finished.source == source,
+            "this server was switched from {}; use --imap to add another site",
+            finished.source
+        );
+        anyhow::ensure!(
+            adoption.stage == Stage::Switch,
             "this site was switched, and a copy would undo what its users have done since; --switch completes the switch"
-        ),
-        _ => {
-            switch::reopen(&site, &mut target, machine)?;
-            let mut survey = site.survey(adoption)?;
-            site.prepare(&mut target, &mut survey)?;
-            let mut copy = MailCopy::new(&target.server, machine, adoption.parallel);
-            site.copy_all(adoption, &survey, &target, &mut copy, machine)?;
+        );
+        return switch::complete(adoption, options, &source, &target, machine);
+    }
 
-            site.report(&mut survey, &copy);
-            Ok(Outcome {
-                plan: survey.plan,
-                is_done: copy.failures.is_empty(),
-                summary: vec![copy.summary()],
-            })
+    switch::reopen(adoption, options, &mut target, machine)?;
+    machine.say("asking the old site and this server the same questions");
+    let site = Site::find(adoption, options)?;
+    let mut survey = site.survey(adoption)?;
+    let answers = OldAnswers::ask(&site, &mut survey)?;
+    target.prepare(&mut survey.plan)?;
+    answers.compare(&target, Place::Beside, &mut survey.plan)?;
+    if adoption.stage == Stage::Switch {
+        return switch::run(&site, adoption, survey, &answers, &mut target, machine);
+    }
+
+    let mut copy = MailCopy::new(&target.server, machine, adoption.parallel);
+    site.copy_all(adoption, &survey, &target, &mut copy, machine)?;
+    site.report(&mut survey, &copy);
+    Ok(Outcome {
+        plan: survey.plan,
+        is_done: copy.failures.is_empty(),
+        summary: vec![copy.summary()],
+    })
+}
+
+/// If Dovecot ignores the domain, `carol` may have logged in as her alias `carol@example.net`.
+fn plan_other_domains(plan: &mut Plan, users: &[User], hostname: &str) {
+    let logins = BTreeMap::from_iter(users.iter().map(|user| (&user.address, user.login.as_str())));
+    let mut details = Vec::new();
+    for (_, step) in &plan.steps {
+        if let Step::AliasDomain { domain, of } = step
+            && domain != hostname
+        {
+            details.push(format!(
+                "{domain} is an alias domain, so its users must log in with {of}, or without a domain"
+            ));
         }
+        if let Step::Alias { address, targets } = step
+            && let [account] = &targets[..]
+            && logins.get(account).copied() == address.split('@').next()
+        {
+            details.push(format!("{address} is an alias, so its user must log in as {account}; or give that login this address in --logins FILE"));
+        }
+    }
+
+    for detail in details {
+        plan.impossible("logins:unlisted", detail);
     }
 }
 
+fn given_or_usual(host: &Host, given: Option<&Path>, usual: &str, option: &str) -> anyhow::Result<PathBuf> {
+    let found = given.or_else(|| host.exists(usual).then(|| Path::new(usual)));
+    found.map(Path::to_owned).with_context(|| format!("there is no {usual}; give {option}, --exec COMMAND for containers, or --imap HOST for another server"))
+}
+
 impl Site {
-    fn find(adoption: &Adoption) -> anyhow::Result<Self> {
-        let path = |given: &Option<PathBuf>, usual: &str, option: &str| {
-            let usual = Path::new(usual);
-            let found = given.clone().or_else(|| usual.exists().then(|| usual.to_owned()));
-            found.with_context(|| {
-                format!(
-                    "there is no {}; give {option}, or --imap HOST for another server",
-                    usual.display()
-                )
-            })
+    pub(crate) fn find(adoption: &Adoption, options: &SiteOptions) -> anyhow::Result<Self> {
+        let [of_postfix, of_dovecot] = match &options.containers {
+            Some(containers) => [containers.host("postfix")?, containers.host("dovecot")?],
+            None => Default::default(),
         };
-        let dovecot = Dovecot::read(&path(&adoption.dovecot, USUAL_DOVECOT, "--dovecot FILE")?)?;
+
+        let file = given_or_usual(
+            &of_dovecot,
+            adoption.dovecot.as_deref(),
+            USUAL_DOVECOT,
+            "--dovecot FILE",
+        )?;
+        let dovecot = Dovecot::read(&file, of_dovecot, of_postfix.clone(), options)?;
+        let directory = given_or_usual(
+            &of_postfix,
+            adoption.postfix.as_deref(),
+            USUAL_POSTFIX,
+            "--postfix DIR",
+        )?;
         let postfix = Postfix::read(
-            &path(&adoption.postfix, USUAL_POSTFIX, "--postfix DIR")?,
+            &directory,
+            of_postfix.clone(),
+            options.containers.clone(),
             &adoption.maps,
             dovecot.realm(),
         )?;
@@ -101,17 +173,18 @@ impl Site {
         let usual = USUAL_OPENDKIM
             .into_iter()
             .map(PathBuf::from)
-            .find(|file| postfix.is_of_system() && file.exists());
+            .find(|file| directory == Path::new(USUAL_POSTFIX) && of_postfix.exists(file));
         let dkim = adoption
             .opendkim
             .clone()
             .or(usual)
-            .map(|file| OpenDkim::read(&file))
+            .map(|file| OpenDkim::read(&of_postfix, &file))
             .transpose()?;
         Ok(Self {
             postfix,
             dovecot,
             dkim,
+            options: options.clone(),
         })
     }
 
@@ -139,23 +212,41 @@ impl Site {
         if !plan.items.iter().any(|item| item.name.starts_with("dkim:")) {
             plan.changed("dkim", "no keys were found, so mail is not signed; use --opendkim FILE, domain key import or domain key add");
         }
+        if self.dovecot.strips_domains() {
+            plan_other_domains(&mut plan, &users, self.postfix.hostname());
+        }
+        for port in self
+            .options
+            .containers
+            .iter()
+            .flat_map(|containers| &containers.ports)
+        {
+            if !plan.listeners.iter().any(|(_, listener)| {
+                port.addresses()
+                    .iter()
+                    .any(|address| listener.addresses.contains(address))
+            }) {
+                plan.impossible(
+                    format!("port:{}", port.inner),
+                    "neither Postfix nor Dovecot has this port; leave it out of --publish",
+                );
+            }
+        }
+        if let Some(containers) = &self.options.containers {
+            plan.not_checked(
+                "containers",
+                format!(
+                    "the switch runs \"{}\", and after a failure \"{}\"; see --stop and --start",
+                    containers.stop, containers.start
+                ),
+            );
+        }
         Ok(Survey {
             plan,
             users,
             addresses,
             scripts,
         })
-    }
-
-    /// Makes the steps, and compares the routing.
-    pub(crate) fn prepare(&self, target: &mut Target<'_>, survey: &mut Survey) -> anyhow::Result<()> {
-        target.prepare(&mut survey.plan)?;
-        let accounts = BTreeSet::from_iter(survey.users.iter().map(|user| user.address.clone()));
-        routing::compare(
-            &mut survey.plan,
-            &target.server,
-            &self.postfix.routing(&survey.addresses, &accounts)?,
-        )
     }
 
     /// Copies the mail of all users. Returns how their folders were before that.
@@ -188,6 +279,7 @@ impl Site {
     /// Adds what a copy has found to the plan.
     pub(crate) fn report(&self, survey: &mut Survey, copy: &MailCopy<'_>) {
         copy.report_in(&mut survey.plan);
+        copy.confirm_in(&mut survey.plan);
         self.dovecot
             .check_folders(&mut survey.plan, &survey.scripts, &copy.reports);
     }

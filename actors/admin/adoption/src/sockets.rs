@@ -1,18 +1,25 @@
-//! Which process listens on a socket of this machine, as `/proc` shows it.
+//! Which process listens on a socket, as `/proc` shows it.
 
 use std::{
+    collections::BTreeSet,
     fs,
+    net::{IpAddr, Ipv6Addr},
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
+
+use crate::{host::Host, processes::Process};
 
 /// The state of a TCP socket that listens.
 const LISTEN: &str = "0A";
 
-/// The command lines of the processes that listen on a port.
-pub(crate) fn on_port(port: u16) -> Vec<String> {
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
-        .map(|table| fs::read_to_string(table).unwrap_or_default())
-        .concat();
+/// The command lines of the processes that answer a host's connection to a name and port. None if that is another machine.
+pub(crate) fn on_port(host: &Host, name: &str, port: u16) -> Vec<String> {
+    let Some(network) = network_of(host, name) else {
+        return Vec::new();
+    };
+
+    let tables = table(&network, "tcp") + &table(&network, "tcp6");
     let mut inodes = Vec::new();
     for line in tables.lines() {
         if let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = Vec::from_iter(line.split_whitespace())[..]
@@ -25,20 +32,68 @@ pub(crate) fn on_port(port: u16) -> Vec<String> {
 }
 
 /// The same for a Unix socket.
-pub(crate) fn at_path(path: &Path) -> Vec<String> {
-    let Ok(path) = fs::canonicalize(path) else {
+pub(crate) fn at_path(host: &Host, path: &Path) -> Vec<String> {
+    let (Ok(socket), Some(network)) = (host.metadata(path), host.network()) else {
         return Vec::new();
     };
-    let table = fs::read_to_string("/proc/net/unix").unwrap_or_default();
+
+    let table = table(&network, "unix");
     let mut inodes = Vec::new();
     for line in table.lines() {
         if let [_, _, _, _, _, _, inode, bound] = Vec::from_iter(line.split_whitespace())[..]
-            && fs::canonicalize(bound).is_ok_and(|bound| bound == path)
+            && host
+                .metadata(bound)
+                .is_ok_and(|bound| bound.dev() == socket.dev() && bound.ino() == socket.ino())
         {
             inodes.push(inode);
         }
     }
     owners(&inodes)
+}
+
+/// The tables of the network that has this name's address: the host's own, or that of another container.
+pub(crate) fn network_of(host: &Host, name: &str) -> Option<PathBuf> {
+    let addresses = host.resolve(name);
+    if addresses.iter().any(IpAddr::is_loopback) {
+        return host.network();
+    }
+
+    let mut networks = Vec::from_iter(host.network());
+    if host.is_container() {
+        let mut seen = BTreeSet::new();
+        networks.extend(
+            Process::all()
+                .filter(|process| seen.insert(process.namespace("net")))
+                .map(|process| process.file("net")),
+        );
+    }
+    networks
+        .into_iter()
+        .find(|network| own_addresses(network).iter().any(|own| addresses.contains(own)))
+}
+
+/// The addresses of a network's interfaces.
+pub(crate) fn own_addresses(network: &Path) -> Vec<IpAddr> {
+    let mut addresses = Vec::new();
+    let mut last = None;
+    for line in table(network, "fib_trie").lines().map(str::trim) {
+        if let Some(address) = line.strip_prefix("|-- ") {
+            last = address.parse::<IpAddr>().ok();
+        } else if line == "/32 host LOCAL" {
+            addresses.extend(last);
+        }
+    }
+
+    for line in table(network, "if_inet6").lines() {
+        if let Ok(bits) = u128::from_str_radix(line.split(' ').next().unwrap_or_default(), 16) {
+            addresses.push(Ipv6Addr::from_bits(bits).into());
+        }
+    }
+    addresses
+}
+
+fn table(network: &Path, name: &str) -> String {
+    String::from_utf8_lossy(&fs::read(network.join(name)).unwrap_or_default()).into_owned()
 }
 
 fn owners(inodes: &[&str]) -> Vec<String> {
@@ -48,16 +103,12 @@ fn owners(inodes: &[&str]) -> Vec<String> {
             .map(|inode| PathBuf::from(format!("socket:[{inode}]"))),
     );
     let mut commands = Vec::new();
-    for process in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let mut descriptors = fs::read_dir(process.path().join("fd"))
-            .into_iter()
-            .flatten()
-            .flatten();
+    for process in Process::all() {
+        let mut descriptors = fs::read_dir(process.file("fd")).into_iter().flatten().flatten();
         if descriptors
             .any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|target| sockets.contains(&target)))
         {
-            let command = fs::read(process.path().join("cmdline")).unwrap_or_default();
-            commands.push(String::from_utf8_lossy(&command).replace('\0', " "));
+            commands.push(process.arguments().join(" "));
         }
     }
     commands

@@ -4,11 +4,12 @@
 //! |---|---|
 //! | copy, until little is left | the old site runs |
 //! | pause Postfix's deliveries, close all ports, copy what has changed, compare | the next run opens the old site again and starts over |
+//! | save the queue of a container, and stop the containers | the same |
+//! | ask the questions again on the real ports, which serve nobody else yet | the same |
 //! | **finish the mirrors** | from here on, the next run only completes the switch |
 //! | open the ports, take over the queue, stop Dovecot | each of these can be repeated |
 
 use std::{
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream},
     thread,
     time::{Duration, Instant},
 };
@@ -17,13 +18,15 @@ use anyhow::{Context as _, anyhow, ensure};
 use serde_json::json;
 
 use crate::{
-    Adoption, Machine, Outcome,
+    Adoption, Containers, Machine, Outcome, SiteOptions,
     dovecot::{Sessions, Statuses, differences},
     mail::{MailCopy, PUBLIC},
     plan::{Plan, Verdict},
+    postfix::import_saved,
     processes::wait_until,
+    rehearsal::{OldAnswers, answers},
     server::Server,
-    settings::reload,
+    settings::{Place, reload},
     site::{Site, Survey},
     system,
     target::Target,
@@ -35,11 +38,15 @@ const MAX_ROUNDS: usize = 5;
 /// How long the server may take to answer on a port.
 const OPENING_TIME: Duration = Duration::from_secs(10);
 
+/// How long containers may take to start Postfix and Dovecot.
+const STARTING_TIME: Duration = Duration::from_secs(180);
+
 /// A switch before its point of no return.
 struct Switch<'s> {
     site: &'s Site,
     adoption: &'s Adoption,
     survey: Survey,
+    answers: &'s OldAnswers,
     copy: MailCopy<'s>,
     /// The folders as they were before their last copy began.
     statuses: Statuses,
@@ -48,12 +55,11 @@ struct Switch<'s> {
 pub(crate) fn run(
     site: &Site,
     adoption: &Adoption,
+    mut survey: Survey,
+    answers: &OldAnswers,
     target: &mut Target<'_>,
     machine: &dyn Machine,
 ) -> anyhow::Result<Outcome> {
-    reopen(site, target, machine)?;
-    let mut survey = site.survey(adoption)?;
-    site.prepare(target, &mut survey)?;
     if has_obstacles(&mut survey.plan, adoption) {
         return Ok(refusal(survey.plan, Vec::new()));
     }
@@ -66,6 +72,7 @@ pub(crate) fn run(
         site,
         adoption,
         survey,
+        answers,
         copy,
         statuses,
     };
@@ -85,36 +92,46 @@ pub(crate) fn run(
     let closed_at = match switch.close_and_compare(target, machine) {
         Ok(Some(closed_at)) => closed_at,
         other => {
-            reopen(site, target, machine)
-                .context("the switch was given up, and the old site could not be opened again")?;
+            let cause = other
+                .as_ref()
+                .err()
+                .map(|error| format!(" ({error:#})"))
+                .unwrap_or_default();
+            reopen(adoption, &site.options, target, machine).with_context(|| {
+                format!("the switch was given up{cause}, and the old site could not be opened again")
+            })?;
             return other.map(|_| switch.refusal()).context("the switch was given up");
         }
     };
 
+    let readers = switch.readers();
     site.report(&mut switch.survey, &switch.copy);
     let mut outcome = Outcome {
         plan: switch.survey.plan,
         is_done: true,
         summary: vec![switch.copy.summary()],
     };
-    open_ports(site, target)?;
+    open_ports(&site.dovecot.source(), target)?;
     outcome.summary.push(format!(
         "the ports were closed for {:.1} s",
         closed_at.elapsed().as_secs_f64()
     ));
 
-    let has_marks =
-        |report: &migration::mirror::MirrorReport| report.shared_folders + report.public_folders > 0;
-    let readers = switch
-        .copy
-        .reports
-        .iter()
-        .filter(|(address, report)| *address != PUBLIC && has_marks(report));
-    let readers = Vec::from_iter(readers.map(|(address, _)| address.clone()));
+    if site.options.containers.is_some() {
+        return finish_containers(adoption, &site.dovecot.source(), target, outcome);
+    }
     finish(site, adoption, target, machine, Some(readers), outcome)
 }
 
 impl Switch<'_> {
+    /// The accounts that have read marks in the folders of others.
+    fn readers(&self) -> Vec<String> {
+        let readers = self.copy.reports.iter().filter(|(address, report)| {
+            *address != PUBLIC && report.shared_folders + report.public_folders > 0
+        });
+        readers.map(|(address, _)| address.clone()).collect()
+    }
+
     /// Copies the accounts that have changed since their last copy began.
     fn catch_up(&mut self) -> anyhow::Result<()> {
         let now = Sessions::new(&self.site.dovecot, &self.survey.users).statuses(self.adoption.parallel)?;
@@ -160,7 +177,13 @@ impl Switch<'_> {
             Sessions::new(&self.site.dovecot, &latest.users).addresses() == sessions.addresses(),
             "a user was added or removed meanwhile; run this command again"
         );
+        self.answers.correct(&mut latest.plan);
         target.journal.make_steps(&target.server, &mut latest.plan)?;
+        // The program behind a closed socket cannot be recognised.
+        latest
+            .plan
+            .items
+            .retain(|item| !(item.name.starts_with("postfix:") && item.name.ends_with("_transport")));
         self.survey.plan.add_obstacles_of(latest.plan);
 
         self.copy_changed(statuses)?;
@@ -174,7 +197,44 @@ impl Switch<'_> {
             different.len(),
             different.first().map_or("", String::as_str)
         );
-        Ok(Some(closed_at))
+
+        if let Some(containers) = &self.site.options.containers {
+            machine.say("stopping the containers");
+            self.stop_containers(containers, target)?;
+        }
+
+        machine.say("asking the questions again, on the real ports");
+        let mut again = Plan::default();
+        self.answers.compare(target, Place::RealPorts, &mut again)?;
+        self.survey.plan.add_obstacles_of(again);
+        Ok((!has_obstacles(&mut self.survey.plan, self.adoption)).then_some(closed_at))
+    }
+
+    /// They hold the ports of the machine until they stop, and afterwards nothing in them can be asked.
+    fn stop_containers(&mut self, containers: &Containers, target: &mut Target<'_>) -> anyhow::Result<()> {
+        let readers = self.readers();
+        Sessions::new(&self.site.dovecot, &self.survey.users).copy(&mut self.copy, &readers)?;
+
+        let queue = self.site.postfix.queue_directory()?;
+        let saved = queue.messages()?;
+        self.site.postfix.save_queue(&self.adoption.data)?;
+        ensure!(
+            self.site.postfix.is_running() && self.site.dovecot.is_closed()?,
+            "a container was restarted meanwhile; stop its watchdog, and run this command again"
+        );
+
+        target.journal.has_stopped_containers = true;
+        target.journal.save()?;
+        containers.stop()?;
+        ensure!(
+            !self.site.postfix.is_running() && !self.site.dovecot.is_running(),
+            "--stop has not stopped Postfix and Dovecot"
+        );
+        ensure!(
+            queue.messages()? == saved,
+            "the queue of Postfix has changed while its container stopped; run this command again"
+        );
+        Ok(())
     }
 
     fn has_mail_obstacles(&self) -> bool {
@@ -211,55 +271,94 @@ fn close(site: &Site) -> anyhow::Result<()> {
 }
 
 /// Lets the old site work again, if a switch has disturbed it and has not reached its point of no return.
-pub(crate) fn reopen(site: &Site, target: &mut Target<'_>, machine: &dyn Machine) -> anyhow::Result<()> {
+pub(crate) fn reopen(
+    adoption: &Adoption,
+    options: &SiteOptions,
+    target: &mut Target<'_>,
+    machine: &dyn Machine,
+) -> anyhow::Result<()> {
     if !target.journal.is_closing {
         return Ok(());
     }
     machine.say("opening the old site again");
+
+    // A run that was killed may have written the file and not told the server. If that has died, it has no ports either.
+    if let Err(error) = target.close_twins().and_then(|()| reload(&target.server)) {
+        machine.say(&format!("{error:#}"));
+    }
+
+    if target.journal.has_stopped_containers {
+        // If both commands are wrong, the containers still run.
+        let started = options
+            .containers
+            .as_ref()
+            .context("its containers were stopped; give --exec again")?
+            .start();
+        let limit = if started.is_ok() {
+            STARTING_TIME
+        } else {
+            Duration::ZERO
+        };
+        let is_up = wait_until(limit, || {
+            thread::sleep(Duration::from_secs(1));
+            Site::find(adoption, options)
+                .is_ok_and(|site| site.postfix.is_running() && site.dovecot.is_running())
+        });
+        if !is_up {
+            started?;
+            anyhow::bail!("--start has not started Postfix and Dovecot");
+        }
+    }
+
+    // A container that has not stopped is still closed.
+    let site = Site::find(adoption, options)?;
     site.dovecot.reopen()?;
     site.postfix.reopen()?;
+    target.journal.has_stopped_containers = false;
     target.journal.is_closing = false;
     target.journal.save()
 }
 
 /// Continues a switch that has passed its point of no return. The machine may have started the old programs again since.
 pub(crate) fn complete(
-    site: &Site,
     adoption: &Adoption,
-    target: &mut Target<'_>,
+    options: &SiteOptions,
+    source: &str,
+    target: &Target<'_>,
     machine: &dyn Machine,
 ) -> anyhow::Result<Outcome> {
+    let outcome = Outcome {
+        plan: Plan::default(),
+        is_done: true,
+        summary: Vec::new(),
+    };
+    if let Some(containers) = &options.containers {
+        ensure!(
+            containers.host("dovecot").is_err(),
+            "the containers run again, and may have new mail; fetch that with --imap and --switch, stop them, and run this command again"
+        );
+        open_ports(source, target)?;
+        return finish_containers(adoption, source, target, outcome);
+    }
+
+    let site = Site::find(adoption, options)?;
     site.postfix.pause()?;
-    close(site)?;
-    open_ports(site, target)?;
-    finish(
-        site,
-        adoption,
-        target,
-        machine,
-        None,
-        Outcome {
-            plan: Plan::default(),
-            is_done: true,
-            summary: Vec::new(),
-        },
-    )
+    close(&site)?;
+    open_ports(source, target)?;
+    finish(&site, adoption, target, machine, None, outcome)
 }
 
-fn open_ports(site: &Site, target: &Target<'_>) -> anyhow::Result<()> {
+fn open_ports(source: &str, target: &Target<'_>) -> anyhow::Result<()> {
     const ADVICE: &str = "the old ports are closed and the new ones not open; mend the cause and run this command again, or take the way back";
     target
         .server
-        .ask("mirror finish", json!({"source": site.dovecot.source()}))
+        .ask("mirror finish", json!({"source": source}))
         .context(ADVICE)?;
 
     let mut file = target.config_file()?;
     file.open_listeners(&target.journal);
     file.save(&target.server).context(ADVICE)?;
 
-    let answers = |address: &SocketAddr| {
-        TcpStream::connect_timeout(&reachable(*address), Duration::from_secs(1)).is_ok()
-    };
     let addresses = file.addresses(&target.journal.listeners);
     // A run that was killed may have written the file and not told the server.
     if !addresses.iter().all(answers) {
@@ -274,12 +373,25 @@ fn open_ports(site: &Site, target: &Target<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn reachable(address: SocketAddr) -> SocketAddr {
-    match address {
-        _ if !address.ip().is_unspecified() => address,
-        SocketAddr::V4(_) => (Ipv4Addr::LOCALHOST, address.port()).into(),
-        SocketAddr::V6(_) => (Ipv6Addr::LOCALHOST, address.port()).into(),
-    }
+fn finish_containers(
+    adoption: &Adoption,
+    source: &str,
+    target: &Target<'_>,
+    mut outcome: Outcome,
+) -> anyhow::Result<Outcome> {
+    let taken = import_saved(&target.server, &mut outcome.plan)?;
+    outcome.plan.changed(
+        "service:containers",
+        "they are stopped; remove them, as with docker compose down, or a restart of the machine may give them the ports again. Their queue still has its messages",
+    );
+
+    outcome
+        .summary
+        .push(format!("took over {taken} messages from the queue of Postfix"));
+    outcome.summary.push(target.server.train_filters(source)?);
+    outcome.summary.push("Angarium has the ports".to_owned());
+    outcome.is_done = !has_obstacles(&mut outcome.plan, adoption);
+    Ok(outcome)
 }
 
 /// What needs no closed ports. `readers` are the accounts that get a last look; all, if that is not known.

@@ -21,7 +21,7 @@ pub(crate) fn disable(plan: &mut Plan, service: &str, is_of_system: bool) {
         return;
     }
     match program::text(program::command("systemctl", ["disable", "--now", service])) {
-        Ok(_) => plan.kept(name, "it is stopped and disabled"),
+        Ok(_) => plan.changed(name, "it is stopped and disabled"),
         Err(why) => plan.impossible(name, format!("{why:#}; disable it by hand")),
     };
 }

@@ -10,7 +10,7 @@ use crate::{
     journal::Journal,
     plan::{Plan, Verdict},
     server::Server,
-    settings::ConfigFile,
+    settings::{ConfigFile, Place, Twin},
 };
 
 pub(crate) struct Target<'m> {
@@ -19,6 +19,8 @@ pub(crate) struct Target<'m> {
     /// `None` in a rehearsal, and for a server without a configuration file.
     config: Option<PathBuf>,
     machine: &'m dyn Machine,
+    /// Those of a throw-away server, which has them from its start.
+    twins: Vec<Twin>,
     /// In this order, so that the server ends before its files go.
     rehearsal: Option<(Rehearsal, TempDir)>,
 }
@@ -31,6 +33,7 @@ impl<'m> Target<'m> {
             journal: Journal::open(&adoption.data)?,
             config: adoption.config.clone(),
             machine,
+            twins: Vec::new(),
             rehearsal: None,
         })
     }
@@ -50,17 +53,20 @@ impl<'m> Target<'m> {
             .clone()
             .unwrap_or_else(|| directory.path().join("angarium.toml"));
         let mut file = ConfigFile::open(&path, machine)?;
-        file.take(plan, &mut Journal::default());
+        let mut journal = Journal::default();
+        file.take(plan, &mut journal);
+        let twins = file.add_twins(&journal, Place::Beside)?;
 
         let data = directory.path().join("data");
         let running = machine
-            .rehearse(file.for_rehearsal(&data)?)
+            .rehearse(file.for_rehearsal(directory.path())?)
             .context("cannot start a server to try the plan on")?;
         Ok(Self {
             server: Server::at(&data),
             journal: Journal::default(),
             config: None,
             machine,
+            twins,
             rehearsal: Some((running, directory)),
         })
     }
@@ -72,6 +78,31 @@ impl<'m> Target<'m> {
                 .context("the server needs a configuration file; give --config FILE")?,
             self.machine,
         )
+    }
+
+    /// Opens twins of the adopted listeners for the time of a call.
+    pub(crate) fn with_twins(
+        &self,
+        place: Place,
+        ask: impl FnOnce(&[Twin]) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        if self.config.is_none() {
+            return ask(&self.twins);
+        }
+
+        let mut file = self.config_file()?;
+        let twins = file.add_twins(&self.journal, place)?;
+        file.save(&self.server)
+            .context("the old ports cannot be opened here")?;
+        let asked = ask(&twins);
+        self.close_twins()?;
+        asked
+    }
+
+    pub(crate) fn close_twins(&self) -> anyhow::Result<()> {
+        let mut file = self.config_file()?;
+        file.remove_twins();
+        file.save(&self.server)
     }
 
     /// Gives the server the settings and the steps of a plan. It is started if need be.

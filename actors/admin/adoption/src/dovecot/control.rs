@@ -21,12 +21,13 @@ impl Dovecot {
     }
 
     fn master(&self) -> Option<Process> {
-        Process::of_pid_file(&Path::new(self.get("base_dir")).join("master.pid"), "dovecot")
+        self.host
+            .process_of_file(&Path::new(self.get("base_dir")).join("master.pid"), "dovecot")
     }
 
     /// Whether it is the one that the system starts.
     pub(crate) fn is_of_system(&self) -> bool {
-        self.file == Path::new(crate::USUAL_DOVECOT)
+        !self.host.is_container() && self.file == Path::new(crate::USUAL_DOVECOT)
     }
 
     /// The services through which mail can change.
@@ -50,13 +51,11 @@ impl Dovecot {
 
         let rows = self.rows(&["process", "status"])?;
         let open = rows.iter().filter(|row| services.contains(&field(row, "name")));
-        processes::end_all(
-            &Vec::from_iter(open.filter_map(|row| Process::new(field(row, "pid").parse().ok()?))),
-            GRACE,
-        )
+        let pids = Vec::from_iter(open.filter_map(|row| field(row, "pid").parse().ok()));
+        processes::end_all(&self.host.processes(&pids), GRACE)
     }
 
-    fn is_closed(&self) -> anyhow::Result<bool> {
+    pub(crate) fn is_closed(&self) -> anyhow::Result<bool> {
         let services = self.mail_services();
         let rows = self.rows(&["service", "status"])?;
 

@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail, ensure};
 
-use super::{
-    Dovecot, User,
-    configuration::unquoted,
-    passwords::{read, with_scheme},
+use super::{Dovecot, User, configuration::unquoted, passwords::with_scheme};
+use crate::{
+    database::{Answers, Database, identifiers, is_database},
+    postfix::OUTSIDER,
 };
-use crate::database::{Answers, Database, identifiers, is_database};
 
 /// Fields that restrict a login.
-const RESTRICTIONS: [&str; 6] = [
+pub(super) const RESTRICTIONS: [&str; 6] = [
     "nologin",
     "fail",
     "allow_nets",
@@ -46,14 +45,23 @@ pub(super) struct PasswordDatabase {
 impl Dovecot {
     /// `section` is a path such as `passdb/0`.
     pub(super) fn password_database(&self, section: &str) -> anyhow::Result<PasswordDatabase> {
+        // A script has no connection, so --password-query uses that of the users.
+        let mut section = section.to_owned();
+        if !matches!(self.get(&format!("{section}/driver")), "sql" | "ldap") {
+            let mut databases = self.sections("userdb").map(|name| format!("userdb/{name}"));
+            section = databases
+                .find(|section| self.get(&format!("{section}/driver")) == "sql")
+                .context("Dovecot has no SQL database for --password-query")?;
+        }
+
         let file = if self.is_2_4 {
             Settings::new()
         } else {
-            settings_file(&read(self.get(&format!("{section}/args")))?)
+            settings_file(&self.host.text(self.get(&format!("{section}/args")))?)
         };
         let source = Source {
             dovecot: self,
-            section,
+            section: &section,
             file,
         };
         if self.get(&format!("{section}/driver")) == "ldap" {
@@ -94,21 +102,40 @@ impl Source<'_> {
             self.sql_connection(&kind)
         };
 
-        let query = self
-            .get("password_query", "passdb_sql_query")
+        let given = self
+            .dovecot
+            .options
+            .password_query
+            .as_ref()
+            .map(|query| query.replace(['\r', '\n'], " "));
+        let query = given
+            .unwrap_or_else(|| self.get("password_query", "passdb_sql_query"))
             .trim_end_matches([';', ' '])
             .to_owned();
-        let selected = Vec::from_iter(identifiers(&query).into_iter().take_while(|word| word != "where"));
-        let fields = RESTRICTIONS
-            .into_iter()
-            .filter(|field| selected.iter().any(|word| word == field))
-            .chain(["password"]);
-        Ok(PasswordDatabase {
-            database: Database { kind, settings },
-            sources: fields.map(|field| (field.to_owned(), field.to_owned())).collect(),
+        let mut database = PasswordDatabase {
+            database: Database {
+                host: self.dovecot.database_host.clone(),
+                kind,
+                settings,
+            },
+            sources: Settings::from([("password".to_owned(), "password".to_owned())]),
             query,
             scheme: self.scheme("MD5"),
-        })
+        };
+
+        // Only the database knows which columns a query has, as with `SELECT *`.
+        let query = for_postfix(&database.query, "imap")?;
+        for field in RESTRICTIONS {
+            let may_have = query.contains('*') || identifiers(&query).iter().any(|word| word == field);
+            if may_have && database.select(&query, field, &[OUTSIDER]).is_ok() {
+                database.sources.insert(field.to_owned(), field.to_owned());
+            }
+        }
+        ensure!(
+            database.select(&query, "password", &[OUTSIDER])?.is_empty(),
+            "the query finds a password for a user that does not exist"
+        );
+        Ok(database)
     }
 
     fn sql_connection(&self, kind: &str) -> Settings {
@@ -193,6 +220,7 @@ impl Source<'_> {
         ensure!(!query.is_empty(), "it has no filter");
         Ok(PasswordDatabase {
             database: Database {
+                host: self.dovecot.database_host.clone(),
                 kind: "ldap".to_owned(),
                 settings,
             },

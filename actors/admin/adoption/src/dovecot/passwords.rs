@@ -2,17 +2,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     ops::Range,
     time::SystemTime,
 };
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 
-use super::{Dovecot, User};
+use super::{Admission, Dovecot, User, password_database::RESTRICTIONS};
 use crate::{
+    host::Host,
     plan::{Plan, Verdict},
-    program,
     step::Password,
 };
 
@@ -31,10 +30,6 @@ const PLAIN_PAM_MODULES: [&str; 7] = [
     "pam_faildelay.so",
 ];
 
-/// The exit code of `doveadm` for a user that does not exist.
-const NO_USER: i32 = 67;
-const THREADS: usize = 4;
-
 /// What the password databases say. All logins are in lower case.
 #[derive(Default)]
 pub(super) struct Passwords {
@@ -44,6 +39,7 @@ pub(super) struct Passwords {
     /// The addresses that SQL or LDAP has, active or not.
     pub(super) stored: BTreeSet<String>,
     pub(super) denied: BTreeSet<String>,
+    pub(super) masters: BTreeSet<String>,
     /// Whether a query was run, and whether a database could not be read. Without the latter, a login that is not known is barred.
     pub(super) has_query: bool,
     pub(super) is_incomplete: bool,
@@ -64,6 +60,11 @@ impl Dovecot {
             let section = format!("passdb/{database}");
             let driver = self.get(&format!("{section}/driver"));
             if self.inherited(&section, "passdb_master") == "yes" {
+                if let Some((path, scheme)) = self.password_file_of(&section) {
+                    passwords
+                        .masters
+                        .extend(password_file(&self.host.text(path).unwrap_or_default(), scheme).into_keys());
+                }
                 plan.changed(
                     name,
                     "there are no master users; mailbox share gives somebody the mail of an account",
@@ -71,12 +72,13 @@ impl Dovecot {
                 continue;
             }
 
+            self.plan_conditions(plan, &name, &section);
             let file = self.password_file_of(&section);
             if self.inherited(&section, "passdb_deny") == "yes" {
                 match file {
                     Some((path, scheme)) => passwords
                         .denied
-                        .extend(password_file(&read(path)?, scheme).into_keys()),
+                        .extend(password_file(&self.host.text(path)?, scheme).into_keys()),
                     None => {
                         plan.impossible(
                             name,
@@ -85,13 +87,21 @@ impl Dovecot {
                     }
                 }
             } else if let Some((path, scheme)) = file {
-                passwords.known.extend(password_file(&read(path)?, scheme));
+                passwords
+                    .known
+                    .extend(password_file(&self.host.text(path)?, scheme));
                 plan.kept(name, format!("the password hashes of {path}"));
             } else if matches!(driver, "pam" | "passwd" | "shadow") {
                 self.read_system_passwords(plan, name, &section, &mut passwords)?;
             } else if let Err(error) = self.query_passwords(&section, logins, &mut passwords) {
                 passwords.is_incomplete = true;
-                self.plan_unread(plan, name, &error, logins, has_file, &mut passwords);
+                if has_file {
+                    self.plan_exported(plan, name, logins, &mut passwords)?;
+                } else {
+                    plan.impossible(name, format!("{error:#}; give --password-query SQL, or export the logins and hashes as CSV for --logins FILE"));
+                }
+            } else if !matches!(driver, "sql" | "ldap") {
+                plan.impossible(format!("passdb:{driver}"), format!("--password-query replaces {driver}, so any other rules of that are lost, such as app passwords; see account app-password add"));
             } else {
                 plan.changed(
                     name,
@@ -100,6 +110,34 @@ impl Dovecot {
             }
         }
         Ok(passwords)
+    }
+
+    /// Settings of a password database that refuse users whom it has.
+    fn plan_conditions(&self, plan: &mut Plan, name: &str, section: &str) {
+        let mut conditions = Vec::new();
+        for field in RESTRICTIONS {
+            let lists =
+                ["default_fields", "override_fields"].map(|list| self.get(&format!("{section}/{list}")));
+            let of_2_4 = self.get(&format!("{section}/fields_{field}"));
+            if lists.iter().any(|list| list.contains(field))
+                || !of_2_4.is_empty() && !of_2_4.contains("%{ldap:")
+            {
+                conditions.push(field);
+            }
+        }
+        if !self.get(&format!("{section}/username_filter")).is_empty() {
+            conditions.push("username_filter");
+        }
+        if !matches!(self.get(&format!("{section}/result_success")), "" | "return-ok") {
+            conditions.push("result_success");
+        }
+
+        for condition in conditions {
+            plan.impossible(
+                format!("{name}/{condition}"),
+                "it no longer restricts logins; use account suspend, or allow_from of a listener",
+            );
+        }
     }
 
     /// The path and the usual scheme, if it is one file for all users.
@@ -127,7 +165,7 @@ impl Dovecot {
         section: &str,
         passwords: &mut Passwords,
     ) -> anyhow::Result<()> {
-        for (login, user) in system_users(&read("/etc/passwd")?, &read("/etc/shadow")?) {
+        for (login, user) in system_users(&self.host.text("/etc/passwd")?, &self.host.text("/etc/shadow")?) {
             // Dovecot asks the next database when a service cannot log in.
             if !user.is_service || !passwords.known.contains_key(&login) {
                 passwords.known.insert(login, user);
@@ -146,7 +184,7 @@ impl Dovecot {
             let service = named
                 .or(self.sections(&format!("{section}/service_name")).next())
                 .unwrap_or("dovecot");
-            for module in other_pam_modules(&service.replace("%s", "imap")) {
+            for module in other_pam_modules(&self.host, &service.replace("%s", "imap")) {
                 plan.amend(
                     item,
                     Verdict::NotPossible,
@@ -164,7 +202,10 @@ impl Dovecot {
         passwords: &mut Passwords,
     ) -> anyhow::Result<()> {
         let driver = self.get(&format!("{section}/driver"));
-        ensure!(matches!(driver, "sql" | "ldap"), "{driver} cannot be listed");
+        ensure!(
+            matches!(driver, "sql" | "ldap") || self.options.password_query.is_some(),
+            "{driver} cannot be listed"
+        );
         let database = self.password_database(section)?;
         let stored = database.stored_names()?;
 
@@ -196,62 +237,38 @@ impl Dovecot {
 
     /// For a passdb that cannot be read, the hashes come from `--logins`. That export also has disabled users, so
     /// `doveadm auth lookup` is asked whether each may log in.
-    fn plan_unread(
+    fn plan_exported(
         &self,
         plan: &mut Plan,
         name: String,
-        error: &anyhow::Error,
         logins: &BTreeSet<String>,
-        has_file: bool,
         passwords: &mut Passwords,
-    ) {
-        if !has_file {
-            plan.impossible(
-                name,
-                format!("{error:#}; export the logins and hashes as CSV, and give --logins FILE"),
-            );
-            return;
-        }
-
+    ) -> anyhow::Result<()> {
         let item = plan.changed(
             name,
             "the passwords come from --logins; a later change in the old database is not seen",
         );
-        let logins = Vec::from_iter(logins);
-        let service = if self.is_2_4 {
-            "protocol=imap"
-        } else {
-            "service=imap"
-        };
-        let outputs = program::in_parallel(&logins, THREADS, |login| {
-            program::attempt(
-                self.command("doveadm", &["auth", "lookup", "-x", service, "--", login]),
-                b"",
-            )
-        });
+        let admissions = self.admissions(&Vec::from_iter(logins.iter().map(String::as_str)))?;
 
-        // A passdb that needs the password for a lookup calls every user unknown. That must not suspend them all.
-        let can_tell = outputs.iter().flatten().any(|output| output.status.success());
-        for (login, output) in logins.into_iter().zip(outputs) {
-            match output {
-                Ok(output)
-                    if output.status.success()
-                        && !String::from_utf8_lossy(&output.stdout).contains("  nologin") => {}
-                Ok(output) if can_tell && matches!(output.status.code(), Some(0 | NO_USER)) => {
+        for login in logins {
+            match admissions.get(login) {
+                Some(Admission::Allowed) => {}
+                Some(Admission::Barred) => {
                     passwords.denied.insert(login.clone());
                 }
-                _ => plan.amend(
+                None => plan.amend(
                     item,
                     Verdict::NotPossible,
                     "Dovecot cannot tell who may log in; use account suspend for those who may not",
                 ),
             }
         }
+        Ok(())
     }
 }
 
 /// The modules that decide about logins to a service of PAM, besides the plain ones.
-fn other_pam_modules(service: &str) -> BTreeSet<String> {
+fn other_pam_modules(host: &Host, service: &str) -> BTreeSet<String> {
     let mut modules = BTreeSet::new();
     let mut seen = BTreeSet::new();
     let mut files = vec![service.to_owned()];
@@ -259,7 +276,11 @@ fn other_pam_modules(service: &str) -> BTreeSet<String> {
         if !seen.insert(file.clone()) {
             continue;
         }
-        for line in read(&format!("/etc/pam.d/{file}")).unwrap_or_default().lines() {
+        for line in host
+            .text(format!("/etc/pam.d/{file}"))
+            .unwrap_or_default()
+            .lines()
+        {
             match Vec::from_iter(line.split_whitespace())[..] {
                 ["@include", other] | [_, "include" | "substack", other] => files.push(other.to_owned()),
                 ["auth" | "account", ref words @ ..] => {
@@ -303,11 +324,6 @@ pub(super) fn with_scheme(hash: &str, scheme: &str) -> Password {
         scheme
     };
     Password::Hash(format!("{{{scheme}}}{hash}"))
-}
-
-pub(super) fn read(file: &str) -> anyhow::Result<String> {
-    let content = fs::read(file).with_context(|| format!("cannot read {file}"))?;
-    Ok(String::from_utf8_lossy(&content).into_owned())
 }
 
 /// Whether it is a mark such as `!`, which no password matches.

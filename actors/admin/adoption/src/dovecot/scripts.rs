@@ -2,20 +2,26 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
+use anyhow::Context as _;
 use migration::mirror::MirrorReport;
 
-use super::{Dovecot, User, error_of, field};
+use super::{Dovecot, User, error_of, field, parse_rows};
 use crate::{
+    host::Host,
     plan::{ItemId, Plan, Verdict},
+    program,
     step::Step,
 };
 
 /// No plugin is needed to read a script, and that for quotas would write a file.
 const WITHOUT_PLUGINS: [&str; 2] = ["-o", "mail_plugins="];
+
+/// The exit code of `doveadm` for a key that a dictionary lacks.
+const NOT_FOUND: i32 = 68;
+const THREADS: usize = 4;
 
 /// An active script, with the folders that must exist for it.
 pub(crate) struct OwnScript {
@@ -27,7 +33,7 @@ pub(crate) struct OwnScript {
 impl Dovecot {
     /// Each script is compiled when its step is made.
     pub(crate) fn plan_scripts(&self, plan: &mut Plan, users: &[User]) -> anyhow::Result<Vec<OwnScript>> {
-        self.plan_global_scripts(plan);
+        self.plan_global_scripts(plan, users);
         if self.get("managesieve_sieve_capability").is_empty()
             && !self.values.keys().any(|path| path.starts_with("plugin/sieve"))
         {
@@ -67,7 +73,7 @@ impl Dovecot {
                 .or_default()
                 .push((field(row, "script"), field(row, "active") == "ACTIVE"));
         }
-        let default = scripts_at(self.get("plugin/sieve_default"))
+        let default = scripts_at(&self.host, self.get("plugin/sieve_default"))
             .ok()
             .and_then(|mut found| found.pop());
         let mut active = Vec::new();
@@ -211,7 +217,87 @@ impl Dovecot {
         }
     }
 
-    fn plan_global_scripts(&self, plan: &mut Plan) {
+    /// `lmtp_save_to_detail_mailbox`: the tag of an address chooses the folder, unless a script has chosen one.
+    pub(super) fn plan_tag_folders(&self, plan: &mut Plan) {
+        let creates = self
+            .written
+            .iter()
+            .any(|written| written.name == "lda_mailbox_autocreate" && written.value == "yes");
+        let action = if creates {
+            r#"fileinto :create "${0}";"#
+        } else {
+            r#"if mailboxexists "${0}" { fileinto "${0}"; }"#
+        };
+        let script = [
+            r#"require ["envelope", "fileinto", "mailbox", "subaddress", "variables"];"#,
+            r#"if envelope :detail :matches "to" "?*" {"#,
+            &format!("    {action}"),
+            "}\n",
+        ]
+        .join("\n");
+
+        let item = plan.kept(
+            "dovecot:lmtp_save_to_detail_mailbox",
+            "the global script tag-folders",
+        );
+        plan.step(
+            item,
+            Step::GlobalScript {
+                name: "tag-folders".to_owned(),
+                stage: "after",
+                script,
+            },
+        );
+    }
+
+    /// Scripts that a database has for each user, and that run before or after the user's own. They are stored, but do not run.
+    fn plan_dictionary(&self, plan: &mut Plan, users: &[User], setting: &str, location: &str) {
+        let dictionary = location.split(';').next().unwrap_or_default();
+        let name = location
+            .split(';')
+            .find_map(|option| option.strip_prefix("name="))
+            .unwrap_or("default");
+        let scripts = program::in_parallel(users, THREADS, |user| {
+            match self.dictionary_value(user, dictionary, &format!("priv/sieve/name/{name}"))? {
+                Some(id) => self.dictionary_value(user, dictionary, &format!("priv/sieve/data/{id}")),
+                None => Ok(None),
+            }
+        });
+
+        for (user, script) in users.iter().zip(scripts) {
+            let detail = match script {
+                Ok(None) => continue,
+                Ok(Some(script)) => {
+                    self.plan_script(plan, user, setting, Some(&script), false);
+                    format!(
+                        "that of {} is stored as {setting}, but no longer runs; let the active script include it",
+                        user.login
+                    )
+                }
+                Err(error) => format!("{error:#}; add its scripts with sieve put"),
+            };
+            plan.impossible(format!("sieve:{setting}"), detail);
+        }
+    }
+
+    fn dictionary_value(&self, user: &User, dictionary: &str, key: &str) -> anyhow::Result<Option<String>> {
+        let output = program::ask(
+            self.command(
+                "doveadm",
+                &["-f", "json", "dict", "get", "-u", &user.login, dictionary, key],
+            ),
+            Vec::new(),
+        )?;
+        if output.status.code() == Some(NOT_FOUND) {
+            return Ok(None);
+        }
+        let value = parse_rows(&output.stdout).and_then(|mut rows| rows.pop()?.remove("value"));
+        value
+            .map(Some)
+            .with_context(|| program::complaint(&output.stderr))
+    }
+
+    fn plan_global_scripts(&self, plan: &mut Plan, users: &[User]) {
         let stages = [
             ("sieve_before", "before"),
             ("sieve_after", "after"),
@@ -227,7 +313,12 @@ impl Dovecot {
                 .take_while(|(location, _)| !location.is_empty());
 
             for (number, (location, setting)) in (1..).zip(locations) {
-                let scripts = match scripts_at(location) {
+                if let Some(location) = location.strip_prefix("dict:").filter(|_| stage != "included") {
+                    self.plan_dictionary(plan, users, &setting, location);
+                    continue;
+                }
+
+                let scripts = match scripts_at(&self.host, location) {
                     Ok(scripts) => scripts,
                     Err(why) => {
                         plan.impossible(
@@ -262,7 +353,7 @@ impl Dovecot {
 }
 
 /// The names and texts of the scripts at a location, which is a file or a directory.
-fn scripts_at(location: &str) -> Result<Vec<(String, String)>, String> {
+fn scripts_at(host: &Host, location: &str) -> Result<Vec<(String, String)>, String> {
     let path = location
         .strip_prefix("file:")
         .unwrap_or(location)
@@ -273,19 +364,20 @@ fn scripts_at(location: &str) -> Result<Vec<(String, String)>, String> {
         return Err(format!("{location} is not one file or directory for all users"));
     }
 
-    let mut files: Vec<PathBuf> = match fs::read_dir(path) {
+    let mut files: Vec<PathBuf> = match host.list(path) {
         Ok(entries) => entries
-            .flatten()
-            .map(|entry| entry.path())
+            .into_iter()
             .filter(|file| file.extension().is_some_and(|it| it == "sieve"))
             .collect(),
         // Dovecot skips a script that does not exist.
-        Err(_) => Vec::from_iter(Path::new(path).exists().then(|| path.into())),
+        Err(_) => Vec::from_iter(host.exists(path).then(|| path.into())),
     };
     files.sort();
 
     let read = |file: &PathBuf| {
-        let content = fs::read(file).map_err(|why| format!("cannot read {}: {why}", file.display()))?;
+        let content = host
+            .read(file)
+            .map_err(|why| format!("cannot read {}: {why}", file.display()))?;
         let name = file
             .file_stem()
             .unwrap_or_default()

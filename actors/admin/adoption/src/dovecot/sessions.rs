@@ -1,7 +1,7 @@
 //! Reads the mail. Dovecot's `imap` and `pop3` speak their protocols on a pipe, as any user and without a password, so every format
 //! that Dovecot knows can be read, also that of a locked account.
 
-use std::{collections::BTreeMap, path::Path, process::Command};
+use std::{collections::BTreeMap, process::Command};
 
 use anyhow::Context as _;
 use migration::mirror::{MirrorReport, SourceFacts};
@@ -247,14 +247,11 @@ impl<'d> Sessions<'d> {
     }
 
     fn session(&self, protocol: &str, user: &User, options: &[&str]) -> Command {
-        let mut command = Command::new(Path::new(self.dovecot.get("libexec_dir")).join(protocol));
-        command
-            .arg("-c")
-            .arg(&self.dovecot.file)
-            .args(options)
-            .args(["-u", &user.login]);
-        // The program takes these for those of a client.
-        command.env_remove("USER").env_remove("HOME");
+        let mut command = self.dovecot.command(
+            &format!("{}/{protocol}", self.dovecot.get("libexec_dir")),
+            options,
+        );
+        command.args(["-u", &user.login]);
         command
     }
 

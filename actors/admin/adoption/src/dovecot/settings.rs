@@ -2,10 +2,10 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
-use anyhow::Context as _;
-
 use super::{Dovecot, configuration::Written};
 use crate::{
+    containers::UNPUBLISHED,
+    host::Host,
     known::{Known, plan_known},
     plan::{Plan, Verdict::*},
     settings::{Listener, SettingValue},
@@ -49,7 +49,7 @@ const SETTINGS: &[Known] = &[
         "the limit of each account",
     ),
     (
-        "acl acl_anyone acl_shared_dict acl_driver",
+        "acl acl_anyone acl_shared_dict acl_driver acl_user master_user",
         Kept,
         "the rights in each folder",
     ),
@@ -70,7 +70,7 @@ const SETTINGS: &[Known] = &[
         "one quota for all folders of an account, with warnings at 80 and 95 %",
     ),
     (
-        "sieve_pipe* sieve_execute* sieve_filter* imapsieve_* sieve_plugins",
+        "sieve_pipe* sieve_execute* sieve_filter* imapsieve_* sieve_plugins antispam_*",
         Changed,
         "scripts run no programs; the spam filter learns from moves by itself",
     ),
@@ -81,9 +81,9 @@ const SETTINGS: &[Known] = &[
         "a script creates a folder only with fileinto :create",
     ),
     (
-        "lmtp_save_to_detail_mailbox",
-        NotPossible,
-        "a tag does not choose a folder; a global script with subaddress can do that",
+        "mailbox_alias_*",
+        Changed,
+        "a folder has one name; one that had two becomes two folders",
     ),
     (
         "ssl_* verbose_ssl",
@@ -124,7 +124,7 @@ const SETTINGS: &[Known] = &[
         "base_dir state_dir instance_name first_valid_* last_valid_* mail_uid mail_gid mail_privileged_group mail_access_groups default_*_user \
          default_*_group mail_fsync mail_nfs_* mmap_disable lock_method mailbox_list_index* mail_prefetch_count mail_cache_* auth_socket_path \
          stats_* doveadm_* default_vsz_limit default_process_limit default_client_limit default_login_user default_internal_user \
-         default_internal_group dovecot_* verbose_proctitle last_login_* sql_driver sqlite_* mysql_* pgsql_* ldap_* passdb_* userdb_* auth_allow_weak_schemes",
+         default_internal_group dovecot_* verbose_proctitle listescape_char replication_* last_login_* sql_driver sqlite_* mysql_* pgsql_* ldap_* passdb_* userdb_* auth_allow_weak_schemes",
         Changed,
         "not needed: it is about Dovecot's own processes and files",
     ),
@@ -151,6 +151,11 @@ const PLUGINS: &[Known] = &[
         Changed,
         "the copy is decrypted; encryption enable encrypts the store",
     ),
+    (
+        "mailbox_alias",
+        Changed,
+        "a folder has one name; one that had two becomes two folders",
+    ),
     ("virtual", Changed, "virtual folders are not copied"),
     ("replication", NotPossible, "use a cluster: see cluster init"),
 ];
@@ -162,6 +167,7 @@ impl Dovecot {
         if self.get("ssl") != "no" {
             plan_certificate(
                 plan,
+                &self.host,
                 "certificate:dovecot".to_owned(),
                 &["tls"],
                 self.get("ssl_cert"),
@@ -205,6 +211,7 @@ impl Dovecot {
                     );
                     plan_certificate(
                         plan,
+                        &self.host,
                         format!("certificate:{section}"),
                         &["certificates", &table],
                         value,
@@ -213,12 +220,12 @@ impl Dovecot {
                 }
                 (_, "mail_plugins") => {
                     let list = match value.strip_prefix('<') {
-                        Some(file) => std::fs::read_to_string(file.trim())
-                            .with_context(|| format!("cannot read {file}"))?,
+                        Some(file) => self.host.text(file.trim())?,
                         None => value.clone(),
                     };
                     plugins.extend(list.replace(',', " ").split_whitespace().map(str::to_owned));
                 }
+                (_, "lmtp_save_to_detail_mailbox") if value == "yes" => self.plan_tag_folders(plan),
                 (_, "auth_mechanisms") => self.plan_mechanisms(plan),
                 _ => plan_known(plan, format!("dovecot:{name}"), name, SETTINGS),
             }
@@ -226,6 +233,10 @@ impl Dovecot {
 
         plugins.sort_unstable();
         plugins.dedup();
+        if self.get("plugin/mail_replica").is_empty() {
+            // Without a replica it does nothing. A replica of one user has its own item.
+            plugins.retain(|plugin| plugin != "replication");
+        }
         for plugin in plugins {
             plan_known(plan, format!("plugin:{plugin}"), &plugin, PLUGINS);
         }
@@ -271,9 +282,18 @@ impl Dovecot {
                     get("address")
                 };
 
+                let addresses = match &self.options.containers {
+                    Some(containers) => containers.published(port),
+                    None => addresses(hosts, port),
+                };
+                if addresses.is_empty() && self.host.is_container() {
+                    plan.changed(format!("port:{port}"), UNPUBLISHED);
+                    continue;
+                }
+
                 let listener = Listener {
                     protocol,
-                    addresses: addresses(hosts, port),
+                    addresses,
                     tls,
                     plaintext_auth,
                     scanners: Vec::new(),
@@ -400,7 +420,14 @@ impl Dovecot {
 }
 
 /// Adds a certificate to a table of the configuration. Dovecot writes `<` before the path of a file.
-pub(crate) fn plan_certificate(plan: &mut Plan, name: String, table: &[&str], certificate: &str, key: &str) {
+pub(crate) fn plan_certificate(
+    plan: &mut Plan,
+    host: &Host,
+    name: String,
+    table: &[&str],
+    certificate: &str,
+    key: &str,
+) {
     let certificate = certificate.trim_start_matches('<');
     let key = if key.is_empty() {
         certificate
@@ -412,7 +439,7 @@ pub(crate) fn plan_certificate(plan: &mut Plan, name: String, table: &[&str], ce
         plan.set(
             item,
             &[table, &[setting]].concat(),
-            SettingValue::File(file.into()),
+            SettingValue::File(host.clone(), file.into()),
         );
     }
 }

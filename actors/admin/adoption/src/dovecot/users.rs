@@ -52,6 +52,24 @@ pub(crate) struct User {
     pub(super) fields: BTreeMap<String, String>,
 }
 
+impl User {
+    /// Whether its account is to be suspended.
+    pub(crate) fn is_locked(&self) -> bool {
+        self.is_barred
+            || self
+                .login_fields
+                .iter()
+                .any(|field| matches!(field.split('=').next(), Some("nologin" | "fail")))
+    }
+
+    /// Whether it has a hash that a password can match.
+    pub(crate) fn has_password(&self) -> bool {
+        self.password
+            .as_ref()
+            .is_some_and(|password| !is_disabled(password))
+    }
+}
+
 impl Dovecot {
     /// Adds the users to a plan and returns them. `domain` is that of logins without one.
     pub(crate) fn plan_users(
@@ -65,6 +83,20 @@ impl Dovecot {
             "Dovecot is not running; it reads the mail for this command, so start it"
         );
         let listed = program::text(self.command("doveadm", &["user", "*"])).unwrap_or_default();
+
+        // A file without the column `login` means Dovecot's short names, too.
+        let names = BTreeSet::from_iter(listed.lines());
+        let mut given = given.to_vec();
+        for row in given.iter_mut().filter(|row| !names.contains(row.login.as_str())) {
+            if let Some(short) = row
+                .login
+                .strip_suffix(&format!("@{domain}"))
+                .filter(|short| names.contains(short))
+            {
+                row.login = short.to_owned();
+            }
+        }
+
         let named = BTreeSet::from_iter(
             listed
                 .lines()
@@ -79,7 +111,7 @@ impl Dovecot {
                 .extend(named.iter().filter(|login| !known.contains_key(*login)).cloned());
         }
 
-        for row in given {
+        for row in &given {
             let user = known.entry(row.login.to_lowercase()).or_default();
             user.is_service = false;
             user.address.clone_from(&row.address);
@@ -119,11 +151,11 @@ impl Dovecot {
         }
         for login in others {
             if passwords.queried.contains(&login) {
-                plan.impossible(format!("user:{login}"), "it can log in, but Dovecot does not list it; correct iterate_query, or let an alias log in as its account");
+                plan.impossible("logins:unlisted", format!("{login} could log in, and gets no account. If it is an alias, its user must log in with the account's address; else correct iterate_query"));
             } else {
                 plan.changed(
                     format!("user:{login}"),
-                    "Dovecot does not list it, so it gets no account; any mail of it stays on the old disk",
+                    "Dovecot does not list it, so it gets no account. If it is no alias, but a closed user, its mail stays on the old disk",
                 );
             }
         }
@@ -131,8 +163,9 @@ impl Dovecot {
         for part in users.chunks_mut(LOOKED_UP_AT_ONCE) {
             self.look_up(part)?;
         }
+        self.leave_out_duplicates(plan, &mut users, &passwords.masters);
         for user in &users {
-            self.plan_user(plan, user);
+            self.plan_user(plan, user, domain);
         }
         Ok(users)
     }
@@ -222,17 +255,13 @@ impl Dovecot {
             .to_owned()
     }
 
-    fn plan_user(&self, plan: &mut Plan, user: &User) {
+    fn plan_user(&self, plan: &mut Plan, user: &User, domain: &str) {
         let address = user.address.clone();
-        let is_locked = user.is_barred
-            || user
-                .login_fields
-                .iter()
-                .any(|field| matches!(field.split('=').next(), Some("nologin" | "fail")));
+        let is_locked = user.is_locked();
         let detail = match &user.password {
             _ if is_locked => "an account that is suspended, as it could not log in",
             Some(password) if is_disabled(password) => "an account without a password",
-            _ => "an account with its password",
+            _ => "an account that may log in; its password hash is copied",
         };
         let item = plan.kept(format!("user:{}", user.login), detail);
 
@@ -279,7 +308,8 @@ impl Dovecot {
                 "Dovecot's user database does not have it",
             );
         }
-        if user.login.contains('@') && user.login.to_lowercase() != address {
+        let login = user.login.to_lowercase();
+        if login != address && format!("{login}@{domain}") != address {
             plan.amend(item, Verdict::Changed, &format!("it logs in as {address} now"));
         }
 

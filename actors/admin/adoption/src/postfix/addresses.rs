@@ -6,7 +6,7 @@ use super::{
     Postfix, Site, domain_of,
     homes::Home,
     is_localhost, local_of,
-    maps::{MapEntry, logical_lines, read_text, words},
+    maps::{MapEntry, logical_lines, words},
     pattern::pattern,
 };
 use crate::{
@@ -45,12 +45,27 @@ impl Postfix {
                 aliases.entry(account.clone()).or_insert_with(|| found.clone());
             }
         }
+        let is_internal =
+            self.host.is_container() && self.local_domains.iter().all(|domain| is_localhost(domain));
         for entry in self.entries(plan, "alias_maps") {
+            let address = format!("{}@{}", entry.key, self.home);
+            if is_internal
+                && !aliases
+                    .values()
+                    .chain(catch_alls.values())
+                    .any(|(_, targets)| targets.contains(&address))
+            {
+                plan.changed(
+                    format!("aliases:{}", entry.key),
+                    "not needed: it is for the programs in the container",
+                );
+                continue;
+            }
             self.plan_local(plan, site, format!("aliases:{}", entry.key), &entry, &mut aliases);
         }
         for home in homes {
             let name = format!("forward:{}/.forward", home.user);
-            match home.forward() {
+            match home.forward(&self.host) {
                 Ok(None) => {}
                 Ok(Some(value)) => self.plan_local(
                     plan,
@@ -69,7 +84,20 @@ impl Postfix {
             }
         }
         self.plan_copies(plan, site, &mut aliases);
-        self.plan_mailboxes(plan, site);
+        self.plan_mailboxes(plan, site, &aliases);
+
+        let mut other_names = site.other_names.clone();
+        other_names.retain(|name, _| !aliases.contains_key(name));
+        for target in aliases
+            .values_mut()
+            .chain(catch_alls.values_mut())
+            .flat_map(|(_, targets)| targets)
+        {
+            if let Some(account) = other_names.get(target) {
+                target.clone_from(account);
+            }
+        }
+        leave_out_forwarded(site, &mut aliases);
 
         site.known
             .extend(aliases.keys().filter(|address| !address.contains('*')).cloned());
@@ -281,7 +309,7 @@ impl Postfix {
                     return Err(format!("{file} includes itself"));
                 }
                 found.has_include = true;
-                let listed = logical_lines(&read_text(file)?).join(",");
+                let listed = logical_lines(&self.read_text(file)?).join(",");
                 waiting.extend(words(&listed).into_iter().rev().map(|word| (word, depth + 1)));
             } else if word == "/dev/null" {
                 found.has_discard = true;
@@ -322,7 +350,7 @@ impl Postfix {
     }
 
     /// Mail for a mailbox that Dovecot does not know has bounced.
-    fn plan_mailboxes(&self, plan: &mut Plan, site: &mut Site<'_>) {
+    fn plan_mailboxes(&self, plan: &mut Plan, site: &mut Site<'_>, aliases: &Aliases) {
         for entry in self
             .entries(plan, "virtual_mailbox_maps")
             .into_iter()
@@ -331,6 +359,8 @@ impl Postfix {
             let name = format!("mailbox:{}", entry.key);
             if site.accounts.contains(&entry.key) {
                 plan.kept(name, "an account");
+            } else if aliases.contains_key(&entry.key) {
+                plan.kept(name, "an alias");
             } else if entry.is_pattern || entry.key.starts_with('@') {
                 plan.changed(name, "only the addresses of accounts and aliases are accepted");
             } else {
@@ -341,6 +371,25 @@ impl Postfix {
                 site.known.insert(entry.key);
             }
         }
+    }
+}
+
+/// Postfix makes one copy for a target that an alias names, and that a forwarding of another target names too.
+fn leave_out_forwarded(site: &Site<'_>, aliases: &mut Aliases) {
+    let mut forwardings = aliases.clone();
+    forwardings.retain(|address, _| site.accounts.contains(address));
+
+    for (_, (_, targets)) in aliases
+        .iter_mut()
+        .filter(|(address, _)| !site.accounts.contains(*address))
+    {
+        let forwarded = Vec::from_iter(
+            targets
+                .iter()
+                .filter_map(|target| forwardings.get(target))
+                .flat_map(|(_, targets)| targets),
+        );
+        targets.retain(|target| site.accounts.contains(target) || !forwarded.contains(&target));
     }
 }
 

@@ -6,7 +6,7 @@ use anyhow::{anyhow, ensure};
 
 use super::{
     Postfix, domain_of, local_of,
-    maps::{MapEntry, logical_lines, read_text},
+    maps::{MapEntry, logical_lines},
 };
 use crate::database::{Database, identifiers};
 
@@ -17,7 +17,7 @@ const MAX_COMBINATIONS: usize = 200_000;
 
 impl Postfix {
     pub(super) fn database_entries(&self, kind: &str, path: &str) -> anyhow::Result<Vec<MapEntry>> {
-        let lines = logical_lines(&read_text(path).map_err(|error| anyhow!(error))?);
+        let lines = logical_lines(&self.read_text(path).map_err(|error| anyhow!(error))?);
         let settings = BTreeMap::from_iter(
             lines
                 .iter()
@@ -29,6 +29,7 @@ impl Postfix {
             .filter_map(|name| settings.get(name).cloned());
         let query = Vec::from_iter(parts).join(" ");
         let values = Database {
+            host: self.host.clone(),
             kind: kind.to_owned(),
             settings,
         }
@@ -53,7 +54,10 @@ impl Postfix {
         let mut entries = BTreeMap::new();
         for (key, value) in &answers {
             let for_nobody = answers.get(&format!("{NOBODY}@{}", domain_of(key)));
-            if let Some(domain) = key.strip_prefix(NOBODY) {
+            if let Some(domain) = key
+                .strip_prefix(NOBODY)
+                .filter(|rest| rest.starts_with('@') && !stored.contains(key))
+            {
                 entries.insert(domain.to_owned(), value.replace(NOBODY, ""));
             } else if stored.contains(key)
                 || !key.contains('@')
@@ -75,7 +79,9 @@ impl Postfix {
 
 /// Hashes and paths are none.
 fn is_key(value: &str) -> bool {
-    !value.contains(['{', '$', '/', '"', '\\'])
+    !value.starts_with(['{', '$', '/'])
+        && !domain_of(value).contains(['{', '$', '/'])
+        && !value.contains(['"', '\\'])
 }
 
 /// A query that takes an address apart also knows addresses that are stored nowhere, such as those of an alias domain.

@@ -1,10 +1,6 @@
 //! The programs behind milters, content filters, policy services and the transport to the mailboxes.
 
-use std::{
-    collections::BTreeSet,
-    net::{ToSocketAddrs as _, UdpSocket},
-    path::Path,
-};
+use std::{collections::BTreeSet, path::Path};
 
 use super::{Postfix, listeners::Service, maps::words, routes::NextHop};
 use crate::{plan::Plan, program, signers, sockets};
@@ -22,16 +18,14 @@ impl Postfix {
                 let in_queue = Path::new(self.get("queue_directory")).join(path.trim_start_matches('/'));
                 [
                     Vec::from_iter(self.spawned(path)),
-                    sockets::at_path(&in_queue),
-                    sockets::at_path(Path::new(path)),
+                    sockets::at_path(&self.host, &in_queue),
+                    sockets::at_path(&self.host, Path::new(path)),
                 ]
                 .concat()
             }
             _ => {
                 let hop = NextHop::parse(address.trim_start_matches("inet:"), LMTP_PORT)?;
-                let mut addresses = (hop.host.as_str(), 0).to_socket_addrs().ok()?;
-                addresses.find(|address| UdpSocket::bind(address).is_ok())?;
-                sockets::on_port(hop.port)
+                sockets::on_port(&self.host, &hop.host, hop.port)
             }
         };
         commands
@@ -47,6 +41,13 @@ impl Postfix {
         Some(line.split_once("argv=")?.1.to_owned())
     }
 
+    /// Whether a policy service only checks quotas or SPF, or greylists.
+    pub(super) fn is_policy_built_in(&self, address: &str) -> bool {
+        self.program_at(address).is_some_and(|program| {
+            matches!(program.as_str(), "dovecot" | "postgrey" | "sqlgrey") || program.contains("spf")
+        })
+    }
+
     pub(super) fn plan_policy_service(&self, plan: &mut Plan, address: &str) {
         let name = "restriction:check_policy_service";
         match self.program_at(address).as_deref() {
@@ -57,7 +58,7 @@ impl Postfix {
                 plan.set(item, &["inbound", "greylisting"], true);
                 item
             }
-            program => plan.impossible(name, format!("{} at {address} is no longer asked; quotas, rate limits, SPF and greylisting are built in", program.unwrap_or("the program"))),
+            program => plan.impossible(name, format!("{} at {address} is no longer asked, so its rules end, such as lists only for members; see list add, inbound.greylisting and the section limits", program.unwrap_or("the program"))),
         };
     }
 
@@ -75,10 +76,13 @@ impl Postfix {
 
     /// A filter may stand between Postfix and Dovecot.
     pub(super) fn plan_delivery_transport(&self, plan: &mut Plan, name: String, transport: &str) {
-        let is_direct = match self.program_of_transport(transport) {
-            Some(program) => program == "dovecot",
-            // A delivery by Postfix itself or by a pipe has no socket, and during the switch Dovecot has closed its own.
-            None => true,
+        let (service, next_hop) = transport.split_once(':').unwrap_or((transport, ""));
+        let is_direct = match self.spawned(&format!("private/{service}")) {
+            Some(command) => command.contains("dovecot"),
+            None if matches!(service, "virtual" | "local" | "error") => true,
+            None => self
+                .program_at(next_hop)
+                .map_or(next_hop.contains("dovecot"), |program| program == "dovecot"),
         };
         if is_direct {
             plan.changed(name, "not needed: one server receives and delivers");
@@ -100,10 +104,23 @@ impl Postfix {
         }
 
         if programs.contains("rspamd") {
-            signers::plan_rspamd(plan, domains);
+            match self
+                .containers
+                .as_ref()
+                .map(|containers| containers.host("rspamd"))
+                .transpose()
+            {
+                Ok(host) => signers::plan_rspamd(plan, &host.unwrap_or_default(), domains),
+                Err(error) => {
+                    plan.impossible(
+                        "dkim:rspamd",
+                        format!("{error:#}; add its keys with domain key import"),
+                    );
+                }
+            }
         }
         if programs.iter().any(|program| program.starts_with("amavis")) {
-            signers::plan_amavis(plan, domains);
+            signers::plan_amavis(plan, &self.host, domains);
         }
     }
 }

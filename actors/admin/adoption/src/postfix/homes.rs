@@ -1,20 +1,17 @@
 //! The files in home directories that decide where mail goes: `.forward`, `.procmailrc` and `.mailfilter`.
 
 use std::{
-    fs::{self, File},
+    collections::{BTreeMap, BTreeSet},
     io::Read as _,
     os::unix::fs::MetadataExt as _,
     path::PathBuf,
 };
 
 use anyhow::ensure;
-use rustix::{
-    fs::{Mode, OFlags, open},
-    io::Errno,
-};
+use rustix::{fs::OFlags, io::Errno};
 
 use super::{Postfix, maps::logical_lines};
-use crate::{plan::Plan, program};
+use crate::{dovecot::User, host::Host, plan::Plan, program};
 
 const MAX_FORWARD_BYTES: u64 = 64 << 10;
 
@@ -33,12 +30,12 @@ pub(super) struct Home {
 impl Home {
     /// The targets in its `.forward`, if Postfix obeys one. Root reads it here, and the user will see the result, so it must not
     /// lead to another file.
-    pub(super) fn forward(&self) -> anyhow::Result<Option<String>> {
-        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file = match open(self.directory.join(".forward"), flags, Mode::empty()) {
+    pub(super) fn forward(&self, host: &Host) -> anyhow::Result<Option<String>> {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK;
+        let file = match host.open(self.directory.join(".forward"), flags) {
             Err(Errno::NOENT | Errno::NOTDIR) => return Ok(None),
             Err(Errno::LOOP) => anyhow::bail!("it is a link"),
-            opened => File::from(opened?),
+            opened => opened?,
         };
         let metadata = file.metadata()?;
         if !metadata.is_file() || ![0, self.uid].contains(&metadata.uid()) || metadata.mode() & 0o002 != 0 {
@@ -72,7 +69,7 @@ impl Postfix {
             return Ok(homes);
         }
 
-        for line in program::text(program::command("getent", ["passwd"]))?.lines() {
+        for line in program::text(self.host.command("getent", ["passwd"]))?.lines() {
             if let [user, _, uid, _, _, directory, ..] = Vec::from_iter(line.split(':'))[..] {
                 homes.push(Home {
                     user: user.to_lowercase(),
@@ -82,6 +79,34 @@ impl Postfix {
             }
         }
         Ok(homes)
+    }
+
+    /// The accounts of local names that are not their addresses: a login that `--logins` has given another one, and a second name
+    /// of a Unix user, as Virtualmin makes them.
+    pub(super) fn other_names(&self, users: &[User], homes: &[Home]) -> BTreeMap<String, String> {
+        let mut accounts = BTreeMap::from_iter(
+            users
+                .iter()
+                .map(|user| (user.login.to_lowercase(), &user.address)),
+        );
+        let owners = BTreeMap::from_iter(
+            homes
+                .iter()
+                .filter_map(|home| Some(((home.uid, &home.directory), *accounts.get(&home.user)?))),
+        );
+        for home in homes {
+            if let Some(account) = owners.get(&(home.uid, &home.directory)) {
+                accounts.entry(home.user.clone()).or_insert(account);
+            }
+        }
+
+        let short = accounts.into_iter().filter(|(name, _)| !name.contains('@'));
+        let mut names =
+            BTreeMap::from_iter(short.map(|(name, account)| (self.address(&name), account.clone())));
+        for user in users {
+            names.remove(&user.address);
+        }
+        names
     }
 
     /// Names each file with rules that are not translated.
@@ -94,12 +119,13 @@ impl Postfix {
             // Under the name of the parameter, so that one waiver accepts all.
             let name = "postfix:mailbox_command";
             plan.changed(name, format!("mail is delivered without {program}"));
-            for file in homes
-                .iter()
-                .map(|home| home.directory.join(of_user))
-                .chain([for_all.into()])
-                .filter(|file| file.exists())
-            {
+            let files = BTreeSet::from_iter(
+                homes
+                    .iter()
+                    .map(|home| home.directory.join(of_user))
+                    .chain([for_all.into()]),
+            );
+            for file in files.iter().filter(|file| self.host.exists(file)) {
                 plan.impossible(
                     name,
                     format!(
@@ -112,8 +138,12 @@ impl Postfix {
 
         let separators = self.get("recipient_delimiter");
         for home in homes {
-            for entry in fs::read_dir(&home.directory).into_iter().flatten().flatten() {
-                let file = entry.file_name().to_string_lossy().into_owned();
+            for entry in self.host.list(&home.directory).unwrap_or_default() {
+                let file = entry
+                    .file_name()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned();
                 if file
                     .strip_prefix(".forward")
                     .is_some_and(|tag| tag.starts_with(|first| separators.contains(first)))

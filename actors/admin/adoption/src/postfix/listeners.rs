@@ -1,9 +1,10 @@
 //! The ports of `master.cf`, and the milters that check their mail.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::SocketAddr};
 
 use super::{Postfix, maps::words};
 use crate::{
+    containers::UNPUBLISHED,
     dovecot::{addresses, plan_certificate},
     known::{Known, find},
     opendkim::OpenDkim,
@@ -25,7 +26,9 @@ pub(super) struct Service {
     /// Such as `submission` or `127.0.0.1:25`.
     name: String,
     /// Its options `-o`.
-    overrides: BTreeMap<String, String>,
+    pub(super) overrides: BTreeMap<String, String>,
+    /// Whether its `smtpd` has the queue as its root.
+    pub(super) is_chrooted: bool,
 }
 
 impl Service {
@@ -91,47 +94,90 @@ impl Service {
 }
 
 impl Postfix {
-    pub(super) fn services(&self) -> anyhow::Result<Vec<Service>> {
+    fn services(&self) -> anyhow::Result<Vec<Service>> {
         let overrides = self.parameters(&["-P", "-x"])?;
+        let table = program::text(self.command("postconf", &["-M"]))?;
+        let rows = Vec::from_iter(table.lines().map(|line| Vec::from_iter(line.split_whitespace())));
+
         let mut services = Vec::new();
-        for line in program::text(self.command("postconf", &["-M"]))?.lines() {
-            let [name, "inet", _, _, _, _, _, "smtpd" | "postscreen", ..] =
-                Vec::from_iter(line.split_whitespace())[..]
+        for row in &rows {
+            let [
+                name,
+                "inet",
+                _,
+                _,
+                _,
+                _,
+                _,
+                program @ ("smtpd" | "postscreen"),
+                ..,
+            ] = row[..]
             else {
                 continue;
             };
-            let start = format!("{name}/inet/");
-            let own = overrides
+            // postscreen hands its clients to a service of its own.
+            let behind = rows
                 .iter()
-                .filter_map(|(path, value)| Some((path.strip_prefix(&start)?.to_owned(), value.clone())));
-            services.push(Service {
+                .find(|row| program == "postscreen" && row.starts_with(&["smtpd", "pass"]));
+
+            let mut service = Service {
                 name: name.to_owned(),
-                overrides: own.collect(),
-            });
+                overrides: BTreeMap::new(),
+                is_chrooted: false,
+            };
+            for row in std::iter::once(row).chain(behind) {
+                let [name, kind, _, _, chroot, ..] = row[..] else {
+                    continue;
+                };
+                let start = format!("{name}/{kind}/");
+                service
+                    .overrides
+                    .extend(overrides.iter().filter_map(|(path, value)| {
+                        Some((path.strip_prefix(&start)?.to_owned(), value.clone()))
+                    }));
+                service.is_chrooted =
+                    chroot == "y" || chroot == "-" && self.get("compatibility_level") == "0";
+            }
+            services.push(service);
         }
         Ok(services)
+    }
+
+    /// The services that become listeners. The others get their items.
+    pub(super) fn open_services(&self, plan: &mut Plan) -> anyhow::Result<Vec<Service>> {
+        let mut open = Vec::new();
+        for service in self.services()? {
+            let name = format!("port:{}", service.name);
+            if service.host_and_port().1.is_none() {
+                plan.impossible(name, "its number is not known; add its listener by hand");
+            } else if service.is_return_port(self) {
+                plan.changed(name, "it stays closed, because no content filter hands mail back");
+            } else if self.host.is_container() && self.addresses_of(&service).is_empty() {
+                plan.changed(name, UNPUBLISHED);
+            } else {
+                open.push(service);
+            }
+        }
+        Ok(open)
+    }
+
+    /// Where clients reach it.
+    pub(super) fn addresses_of(&self, service: &Service) -> Vec<SocketAddr> {
+        let (host, Some(port)) = service.host_and_port() else {
+            return Vec::new();
+        };
+        if let Some(containers) = &self.containers {
+            return containers.published(port);
+        }
+
+        let mut addresses = addresses(&host.map_or_else(|| self.interfaces(), str::to_owned), port);
+        addresses.retain(|address| self.has_family(address.is_ipv4()));
+        addresses
     }
 
     pub(super) fn plan_listeners(&self, plan: &mut Plan, services: &[Service], dkim: Option<&OpenDkim>) {
         let mut milters = BTreeMap::new();
         for service in services {
-            let (host, port) = service.host_and_port();
-            let Some(port) = port else {
-                plan.impossible(
-                    format!("port:{}", service.name),
-                    "its number is not known; add its listener by hand",
-                );
-                continue;
-            };
-
-            if service.is_return_port(self) {
-                plan.changed(
-                    format!("port:{}", service.name),
-                    "it stays closed, because no content filter hands mail back",
-                );
-                continue;
-            }
-
             let level = service.get(self, "smtpd_tls_security_level");
             let has_tls = matches!(level, "may" | "encrypt")
                 || level.is_empty() && service.get(self, "smtpd_use_tls") == "yes";
@@ -156,15 +202,21 @@ impl Postfix {
                 .collect();
             let listener = Listener {
                 protocol: if needs_login { "submission" } else { "smtp" },
-                addresses: addresses(&host.map_or_else(|| self.interfaces(), str::to_owned), port)
-                    .into_iter()
-                    .filter(|it| self.has_family(it.is_ipv4()))
-                    .collect(),
+                addresses: self.addresses_of(service),
                 tls,
                 plaintext_auth: if is_open { "always" } else { "never" },
                 scanners,
             };
             let item = listener.plan(plan, format!("port:{}", service.name));
+            if service.get(self, "smtpd_tls_req_ccert") == "yes" {
+                plan.amend(
+                    item,
+                    NotPossible,
+                    "clients no longer need a certificate; see client_ca and allow_from of its listener",
+                );
+            } else if level == "encrypt" && !needs_login {
+                plan.amend(item, Changed, "it also takes mail without TLS");
+            }
             if service.has_logins(self) && !needs_login {
                 let verdict = if services.iter().any(|other| other.is_for_users(self)) {
                     Changed
@@ -188,11 +240,13 @@ impl Postfix {
                         "all listeners treat a message alike",
                     );
                 } else if name == "content_filter" {
-                    self.plan_content_filter(
-                        plan,
-                        format!("port:{}/{name}", service.name),
-                        service.get(self, name),
-                    );
+                    // One waiver accepts the loss of a filter on all ports.
+                    let item = if self.get(name).is_empty() {
+                        format!("port:{}/{name}", service.name)
+                    } else {
+                        format!("postfix:{name}")
+                    };
+                    self.plan_content_filter(plan, item, service.get(self, name));
                 } else {
                     plan.impossible(
                         format!("port:{}/{name}", service.name),
@@ -233,6 +287,11 @@ impl Postfix {
         }
         if program.contains("opendkim") {
             plan.impossible(name, "its keys were not found; give --opendkim FILE");
+            return None;
+        }
+
+        if self.host.is_container() {
+            plan.impossible(name, format!("{program} stops with its container. There is a spam filter; to keep {program}, run it by itself, as [scanners.NAME]"));
             return None;
         }
 
@@ -286,13 +345,20 @@ impl Postfix {
         }
 
         let name = "certificate:postfix".to_owned();
-        match plan.file_of(&["tls", "certificate"]) {
-            None => plan_certificate(plan, name, &["tls"], certificate, key),
-            Some(other) if std::fs::read(&other).ok() == std::fs::read(certificate).ok() => {
+        match plan.content_of(&["tls", "certificate"]) {
+            None => plan_certificate(plan, &self.host, name, &["tls"], certificate, key),
+            Some(other) if self.host.read(certificate).is_ok_and(|own| own == other) => {
                 plan.kept(name, "the same as Dovecot's");
             }
             Some(_) => {
-                plan_certificate(plan, name.clone(), &["certificates", "postfix"], certificate, key);
+                plan_certificate(
+                    plan,
+                    &self.host,
+                    name.clone(),
+                    &["certificates", "postfix"],
+                    certificate,
+                    key,
+                );
                 plan.changed(name, "it is used for clients that ask for one of its names, on all ports; others get Dovecot's");
             }
         }

@@ -1,6 +1,6 @@
 //! The lookup tables of Postfix. `postmap` says what is live in them, also if their source files are newer.
 
-use std::{collections::BTreeMap, fs};
+use std::collections::BTreeMap;
 
 use super::Postfix;
 use crate::{
@@ -59,11 +59,6 @@ pub(super) fn logical_lines(text: &str) -> Vec<String> {
     lines
 }
 
-pub(super) fn read_text(path: &str) -> Result<String, String> {
-    let content = fs::read(path).map_err(|why| format!("cannot read {path}: {why}"))?;
-    Ok(String::from_utf8_lossy(&content).into_owned())
-}
-
 pub(super) fn has_patterns(map: &str) -> bool {
     PATTERN_TYPES
         .iter()
@@ -114,6 +109,19 @@ impl Postfix {
         })
     }
 
+    /// Whether these are maps that can be listed, and have no line.
+    pub(super) fn are_empty(&self, maps: &str) -> bool {
+        self.all_values(maps, |_| false)
+    }
+
+    /// Whether these are maps that can be listed, and each of their values passes a test.
+    pub(super) fn all_values(&self, maps: &str, passes: impl Fn(&str) -> bool) -> bool {
+        words(maps).iter().all(|map| {
+            self.listed(&self.readable(map), false)
+                .is_ok_and(|entries| entries.iter().all(|entry| passes(&entry.value)))
+        })
+    }
+
     fn listed(&self, map: &str, has_aliases: bool) -> Result<Vec<MapEntry>, String> {
         let (kind, path) = map.split_once(':').unwrap_or(("hash", map));
         if is_database(map) {
@@ -121,8 +129,11 @@ impl Postfix {
                 .database_entries(kind, path)
                 .map_err(|error| error.to_string());
         }
+        if kind == "unionmap" {
+            return self.union_entries(path);
+        }
         if has_patterns(map) {
-            let lines = logical_lines(&read_text(path)?);
+            let lines = logical_lines(&self.read_text(path)?);
             return Ok(lines
                 .iter()
                 .map(|line| split_pattern(line, kind != "cidr"))
@@ -156,13 +167,38 @@ impl Postfix {
         Ok(entries)
     }
 
+    /// `members` is written like `{ldap:a.cf, hash:b}`. The values of a key are joined.
+    fn union_entries(&self, members: &str) -> Result<Vec<MapEntry>, String> {
+        let members = members
+            .strip_prefix('{')
+            .and_then(|rest| rest.strip_suffix('}'))
+            .unwrap_or(members);
+        let mut values = BTreeMap::<_, Vec<String>>::new();
+        for member in words(members) {
+            for entry in self.listed(&self.readable(&member), false)? {
+                values
+                    .entry((entry.key, entry.is_pattern))
+                    .or_default()
+                    .push(entry.value);
+            }
+        }
+        Ok(values
+            .into_iter()
+            .map(|((key, is_pattern), values)| MapEntry {
+                key,
+                value: values.join(","),
+                is_pattern,
+            })
+            .collect())
+    }
+
     /// The names in a list of domains or networks, which may also have files and maps.
     pub(super) fn list(&self, parameter: &str) -> Result<Vec<String>, String> {
         let mut names = Vec::new();
         for word in self.maps(parameter) {
             if word.starts_with('/') {
                 names.extend(
-                    logical_lines(&read_text(&word)?)
+                    logical_lines(&self.read_text(&word)?)
                         .iter()
                         .flat_map(|line| words(line)),
                 );
@@ -191,7 +227,8 @@ impl Postfix {
     ) -> anyhow::Result<BTreeMap<String, String>> {
         if is_database(map) {
             return database::look_up(
-                self.command("postmap", &["-q", "-", map]),
+                self.command("postmap", &[]),
+                map,
                 &Vec::from_iter(keys.iter().map(|key| key.as_str())),
             );
         }
@@ -203,7 +240,7 @@ impl Postfix {
         };
         let input = String::from_iter(keys.iter().flat_map(|key| [key, "\n"]));
         // It fails if it finds none. A map that cannot be read has its own item.
-        let output = program::attempt(self.command(program, &["-q", "-", map]), input.as_bytes())?;
+        let output = program::ask(self.command(program, &["-q", "-", map]), input.into_bytes())?;
 
         let text = String::from_utf8_lossy(&output.stdout);
         let lines = text.lines().filter_map(|line| line.split_once('\t'));
@@ -215,7 +252,7 @@ impl Postfix {
 
 fn unlisted(map: &str, why: &str) -> String {
     format!(
-        "it cannot be listed ({why}); export its keys and values to a file, and give --map {map}=texthash:FILE"
+        "it cannot be listed ({why}); export its keys and values to a file, and give --map '{map}=texthash:FILE'"
     )
 }
 

@@ -1,44 +1,32 @@
-//! Stops Postfix between two deliveries, and takes over its queue.
-//!
-//! `postfix stop` kills a delivery at any point. If Dovecot has the message by then and the queue does not say so, it would be
-//! delivered twice. So the queue manager is first suspended with SIGSTOP: the ports stay open, no delivery begins, and those
-//! that have begun end and are recorded. No file of the configuration is changed for this.
+//! Takes over the queue of Postfix. That of a container is first saved to files, because it cannot be read once the container stops.
 
 use std::{
-    fs::{self, File},
-    io::Write as _,
+    fs::{self, DirBuilder, File},
+    io,
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
-    thread::sleep,
-    time::{Duration, SystemTime},
 };
 
-use anyhow::{Context as _, bail, ensure};
-use rustix::process::Signal;
-use serde::Deserialize;
+use anyhow::{Context as _, ensure};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::Postfix;
+use super::{OUTSIDER, Postfix};
 use crate::{
+    journal::replace_file,
     plan::Plan,
-    processes::{self, Process, wait_until},
     program,
     server::{Failure, Server, request},
 };
 
-/// How long deliveries to slow servers are waited for.
-const DELIVERY_TIME: Duration = Duration::from_secs(120);
-/// How long a process needs to open the file of a message that it was told to deliver.
-const SETTLING_TIME: Duration = Duration::from_millis(200);
-/// It is in the report of a delivery to the queue manager, and in nothing else that this reads.
-const REPORT_ATTRIBUTE: &[u8] = b"diag_type";
-/// How often the queue manager runs again to have a notice of a failed delivery written.
-const ROUNDS: usize = 10;
+/// In the data directory. Each of its files has a line of JSON with the envelope, and then the message.
+const SAVED: &str = "adoption-queue";
 /// Recipients of one message here. An alias among them may have several.
 const RECIPIENTS_AT_ONCE: usize = 200;
 /// Messages that are deleted there at once, after they are durable here.
 const DELETED_AT_ONCE: usize = 100;
 
-/// What `postsuper` must know.
+/// What `postsuper` and `postqueue` must know.
 const QUEUE_PARAMETERS: [&str; 7] = [
     "compatibility_level",
     "myhostname",
@@ -65,131 +53,50 @@ struct QueuedRecipient {
     address: String,
 }
 
+impl Queued {
+    /// Whether a rehearsal has put it there.
+    fn is_trial(&self) -> bool {
+        self.queue_name == "hold"
+            && self
+                .recipients
+                .first()
+                .is_some_and(|first| first.address == OUTSIDER)
+    }
+}
+
+/// A message as the server takes it.
+#[derive(Serialize, Deserialize)]
+struct Waiting {
+    id: String,
+    from: String,
+    to: Vec<String>,
+    #[serde(skip)]
+    text: Vec<u8>,
+}
+
+impl Waiting {
+    /// The server knows the id, so a repetition adds nothing.
+    fn import(&self, server: &Server) -> Result<(), Failure> {
+        for (number, to) in self.to.chunks(RECIPIENTS_AT_ONCE).enumerate() {
+            let fields = json!({"id": format!("{}.{number}", self.id), "from": self.from, "to": to, "size": self.text.len()});
+            server.ask_with_input(
+                &request("queue import", fields),
+                &self.text,
+                |_| Ok(()),
+                &mut |_| Ok(()),
+            )?;
+        }
+        Ok(())
+    }
+}
+
 impl Postfix {
-    fn queue_directory(&self, name: &str) -> PathBuf {
-        let top = Path::new(self.get("queue_directory"));
-        fs::canonicalize(top)
-            .unwrap_or_else(|_| top.to_owned())
-            .join(name)
-    }
-
-    fn master(&self) -> Option<Process> {
-        Process::of_pid_file(&self.queue_directory("pid/master.pid"), "master")
-    }
-
-    /// Whether it is the one that the system starts.
-    pub(crate) fn is_of_system(&self) -> bool {
-        self.directory == Path::new(crate::USUAL_POSTFIX)
-    }
-
-    /// Its queue manager and its other processes.
-    fn processes(&self) -> (Vec<Process>, Vec<Process>) {
-        let children = self.master().map(Process::children).unwrap_or_default();
-        let (managers, others): (Vec<_>, Vec<_>) =
-            children.into_iter().partition(|(_, name)| name.ends_with("qmgr"));
-        let without_names =
-            |processes: Vec<(Process, String)>| processes.into_iter().map(|(process, _)| process).collect();
-        (without_names(managers), without_names(others))
-    }
-
-    /// How many deliveries are under way while the queue manager is suspended.
-    ///
-    /// A process that has finished one keeps the file of the message open until the manager has read its report. It has
-    /// marked the recipients in that file before, so the report itself is not needed.
-    fn running_deliveries(&self) -> std::io::Result<usize> {
-        let active = self.queue_directory("active");
-        let (managers, others) = self.processes();
-
-        let is_report = |input: &&Vec<u8>| {
-            input
-                .split(|byte| *byte == 0)
-                .any(|word| word == REPORT_ATTRIBUTE)
-        };
-        let reports: std::io::Result<usize> = managers
-            .iter()
-            .map(|manager| Ok(manager.unread_input()?.iter().filter(is_report).count()))
-            .sum();
-
-        match others
-            .iter()
-            .filter(|process| process.has_file_in(&active))
-            .count()
-        {
-            0 => Ok(0),
-            begun => Ok(begun.saturating_sub(reports?)),
-        }
-    }
-
-    /// Ends all deliveries and lets no more begin. Mail is still accepted.
-    pub(crate) fn pause(&self) -> anyhow::Result<()> {
-        let is_idle = || self.running_deliveries().is_ok_and(|running| running == 0);
-        let stays_idle = || {
-            is_idle() && {
-                sleep(SETTLING_TIME);
-                is_idle()
-            }
-        };
-
-        for round in 1..=ROUNDS {
-            self.processes()
-                .0
-                .iter()
-                .for_each(|manager| manager.signal(Signal::STOP));
-            if !wait_until(DELIVERY_TIME, stays_idle) {
-                self.running_deliveries().context(
-                    "whether the deliveries of Postfix have ended cannot be seen; try again when its queue is empty",
-                )?;
-                bail!("a delivery of Postfix has not ended in two minutes; try again when it has");
-            }
-            if round == ROUNDS || !has_files(&self.queue_directory("bounce")) {
-                break;
-            }
-            self.resume();
-            sleep(SETTLING_TIME);
-        }
-        Ok(())
-    }
-
-    pub(crate) fn resume(&self) {
-        self.processes()
-            .0
-            .iter()
-            .for_each(|manager| manager.signal(Signal::CONT));
-    }
-
-    /// It does what `postfix stop` does, without that script's second of sleep. The suspended manager must not wake up on its way out.
-    pub(crate) fn stop(&self) -> anyhow::Result<()> {
-        let Some(master) = self.master() else {
-            return Ok(());
-        };
-        let (managers, others) = self.processes();
-
-        // Suspended, it cannot replace the manager.
-        master.signal(Signal::STOP);
-        managers.iter().for_each(|manager| manager.signal(Signal::KILL));
-        master.signal(Signal::TERM);
-        master.signal(Signal::CONT);
-        processes::end_all(&[&[master], others.as_slice()].concat(), Duration::from_secs(1))
-    }
-
-    /// Starts it, or lets it go on.
-    pub(crate) fn reopen(&self) -> anyhow::Result<()> {
-        let Some(master) = self.master() else {
-            let has_unit = self.is_of_system() && crate::system::has_systemd();
-            let start = if has_unit {
-                program::command("systemctl", ["restart", "postfix"])
-            } else {
-                self.command("postfix", &["start"])
-            };
-            return program::start_daemon(start);
-        };
-        master.signal(Signal::CONT);
-        self.resume();
-        Ok(())
-    }
-
     fn queued(&self) -> anyhow::Result<Vec<Queued>> {
-        let text = program::text(self.command("postqueue", &["-j"]))?;
+        let text = if self.host.is_container() {
+            self.run_offline("postqueue", &["-j"], "")?
+        } else {
+            program::text(self.command("postqueue", &["-j"]))?
+        };
         let mut queued = text
             .lines()
             .map(serde_json::from_str)
@@ -201,14 +108,15 @@ impl Postfix {
 
     pub(super) fn plan_queue(&self, plan: &mut Plan) {
         // Postfix makes its queue at its first start.
-        let queued = match self.queued() {
+        let mut queued = match self.queued() {
             Ok(queued) => queued,
-            Err(_) if !self.queue_directory("incoming").exists() => Vec::new(),
+            Err(_) if !self.host.exists(self.in_queue("incoming")) => Vec::new(),
             Err(why) => {
                 plan.impossible("queue:waiting", format!("{why:#}"));
                 return;
             }
         };
+        queued.retain(|message| !message.is_trial());
         let held = queued
             .iter()
             .filter(|message| message.queue_name == "hold")
@@ -231,7 +139,7 @@ impl Postfix {
     /// Moves the messages of a stopped Postfix to the server, and returns how many they were.
     pub(crate) fn hand_over_queue(&self, server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
         ensure!(
-            self.master().is_none(),
+            !self.is_running(),
             "Postfix is running again; run this command again"
         );
         let mut queued = self.queued()?;
@@ -241,7 +149,10 @@ impl Postfix {
         for part in queued.chunks(DELETED_AT_ONCE) {
             let mut taken = String::new();
             for message in part {
-                match self.hand_over(server, message) {
+                match self
+                    .read_message(message)
+                    .and_then(|waiting| Ok(waiting.import(server)?))
+                {
                     Ok(()) => {
                         taken += &format!("{}\n", message.queue_id);
                         count += usize::from(!message.recipients.is_empty());
@@ -255,30 +166,70 @@ impl Postfix {
                     }
                 }
             }
-            self.delete_queued(&taken)?;
+            self.run_offline("postsuper", &["-d", "-"], &taken)?;
         }
         Ok(count)
     }
 
-    /// While Postfix is stopped, `postsuper` may not write to a `maillog_file`, and dies of that. So it gets settings without one.
-    fn delete_queued(&self, ids: &str) -> anyhow::Result<()> {
-        let directory = tempfile::tempdir()?;
-        let line = |name| format!("{name} = {}\n", self.get(name));
-        let mut file = File::create(directory.path().join("main.cf"))?;
-        file.write_all(QUEUE_PARAMETERS.map(line).concat().as_bytes())?;
-        // Postfix waits for a file that has just been changed.
-        file.set_modified(SystemTime::UNIX_EPOCH)?;
+    /// Makes durable copies of the messages of a suspended Postfix. They replace those of an earlier attempt.
+    pub(crate) fn save_queue(&self, data: &Path) -> anyhow::Result<()> {
+        let directory = data.join(SAVED);
+        if directory.exists() {
+            fs::remove_dir_all(&directory)?;
+        }
+        DirBuilder::new().mode(0o755).create(&directory)?;
+        File::open(data)?.sync_all()?;
 
-        let mut command = program::command("postsuper", [Path::new("-c"), directory.path()]);
-        command.args(["-d", "-"]);
-        program::bytes(command, ids.as_bytes()).map(drop)
+        for (number, message) in self
+            .queued()?
+            .iter()
+            .filter(|message| message.queue_name != "hold")
+            .enumerate()
+        {
+            let waiting = self
+                .read_message(message)
+                .with_context(|| format!("cannot take over the message {}", message.queue_id))?;
+            let content = [serde_json::to_vec(&waiting)?, waiting.text].join(&b'\n');
+            replace_file(&directory.join(format!("{number:08}")), &content, 0o600, None)?;
+        }
+        Ok(())
     }
 
-    fn hand_over(&self, server: &Server, message: &Queued) -> anyhow::Result<()> {
+    /// Deletes the messages of rehearsals, also those that a killed one has left.
+    pub(crate) fn delete_trials(&self) -> anyhow::Result<()> {
+        let ids = String::from_iter(
+            self.queued()?
+                .iter()
+                .filter(|message| message.is_trial())
+                .map(|message| format!("{}\n", message.queue_id)),
+        );
+        self.run_offline("postsuper", &["-d", "-", "hold"], &ids)
+            .map(drop)
+    }
+
+    /// Runs a tool of the queue with settings that need no service of Postfix. `postsuper` would die of a `maillog_file`.
+    /// `postqueue` would wait for a suspended master; if `showq` has no socket of this name, it runs the program of this name.
+    fn run_offline(&self, tool: &str, arguments: &[&str], input: &str) -> anyhow::Result<String> {
+        let mut settings = QUEUE_PARAMETERS
+            .map(|name| format!("{name} = {}\n", self.get(name)))
+            .concat();
+        settings += &format!(
+            "daemon_directory = /\nshowq_service_name = .{}/showq\n",
+            self.get("daemon_directory")
+        );
+        let scratch = self.host.scratch()?;
+        scratch.write("main.cf", &settings)?;
+
+        let mut command = self.host.command(tool, [Path::new("-c"), &scratch.path]);
+        command.args(arguments);
+        Ok(String::from_utf8_lossy(&program::bytes(command, input.as_bytes())?).into_owned())
+    }
+
+    fn read_message(&self, message: &Queued) -> anyhow::Result<Waiting> {
         let id = &message.queue_id;
-        let notice = self.queue_directory("bounce").join(id);
+        let notice = self.in_queue("bounce").join(id);
         ensure!(
-            !notice.exists(),
+            !self.host.exists(&notice),
             "its sender has yet to be told of a failure; see {}",
             notice.display()
         );
@@ -308,19 +259,17 @@ impl Postfix {
             text.extend_from_slice(b"\r\n");
         }
 
-        for (number, recipients) in message.recipients.chunks(RECIPIENTS_AT_ONCE).enumerate() {
-            let to = Vec::from_iter(
-                recipients
-                    .iter()
-                    .map(|recipient| self.queued_address(&recipient.address)),
-            );
+        Ok(Waiting {
             // Postfix uses a short id again.
-            let fields = json!({"id": format!("{id}.{}.{number}", message.arrival_time), "from": from, "to": to, "size": text.len()});
-            server.ask_with_input(&request("queue import", fields), &text, |_| Ok(()), &mut |_| {
-                Ok(())
-            })?;
-        }
-        Ok(())
+            id: format!("{id}.{}", message.arrival_time),
+            from,
+            to: message
+                .recipients
+                .iter()
+                .map(|recipient| self.queued_address(&recipient.address))
+                .collect(),
+            text,
+        })
     }
 
     /// Other servers may mind the case of a local part.
@@ -332,9 +281,39 @@ impl Postfix {
     }
 }
 
-fn has_files(directory: &Path) -> bool {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries
-        .map(|entry| entry.path())
-        .any(|path| !path.is_dir() || has_files(&path))
+/// Moves the saved messages to the server, and returns how many they were.
+pub(crate) fn import_saved(server: &Server, plan: &mut Plan) -> anyhow::Result<usize> {
+    let mut count = 0;
+    for file in saved_files(&server.data)? {
+        let content = fs::read(&file)?;
+        let mut parts = content.splitn(2, |byte| *byte == b'\n');
+        let mut message: Waiting = serde_json::from_slice(parts.next().unwrap_or_default())
+            .with_context(|| format!("{} is damaged", file.display()))?;
+        message.text = parts.next().unwrap_or_default().to_vec();
+
+        match message.import(server) {
+            Ok(()) => {
+                fs::remove_file(file)?;
+                count += usize::from(!message.to.is_empty());
+            }
+            Err(Failure::Refused(error)) => {
+                plan.impossible(
+                    format!("queue:{}", message.id),
+                    format!("it stays in {}: {error}", file.display()),
+                );
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(count)
+}
+
+/// The oldest first.
+fn saved_files(data: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(data.join(SAVED))? {
+        files.push(entry?.path());
+    }
+    files.sort();
+    Ok(files)
 }

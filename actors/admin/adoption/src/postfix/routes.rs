@@ -58,6 +58,14 @@ impl Postfix {
         }
 
         for entry in self.entries(plan, "transport_maps") {
+            if self.host.is_container() && entry.is_pattern && entry.key.ends_with("localhost$/") {
+                plan.changed(
+                    format!("transport:{}", entry.key),
+                    "not needed: it is for the programs in the container",
+                );
+                continue;
+            }
+
             let item = plan.kept(
                 format!("transport:{}", entry.key),
                 format!("a route to {}", entry.value),

@@ -10,7 +10,10 @@ use super::{
     maps::{has_patterns, words},
     routes::NextHop,
 };
-use crate::routing::{Fate, Fates};
+use crate::{
+    dovecot::User,
+    routing::{Fate, Fates},
+};
 
 /// Aliases that may follow each other.
 const MAX_DEPTH: usize = 20;
@@ -18,7 +21,8 @@ const MAX_DEPTH: usize = 20;
 /// Answers from what was asked so far, and notes what was not. One process then answers all new questions to a map.
 struct Tracer<'p> {
     postfix: &'p Postfix,
-    accounts: &'p BTreeSet<String>,
+    accounts: BTreeSet<String>,
+    other_names: BTreeMap<String, String>,
     mailbox_domains: Vec<String>,
     alias_domains: Vec<String>,
     relay_domains: Vec<String>,
@@ -31,23 +35,24 @@ struct Tracer<'p> {
 }
 
 impl Postfix {
-    /// The fates of mail from another server. `accounts` are the users of Dovecot.
+    /// The fates of mail from another server.
     pub(crate) fn routing(
         &self,
         addresses: &KnownAddresses,
-        accounts: &BTreeSet<String>,
+        users: &[User],
     ) -> anyhow::Result<BTreeMap<String, Fates>> {
         let domains = |parameter| self.list(parameter).unwrap_or_default();
+        let homes = self.homes()?;
         let mut tracer = Tracer {
             postfix: self,
-            accounts,
+            accounts: users.iter().map(|user| user.address.clone()).collect(),
+            other_names: self.other_names(users, &homes),
             mailbox_domains: domains("virtual_mailbox_domains"),
             alias_domains: domains("virtual_alias_domains"),
             relay_domains: domains("relay_domains"),
-            forwards: self
-                .homes()?
+            forwards: homes
                 .into_iter()
-                .filter_map(|home| Some((home.user.clone(), home.forward().ok()??)))
+                .filter_map(|home| Some((home.user.clone(), home.forward(&self.host).ok()??)))
                 .collect(),
             answers: BTreeMap::new(),
             questions: BTreeMap::new(),
@@ -100,6 +105,14 @@ impl Tracer<'_> {
             .next()
             .unwrap_or_default();
         format!("{local}@{}", domain_of(address))
+    }
+
+    fn account(&self, address: &str) -> Option<Fate> {
+        self.accounts
+            .get(address)
+            .or(self.other_names.get(address))
+            .cloned()
+            .map(Fate::Account)
     }
 
     fn is_local(&self, address: &str) -> bool {
@@ -197,9 +210,8 @@ impl Tracer<'_> {
         } else if transport.is_none() && self.mailbox_domains.contains(&domain) {
             fates.extend(
                 [address.to_owned(), untagged]
-                    .into_iter()
-                    .find(|it| self.accounts.contains(it))
-                    .map(Fate::Account),
+                    .iter()
+                    .find_map(|address| self.account(address)),
             );
         } else if transport.is_some() || !self.alias_domains.contains(&domain) {
             let transport = transport.or_else(|| self.find("transport_maps", &["*".to_owned()]));
@@ -238,10 +250,8 @@ impl Tracer<'_> {
     fn deliver_to_user(&mut self, user: String, depth: usize, fates: &mut BTreeSet<Fate>) {
         let forward = self.forwards.get(local_of(&user)).filter(|_| depth < MAX_DEPTH);
         let targets = forward.and_then(|value| self.postfix.local_targets(value).ok());
-        if targets.is_none_or(|targets| self.follow(targets, &user, depth, fates))
-            && self.accounts.contains(&user)
-        {
-            fates.insert(Fate::Account(user));
+        if targets.is_none_or(|targets| self.follow(targets, &user, depth, fates)) {
+            fates.extend(self.account(&user));
         }
     }
 

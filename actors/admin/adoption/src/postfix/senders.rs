@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use config::Network;
 use toml_edit::Value;
 
 use super::{
@@ -12,6 +13,7 @@ use super::{
 use crate::{
     known::{Known, plan_known},
     plan::{Plan, Verdict::*},
+    sockets,
     step::Step,
 };
 
@@ -28,17 +30,17 @@ const RESTRICTIONS: &[Known] = &[
     (
         "*_sender_login_mismatch reject_unlisted_sender",
         Kept,
-        "users send only from their own addresses and identities",
+        "see the senders",
     ),
     (
         "reject_unknown_client_hostname reject_unknown_reverse_client_hostname reject_unknown_client",
         Changed,
-        "not checked; set inbound.reverse_name",
+        "no longer enforced; set inbound.reverse_name",
     ),
     (
-        "*_helo_hostname reject_invalid_hostname reject_non_fqdn_hostname reject_unknown_hostname",
+        "*_helo_hostname reject_invalid_hostname reject_non_fqdn_hostname reject_unknown_hostname check_helo_access",
         Changed,
-        "not checked; set inbound.helo",
+        "no longer enforced; set inbound.helo",
     ),
     (
         "reject_non_fqdn_sender reject_unknown_sender_domain",
@@ -48,17 +50,22 @@ const RESTRICTIONS: &[Known] = &[
     (
         "reject_multi_recipient_bounce reject_unverified_recipient",
         Changed,
-        "not checked",
+        "no longer enforced",
+    ),
+    (
+        "reject_rhsbl_*",
+        Changed,
+        "names are no longer looked up in this list; [dns_lists.NAME] can do that for the links in a message",
     ),
     (
         "check_client_access",
         NotPossible,
-        "use ban add to refuse a network, and inbound.trusted to spare one the checks",
+        "its clients are no longer refused, or spared the DNS lists; use ban add to refuse a network, and inbound.trusted to spare one the checks",
     ),
     (
         "check_recipient_access",
         NotPossible,
-        "use account suspend --refuse-mail, or a route of the kind reject",
+        "its rules no longer apply; use account suspend --refuse-mail, or a route of the kind reject",
     ),
 ];
 
@@ -75,6 +82,10 @@ impl Postfix {
             match name.as_str() {
                 "check_policy_service" => self.plan_policy_service(plan, argument),
                 "check_sender_access" => self.plan_access(plan, argument),
+                _ if name.ends_with("_access") && self.are_empty(argument) => {
+                    plan.changed(format!("restriction:{name}"), "not needed: its map is empty");
+                }
+                "permit_dnswl_client" => plan_dns_list(plan, &format!("{argument}*-10")),
                 "reject_rbl_client" if of_postscreen.is_empty() => plan_dns_list(plan, argument),
                 "reject_rbl_client" => plan_dns_list(
                     plan,
@@ -225,14 +236,38 @@ impl Postfix {
             }
             listed => listed,
         };
-        let networks = match networks {
-            Ok(networks) if networks.is_empty() => return,
+        let mut networks = match networks {
             Ok(networks) => Vec::from_iter(networks.iter().map(|network| network.replace(['[', ']'], ""))),
             Err(why) => {
                 plan.impossible("postfix:mynetworks", why);
                 return;
             }
         };
+
+        // On the machine, these addresses would mean other programs than in the container.
+        if self.host.is_container() {
+            let mut own = sockets::own_addresses(&self.host.network().unwrap_or_default());
+            own.extend(
+                ["127.0.0.1", "::1", "fe80::1"]
+                    .iter()
+                    .filter_map(|address| address.parse::<std::net::IpAddr>().ok()),
+            );
+            let inner = networks.extract_if(.., |network| {
+                network.starts_with("::ffff:127.")
+                    || network
+                        .parse::<Network>()
+                        .is_ok_and(|network| own.iter().any(|address| network.contains(*address)))
+            });
+            for network in inner {
+                plan.changed(
+                    format!("mynetworks:{network}"),
+                    "the networks of the containers need a login now; see [relays.NAME]",
+                );
+            }
+        }
+        if networks.is_empty() {
+            return;
+        }
 
         let address = format!("{RELAY_ACCOUNT}@{}", self.default_domain);
         let detail = format!(
@@ -264,7 +299,7 @@ impl Postfix {
 }
 
 /// The restrictions of a list, each with its map or zone. Those after `warn_if_reject` refuse nothing.
-fn with_arguments(list: &[String]) -> Vec<(String, String)> {
+pub(super) fn with_arguments(list: &[String]) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut words = list.iter();
     while let Some(first) = words.next() {

@@ -2,7 +2,7 @@
 
 use super::Postfix;
 use crate::{
-    known::{Known, plan_known},
+    known::{Known, find, plan_known},
     plan::{Plan, Verdict::*},
     step::Step,
 };
@@ -47,7 +47,11 @@ const PARAMETERS: &[Known] = &[
         Kept,
         "see the certificates",
     ),
-    ("*_restrictions postscreen_dnsbl_*", Kept, "see the restrictions"),
+    (
+        "*_restrictions smtpd_restriction_classes postscreen_dnsbl_*",
+        Kept,
+        "see the restrictions",
+    ),
     (
         "smtpd_milters non_smtpd_milters milter_*",
         Kept,
@@ -72,6 +76,16 @@ const PARAMETERS: &[Known] = &[
         "mailbox_size_limit virtual_mailbox_limit",
         Changed,
         "accounts have the quotas of Dovecot",
+    ),
+    (
+        "smtp_tls_policy_maps",
+        Changed,
+        "DANE and MTA-STS are built in; a rule of your own needs tls in [routes.DOMAIN]",
+    ),
+    (
+        "tls_server_sni_maps",
+        Changed,
+        "only Dovecot's further certificates are taken; add others as [certificates.NAME]",
     ),
     (
         "smtpd_tls_* smtp_tls_* tls_*",
@@ -101,12 +115,13 @@ const PARAMETERS: &[Known] = &[
     (
         "smtpd_banner mail_name biff append_dot_mydomain disable_vrfy_command smtpd_helo_required strict_rfc821_envelopes smtpd_delay_reject smtputf8_enable \
          smtpd_peername_lookup smtpd_forbid_* *_reject_code smtpd_reject_unlisted_* smtpd_discard_ehlo_keywords enable_long_queue_ids notify_classes \
-         always_add_missing_headers show_user_unknown_table_name smtp_address_preference local_header_rewrite_clients parent_domain_matches_subdomains",
+         always_add_missing_headers show_user_unknown_table_name smtp_address_preference local_header_rewrite_clients parent_domain_matches_subdomains \
+         allow_min_user allow_percent_hack swap_bangpath enable_original_recipient smtpd_command_filter smtp_host_lookup resolve_dequoted_address",
         Changed,
         "the server behaves in its own way here",
     ),
     (
-        "compatibility_level *_directory *_path maillog_* syslog_* mail_owner setgid_group debug* proxy_*_maps default_database_type",
+        "compatibility_level *_directory *_path maillog_* syslog_* mail_owner setgid_group debug* proxy_read_maps proxy_write_maps *_time_limit *canonical_classes default_database_type",
         Changed,
         "not needed: it is about Postfix's own processes and files",
     ),
@@ -118,7 +133,7 @@ const PARAMETERS: &[Known] = &[
     (
         "*header_checks body_checks",
         NotPossible,
-        "a global Sieve script can refuse, discard and edit incoming mail",
+        "its rules no longer apply; a global Sieve script can refuse, discard and edit incoming mail",
     ),
     (
         "smtp_generic_maps *canonical_maps masquerade_*",
@@ -212,11 +227,45 @@ impl Postfix {
                         },
                     );
                 }
+                name if find(name, PARAMETERS).is_none()
+                    && defaults.contains(&(name.to_owned(), value.clone())) =>
+                {
+                    plan.changed(item, "not needed: it has its default value");
+                }
+                name if is_lost_map(name) && self.are_empty(&value) => {
+                    plan.changed(item, "not needed: its maps are empty");
+                }
+                name if name.ends_with("header_checks") && self.all_values(&value, refuses_nothing) => {
+                    plan.changed(item, "its fields are no longer removed or rewritten; the address of a user's client is hidden anyway");
+                }
+                "sender_dependent_default_transport_maps"
+                    if self.all_values(&value, |transport| transport == "smtp:") =>
+                {
+                    plan.changed(item, "not needed: all senders have the usual transport");
+                }
                 _ => plan_known(plan, item, &name, PARAMETERS),
             }
         }
         Ok(())
     }
+}
+
+/// Whether a line of `header_checks` only edits or logs a field. The lines `if` and `endif` have no action.
+fn refuses_nothing(action: &str) -> bool {
+    let word = action
+        .split_whitespace()
+        .next()
+        .unwrap_or_default()
+        .to_uppercase();
+    [
+        "", "DUNNO", "OK", "IGNORE", "STRIP", "REPLACE", "PREPEND", "INFO", "WARN",
+    ]
+    .contains(&word.as_str())
+}
+
+fn is_lost_map(name: &str) -> bool {
+    (name.ends_with("_maps") || name.ends_with("_checks"))
+        && find(name, PARAMETERS).is_none_or(|(_, verdict, _)| *verdict == NotPossible)
 }
 
 /// Parameters of a transport, such as `slow_destination_rate_delay`, have no default either.

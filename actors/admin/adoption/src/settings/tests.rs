@@ -16,7 +16,7 @@ impl Machine for Unprivileged {
     fn start_server(&self) -> anyhow::Result<()> {
         anyhow::bail!("no server")
     }
-    fn rehearse(&self, _: Config) -> anyhow::Result<Rehearsal> {
+    fn rehearse(&self, _: config::Config) -> anyhow::Result<Rehearsal> {
         anyhow::bail!("no server")
     }
     fn say(&self, _: &str) {}

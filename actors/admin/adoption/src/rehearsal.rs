@@ -1,0 +1,252 @@
+//! Asks the running old site and the new server the same questions, and compares their answers.
+//!
+//! | question | the old site | the new server |
+//! |---|---|---|
+//! | what a port offers (`ports`) | a connection | a connection to the listener's twin |
+//! | who can log in (`logins`) | `doveadm auth lookup` | `account show` |
+//! | what a port accepts, who may send as whom (`envelopes`), who may relay (`networks`) | its `smtpd` | `whatif` on the twin |
+//! | whether mail is signed and filtered (`messages`) | a held message | `whatif` on the twin |
+//! | where an address leads (`crate::routing`) | its `smtpd`, and `postmap` | `whatif` |
+//!
+//! The old answers are kept, so the switch can ask the new server again when the old site has closed.
+
+mod dialogue;
+mod envelopes;
+mod logins;
+mod messages;
+mod networks;
+mod ports;
+
+use std::{collections::BTreeMap, path::Path};
+
+use serde_json::{Value, json};
+
+pub(crate) use self::ports::answers;
+use self::{envelopes::Envelopes, logins::Logins, messages::Messages, networks::Networks, ports::Ports};
+use crate::{
+    plan::Plan,
+    postfix::{Envelope, STRANGER, TrialServer},
+    routing::{self, Fates},
+    server::{Failure, Server},
+    settings::{Place, Twin},
+    site::{Site, Survey},
+    step::Step,
+    target::Target,
+};
+
+/// Questions of one kind that are repeated while the ports are closed.
+const MAX_REPEATED: usize = 100;
+const THREADS: usize = 4;
+
+/// What the old site has answered.
+pub(crate) struct OldAnswers {
+    ports: Ports,
+    logins: Logins,
+    envelopes: Envelopes,
+    messages: Messages,
+    networks: Networks,
+    routing: BTreeMap<String, Fates>,
+}
+
+/// A port of Postfix.
+struct OldPort<'p> {
+    port: u16,
+    is_for_users: bool,
+    server: TrialServer<'p>,
+}
+
+struct NewServer<'s> {
+    server: &'s Server,
+    twins: &'s [Twin],
+    place: Place,
+}
+
+impl OldAnswers {
+    /// What cannot be asked becomes an item of the plan.
+    pub(crate) fn ask(site: &Site, survey: &mut Survey) -> anyhow::Result<Self> {
+        let mut smtp = Vec::new();
+        for (port, server) in site.postfix.trial_servers()? {
+            let is_for_users = survey
+                .plan
+                .listeners
+                .iter()
+                .any(|(_, listener)| listener.port() == port && listener.protocol == "submission");
+            smtp.push(OldPort {
+                port,
+                is_for_users,
+                server,
+            });
+        }
+
+        let routing = ask_routing(site, survey, &smtp)?;
+        let answers = Self {
+            ports: Ports::ask(site, &mut survey.plan),
+            logins: Logins::ask(&site.dovecot, survey)?,
+            envelopes: Envelopes::ask(&smtp, survey, &routing),
+            messages: Messages::ask(&smtp, survey),
+            networks: Networks::ask(&smtp, survey),
+            routing,
+        };
+        if !smtp.is_empty() {
+            site.postfix.delete_trials()?;
+        }
+
+        answers.correct(&mut survey.plan);
+        Ok(answers)
+    }
+
+    /// Adds to a plan what the old site does, although its settings do not show it.
+    pub(crate) fn correct(&self, plan: &mut Plan) {
+        self.envelopes.correct(plan);
+        self.networks.correct(plan);
+    }
+
+    /// Asks the new server. Each difference becomes an item, and what both agree on is observed.
+    pub(crate) fn compare(&self, target: &Target<'_>, place: Place, plan: &mut Plan) -> anyhow::Result<()> {
+        target.with_twins(place, |twins| {
+            let new = NewServer {
+                server: &target.server,
+                twins,
+                place,
+            };
+            self.ports.compare(&new, plan);
+            self.logins.compare(&new, plan)?;
+            self.envelopes.compare(&new, plan)?;
+            self.messages.compare(&new, plan)?;
+            self.networks.compare(&new, plan)?;
+            routing::compare(plan, new.server, new.due(self.routing.iter()))
+        })?;
+
+        observe_items(plan);
+        Ok(())
+    }
+}
+
+/// The maps tell where mail goes, and the SMTP server whether it is taken at all.
+fn ask_routing(
+    site: &Site,
+    survey: &mut Survey,
+    smtp: &[OldPort<'_>],
+) -> anyhow::Result<BTreeMap<String, Fates>> {
+    let mut routing = site.postfix.routing(&survey.addresses, &survey.users)?;
+    let Some(old) = smtp.iter().find(|old| !old.is_for_users) else {
+        return Ok(routing);
+    };
+
+    let envelopes = Vec::from_iter(routing.keys().map(|to| Envelope {
+        to: to.clone(),
+        ..Envelope::default()
+    }));
+    match old.server.replies(&envelopes, true) {
+        // A port that takes nothing from strangers has its own item.
+        Ok(replies) if replies.iter().all(|reply| reply.starts_with('5')) => {}
+        Ok(replies) => {
+            for (fates, _) in routing
+                .values_mut()
+                .zip(replies)
+                .filter(|(_, reply)| reply.starts_with('5'))
+            {
+                fates.clear();
+            }
+        }
+        Err(error) => survey.plan.not_checked("recipients", format!("{error:#}")),
+    }
+    Ok(routing)
+}
+
+impl NewServer<'_> {
+    fn twin(&self, port: u16) -> Option<&Twin> {
+        self.twins.iter().find(|twin| twin.ports.contains(&port))
+    }
+
+    /// All questions, or an even sample of them while the ports are closed.
+    fn due<T>(&self, questions: impl ExactSizeIterator<Item = T>) -> Vec<T> {
+        let step = match self.place {
+            Place::Beside => 1,
+            Place::RealPorts => questions.len().div_ceil(MAX_REPEATED).max(1),
+        };
+        questions.step_by(step).collect()
+    }
+
+    /// The answer of `whatif`. A question that it does not take counts as refused mail.
+    fn what_if(
+        &self,
+        port: u16,
+        account: Option<&str>,
+        envelope: &Envelope,
+        file: Option<&Path>,
+    ) -> Result<Value, Failure> {
+        let Some(twin) = self.twin(port) else {
+            return Ok(json!({"refused": "the port has no listener"}));
+        };
+        let fields = json!({
+            "listener": twin.name,
+            "client": envelope.client.unwrap_or(STRANGER),
+            "login": account,
+            "from": Some(&envelope.from).filter(|from| !from.is_empty()),
+            "to": [envelope.to],
+            "file": file,
+            "no_servers": true,
+        });
+        match self.server.ask("whatif", fields) {
+            Err(Failure::Refused(error)) => Ok(json!({"refused": error})),
+            answer => answer,
+        }
+    }
+}
+
+fn refusal(answer: &Value) -> Option<&str> {
+    answer.get("refused")?.as_str()
+}
+
+/// An item is observed if there are questions about it, and both sites agree in all of them.
+fn observe_items(plan: &mut Plan) {
+    let mut questions = Vec::new();
+    for (item, step) in &plan.steps {
+        let question = match step {
+            Step::Account { address, .. } => format!("login:{address}"),
+            Step::Alias { address, .. } => format!("routing:{address}"),
+            Step::CatchAll { domain, .. } | Step::AliasDomain { domain, .. } => {
+                format!("routing:no-such-address@{domain}")
+            }
+            Step::Identity { address, identity } => format!("sender:{address}/{identity}"),
+            _ => continue,
+        };
+        questions.push((plan.name(*item), question));
+    }
+
+    for (item, listener) in &plan.listeners {
+        questions.push((plan.name(*item), format!("offers:{}", listener.port())));
+        if matches!(listener.protocol, "smtp" | "submission") {
+            questions.push((plan.name(*item), format!("accepts:{}", listener.port())));
+        }
+    }
+
+    for item in &plan.items {
+        let question = match item.name.split_once(':') {
+            Some(("mailbox" | "relay_recipient" | "virtual", address)) if address.find('@') > Some(0) => {
+                format!("routing:{address}")
+            }
+            Some(("domain" | "relay", domain)) => format!("routing:no-such-address@{domain}"),
+            Some(("transport", domain)) => format!("routing:somebody@{domain}"),
+            Some(("sender_login", address))
+                if plan.observed.contains(&format!("sender:{address}/{address}")) =>
+            {
+                format!("sender:{address}/{address}")
+            }
+            _ => continue,
+        };
+        questions.push((item.name.clone(), question));
+    }
+
+    let mut agreed = BTreeMap::new();
+    for (item, question) in questions {
+        *agreed.entry(item).or_insert(true) &= plan.observed.contains(&question);
+    }
+    plan.observed.extend(
+        agreed
+            .into_iter()
+            .filter(|(_, is_agreed)| *is_agreed)
+            .map(|(item, _)| item),
+    );
+}

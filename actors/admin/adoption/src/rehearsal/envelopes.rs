@@ -1,0 +1,346 @@
+//! What each port accepts, and who may send as whom.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{NewServer, OldPort, THREADS, refusal};
+use crate::{
+    dovecot::User,
+    plan::{Plan, Verdict},
+    postfix::{Envelope, OUTSIDER},
+    program::in_parallel,
+    routing::{Fate, Fates},
+    site::Survey,
+    step::Step,
+};
+
+const CHECK_SENDERS: [&str; 2] = ["smtp", "check_senders"];
+
+#[derive(Default)]
+pub(super) struct Envelopes {
+    /// A few for each port.
+    of_ports: Vec<Question>,
+    /// For each user. If the ports differ, the strictest counts.
+    of_senders: Vec<Question>,
+    /// The aliases that lead to one account, with its address. This server lets that send from them.
+    own_aliases: BTreeMap<String, String>,
+}
+
+struct Question {
+    port: u16,
+    is_for_users: bool,
+    /// The address of the user who has logged in.
+    account: Option<String>,
+    envelope: Envelope,
+    /// By the old site.
+    is_accepted: bool,
+}
+
+impl Envelopes {
+    pub(super) fn ask(smtp: &[OldPort<'_>], survey: &mut Survey, routing: &BTreeMap<String, Fates>) -> Self {
+        let users = BTreeMap::from_iter(
+            survey
+                .users
+                .iter()
+                .filter(|user| user.has_password() && !user.is_locked())
+                .map(|user| (user.address.as_str(), user)),
+        );
+        let recipient = routing
+            .iter()
+            .find(|(_, fates)| matches!(fates[..], [Fate::Account(_)]));
+        let plan = &mut survey.plan;
+
+        let mut envelopes = Self::default();
+        for (address, fates) in routing {
+            let accounts = Vec::from_iter(fates.iter().filter(|fate| matches!(fate, Fate::Account(_))));
+            if let [Fate::Account(account)] = accounts[..]
+                && account != address
+            {
+                envelopes.own_aliases.insert(address.clone(), account.clone());
+            }
+        }
+
+        for old in smtp {
+            let name = format!("accepts:{}", old.port);
+            let mut of_strangers = vec![Question::new(old, None, "", OUTSIDER)];
+            of_strangers.extend(recipient.map(|(address, _)| Question::new(old, None, "", address)));
+            let mut expected = of_strangers.len();
+            let mut answered = ask(old, of_strangers, &name, plan);
+
+            if old.is_for_users
+                && let Some(user) = users.values().next()
+            {
+                expected += 1;
+                answered.extend(ask(
+                    old,
+                    vec![Question::new(old, Some(user), &user.address, OUTSIDER)],
+                    &name,
+                    plan,
+                ));
+            }
+            if answered.len() == expected {
+                envelopes.of_ports.append(&mut answered);
+            }
+        }
+
+        let pairs = senders_to_try(&users, plan, routing);
+        let mut strictest = BTreeMap::<_, Question>::new();
+        let mut ports_differ = false;
+        for old in smtp.iter().filter(|old| old.is_for_users) {
+            let questions = pairs.iter().filter_map(|(account, from)| {
+                Some(Question::new(
+                    old,
+                    Some(users.get(account.as_str())?),
+                    from,
+                    OUTSIDER,
+                ))
+            });
+            for question in ask(old, questions.collect(), "senders:others", plan) {
+                let is_accepted = question.is_accepted;
+                let known = strictest.entry(question.name()).or_insert(question);
+                ports_differ |= known.is_accepted != is_accepted;
+                known.is_accepted &= is_accepted;
+            }
+        }
+        if ports_differ {
+            plan.impossible("senders:ports", "one port has accepted senders that another has refused, and now all refuse them; see account identity add");
+        }
+
+        envelopes.of_senders = strictest.into_values().collect();
+        envelopes
+    }
+
+    /// A policy service or a pattern may decide about senders. If Postfix refuses a user another's address, this server checks senders
+    /// too, and each one that Postfix has accepted becomes an identity.
+    pub(super) fn correct(&self, plan: &mut Plan) {
+        let (own, foreign): (Vec<_>, Vec<_>) = self.of_senders.iter().partition(|question| question.is_own());
+        // A user or an address that cannot send at all says nothing about a check.
+        let able = BTreeSet::from_iter(
+            own.iter()
+                .filter(|question| question.is_accepted)
+                .map(|question| &question.envelope.from),
+        );
+        let is_checked = foreign.iter().any(|question| {
+            !question.is_accepted
+                && able.contains(&question.envelope.from)
+                && question.account.iter().all(|account| able.contains(account))
+        });
+        if !is_checked {
+            return;
+        }
+
+        plan.settings.retain(|(_, setting)| setting.path != CHECK_SENDERS);
+        for item in plan
+            .items
+            .iter_mut()
+            .filter(|item| item.name == "sender_login:check")
+        {
+            item.verdict = Verdict::Changed;
+            item.detail = "Postfix has refused foreign senders, so users send from their own addresses, and from the aliases that it has accepted; see account identity add".to_owned();
+        }
+
+        let known = BTreeSet::from_iter(plan.steps.iter().map(|(_, step)| step.key()));
+        for question in foreign.into_iter().filter(|question| question.is_accepted) {
+            let address = question.account.clone().unwrap_or_default();
+            let detail = format!("{address} may send from it");
+            let step = Step::Identity {
+                address,
+                identity: question.envelope.from.clone(),
+            };
+            if !known.contains(&step.key()) {
+                let item = plan.kept(format!("sender_login:{}", question.envelope.from), detail);
+                plan.step(item, step);
+            }
+        }
+    }
+
+    pub(super) fn compare(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
+        for questions in self.of_ports.chunk_by(|one, other| one.port == other.port) {
+            compare_port(questions, new, plan)?;
+        }
+
+        let due = new.due(self.of_senders.iter());
+        let differences = in_parallel(&due, THREADS, |question| question.difference(new));
+        let mut same = 0;
+        for (question, difference) in due.iter().zip(differences) {
+            if let Some(difference) = difference? {
+                self.plan_difference(plan, question, &difference);
+            } else {
+                plan.observe(question.name());
+                same += 1;
+            }
+        }
+
+        if same > 0 {
+            plan.agreed(
+                "senders",
+                format!(
+                    "{same} of {} pairs of user and sender are accepted or refused as they were",
+                    due.len()
+                ),
+            );
+        }
+        Ok(())
+    }
+
+    fn plan_difference(&self, plan: &mut Plan, question: &Question, difference: &str) {
+        let from = &question.envelope.from;
+        if question.is_accepted {
+            plan.impossible(question.name(), format!("{difference}; use account identity add"));
+        } else if self.own_aliases.get(from) == question.account.as_ref() {
+            plan.changed(
+                question.name(),
+                "a user may now send from an alias that leads only to that user",
+            );
+        } else if let Some(of_owner) = self
+            .of_senders
+            .iter()
+            .find(|other| other.is_own() && !other.is_accepted && other.envelope.from == *from)
+        {
+            plan.impossible(
+                of_owner.name(),
+                format!("{from} could not send, and can here; account suspend ends all its logins"),
+            );
+        } else {
+            plan.impossible(
+                question.name(),
+                format!("{difference}; see account identity list and smtp.check_senders"),
+            );
+        }
+    }
+}
+
+fn compare_port(questions: &[Question], new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
+    let name = format!(
+        "accepts:{}",
+        questions.first().map_or(0, |question| question.port)
+    );
+    let mut is_same = true;
+    for question in questions {
+        let Some(difference) = question.difference(new)? else {
+            continue;
+        };
+        if question.is_for_users
+            && question.account.is_none()
+            && question.is_accepted
+            && question.envelope.to != OUTSIDER
+        {
+            plan.changed(
+                &name,
+                "it also took mail for local addresses without a login, and now needs one",
+            );
+        } else {
+            plan.impossible(&name, format!("{difference}; see the protocol of its listener"));
+            is_same = false;
+        }
+    }
+
+    if is_same {
+        plan.observe(name);
+    }
+    Ok(())
+}
+
+/// For each account: its own address, that of the next user, its identities, and the addresses that lead to it.
+fn senders_to_try(
+    users: &BTreeMap<&str, &User>,
+    plan: &Plan,
+    routing: &BTreeMap<String, Fates>,
+) -> BTreeSet<(String, String)> {
+    let mut pairs = BTreeSet::new();
+    for (account, next) in users.keys().zip(users.keys().cycle().skip(1)) {
+        pairs.extend([account, next].map(|from| (account.to_string(), from.to_string())));
+    }
+
+    for (_, step) in &plan.steps {
+        match step {
+            Step::Identity { address, identity } if !identity.starts_with('@') => {
+                pairs.insert((address.clone(), identity.clone()));
+            }
+            Step::Alias { address, .. } => {
+                for fate in routing.get(address).into_iter().flatten() {
+                    if let Fate::Account(account) = fate {
+                        pairs.insert((account.clone(), address.clone()));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    pairs
+}
+
+/// Returns the questions to which Postfix has given a final answer.
+fn ask(old: &OldPort<'_>, questions: Vec<Question>, name: &str, plan: &mut Plan) -> Vec<Question> {
+    let envelopes = Vec::from_iter(questions.iter().map(|question| question.envelope.clone()));
+    let asks_policy = envelopes.iter().all(|envelope| envelope.login.is_some());
+    let replies = match old.server.replies(&envelopes, asks_policy) {
+        Ok(replies) => replies,
+        Err(error) => {
+            plan.not_checked(name, format!("{error:#}"));
+            return Vec::new();
+        }
+    };
+
+    let mut answered = Vec::new();
+    for (question, reply) in questions.into_iter().zip(replies) {
+        // By default, Postfix refuses to relay with 454.
+        if reply.starts_with('4') && !reply.starts_with("454") {
+            plan.not_checked(name, format!("Postfix has answered {reply}"));
+        } else {
+            answered.push(Question {
+                is_accepted: reply.starts_with('2'),
+                ..question
+            });
+        }
+    }
+    answered
+}
+
+impl Question {
+    fn new(old: &OldPort<'_>, user: Option<&User>, from: &str, to: &str) -> Self {
+        Self {
+            port: old.port,
+            is_for_users: old.is_for_users,
+            account: user.map(|user| user.address.clone()),
+            envelope: Envelope {
+                client: None,
+                login: user.map(|user| user.login.clone()),
+                from: from.to_owned(),
+                to: to.to_owned(),
+            },
+            is_accepted: false,
+        }
+    }
+
+    fn name(&self) -> String {
+        format!(
+            "sender:{}/{}",
+            self.account.as_deref().unwrap_or_default(),
+            self.envelope.from
+        )
+    }
+
+    fn is_own(&self) -> bool {
+        self.account.as_ref() == Some(&self.envelope.from)
+    }
+
+    fn difference(&self, new: &NewServer<'_>) -> anyhow::Result<Option<String>> {
+        let answer = new.what_if(self.port, self.account.as_deref(), &self.envelope, None)?;
+        let mail = match &self.account {
+            Some(account) => format!("mail of {account} from {}", self.envelope.from),
+            None if self.envelope.to == OUTSIDER => "a stranger's mail for another server".to_owned(),
+            None => format!("a stranger's mail for {}", self.envelope.to),
+        };
+
+        // Postfix was asked only about the envelope, and a filter may dislike an empty message.
+        Ok(
+            match refusal(&answer).filter(|refusal| !refusal.starts_with("the message:")) {
+                Some(refusal) if self.is_accepted => Some(format!(
+                    "Postfix accepts {mail}, and Angarium refuses it ({refusal})"
+                )),
+                None if !self.is_accepted => Some(format!("Postfix refuses {mail}, and Angarium accepts it")),
+                _ => None,
+            },
+        )
+    }
+}
