@@ -22,7 +22,7 @@ console          run      servers  the main stories of the app and the console i
 postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
 shards           run      servers  nodes that share databases: moves, outages, the console, and ledger through four faults
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
-adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters and Dovecot 2.4
+adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
 cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix
@@ -338,9 +338,9 @@ step_adoption_sites() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     unshare --net --mount --pid --fork true || skip "this machine forbids namespaces"
     need_clients
-    need_debian {postfix,dovecot}-{ldap,mysql,pgsql,sqlite} mariadb-server postgresql slapd procmail opendmarc amavisd-new
+    need_debian {postfix,dovecot}-{ldap,mysql,pgsql,sqlite} mariadb-server postgresql slapd procmail opendmarc amavisd-new redis-server socat procps
     need_debian_13
-    interop interop/adoption_sites.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
+    interop interop/adoption_sites.py interop/adoption_rehearsal.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
 }
 
 step_adoption_all() {

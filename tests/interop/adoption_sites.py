@@ -28,7 +28,7 @@ insert into hosted values ('example.org', null), ('example.net', null), ('exampl
 create table boxes(address text, secret text, level int);
 create table leads(name text, zone text, target text);
 insert into leads values ('sales', 'example.org', '{ALICE}'), ('sales', 'example.org', '{CAROL}'), ('*', 'example.net', '{CAROL}'),
-    ('bob', 'example.org', '{BOB},\n{FRIEND}');
+    ('bob', 'example.org', '{BOB},\n{FRIEND}'), ('zed', 'example.org', '{CAROL}\n{ALICE}\t{FRIEND}');
 """
 MAPS = {
     "domains": "select 1 from hosted where zone = '%s'",
@@ -74,6 +74,13 @@ def adopt_panel(site, kind, of_postfix, of_dovecot):
         site.submit(ALICE)
 
     ask()
+    right = (site.directory / "rest.cf").read_text()
+    site.write("rest.cf", right.replace("select target", "select missing"))
+    assert "missing" in run(*site.new.command("adopt", *site.options), fails=True)
+    site.write("rest.cf", right)
+    one_for_all = site.plan("--password-query", "select 'same' as password from boxes limit 1")
+    assert any(name.startswith("passdb:") for name in impossible(one_for_all))
+
     stale = site.write("export", f"sales@example.org {ALICE}\n")
     assert "routing:sales@example.org" in impossible(site.plan("--map", f"{kind}:{site.directory}/leads.cf=texthash:{stale}"))
     plan = site.switch()
@@ -168,11 +175,12 @@ def with_users_of_the_machine(program):
             passwd += f"{name}:x:{uid}:65534::HERE/home/{name}:/bin/sh\n"
             shadow += f"{name}:{bare_hash(name, 'SHA512-CRYPT')}:20000:0:99999:7::{end}:\n"
             run("chown", "-R", str(uid), site.directory / "home" / name)
+        passwd += "alice-twin:x:7000:65534::HERE/home/alice:/bin/false\n"
         site.mount(site.write("passwd", passwd), "/etc/passwd")
         site.mount(site.write("shadow", shadow), "/etc/shadow")
         main = "mydestination = example.org\nmyorigin = example.org\nmailbox_command = /usr/bin/procmail DEFAULT=$HOME/Maildir/\n"
         main += "alias_maps = texthash:HERE/aliases\n"
-        site.write("aliases", "sales alice, bob\n")
+        site.write("aliases", "sales alice-twin, bob\n")
         site.start(main, "passdb {\ndriver = pam\n}\nuserdb {\ndriver = passwd\n}\nfirst_valid_uid = 7000\n")
 
         def ask():
@@ -235,6 +243,10 @@ def with_the_settings_of_2_4(program):
         fields = {ALICE: "userdb_quota_storage_size=5G", BOB: "", BARRED: "nologin"}
         site.write("users", "".join(f"{who}:{bare_hash(who, 'SHA512-CRYPT')}::::::{field}\n" for who, field in fields.items()))
         site.write("mail/first.sieve", 'require ["fileinto", "mailbox"]; if header :is "subject" "pills" { fileinto :create "Ads.Old"; }')
+        # doveconf -a leaves out the defaults of these.
+        site.dovecot_base = re.sub(r"(?m)^(base_dir|listen) = .*", "", site.dovecot_base)
+        os.makedirs("/run/dovecot", exist_ok=True)
+        site.mount(site.write("run/.keep", "").parent, "/run/dovecot")
         site.start(VIRTUAL, SETTINGS_OF_2_4)
         site.doveadm("sieve", "put", "-u", BOB, "-a", "own", text=f'redirect "{FRIEND}"; keep;')
 

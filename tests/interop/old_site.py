@@ -200,7 +200,8 @@ class OldSite:
 
         self.append("etc/dovecot/users", "".join(f"{address}:{{PLAIN}}{password_of(address)}::::::\n" for address in more))
         self.append("etc/postfix/vmailbox", "".join(f"{address} OK\n" for address in more))
-        self.run_postfix("postmap", self.postfix / "vmailbox")
+        self.append("etc/postfix/sender_login", "".join(f"{address} {address}\n" for address in more))
+        self.run_postfix("postmap", self.postfix / "vmailbox", self.postfix / "sender_login")
         # Dovecot would wait after each failed login, and allow few sessions.
         self.append("etc/dovecot/dovecot.conf", "protocols = $protocols sieve\nauth_failure_delay = 0\nmail_max_userip_connections = 100\n")
 

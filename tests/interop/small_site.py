@@ -99,6 +99,7 @@ class SmallSite(OldSite, contextlib.ExitStack):
         self.new = NewServer(program, self.directory, f'sendmail = "{self.directory}/sendmail.sock"\n')
         self.hop = self.enter_context(contextlib.closing(NextHop(2526)))
         self.sent = 0
+        self.dovecot_base = DOVECOT
 
     def write(self, name, text):
         path = self.directory / name
@@ -123,7 +124,7 @@ class SmallSite(OldSite, contextlib.ExitStack):
     def start(self, main, dovecot, master=""):
         self.write("postfix/main.cf", MAIN + main)
         self.write("postfix/master.cf", MASTER + master)
-        self.write("dovecot.conf", (OF_2_4 if is_2_4() else OF_2_3) + DOVECOT + dovecot)
+        self.write("dovecot.conf", (OF_2_4 if is_2_4() else OF_2_3) + self.dovecot_base + dovecot)
         self.callback(self.stop)
         self.callback(self.new.stop)
         run("doveconf", "-n", "-c", self.dovecot)
