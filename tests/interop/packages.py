@@ -258,10 +258,12 @@ def the_package_adopts_the_postfix_and_dovecot_of_debian(work):
         shell("sendmail root", input="Subject: before\n\nText\n")
         until("the first message", lambda: shell("ls /home/alice/Maildir/new 2>/dev/null || true"))
 
-        listening = shell("ss -Hltnp")
+        # By inode: the children that have answered the rehearsal hold the same sockets.
+        sockets = "ss -Hltne 2>/dev/null | grep -o 'ino:[0-9]*' | sort"
+        assert (listening := shell(sockets))
         assert "angarium adopt" in shell("apt-get install -y /mnt/release/angarium_*.deb")
         assert "0 not possible" in (shown := shell("angarium adopt")), shown
-        assert shell("ss -Hltnp") == listening and shell("dpkg -S /usr/sbin/sendmail").startswith("postfix")
+        assert shell(sockets) == listening and shell("dpkg -S /usr/sbin/sendmail").startswith("postfix")
         shell("angarium adopt --copy; systemctl is-active postfix@- dovecot angarium")
         shell("angarium adopt --switch")
 
@@ -286,7 +288,11 @@ def setup_can_be_repeated_after_a_failure(work):
         assert shell("ls /etc/angarium") == ""
         shell("systemd-run --unit other python3 -m http.server 443")
         until("the other server", lambda: shell("ss -Hltn sport 443"))
-        assert "cannot listen on 0.0.0.0:443" in shell(f"umask 077; {setup}", input="secret\n", fails=True)
+        assert "name it with --proxy" in shell(setup, input="secret\n", fails=True)
+        # Only the server notices a port that is taken for IPv6.
+        shell("systemctl stop other; systemd-run --unit other python3 -m http.server --bind ::1 443")
+        until("the other server", lambda: shell("ss -Hltn sport 443"))
+        assert "cannot listen on [::]:443" in shell(f"umask 077; {setup}", input="secret\n", fails=True)
         assert shell("systemctl show --value --property ActiveState angarium") in ("inactive", "failed")
         shell("systemctl stop other")
         shell(setup, input="secret\n")
