@@ -281,8 +281,8 @@ impl Plan {
             .filter(|item| item.verdict == Verdict::NotPossible);
         let mut options =
             Vec::from_iter(impossible.map(|item| format!("--waive {}", shell_word(&item.name))));
-        options.sort();
-        options.dedup();
+        let mut seen = BTreeSet::new();
+        options.retain(|option| seen.insert(option.clone()));
         options.join(" ")
     }
 }
