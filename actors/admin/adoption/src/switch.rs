@@ -288,7 +288,7 @@ pub(crate) fn reopen(
     }
 
     if target.journal.has_stopped_containers {
-        // If both commands are wrong, the containers still run.
+        // A failed --start is harmless if --stop has failed too, because the containers are then still running.
         let started = options
             .containers
             .as_ref()

@@ -30,7 +30,7 @@ const DELIVERY_TIME: Duration = Duration::from_secs(120);
 const SETTLING_TIME: Duration = Duration::from_millis(200);
 /// It is in the report of a delivery to the queue manager, and in nothing else that this reads.
 const REPORT_ATTRIBUTE: &[u8] = b"diag_type";
-/// How often the queue manager runs again to have a notice of a failed delivery written.
+/// How often the queue manager is resumed to generate pending bounces.
 const ROUNDS: usize = 10;
 
 /// The directory of the queue. It can still be read when its container has stopped.

@@ -195,7 +195,7 @@ impl Postfix {
         Ok(())
     }
 
-    /// Deletes the messages of rehearsals, also those that a killed one has left.
+    /// Deletes the test messages from the hold queue, including those of an interrupted run.
     pub(crate) fn delete_trials(&self) -> anyhow::Result<()> {
         let ids = String::from_iter(
             self.queued()?
@@ -207,7 +207,7 @@ impl Postfix {
             .map(drop)
     }
 
-    /// Runs a tool of the queue with settings that need no service of Postfix. `postsuper` would die of a `maillog_file`.
+    /// Runs `postsuper` or `postqueue` while Postfix may be stopped. `maillog_file` is left out, or `postsuper` would fail.
     /// `postqueue` would wait for a suspended master; if `showq` has no socket of this name, it runs the program of this name.
     fn run_offline(&self, tool: &str, arguments: &[&str], input: &str) -> anyhow::Result<String> {
         let mut settings = QUEUE_PARAMETERS

@@ -50,6 +50,7 @@ impl Envelopes {
         let plan = &mut survey.plan;
 
         let mut envelopes = Self::default();
+        // Find the aliases that deliver to exactly one local account.
         for (address, fates) in routing {
             let accounts = Vec::from_iter(fates.iter().filter(|fate| matches!(fate, Fate::Account(_))));
             if let [Fate::Account(account)] = accounts[..]
@@ -59,6 +60,8 @@ impl Envelopes {
             }
         }
 
+        // On each port, try relaying, a local recipient and, for submission, an authenticated user.
+        // A port is compared only if Postfix has given a final reply to all of these.
         for old in smtp {
             let name = format!("accepts:{}", old.port);
             let mut of_strangers = vec![Question::new(old, None, "", OUTSIDER)];
@@ -82,6 +85,7 @@ impl Envelopes {
             }
         }
 
+        // Try each pair of login and sender on each submission port.
         let pairs = senders_to_try(&users, plan, routing);
         let mut strictest = BTreeMap::<_, Question>::new();
         let mut ports_differ = false;
@@ -332,7 +336,7 @@ impl Question {
             None => format!("a stranger's mail for {}", self.envelope.to),
         };
 
-        // Postfix was asked only about the envelope, and a filter may dislike an empty message.
+        // Only the replies to MAIL FROM and RCPT TO count: a milter may reject the empty test message after DATA.
         Ok(
             match refusal(&answer).filter(|refusal| !refusal.starts_with("the message:")) {
                 Some(refusal) if self.is_accepted => Some(format!(

@@ -41,7 +41,7 @@ struct Outgoing {
     keys: BTreeSet<String>,
 }
 
-/// What Postfix has done with a stranger's messages.
+/// Whether Postfix has accepted the test messages of an unauthenticated client.
 struct Incoming {
     port: u16,
     recipient: String,

@@ -157,7 +157,7 @@ impl ConfigFile<'_> {
             directory.join("data").display().to_string().into(),
         );
 
-        // A plan writes no copies of certificates beside the real configuration.
+        // A plan is a dry run, so copied certificates and keys go to the temporary directory.
         let mut text = document.to_string();
         for (number, (path, content)) in self.files.iter().enumerate() {
             let copy = directory.join(format!("file-{number}"));
