@@ -12,7 +12,7 @@ from nameserver import MX, TXT, A, domain, strings
 from organisation import at
 from outside import arrives, route, run_each_on_a_new_server
 from scripted_server import HANG_UP, USER, ScriptedServer, answers
-from server import PASSWORD, until
+from server import PASSWORD, own_loopback, until
 
 DAVE = "dave@far.example"
 BLOCK = "550 5.7.1 Messages from [127.0.0.1] weren't sent: their network is on our block list (S3150)."
@@ -87,6 +87,17 @@ def a_route_matches_by_the_best_mx(site):
     site.send("a@hosted.example b@backed.example", "by-mx")
     assert arrives(relay, "by-mx").recipients == ["a@hosted.example"]
     assert arrives(site.mx, "by-mx").recipients == ["b@backed.example"]
+
+
+def a_refusal_by_the_backup_mx_holds_no_other_mail(site):
+    broken = ScriptedServer(answers("MAIL", HANG_UP), address=(own_loopback(), site.mx.port))
+    site.records["far.example", MX] = [b"\0\0" + domain("broken.far.example"), b"\0\x09" + domain("mx.far.example")]
+    site.records["broken.far.example", A] = [socket.inet_aton(broken.host)]
+    site.configure('queue.retry = ["1h"]')
+
+    site.trail_says(site.send("typo@far.example", "mistyped"), "broken.far.example")
+    site.send(DAVE, "good")
+    arrives(site.mx, "good")
 
 
 def a_mechanism_that_fails_is_not_repeated_and_a_chosen_one_is_kept_to(site):
@@ -257,6 +268,7 @@ CHECKS = [
     all_mail_of_an_account_takes_its_route,
     bounces_take_the_route_of_their_domain,
     a_route_matches_by_the_best_mx,
+    a_refusal_by_the_backup_mx_holds_no_other_mail,
     a_mechanism_that_fails_is_not_repeated_and_a_chosen_one_is_kept_to,
     a_route_names_its_authority,
     a_password_goes_to_no_impostor,

@@ -106,7 +106,7 @@ struct Progress {
     /// Whether a server of the domain has refused the address of this one.
     was_blocked: bool,
     /// Whether a second server has failed, too. Further messages do not wait for it.
-    has_tried_other_server: bool,
+    has_other_server_failed: bool,
 }
 
 /// What an attempt for a message has led to.
@@ -151,7 +151,7 @@ impl Delivery {
             pause,
             servers,
             was_blocked: false,
-            has_tried_other_server: false,
+            has_other_server_failed: false,
             summary: DeliverySummary {
                 // Some may be unreadable.
                 is_unsettled: mails.len() < count,

@@ -136,7 +136,7 @@ impl Delivery {
         let target = first.target.clone();
         let avoided = first.connection.address;
         first.end().await;
-        progress.has_tried_other_server = true;
+        progress.has_other_server_failed = true;
 
         let connecting = timeout(
             OTHER_SERVER_TIME,
@@ -153,7 +153,7 @@ impl Delivery {
 
         let results = self.send(mail, None, &mut lease, &mut progress.permit).await;
         // A server that refuses this message for good may well take the next one.
-        progress.has_tried_other_server = is_deferred_for_all(&results);
+        progress.has_other_server_failed = is_deferred_for_all(&results);
         if !results.iter().any(Result::is_ok) {
             return lease.end().await;
         }

@@ -131,9 +131,10 @@ impl Delivery {
 
         let mut lost = why_lost(connection, &results);
         let mut outcomes = outcomes(&lease, &results);
-        if lease.has_other_servers && !progress.has_tried_other_server && is_deferred_for_all(&results) {
+        if lease.has_other_servers && !progress.has_other_server_failed && is_deferred_for_all(&results) {
             Box::pin(self.try_other_server(mail, lease, &mut outcomes, progress)).await;
-            if outcomes.iter().flatten().any(Result::is_ok) {
+            // The domain is not paused while a second server answers, even if that has refused this message.
+            if !progress.has_other_server_failed {
                 lost = None;
             }
         } else {
