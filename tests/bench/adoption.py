@@ -12,6 +12,7 @@ import os
 import pathlib
 import random
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -21,7 +22,6 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 
 import ldap_servers
-from ldap_servers import is_open
 from old_site import WAIVERS, NewServer, OldSite, deliver
 
 # adopt copies so many accounts at a time.
@@ -89,11 +89,20 @@ def adopt(site, server, stage):
     return usage.ru_maxrss // 1024
 
 
+def greets(port):
+    """During the last rehearsal the ports are open, and turn clients away."""
+    try:
+        with socket.create_connection(("127.0.0.1", port), timeout=5) as client:
+            return client.recv(100).startswith((b"220", b"* OK"))
+    except OSError:
+        return False
+
+
 def longest_outage(has_ended, result):
     """As a client sees it that tries SMTP and IMAP all the time."""
     last_open = time.monotonic()
     while not has_ended.wait(0.1):
-        if is_open(25) and is_open(143):
+        if greets(25) and greets(143):
             result.append(time.monotonic() - last_open)
             last_open = time.monotonic()
 
