@@ -143,6 +143,25 @@ def each_difference_stops_the_switch(program):
         assert expected <= (found := stops()), found
 
 
+def lost_tls_and_another_certificate_stop_the_switch(program):
+    with SmallSite(program) as site:
+        write_users(site)
+        for name in "old", "other":
+            files = f"-keyout {site.directory}/{name}.key -out {site.directory}/{name}.pem"
+            run(*f"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=mail.example.org {files}".split())
+        site.start(VIRTUAL, FILE_USERS + "ssl = yes\nssl_cert = <HERE/old.pem\nssl_key = <HERE/old.key\n")
+        site.new.start_for(site)
+        assert verdicts(site.plan("--copy"))["certificate:dovecot"] == "kept"
+
+        settings = site.new.config.read_text()
+        other = re.sub(r'(?m)^certificate = ".*"', f'certificate = "{site.directory}/other.pem"', settings)
+        other = re.sub(r'(?m)^key = ".*"', f'key = "{site.directory}/other.key"', other)
+        for wrong, cause in (other, "another certificate"), (settings.replace('"starttls"', '"none"'), "it had TLS"):
+            site.new.config.write_text(wrong)
+            outcome = site.new.ask("adopt", *site.options, "--switch", fails=True)
+            assert "offers:143" in impossible(outcome) and cause in str(outcome) and is_old_site()
+
+
 def a_failure_on_the_real_ports_puts_the_old_site_back(program):
     with SmallSite(program) as site:
         write_users(site)
@@ -250,6 +269,7 @@ CHECKS = [
     only_what_was_observed_is_kept,
     questions_about_envelopes_begin_no_message,
     each_difference_stops_the_switch,
+    lost_tls_and_another_certificate_stop_the_switch,
     a_failure_on_the_real_ports_puts_the_old_site_back,
     nobody_gains_a_right_without_a_word,
     a_container_is_adopted_and_comes_back_after_each_failure,

@@ -47,70 +47,18 @@ impl Envelopes {
         let recipient = routing
             .iter()
             .find(|(_, fates)| matches!(fates[..], [Fate::Account(_)]));
+        let recipient = recipient.map(|(address, _)| address.as_str());
         let plan = &mut survey.plan;
 
-        let mut envelopes = Self::default();
-        // Find the aliases that deliver to exactly one local account.
-        for (address, fates) in routing {
-            let accounts = Vec::from_iter(fates.iter().filter(|fate| matches!(fate, Fate::Account(_))));
-            if let [Fate::Account(account)] = accounts[..]
-                && account != address
-            {
-                envelopes.own_aliases.insert(address.clone(), account.clone());
-            }
-        }
-
-        // On each port, try relaying, a local recipient and, for submission, an authenticated user.
-        // A port is compared only if Postfix has given a final reply to all of these.
+        let mut of_ports = Vec::new();
         for old in smtp {
-            let name = format!("accepts:{}", old.port);
-            let mut of_strangers = vec![Question::new(old, None, "", OUTSIDER)];
-            of_strangers.extend(recipient.map(|(address, _)| Question::new(old, None, "", address)));
-            let mut expected = of_strangers.len();
-            let mut answered = ask(old, of_strangers, &name, plan);
-
-            if old.is_for_users
-                && let Some(user) = users.values().next()
-            {
-                expected += 1;
-                answered.extend(ask(
-                    old,
-                    vec![Question::new(old, Some(user), &user.address, OUTSIDER)],
-                    &name,
-                    plan,
-                ));
-            }
-            if answered.len() == expected {
-                envelopes.of_ports.append(&mut answered);
-            }
+            of_ports.extend(ask_port(old, recipient, users.values().next().copied(), plan));
         }
-
-        // Try each pair of login and sender on each submission port.
-        let pairs = senders_to_try(&users, plan, routing);
-        let mut strictest = BTreeMap::<_, Question>::new();
-        let mut ports_differ = false;
-        for old in smtp.iter().filter(|old| old.is_for_users) {
-            let questions = pairs.iter().filter_map(|(account, from)| {
-                Some(Question::new(
-                    old,
-                    Some(users.get(account.as_str())?),
-                    from,
-                    OUTSIDER,
-                ))
-            });
-            for question in ask(old, questions.collect(), "senders:others", plan) {
-                let is_accepted = question.is_accepted;
-                let known = strictest.entry(question.name()).or_insert(question);
-                ports_differ |= known.is_accepted != is_accepted;
-                known.is_accepted &= is_accepted;
-            }
+        Self {
+            of_ports,
+            of_senders: ask_senders(smtp, &users, routing, plan),
+            own_aliases: own_aliases(routing),
         }
-        if ports_differ {
-            plan.impossible("senders:ports", "one port has accepted senders that another has refused, and now all refuse them; see account identity add");
-        }
-
-        envelopes.of_senders = strictest.into_values().collect();
-        envelopes
     }
 
     /// A policy service or a pattern may decide about senders. If Postfix refuses a user another's address, this server checks senders
@@ -211,6 +159,76 @@ impl Envelopes {
             );
         }
     }
+}
+
+/// The aliases that deliver to exactly one local account, with its address.
+fn own_aliases(routing: &BTreeMap<String, Fates>) -> BTreeMap<String, String> {
+    let mut aliases = BTreeMap::new();
+    for (address, fates) in routing {
+        let accounts = Vec::from_iter(fates.iter().filter(|fate| matches!(fate, Fate::Account(_))));
+        if let [Fate::Account(account)] = accounts[..]
+            && account != address
+        {
+            aliases.insert(address.clone(), account.clone());
+        }
+    }
+    aliases
+}
+
+/// Tries relaying, a local recipient and, for submission, an authenticated user. Empty unless Postfix gives a final reply to all.
+fn ask_port(
+    old: &OldPort<'_>,
+    recipient: Option<&str>,
+    user: Option<&User>,
+    plan: &mut Plan,
+) -> Vec<Question> {
+    let name = format!("accepts:{}", old.port);
+    let mut of_strangers = vec![Question::new(old, None, "", OUTSIDER)];
+    of_strangers.extend(recipient.map(|address| Question::new(old, None, "", address)));
+    let mut expected = of_strangers.len();
+    let mut answered = ask(old, of_strangers, &name, plan);
+
+    if old.is_for_users
+        && let Some(user) = user
+    {
+        let question = Question::new(old, Some(user), &user.address, OUTSIDER);
+        expected += 1;
+        answered.extend(ask(old, vec![question], &name, plan));
+    }
+
+    if answered.len() < expected {
+        answered.clear();
+    }
+    answered
+}
+
+/// Tries each pair of login and sender on each submission port, and keeps the strictest answer.
+fn ask_senders(
+    smtp: &[OldPort<'_>],
+    users: &BTreeMap<&str, &User>,
+    routing: &BTreeMap<String, Fates>,
+    plan: &mut Plan,
+) -> Vec<Question> {
+    let pairs = senders_to_try(users, plan, routing);
+    let mut strictest = BTreeMap::<_, Question>::new();
+    let mut ports_differ = false;
+    for old in smtp.iter().filter(|old| old.is_for_users) {
+        let questions = pairs.iter().filter_map(|(account, from)| {
+            let user = users.get(account.as_str())?;
+            Some(Question::new(old, Some(user), from, OUTSIDER))
+        });
+        for question in ask(old, questions.collect(), "senders:others", plan) {
+            let is_accepted = question.is_accepted;
+            let known = strictest.entry(question.name()).or_insert(question);
+            ports_differ |= known.is_accepted != is_accepted;
+            known.is_accepted &= is_accepted;
+        }
+    }
+
+    if ports_differ {
+        plan.impossible("senders:ports", "one port has accepted senders that another has refused, and now all refuse them; see account identity add");
+    }
+    strictest.into_values().collect()
 }
 
 fn compare_port(questions: &[Question], new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
