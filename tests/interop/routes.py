@@ -99,6 +99,11 @@ def a_refusal_by_the_backup_mx_holds_no_other_mail(site):
     site.send(DAVE, "good")
     arrives(site.mx, "good")
 
+    # Neither does a refusal by the first server hold the other recipients.
+    broken.rules = [answers("DATA", HANG_UP)]
+    site.send(f"typo-too@far.example {DAVE}", "mixed")
+    assert arrives(site.mx, "mixed").recipients == [DAVE] and "typo-too" not in str(site.mx.commands)
+
 
 def a_mechanism_that_fails_is_not_repeated_and_a_chosen_one_is_kept_to(site):
     (site.directory / "password").write_text(PASSWORD)

@@ -61,13 +61,17 @@ pub(super) fn needs_new_connection(results: &[RecipientResult]) -> bool {
         })
 }
 
-/// Whether the message must be sent again to each of its recipients.
-pub(super) fn is_deferred_for_all(results: &[RecipientResult]) -> bool {
-    results.iter().all(|result| match result {
+fn is_deferred(result: &RecipientResult) -> bool {
+    match result {
         Err(DeliveryFailure::Unsent | DeliveryFailure::Interrupted | DeliveryFailure::Unconfirmed) => true,
         Err(DeliveryFailure::Refused(_, reply)) => reply.code < 500,
         _ => false,
-    })
+    }
+}
+
+/// Whether nobody has the message, and it must be sent again to some of its recipients.
+pub(super) fn needs_other_server(results: &[RecipientResult]) -> bool {
+    results.iter().all(Result::is_err) && results.iter().any(is_deferred)
 }
 
 /// The reply, if the message was refused for all recipients because of the address of this server.
@@ -124,13 +128,14 @@ impl Delivery {
         matches!(self.next_hop(mail, progress), Ok(NextHop::Server(next)) if next.is_fallback)
     }
 
-    /// Offers a deferred message to one more server, and replaces the outcomes of the recipients that it takes. Its refusals do
+    /// Offers the deferred recipients to one more server, and replaces the outcomes of those that it takes. Its refusals do
     /// not count: a backup MX that is set up wrongly must not return what the first server will take later. RFC 5321 §5.1
     pub(super) async fn try_other_server(
         &self,
         mail: &DueMail,
         first: Lease,
-        deferred: &mut [Outcome],
+        first_results: &[RecipientResult],
+        all: &mut [Outcome],
         progress: &mut Progress,
     ) {
         let target = first.target.clone();
@@ -151,9 +156,17 @@ impl Delivery {
             return;
         };
 
-        let results = self.send(mail, None, &mut lease, &mut progress.permit).await;
+        let positions = Vec::from_iter(
+            (0..)
+                .zip(first_results)
+                .filter(|(_, result)| is_deferred(result))
+                .map(|(position, _)| position),
+        );
+        let results = self
+            .send(&mail.only_for(&positions), None, &mut lease, &mut progress.permit)
+            .await;
         // A server that refuses this message for good may well take the next one.
-        progress.has_other_server_failed = is_deferred_for_all(&results);
+        progress.has_other_server_failed = results.iter().all(is_deferred);
         if !results.iter().any(Result::is_ok) {
             return lease.end().await;
         }
@@ -161,8 +174,10 @@ impl Delivery {
         self.pool
             .learn(&lease, &results, self.config.outbound.warm_up)
             .await;
-        for (outcome, second) in deferred.iter_mut().zip(outcomes(&lease, &results)) {
-            if matches!(second, Some(Ok(_))) {
+        for (position, second) in positions.into_iter().zip(outcomes(&lease, &results)) {
+            if matches!(second, Some(Ok(_)))
+                && let Some(outcome) = all.get_mut(position)
+            {
                 *outcome = second;
             }
         }

@@ -128,6 +128,25 @@ impl DueMail {
         self.rewritten()?.conversion
     }
 
+    /// The same message for some of its recipients, by their positions.
+    pub(super) fn only_for(&self, positions: &[usize]) -> Self {
+        Self {
+            message: self.message.clone(),
+            return_path: self.return_path.clone(),
+            route_sender: self.route_sender.clone(),
+            blob: self.blob.clone(),
+            text: self.text.clone(),
+            seven_bit: OnceLock::new(),
+            short_lines: OnceLock::new(),
+            fields: Mutex::default(),
+            recipients: positions
+                .iter()
+                .filter_map(|position| self.recipients.get(*position).cloned())
+                .collect(),
+            ..*self
+        }
+    }
+
     /// The same outcome for each recipient.
     pub(super) fn for_all(&self, result: Result<Settlement, Failure>) -> Vec<Outcome> {
         vec![Some(result); self.recipients.len()]

@@ -14,7 +14,7 @@ use store::record::{
 
 use super::{
     Attempted, Delivery, DueMail, Outcome, Progress,
-    detours::{block_in, is_deferred_for_all, needs_new_connection},
+    detours::{block_in, needs_new_connection, needs_other_server},
 };
 use crate::{
     attempt::{Cause, Failure, shortened},
@@ -131,8 +131,8 @@ impl Delivery {
 
         let mut lost = why_lost(connection, &results);
         let mut outcomes = outcomes(&lease, &results);
-        if lease.has_other_servers && !progress.has_other_server_failed && is_deferred_for_all(&results) {
-            Box::pin(self.try_other_server(mail, lease, &mut outcomes, progress)).await;
+        if lease.has_other_servers && !progress.has_other_server_failed && needs_other_server(&results) {
+            Box::pin(self.try_other_server(mail, lease, &results, &mut outcomes, progress)).await;
             // The domain is not paused while a second server answers, even if that has refused this message.
             if !progress.has_other_server_failed {
                 lost = None;
