@@ -54,6 +54,9 @@ def adopt_panel(site, kind, of_postfix, of_dovecot):
     main += "virtual_mailbox_maps = ${sql}boxes.cf\nvirtual_alias_maps = ${sql}leads.cf ${sql}boxes.cf ${sql}twins.cf ${sql}rest.cf\n"
 
     password = "select secret as password from boxes \\\n where address = '%{user}' and level = 2;"
+    if not is_2_4():
+        # Only the database knows that this has no column such as nologin.
+        password = f"select * from ({password.rstrip(';')}) as found;"
     user = "select 65534 as uid from boxes where address = '%{user}' and level > 0"
     user += "\niterate_query = select address as user from boxes where level > 0"
     if is_2_4():

@@ -127,7 +127,7 @@ impl Source<'_> {
         let query = for_postfix(&database.query, "imap")?;
         for field in RESTRICTIONS {
             let may_have = query.contains('*') || identifiers(&query).iter().any(|word| word == field);
-            if may_have && database.select(&query, field, &[OUTSIDER]).is_ok() {
+            if may_have && database.has_column(&query, field)? {
                 database.sources.insert(field.to_owned(), field.to_owned());
             }
         }
@@ -298,6 +298,15 @@ impl PasswordDatabase {
             }
         }
         Ok(users)
+    }
+
+    /// Each database names a missing column in its error. Any other failure must not pass for that: a barred user could log in.
+    fn has_column(&self, query: &str, column: &str) -> anyhow::Result<bool> {
+        match self.select(query, column, &[OUTSIDER]) {
+            Ok(_) => Ok(true),
+            Err(error) if error.to_string().contains(&format!("login.{column}")) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     /// Several values are an error: Postfix would join them into one.
