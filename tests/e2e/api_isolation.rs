@@ -83,6 +83,7 @@ impl Described {
             "address" if is_below("/deleted-accounts") => "deleted",
             "with" | "hand_to" => "account",
             "of" => "domain",
+            "item" => "event",
             "address" | "after" if is_below("/lists") && (field == "address" || self.path == "/lists") => {
                 "list"
             }

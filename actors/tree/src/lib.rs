@@ -53,6 +53,8 @@
 //! │   └── streams/<id>                  sends events to one client
 //! ├── dav_push                          tells DAV clients about changes; in a cluster only on the leader
 //! ├── jmap_push                         the same for the push subscriptions of JMAP
+//! ├── reminders                         sends the reminders of events by Web Push and mail; in a cluster only on the leader
+//! ├── calendar_feeds                    refreshes subscribed calendars; in a cluster only on the leader
 //! ├── outbox_timer                      releases held submissions and ends snoozes; in a cluster only on the leader
 //! ├── routes                            retries waiting mail whose route has changed; in a cluster only on the leader
 //! ├── otlp                              sends trails as traces; in a cluster only on the leader
@@ -92,7 +94,12 @@ use directory::{
     history::LoginRecorder,
 };
 use feed::ChangeFeed;
+use groupware::{
+    subscription::RefreshFeeds,
+    timer::{CollectionJob, CollectionTimer},
+};
 use indexer::SearchIndex;
+use jmap_groupware::reminders::SendReminders;
 use limits::{
     Limits,
     actor::{self, LimitsActor},
@@ -347,6 +354,8 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .child(permanent::<ChangeFeed>("feed", feed_args))
         .child(web)
         .child(parts.node.on_leader(push))
+        .child(collection_timer::<SendReminders>(&admin))
+        .child(collection_timer::<RefreshFeeds>(&admin))
         .child(parts.node.on_leader(outbox_timer))
         .child(
             parts
@@ -381,6 +390,10 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         admin,
         reloader: reloader_address,
     }
+}
+
+fn collection_timer<J: CollectionJob>(admin: &AdminContext) -> Child {
+    admin.on_leader(permanent::<CollectionTimer<J>>(J::CLASS, admin.clone()))
 }
 
 fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {

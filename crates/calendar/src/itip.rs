@@ -3,18 +3,26 @@
 //!
 //! Addresses are those of [`Property::address`]: without `mailto:`, in lower case.
 
+mod agreement;
+mod answers;
 mod attendee;
 mod comparison;
 mod incoming;
+mod occurrences;
 mod organizer;
 mod text;
 
-pub use attendee::{answer, join};
+use std::cell::LazyCell;
+
+pub use agreement::{author, is_answerable, is_entered};
+pub use answers::{EarlyAnswer, early_answer, share_answers};
+pub use attendee::{answer, join, reply_through_server};
 pub use incoming::receive;
-pub use organizer::merge_answers;
+pub use organizer::{invite_again, merge_answers};
 pub use text::MailText;
 
-use crate::{CalendarError, Component, Property, When};
+use self::{comparison::ComparedEvent, occurrences::ends_before};
+use crate::{CalendarError, Component, Property, When, time::DAY};
 
 /// The parameter of ATTENDEE that holds the comment of an answer. Google Calendar uses the same.
 pub const COMMENT_PARAMETER: &str = "X-RESPONSE-COMMENT";
@@ -217,17 +225,38 @@ pub fn schedule(
         check_organizers(new)?;
     }
     let (was_organized, was_invited) = (old.is_some_and(is_organized), old.is_some_and(is_invited));
-    let messages = if was_invited || (!was_organized && new.as_deref().is_some_and(is_invited)) {
+    let mut messages = if was_invited || (!was_organized && new.as_deref().is_some_and(is_invited)) {
         attendee::schedule(old.filter(|_| was_invited), new.as_deref_mut(), user)?
     } else {
         let new = new.as_deref_mut().filter(|new| is_organized(new));
         organizer::schedule(old.filter(|_| was_organized), new, user)?
     };
+    remove_past(&mut messages, old, user.now - DAY);
+
     // It is never stored. RFC 6638 §7.2
     for entry in new.into_iter().flat_map(Component::entries_mut) {
         people(entry).for_each(|person| person.remove_param("SCHEDULE-FORCE-SEND"));
     }
     Ok(messages)
+}
+
+/// Removes the messages about instances that have ended before a time, both as they were and as they are.
+fn remove_past(messages: &mut Vec<ItipMessage>, old: Option<&Component>, time: i64) {
+    let before = LazyCell::new(|| ComparedEvent::of(old));
+    let was_over = LazyCell::new(|| old.is_none_or(|old| ends_before(old, time)));
+
+    messages.retain(|message| {
+        if !ends_before(&message.calendar, time) {
+            return true;
+        }
+        let mut keys = ComparedEvent::in_series(Some(&message.calendar), old)
+            .entries
+            .into_keys();
+        keys.any(|key| match key {
+            None => !*was_over,
+            Some(_) => before.end(key).is_some_and(|end| end > time),
+        })
+    });
 }
 
 /// Records in the sender's copy what became of the messages: SCHEDULE-STATUS of each address that has one.
@@ -276,7 +305,7 @@ fn is_server_scheduled(person: &Property) -> bool {
 }
 
 /// The address in a parameter such as SENT-BY.
-fn parameter_address(person: &Property, name: &str) -> Option<String> {
+pub fn parameter_address(person: &Property, name: &str) -> Option<String> {
     Property::new("ATTENDEE", person.param(name)?).address()
 }
 

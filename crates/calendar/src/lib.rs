@@ -4,14 +4,17 @@
 //! reads a clock or a file: instants are Unix seconds, and the time zone database is part of the program. All work
 //! that a rule or a filter can multiply is taken from a [`Budget`].
 
+mod alarms;
 mod busy;
 mod card_versions;
 mod check;
 mod component;
+mod conference;
 mod error;
 mod export;
 mod file;
 mod filter;
+mod following;
 mod instances;
 pub mod itip;
 mod mend;
@@ -25,6 +28,7 @@ mod vtimezone;
 mod zone;
 mod zone_names;
 
+pub use alarms::Alarm;
 pub use busy::{BusyPeriod, BusyType, busy_periods, merge_periods, vfreebusy};
 pub use card_versions::card_in_version_3;
 pub use check::{
@@ -35,6 +39,7 @@ pub use error::{Budget, CalendarError, Result};
 pub use export::Export;
 pub use file::{FileItem, ItemFile, begins_items, is_derived_uid, split};
 pub use filter::{Collation, CompFilter, MatchType, ParamFilter, PropFilter, TextMatch};
+pub use following::split_series;
 pub use instances::{
     InstanceFinder, exclude_instance, instance, instances, override_instance, recurrence_instant,
     remove_stray_overrides,

@@ -128,6 +128,31 @@ pub struct Onset {
     pub second: i32,
 }
 
+impl Onset {
+    /// Reads a SYSTEMTIME of Windows. `None` if it names no yearly day.
+    pub fn of_system_time(words: [u16; 8]) -> Option<Self> {
+        let [
+            _,
+            month @ 1..=12,
+            day @ ..=6,
+            week @ 1..=5,
+            hour @ ..=24,
+            minute @ ..60,
+            second @ ..60,
+            millis,
+        ] = words
+        else {
+            return None;
+        };
+        Some(Self {
+            month: month as i8,
+            week: week as i8,
+            weekday: Weekday::from_sunday_zero_offset(day as i8).ok()?,
+            second: i32::from(hour * 60 + minute) * 60 + i32::from(second) + i32::from(millis >= 500),
+        })
+    }
+}
+
 impl YearlyZone {
     /// The rules of a zone in one year. If it changes its offset for good in that year, the new offset.
     pub fn of(zone: &TimeZone, year: i16) -> Self {

@@ -81,7 +81,7 @@ pub(crate) struct Column {
     pub(crate) group: Group,
 }
 
-/// Fields with the keys of their titles: English, German, French.
+/// Fields with the keys of their titles: English, German and French, then Spanish, Italian, Dutch and Japanese.
 const TITLES: &[(Field, &str)] = &[
     (
         Field::FullName,
@@ -253,12 +253,75 @@ const TITLES: &[(Field, &str)] = &[
         "geschlecht prioritat privat vertraulichkeit sexe priorite prive criterediffusion criteredediffusion",
     ),
     (Field::Derived, "initials initialen initiales"),
+    (Field::Name, "nombre nome naam"),
+    (
+        Field::FullName,
+        "nombrecompleto nombreparamostrar nomecompleto nomevisualizzato weergavenaam 氏名 名前 表示名",
+    ),
+    (Field::Given, "voornaam 名"),
+    (
+        Field::Middle,
+        "segundonombre secondonome middelstenaam ミドルネーム",
+    ),
+    (Field::Family, "apellidos apellido cognome achternaam 姓"),
+    (
+        Field::Company,
+        "organizacion empresa compania societa azienda bedrijf 会社名",
+    ),
+    (Field::Department, "departamento reparto afdeling 部署"),
+    (Field::Job, "puesto cargo posizione functie 役職"),
+    (Field::Note, "notas notities メモ"),
+    (
+        Field::Birthday,
+        "cumpleanos fechadenacimiento compleanno datadinascita verjaardag geboortedatum 誕生日",
+    ),
+    (
+        Field::Email,
+        "correo correoelectronico direcciondecorreoelectronico direcciondelcorreoelectronico",
+    ),
+    (
+        Field::Email,
+        "indirizzopostaelettronica indirizzoemail emailadres 電子メールアドレス メールアドレス",
+    ),
+    (Field::Phone(""), "telefono telefoon telefoonnummer 電話 電話番号"),
+    (
+        Field::Phone("CELL"),
+        "movil telefonomovil celular cellulare mobiel mobieletelefoon 携帯電話",
+    ),
+    (Field::Url, "paginaweb webpagina webページ"),
+    (
+        Field::Address(AddressPart::Whole),
+        "direccion indirizzo adres 住所",
+    ),
+    (Field::Address(AddressPart::Street), "calle via straat 番地"),
+    (
+        Field::Address(AddressPart::City),
+        "ciudad citta plaats woonplaats 市町村 市区町村",
+    ),
+    (
+        Field::Address(AddressPart::Region),
+        "provincia provinciaoestado provincie 都道府県",
+    ),
+    (
+        Field::Address(AddressPart::PostalCode),
+        "codigopostal cap 郵便番号",
+    ),
+    (
+        Field::Address(AddressPart::Country),
+        "pais paisoregion paese landregio 国 国地域",
+    ),
 ];
 
 /// Types of a vCard with the keys of their words. Of two words that begin alike, the longer comes first.
 const PLACES: [(&str, &str); 3] = [
-    ("HOME", "home personal private privat domicile"),
-    ("WORK", "business work office geschaftlich dienstlich bureau"),
+    (
+        "HOME",
+        "home personal private privat domicile particular decasa ab thuis huisadres 自宅",
+    ),
+    (
+        "WORK",
+        "business work office geschaftlich dienstlich bureau deltrabajo detrabajo ufficio uff opwerk werkadres 会社",
+    ),
     ("", "other weiteresr weiterese weiteres weiterer weitere autre"),
 ];
 
@@ -344,11 +407,12 @@ pub(crate) fn key(text: &str) -> String {
     let mut key = String::new();
     for character in text.chars().flat_map(char::to_lowercase) {
         match character {
-            'ä' | 'à' | 'â' => key.push('a'),
+            'ä' | 'à' | 'â' | 'á' => key.push('a'),
             'é' | 'è' | 'ê' => key.push('e'),
-            'î' => key.push('i'),
-            'ö' | 'ô' => key.push('o'),
-            'ü' | 'û' => key.push('u'),
+            'î' | 'í' => key.push('i'),
+            'ñ' => key.push('n'),
+            'ö' | 'ô' | 'ó' => key.push('o'),
+            'ü' | 'û' | 'ú' => key.push('u'),
             'ß' => key.push_str("ss"),
             _ if character.is_alphanumeric() => key.push(character),
             _ => {}

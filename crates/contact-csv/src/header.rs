@@ -6,6 +6,7 @@ use crate::{
     MAX_HEAD,
     columns::{AddressPart, Column, Field, key},
     rows::{Row, Rows},
+    thunderbird,
 };
 
 /// Tried in this order, unless a first line such as `sep=;` names one.
@@ -61,7 +62,7 @@ impl<'a> Header<'a> {
             .iter()
             .map(|(index, title)| (*index, Column::titled(title)));
         let mut header = Self {
-            columns: columns.collect(),
+            columns: thunderbird::columns(&row).map_or_else(|| columns.collect(), BTreeMap::from_iter),
             row,
             above: Vec::new(),
             below,

@@ -13,6 +13,7 @@ pub mod table;
 #[cfg(test)]
 mod tests;
 mod text;
+mod thunderbird;
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -350,3 +350,31 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn thunderbirds_columns_are_known_by_their_order() {
+    let titles = Vec::from_iter(('ぁ'..).take(32).map(String::from)).join(",");
+    let row = "Jo,Doe,,,jo@example.org,,,,,,,+15550101,1 A St,,Hometown,,,,,,Worktown,,,,,,,,,1980,3,24,,,,,";
+    let found = converted(format!("{titles},追加1,追加2,追加3,追加4,メモ,\r\n{row},\r\n"));
+    assert_eq!(
+        [values(&found, "EMAIL"), values(&found, "BDAY")],
+        [["jo@example.org"], ["1980-03-24"]]
+    );
+    assert_eq!(values(&found, "ADR").len(), 2);
+}
+
+#[test]
+fn titles_in_other_languages_give_the_same_card() {
+    let row = "Jo,Doe,jo@example.org,+15550101,+15550102";
+    let expected = lines(&converted(format!(
+        "First Name,Last Name,Email,Mobile Phone,Business Phone\n{row}"
+    )));
+    for titles in [
+        "Nombre,Apellidos,Dirección de correo electrónico,Teléfono móvil,Teléfono del trabajo",
+        "Nome,Cognome,Indirizzo posta elettronica,Cellulare,Telefono (uff.)",
+        "Voornaam,Achternaam,E-mailadres,Mobiele telefoon,Telefoon op werk",
+        "名,姓,電子メール アドレス,携帯電話,会社電話",
+    ] {
+        assert_eq!(lines(&converted(format!("{titles}\n{row}"))), expected);
+    }
+}

@@ -46,7 +46,9 @@ pub fn is_same_site(one: &str, other: &str) -> bool {
     !one.is_empty() && site(one) == site(other)
 }
 
-pub(crate) fn is_free_mail(domain: &str) -> bool {
+/// Whether anybody can get an address in a domain.
+#[must_use]
+pub fn is_free_mail(domain: &str) -> bool {
     has(FREE_MAIL, label(domain))
 }
 

@@ -1,7 +1,10 @@
 //! What clients and administrators see when they change nodes. An election may cause temporary errors, after which a step is
 //! repeated; wrong answers fail an assertion.
 
+use std::time::UNIX_EPOCH;
+
 use anyhow::{Result, ensure};
+use message::Timestamp;
 use serde_json::json;
 use testkit::{MailServer, PASSWORD, TestCluster, TestMember, message_id, retry};
 
@@ -205,6 +208,39 @@ async fn a_jmap_upload_is_on_every_node() -> Result<()> {
             let read = reader.get(&format!("/jmap/download/{account}/{blob}/a")).await?;
             ensure!(read.status < 500, "{}", read.text());
             assert!(read.body == data);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_reminder_comes_once_whichever_node_leads() -> Result<()> {
+    let cluster = TestCluster::start(PROGRAM, &[]).await?;
+    let directory = tempfile::tempdir()?;
+    let in_two_days = Timestamp::from_secs(UNIX_EPOCH.elapsed()?.as_secs() + 2 * 86_400);
+    let day = in_two_days.rfc3339()[..10].replace('-', "");
+
+    for leader in 0..3 {
+        cluster.hand_over(leader).await?;
+        let event = format!(
+            "BEGIN:VCALENDAR BEGIN:VEVENT UID:{leader} SUMMARY:Event{leader} DTSTART:{day}T000000Z \
+             BEGIN:VALARM ACTION:EMAIL TRIGGER:-P3D END:VALARM END:VEVENT END:VCALENDAR "
+        );
+        let file = directory.path().join("event.ics");
+        std::fs::write(&file, event.replace(' ', "\r\n"))?;
+        let follower = &cluster.nodes[(leader + 1) % 3];
+        run(
+            follower,
+            &format!("collection import file {ALICE} Calendar {}", file.display()),
+        )
+        .await?;
+
+        retry("the reminder", async || {
+            let mails = follower.run(&format!("mail list {ALICE}")).await?.to_string();
+            ensure!(mails.contains(&format!("Reminder: Event{leader}")));
+            assert_eq!(mails.matches("Reminder: Event").count(), leader + 1, "{mails}");
             Ok(())
         })
         .await?;

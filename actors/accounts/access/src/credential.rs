@@ -197,6 +197,13 @@ pub fn is_valid(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool 
     found.is_some_and(|found| Rights::of(snapshot, found, now).is_ok())
 }
 
+/// The same, but also true for a session that has ended only because it was not used.
+#[must_use]
+pub fn is_valid_or_idle(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool {
+    let found = snapshot.access.credentials.get(id);
+    found.is_some_and(|found| Rights::unless_idle(snapshot, found, now).is_ok())
+}
+
 fn caller(
     snapshot: &DirectorySnapshot,
     credential: &IndexedCredential,

@@ -30,7 +30,7 @@ use store::{
 
 pub use self::{
     audit::audit_mail_access,
-    credential::{Credential, CredentialSecret, Presented, is_valid},
+    credential::{Credential, CredentialSecret, Presented, is_valid, is_valid_or_idle},
     grants::{GrantDetails, RoleName},
     rights::check_rank,
 };

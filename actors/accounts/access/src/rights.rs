@@ -48,6 +48,24 @@ impl Rights {
         credential: &IndexedCredential,
         now: Timestamp,
     ) -> Result<Self, Problem> {
+        let rights = Self::unless_idle(snapshot, credential, now)?;
+        if credential.record.is_session() {
+            let limit = match rights.grant {
+                Grant::Owner(..) => OWNER_IDLE,
+                _ => ADMINISTRATOR_IDLE,
+            };
+            let idle = now.since(credential.last_used().unwrap_or(credential.record.created));
+            require(idle < limit, "the session was idle for too long")?;
+        }
+        Ok(rights)
+    }
+
+    /// The rights that it would have if it had been used lately.
+    pub(crate) fn unless_idle(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
         let record = &credential.record;
         require(
             record.expires.is_none_or(|end| now < end),
@@ -78,20 +96,14 @@ impl Rights {
             is_within,
             "whoever created the token or session no longer has its rights",
         )?;
-        if let CredentialKind::Session { password, .. } = &record.kind {
-            if let Some(account) = record.grant.account() {
-                require(
-                    *password == password_digest(snapshot, account),
-                    "the password was changed",
-                )?;
-                rights = role_of(snapshot, account).map_or(rights, Self::from);
-            }
-            let limit = match rights.grant {
-                Grant::Owner(..) => OWNER_IDLE,
-                _ => ADMINISTRATOR_IDLE,
-            };
-            let idle = now.since(credential.last_used().unwrap_or(record.created));
-            require(idle < limit, "the session was idle for too long")?;
+        if let CredentialKind::Session { password, .. } = &record.kind
+            && let Some(account) = record.grant.account()
+        {
+            require(
+                *password == password_digest(snapshot, account),
+                "the password was changed",
+            )?;
+            rights = role_of(snapshot, account).map_or(rights, Self::from);
         }
         Ok(rights)
     }

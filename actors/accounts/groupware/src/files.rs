@@ -4,6 +4,7 @@ use std::{io, ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use message::Timestamp;
 use operation_schema::Problem;
 use runtime::admin::ByteStream;
 use store::{
@@ -21,6 +22,19 @@ use crate::{
     target::{WriteOptions, WriteTarget, Written},
     user::{User, retry},
 };
+
+/// Of a file: when it was last changed by the clock of its client, in Unix seconds.
+pub const MODIFIED: &str = "modified";
+
+/// The date that the client has given to a file, or else when its content was stored.
+#[must_use]
+pub fn last_modified(item: &Item) -> Timestamp {
+    let given = item
+        .properties
+        .get(MODIFIED)
+        .and_then(|seconds| seconds.parse().ok());
+    given.map_or(item.modified, Timestamp::from_secs)
+}
 
 /// How large an upload may become.
 struct UploadLimit {
@@ -57,6 +71,23 @@ impl User {
         max: u64,
         options: WriteOptions,
     ) -> Result<Written> {
+        self.put_dated_file(collection, path, media_type, None, body, length, max, options)
+            .await
+    }
+
+    /// The same for a file that keeps the date which it has at the client.
+    #[expect(clippy::too_many_arguments, reason = "these are the parts of a PUT request")]
+    pub async fn put_dated_file(
+        &self,
+        collection: &Collection,
+        path: &str,
+        media_type: &str,
+        modified: Option<Timestamp>,
+        body: ByteStream,
+        length: Option<u64>,
+        max: u64,
+        options: WriteOptions,
+    ) -> Result<Written> {
         let replaced = self.file_target(collection, path, &options).await?.item;
         let (owner, freed) = (collection.owner(), replaced.map_or(0, |item| item.size));
         let (_, left) = self.read(move |reader| reader.quota(owner)).await?;
@@ -74,6 +105,8 @@ impl User {
             let properties = target.item.as_ref().map(|old| old.properties.clone());
             let mut properties = properties.unwrap_or_default();
             properties.remove(FILE_LINK);
+            properties.remove(MODIFIED);
+            properties.extend(modified.map(|time| (MODIFIED.to_owned(), time.as_secs().to_string())));
             let put = target.put(Item {
                 properties,
                 ..file.clone()

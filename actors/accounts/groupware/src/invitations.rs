@@ -2,14 +2,23 @@
 
 mod answer;
 mod arrival;
+mod authors;
+mod colleagues;
+mod early_answer;
 mod free_busy;
+mod in_mail;
 mod part;
+mod receiving;
 mod rooms;
 mod senders;
 mod stored;
 
-pub use answer::Rsvp;
+pub use answer::{Answered, Rsvp};
 pub use arrival::{CalendarEffect, DeliveredMail, ProvenPart};
 pub use calendar::itip::{Method, Participation};
+pub(crate) use early_answer::SUPERSEDED;
+pub use early_answer::is_superseded;
+pub(crate) use free_busy::floating_zone;
+pub use in_mail::MailStanding;
 pub use part::{CalendarPart, calendar_part, has_calendar_part};
 pub use store::record::collection::BookableKind;

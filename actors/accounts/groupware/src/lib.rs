@@ -13,11 +13,14 @@ mod locks;
 mod moving;
 pub mod outgoing;
 mod reader;
+pub mod reminders;
 pub mod scheduling;
+pub mod subscription;
 mod sync;
 mod target;
 #[cfg(test)]
 mod tests;
+pub mod timer;
 mod user;
 mod write;
 
@@ -29,6 +32,7 @@ pub use store::record::collection::{
 pub use self::{
     error::{GroupwareError, Result},
     file_links::{FILE_LINK, files_with_links},
+    files::{MODIFIED, last_modified},
     reader::{
         COLOR, Collection, DESCRIPTION, DISPLAY_NAME, PropertyChanges, Reader, TIME_ZONE, TRANSPARENT,
         WRITER, busy_type,

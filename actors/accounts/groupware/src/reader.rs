@@ -36,6 +36,9 @@ pub const TRANSPARENT: &str = "transparent";
 /// Of an item: which device has written its content, so that its next change is no conflict with that one.
 pub const WRITER: &str = "writer";
 
+/// Of a private item: the id of the account, other than the owner, that has stored it as such and may still read it.
+pub(crate) const PRIVATE_TO: &str = "private-to";
+
 /// Properties to set, and with `None` to remove.
 pub type PropertyChanges = Vec<(String, Option<String>)>;
 
@@ -124,6 +127,7 @@ impl Collection {
 
     pub(crate) fn require(&self, access: AccessLevel) -> Result<MailboxKey> {
         let why = match access {
+            AccessLevel::Write if self.is_subscribed() => "a subscribed calendar is read-only",
             _ if self.access >= access => return Ok(self.key),
             AccessLevel::Owner => "only the owner of the collection may do this",
             AccessLevel::Write => "the collection is read-only for you",
@@ -133,8 +137,20 @@ impl Collection {
     }
 
     /// Whether the user may see only the times of an item.
-    pub(crate) fn hides(&self, item: &Item) -> bool {
-        self.access < AccessLevel::Owner && item.outline.as_ref().is_some_and(|it| it.private)
+    #[must_use]
+    pub fn hides(&self, item: &Item) -> bool {
+        self.access < AccessLevel::Owner
+            && item.outline.as_ref().is_some_and(|it| it.private)
+            && self
+                .shares
+                .iter()
+                .all(|(user, _)| item.properties.get(PRIVATE_TO) != Some(&user.to_string()))
+    }
+
+    /// Whether the user may add, change and remove items.
+    #[must_use]
+    pub fn is_writable(&self) -> bool {
+        self.require(AccessLevel::Write).is_ok()
     }
 }
 

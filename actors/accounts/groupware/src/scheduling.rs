@@ -1,29 +1,27 @@
 //! The mail that a change of an event causes (RFC 6638, RFC 6047). It is accepted into the spool in the same command as the
 //! change, so that it is neither lost nor sent twice, and it counts as mail of the user who makes the change.
 
+mod change;
 mod copies;
+pub(crate) mod groups;
 mod mail;
 
 use std::{collections::HashMap, sync::Arc};
 
 use bytes::Bytes;
 use calendar::{
-    CalendarError, Component,
+    CalendarError, Component, Property,
     itip::{self, CalendarUser, ItipError, ItipMessage, Method},
 };
 use directory::{DirectorySnapshot, Resolution};
 use message::{AccountId, EmailAddress, Timestamp};
-use store::{
-    record::{collection::Item, spool::Route},
-    view::View,
-};
+use store::{record::spool::Route, view::View};
 
-pub(crate) use self::mail::MailDraft;
 pub use self::mail::Mailing;
+pub(crate) use self::{copies::PLANNER, mail::MailDraft};
 use crate::{
     error::{GroupwareError, Result},
     outgoing,
-    target::{Precondition, Sending, WriteOptions, WriteTarget},
     user::User,
 };
 
@@ -75,12 +73,29 @@ pub fn calendar_account(directory: &DirectorySnapshot, address: &EmailAddress) -
     (is_named || directory.may_send_as(account, address)).then_some(account)
 }
 
+/// The attendees of all instances.
+pub(crate) fn attendees(event: &Component) -> impl Iterator<Item = &Property> {
+    event.entries().flat_map(|entry| entry.all("ATTENDEE"))
+}
+
+/// Addresses are compared in lower case, but that of an organizer may be the token of a relay, in which case counts.
+fn as_written(message: &ItipMessage, to: &str) -> String {
+    let organizer = itip::organizer(&message.calendar).and_then(|line| line.value().split_once(':'));
+    organizer
+        .map(|(_, address)| address)
+        .filter(|address| address.eq_ignore_ascii_case(to))
+        .unwrap_or(to)
+        .to_owned()
+}
+
 /// A user who changes a calendar: the owner, or a delegate.
 pub(crate) struct Scheduling<'a> {
     user: &'a User,
     owner: AccountId,
     directory: Arc<DirectorySnapshot>,
     now: Timestamp,
+    /// False if the user is no delegate of the owner, who has only planned this meeting in a calendar that both can change.
+    sends_as_owner: bool,
 }
 
 /// A change with its mail.
@@ -89,6 +104,8 @@ pub(crate) struct Scheduled {
     /// What to store, if it is not what the client has sent.
     pub(crate) data: Option<Bytes>,
     pub(crate) drafts: Vec<MailDraft>,
+    /// The value of [`PLANNER`].
+    pub(crate) planner: Option<String>,
 }
 
 /// Whether mail gets to an attendee.
@@ -105,6 +122,7 @@ impl<'a> Scheduling<'a> {
             owner,
             directory: user.groupware.directory.snapshot(),
             now: user.groupware.node.clock.timestamp(),
+            sends_as_owner: true,
         }
     }
 
@@ -112,6 +130,19 @@ impl<'a> Scheduling<'a> {
     pub(crate) fn owns(&self, address: &str) -> bool {
         EmailAddress::parse_utf8(address)
             .is_ok_and(|address| calendar_account(&self.directory, &address) == Some(self.owner))
+    }
+
+    pub(crate) fn organizes(&self, event: &Component) -> bool {
+        itip::organizer(event)
+            .and_then(Property::address)
+            .is_some_and(|address| self.owns(&address))
+    }
+
+    /// The address with which the owner is invited.
+    pub(crate) fn attendee(&self, event: &Component) -> Option<String> {
+        attendees(event)
+            .filter_map(Property::address)
+            .find(|address| self.owns(address))
     }
 
     /// The address of the user, if that is not the owner.
@@ -155,7 +186,7 @@ impl<'a> Scheduling<'a> {
         for message in &messages {
             let mut recipients = Vec::new();
             for to in &message.to {
-                let status = match self.recipient(view, to)? {
+                let status = match self.recipient(view, &as_written(message, to))? {
                     Recipient::Routed(routed) => {
                         recipients.push(*routed);
                         itip::STATUS_SENT
@@ -170,11 +201,16 @@ impl<'a> Scheduling<'a> {
                 recipients.into_iter().partition(|(to, ..)| to.needs_utf8());
             for recipients in [ascii, international] {
                 if !recipients.is_empty() {
-                    let name = self.directory.name(self.owner);
+                    let author = if self.sends_as_owner {
+                        self.owner
+                    } else {
+                        self.user.account
+                    };
+                    let sender = self.delegate().filter(|_| self.sends_as_owner);
                     drafts.push(MailDraft::new(
                         message,
-                        name,
-                        self.delegate(),
+                        self.directory.name(author),
+                        sender,
                         recipients,
                         self.now,
                     )?);
@@ -205,6 +241,13 @@ impl<'a> Scheduling<'a> {
                 own.filter(|line| line.param("CN").is_none())
                     .for_each(|line| line.set_param("CN", name));
             }
+        }
+
+        if !self.sends_as_owner
+            && let Some(writer) = self.delegate()
+        {
+            message.from = writer.to_string();
+            return Ok(());
         }
 
         let Ok(alias) = EmailAddress::parse_utf8(&message.from) else {
@@ -257,72 +300,5 @@ impl<'a> Scheduling<'a> {
             route = calendar_account(&self.directory, &to).map_or(route, Route::Local);
         }
         Ok(Recipient::Routed(Box::new((to, route, leaving))))
-    }
-}
-
-impl User {
-    /// What a client's change of an item causes. `new` is the valid item with its data; `None` removes it.
-    pub(crate) async fn schedule(
-        &self,
-        target: &WriteTarget,
-        new: Option<(&Item, &Bytes)>,
-        options: &WriteOptions,
-    ) -> Result<Scheduled> {
-        // Only items with an ORGANIZER have a Schedule-Tag.
-        let old = target.item.clone().filter(|item| item.schedule_tag.is_some());
-        let is_scheduled = old.is_some() || new.is_some_and(|(item, _)| item.schedule_tag.is_some());
-        // With this condition the client may not have seen the latest answers.
-        let merges = matches!(options.condition, Precondition::ScheduleTag(_));
-        let sends = options.sending == Sending::Send;
-        if !is_scheduled || !(sends || merges) {
-            return Ok(Scheduled::default());
-        }
-
-        let user = self.clone();
-        let collection = target.collection.clone();
-        let uid = new
-            .map(|(item, _)| item)
-            .or(old.as_ref())
-            .and_then(|item| item.uid.clone());
-        let new = new.map(|(_, data)| data.clone());
-        self.read(move |reader| {
-            let scheduling = Scheduling::new(&user, collection.owner());
-
-            // Many clients move an event by storing it in the other calendar and then removing it.
-            let mut copies = reader
-                .copies(collection.owner(), &uid.unwrap_or_default())?
-                .into_iter();
-            let other =
-                copies.find(|(holder, item)| holder.key != collection.key && item.schedule_tag.is_some());
-            if new.is_none() && other.is_some() {
-                return Ok(Scheduled::default());
-            }
-
-            let old = old.map(|item| (collection, item)).or(other);
-            let old = old
-                .map(|(collection, item)| reader.data(&collection, &item))
-                .transpose()?;
-            // An object that cannot be read any more can still be replaced and removed.
-            let old = old.and_then(|old| Component::parse(&old).ok());
-
-            let written = new.map(|new| Component::parse(&new)).transpose()?;
-            let mut new = written.clone();
-            if merges
-                && let Some(old) = &old
-                && let Some(new) = &mut new
-            {
-                scheduling.rule(|user| itip::merge_answers(old, new, user))?;
-            }
-            let drafts = if sends {
-                scheduling.drafts(reader.view, old.as_ref(), new.as_mut())?
-            } else {
-                Vec::new()
-            };
-
-            let is_changed = new != written;
-            let data = new.filter(|_| is_changed).map(|new| new.to_bytes().into());
-            Ok(Scheduled { data, drafts })
-        })
-        .await
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use calendar::{CalendarError, Component, MAX_OBJECT_SIZE};
+use calendar::{CalendarError, Component, MAX_OBJECT_SIZE, itip};
 use message::mailbox::Uid;
 use store::{
     apply::Outcome,
@@ -13,8 +13,9 @@ use store::{
 
 use crate::{
     error::{GroupwareError, Result},
-    reader::{BUSY_TYPES, Collection, PropertyChanges, Reader, WRITER},
-    scheduling::Mailing,
+    invitations::SUPERSEDED,
+    reader::{BUSY_TYPES, Collection, PRIVATE_TO, PropertyChanges, Reader, WRITER},
+    scheduling::{MailDraft, Mailing, PLANNER},
     target::{WriteOptions, WriteTarget, Written, removal},
     user::{User, retry},
 };
@@ -46,10 +47,25 @@ impl User {
             };
             let derived = || blake3::hash(format!("{}/{own_name}", into.id()).as_bytes()).to_string();
             let uid = old.and_then(|old| old.uid).unwrap_or_else(derived);
-            Ok(calendar::mend(&data, &uid)?.0.to_bytes())
+            let mut object = calendar::mend(&data, &uid)?.0;
+            // Thunderbird claims the replies to an invitation that it takes from a mail, and then leaves them to the server.
+            if object
+                .value("PRODID")
+                .is_some_and(|producer| producer.starts_with("-//Mozilla"))
+            {
+                itip::reply_through_server(&mut object);
+            }
+            Ok((Bytes::from(object.to_bytes()), itip::organizer(&object).is_some()))
         });
 
-        let mut written = self.put(collection, name, mended.await?.into(), options).await?;
+        let (data, has_organizer) = mended.await?;
+        if has_organizer
+            && let Some(outcome) = retry(|| self.put_early_answer(collection, name, &data, &options)).await?
+        {
+            return Written::of(&outcome, given_etag);
+        }
+
+        let mut written = self.put(collection, name, data, options).await?;
         written.is_verbatim = written.etag == given_etag;
         Ok(written)
     }
@@ -62,33 +78,70 @@ impl User {
         data: Bytes,
         options: WriteOptions,
     ) -> Result<Written> {
+        self.put_together(collection, &[(name.to_owned(), data, options)])
+            .await
+    }
+
+    /// Stores objects under their names, all or none. The result is that of the first.
+    pub async fn put_together(
+        &self,
+        collection: &Collection,
+        objects: &[(String, Bytes, WriteOptions)],
+    ) -> Result<Written> {
+        let outcome = retry(|| async {
+            let mut commands = Vec::new();
+            let mut drafts = Vec::new();
+            for (name, data, options) in objects {
+                let target = self.target(collection, name, options).await?;
+                let put = self
+                    .prepare_scheduled(&target, data, options, &mut drafts)
+                    .await?;
+                commands.push(Command::PutItem(Box::new(put)));
+            }
+
+            // The invitations are accepted with the change, or not at all.
+            let mailing = Mailing::of(self, drafts).await?;
+            self.commit(mailing.after(commands)).await
+        });
+
+        let given_etag = objects.first().map(|(_, data, _)| Etag::of(data));
+        let written = Written::of(&outcome.await?, given_etag.unwrap_or_default())?;
+        telemetry::GROUPWARE_ITEMS_WRITTEN.count(objects.len() as u64);
+        Ok(written)
+    }
+
+    /// The command for a client's change. The mail that it causes is added to `drafts`.
+    pub(crate) async fn prepare_scheduled(
+        &self,
+        target: &WriteTarget,
+        data: &Bytes,
+        options: &WriteOptions,
+        drafts: &mut Vec<MailDraft>,
+    ) -> Result<PutItem> {
         if data.len() > MAX_OBJECT_SIZE {
             return Err(CalendarError::TooLarge.into());
         }
-        let given_etag = Etag::of(&data);
+        let WriteTarget {
+            collection,
+            name,
+            item: old,
+            ..
+        } = target;
+        let mut put = self
+            .prepare(collection, name, data.clone(), old.as_ref(), false)
+            .await?;
 
-        let outcome = retry(|| async {
-            let target = self.target(collection, name, &options).await?;
-            let old = target.item.as_ref();
-            let prepare = |data| self.prepare(&target.collection, name, data, old, false);
-            let mut put = prepare(data.clone()).await?;
+        // Scheduling may change the object: it records for each attendee whether mail was sent.
+        let scheduled = self.schedule(target, Some((&put.item, data)), options).await?;
+        if let Some(data) = scheduled.data {
+            put = self.prepare(collection, name, data, old.as_ref(), false).await?;
+        }
+        drafts.extend(scheduled.drafts);
 
-            // Scheduling may change the object: it records for each attendee whether mail was sent.
-            let scheduled = self.schedule(&target, Some((&put.item, &data)), &options).await?;
-            if let Some(data) = scheduled.data {
-                put = prepare(data).await?;
-            }
-            let writer = options.writer.clone().map(|writer| (WRITER.to_owned(), writer));
-            put.item.properties.extend(writer);
-
-            // The invitations are accepted with the change, or not at all.
-            let mailing = Mailing::of(self, scheduled.drafts).await?;
-            self.commit(mailing.after(Command::PutItem(Box::new(put)))).await
-        });
-
-        let written = Written::of(&outcome.await?, given_etag)?;
-        telemetry::GROUPWARE_ITEMS_WRITTEN.count(1);
-        Ok(written)
+        let properties = &mut put.item.properties;
+        properties.extend(options.writer.clone().map(|writer| (WRITER.to_owned(), writer)));
+        properties.extend(scheduled.planner.map(|mark| (PLANNER.to_owned(), mark)));
+        Ok(put)
     }
 
     /// Validates an object, and makes the command that stores it in place of exactly `old`.
@@ -117,9 +170,20 @@ impl User {
             }
             item.properties = old.properties.clone();
             item.properties.remove(WRITER);
+            item.properties.remove(SUPERSEDED);
             if keeps_schedule_tag {
                 item.schedule_tag = old.schedule_tag.or(item.schedule_tag);
             }
+        }
+
+        if item.schedule_tag.is_none() {
+            item.properties.remove(PLANNER);
+        }
+        if item.outline.as_ref().is_none_or(|outline| !outline.private) {
+            item.properties.remove(PRIVATE_TO);
+        } else if self.account != collection.owner() {
+            item.properties
+                .insert(PRIVATE_TO.to_owned(), self.account.to_string());
         }
 
         let mut upload = None;
@@ -172,7 +236,7 @@ impl User {
 
             let scheduled = self.schedule(&target, None, &options).await?;
             let mailing = Mailing::of_removal(self, scheduled.drafts).await?;
-            let mut commands = mailing.after(removal(collection.key, &item));
+            let mut commands = mailing.after(vec![removal(collection.key, &item)]);
             commands.extend(target.locks.ending(path)?);
             self.commit(commands).await.map(drop)
         })

@@ -6,7 +6,7 @@ use calendar::{Component, Property, When};
 use directory::accounts;
 use groupware::{
     AccessLevel, Collection, CollectionKind, Etag, Groupware, GroupwareError, Item, Precondition, Reader,
-    User, WriteOptions,
+    User, WriteOptions, Written,
 };
 use message::{AccountId, EmailAddress, MailboxId, mailbox::Uid};
 use operation_schema::{Problem, ProblemKind, Scope, Server, Spec};
@@ -34,7 +34,7 @@ pub(crate) fn shortened(text: String) -> String {
 
 /// Names an event, a contact or a task.
 #[derive(Clone, Copy)]
-pub(crate) struct ItemId(MailboxId, Uid);
+pub(crate) struct ItemId(pub(crate) MailboxId, pub(crate) Uid);
 
 impl ItemId {
     pub(crate) fn of(collection: &Collection, item: &Item) -> Self {
@@ -63,7 +63,7 @@ impl fmt::Display for ItemId {
 }
 
 /// The version of an item that a client has seen.
-pub(crate) struct SeenEtag(Etag);
+pub(crate) struct SeenEtag(pub(crate) Etag);
 
 impl Word for SeenEtag {
     const FORMAT: &'static str = "etag";
@@ -82,13 +82,28 @@ pub struct ChangedItem {
     id: Option<String>,
     /// Whether the change was only checked.
     dry_run: bool,
+    /// That of the item after an edit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etag: Option<String>,
+    /// After an answer: whether a reply to the organizer is in the queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reply_sent: Option<bool>,
 }
 
 impl ChangedItem {
+    pub(crate) fn written(collection: &Collection, written: &Written, call: &Call) -> Self {
+        Self {
+            etag: Some(written.etag.to_string()),
+            ..Self::new(Some(ItemId(collection.id(), written.id)), call)
+        }
+    }
+
     pub(crate) fn new(id: Option<ItemId>, call: &Call) -> Self {
         Self {
             id: id.map(|id| id.to_string()),
             dry_run: call.is_dry_run,
+            etag: None,
+            reply_sent: None,
         }
     }
 }
@@ -291,20 +306,24 @@ impl OpenAccount {
         let (sends_mail, collection, item, data) = edited.await?;
         check_writing(call, &collection, sends_mail)?;
         let options = only_if(Precondition::Etag(item.etag));
-        let left = match data {
-            _ if call.is_dry_run => Ok(Some(id)),
-            Some(data) => self
-                .user
-                .put(&collection, &item.name, data.into(), options)
-                .await
-                .map(|_| Some(id)),
-            None => self
-                .user
-                .remove(&collection, &item.name, options)
-                .await
-                .map(|()| None),
-        };
-        Ok(ChangedItem::new(left.map_err(GroupwareError::problem)?, call))
+        match data {
+            _ if call.is_dry_run => Ok(ChangedItem::new(Some(id), call)),
+            Some(data) => {
+                let written = self.user.put(&collection, &item.name, data.into(), options).await;
+                Ok(ChangedItem::written(
+                    &collection,
+                    &written.map_err(GroupwareError::problem)?,
+                    call,
+                ))
+            }
+            None => {
+                self.user
+                    .remove(&collection, &item.name, options)
+                    .await
+                    .map_err(GroupwareError::problem)?;
+                Ok(ChangedItem::new(None, call))
+            }
+        }
     }
 }
 
@@ -337,19 +356,22 @@ pub(crate) const fn extension(kind: CollectionKind) -> &'static str {
     }
 }
 
-fn only_if(condition: Precondition) -> WriteOptions {
+pub(crate) fn only_if(condition: Precondition) -> WriteOptions {
     WriteOptions {
         condition,
         ..WriteOptions::default()
     }
 }
 
-fn has_attendees(object: &Component) -> bool {
+pub(crate) fn has_attendees(object: &Component) -> bool {
     object.entries().any(|entry| entry.get("ATTENDEE").is_some())
 }
 
 /// The layer below checks the access again; this is for dry runs.
 pub(crate) fn check_writing(call: &Call, collection: &Collection, sends_mail: bool) -> Result<(), Problem> {
+    if collection.is_subscribed() {
+        return Err(Problem::not_allowed("a subscribed calendar is read-only"));
+    }
     if collection.access < AccessLevel::Write {
         return Err(Problem::not_allowed("this collection is shared only for reading"));
     }

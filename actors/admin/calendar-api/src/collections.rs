@@ -2,7 +2,7 @@
 
 use directory::discovery::web_host;
 use groupware::{AccessLevel, COLOR, Collection, CollectionKind, DISPLAY_NAME, GroupwareError};
-use message::EmailAddress;
+use message::{EmailAddress, Timestamp};
 use operation_schema::{Problem, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
@@ -49,7 +49,7 @@ pub(crate) fn colour_in(text: &str) -> Option<&str> {
         .then_some(colour)
 }
 
-fn check_colour(colour: Option<&String>) -> Result<(), Problem> {
+pub(crate) fn check_colour(colour: Option<&String>) -> Result<(), Problem> {
     match colour.is_none_or(|it| it.is_empty() || colour_in(it) == Some(it)) {
         true => Ok(()),
         false => Err(Problem::usage("expected a colour such as #3b78d8").in_field("colour")),
@@ -83,6 +83,14 @@ pub struct ListedCollection {
     colour: Option<String>,
     /// Where everybody can read it.
     link: Option<String>,
+    /// Whether its items can be changed.
+    writable: bool,
+    /// The URL of the feed that it mirrors.
+    feed: Option<String>,
+    /// When it last agreed with that.
+    updated: Option<String>,
+    /// Why the last check of the feed has failed, or what it has left out.
+    problem: Option<String>,
     shares: Vec<ShareRow>,
 }
 
@@ -116,6 +124,7 @@ impl Operation for ListCollections {
                 user: account.address_of(user),
                 access: access_word(access),
             });
+            let subscription = it.subscription();
             ListedCollection {
                 name: it.display_name().to_owned(),
                 kind: it.kind.word(),
@@ -126,6 +135,13 @@ impl Operation for ListCollections {
                 default: is_own && it.is_default(),
                 colour: it.property(COLOR).and_then(colour_in).map(str::to_lowercase),
                 link: it.link.as_deref().map(|token| link_url(context, token)),
+                writable: it.is_writable(),
+                feed: subscription.as_ref().map(|it| it.source.url().to_owned()),
+                updated: subscription
+                    .as_ref()
+                    .and_then(|it| it.updated)
+                    .map(Timestamp::rfc3339),
+                problem: subscription.and_then(|it| it.problem),
                 shares: shares.collect(),
             }
         };

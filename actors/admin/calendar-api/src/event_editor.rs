@@ -15,6 +15,7 @@ use serde::Deserialize;
 
 use crate::{
     account::set_texts,
+    reminders::{parse_reminders, set_reminder, set_reminders},
     times::{self, DAY, Moment, NamedZone, on_day, stamp},
 };
 
@@ -36,6 +37,8 @@ pub(crate) struct EventFields {
     attendees: Option<Vec<String>>,
     /// Minutes before the start at which programs remind of it, or none
     reminder: Option<Arg<Limit<u16>>>,
+    /// The same for several reminders, which replace all others
+    reminders: Option<Vec<String>>,
     /// Where it is
     location: Option<String>,
     /// A longer text
@@ -85,6 +88,7 @@ impl EventEdit {
             calendar::remove_stray_overrides(calendar, &zones).map_err(invalid)?;
         }
         let attendees = fields.attendees.as_deref().map(parse_attendees).transpose()?;
+        let reminders = fields.reminders.as_deref().map(parse_reminders).transpose()?;
         let needs_organizer = attendees.as_ref().is_some_and(|it| !it.is_empty());
         let entries = calendar.components.iter_mut().enumerate();
         for (number, entry) in entries.filter(|(_, it)| it.name() == "VEVENT") {
@@ -93,6 +97,9 @@ impl EventEdit {
             }
             if instance.is_none() || number == place {
                 self.set_details(entry, attendees.as_deref());
+                if let Some(minutes) = &reminders {
+                    set_reminders(entry, minutes);
+                }
             }
         }
         if is_moved {
@@ -124,6 +131,12 @@ impl EventEdit {
             if text.is_some() {
                 entry.remove(name);
             }
+        }
+        // So would this in Thunderbird.
+        if description.is_some()
+            && let Some(line) = entry.get_mut("DESCRIPTION")
+        {
+            line.remove_param("ALTREP");
         }
         if let Some(attendees) = attendees {
             set_attendees(entry, attendees);
@@ -400,38 +413,5 @@ fn set_attendees(entry: &mut Component, wanted: &[String]) {
                 .with_param("PARTSTAT", "NEEDS-ACTION")
                 .with_param("RSVP", "TRUE"),
         });
-    }
-}
-
-/// The minutes before the start, if it is such an alarm.
-pub(crate) fn reminder_of(alarm: &Component) -> Option<u64> {
-    let trigger = alarm
-        .get("TRIGGER")
-        .filter(|it| !it.has_param("RELATED", "END"))?;
-    let seconds = Length::parse(trigger.value())?.total_seconds();
-    (seconds <= 0).then(|| seconds.unsigned_abs() / 60)
-}
-
-/// Changes the first reminder, or removes all.
-fn set_reminder(entry: &mut Component, minutes: Option<u16>) {
-    let Some(minutes) = minutes else {
-        return entry.components.retain(|alarm| reminder_of(alarm).is_none());
-    };
-    let trigger = Property::new(
-        "TRIGGER",
-        Length::from_seconds(-60 * i64::from(minutes)).to_string(),
-    );
-    match entry
-        .components
-        .iter_mut()
-        .find(|alarm| reminder_of(alarm).is_some())
-    {
-        Some(alarm) => alarm.set(trigger),
-        None => entry.components.push(
-            Component::new("VALARM")
-                .with(Property::new("ACTION", "DISPLAY"))
-                .with(Property::new("DESCRIPTION", "Reminder"))
-                .with(trigger),
-        ),
     }
 }

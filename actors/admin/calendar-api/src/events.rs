@@ -1,13 +1,16 @@
 //! Operations on events. Invitations, answers and cancellations follow from the changes, as for every protocol.
 
-use std::{cell::RefCell, collections::HashMap};
+use std::{
+    cell::RefCell,
+    collections::{BTreeSet, HashMap},
+};
 
 use calendar::{Budget, Component, Property, When, Zones, jiff::Timestamp};
 use directory::Directory;
 use groupware::{
     Collection,
     CollectionKind::Calendar,
-    GroupwareError, Sending,
+    GroupwareError, Item, Sending,
     invitations::{Participation, Rsvp},
 };
 use message::{AccountId, EmailAddress};
@@ -21,7 +24,10 @@ use crate::{
         ChangedItem, ItemId, OpenAccount, OpenItem, SeenEtag, changing, check_writing, permanent, reading,
         shortened,
     },
-    event_editor::{EventEdit, EventFields, end_of, exclude, find_instance, last_day, reminder_of},
+    event_content::EventContent,
+    event_editor::{EventEdit, EventFields, end_of, exclude, find_instance, last_day},
+    following::cut,
+    reminders::reminder_of,
     times::{ListedPeriod, Moment, NamedZone},
 };
 
@@ -56,6 +62,10 @@ impl OwnerAddresses {
     }
 }
 
+fn is_planned_by(user: AccountId, collection: &Collection, item: &Item) -> bool {
+    collection.owner() != user && collection.holder_of(item) == user
+}
+
 fn answer_of(attendee: &Property) -> String {
     attendee
         .param("PARTSTAT")
@@ -88,6 +98,8 @@ struct EventRows<'r> {
     id: ItemId,
     collection: &'r Collection,
     owners: &'r OwnerAddresses,
+    /// Then it is no invitation for the user, even if the owner of the calendar is invited.
+    is_planned_by_user: bool,
     zone: &'r NamedZone,
     /// With `zone` for days and floating times.
     zones: Zones,
@@ -103,7 +115,11 @@ impl EventRows<'_> {
             location: text("LOCATION"),
             id: self.id.to_string(),
             instance: instance.and_then(|when| self.instance_id(when)),
-            answer: self.owners.answer(self.collection, entry).map(shortened),
+            answer: self
+                .owners
+                .answer(self.collection, entry)
+                .filter(|_| !self.is_planned_by_user)
+                .map(shortened),
             cancelled: entry.is("STATUS", "CANCELLED"),
             all_day: start.is_date(),
             collection: self.collection.id().to_string(),
@@ -148,6 +164,7 @@ impl Operation for EventList {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Vec<EventRow>, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
         let ((range, zone), owners) = (self.period.resolve(account.now())?, OwnerAddresses::of(&account));
+        let user = account.user.account;
         let mut total = Budget::of_objects(BUDGET_OBJECTS);
         let rows = account.rows(
             Calendar,
@@ -157,6 +174,7 @@ impl Operation for EventList {
                     id: ItemId::of(collection, item),
                     collection,
                     owners: &owners,
+                    is_planned_by_user: is_planned_by(user, collection, item),
                     zone: &zone,
                     zones: zone.zones(&object),
                 };
@@ -205,14 +223,20 @@ pub struct EventDetails {
     zone: Option<String>,
     /// The rule of the series, without its last day.
     repeat: Option<String>,
+    /// The same from this instance on: its COUNT is what is left. Null if the series cannot be split here.
+    repeat_following: Option<String>,
     until: Option<String>,
-    /// Minutes before the start.
+    /// Minutes before the start, of the first reminder.
     reminder: Option<u64>,
+    /// The same for all.
+    reminders: BTreeSet<u64>,
     description: Option<String>,
     organizer: Option<String>,
     /// Changes with the event.
     etag: String,
     attendees: Vec<AttendeeRow>,
+    #[serde(flatten)]
+    content: EventContent,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -247,6 +271,7 @@ impl Operation for EventShow {
             NamedZone::or_utc(self.zone),
             self.event.0,
         );
+        let user = account.user.account;
         let show = move |OpenItem {
                              collection,
                              item,
@@ -264,11 +289,20 @@ impl Operation for EventShow {
                 id,
                 collection: &collection,
                 owners: &owners,
+                is_planned_by_user: is_planned_by(user, &collection, &item),
                 zone: &zone,
                 zones: zone.zones(&object),
             };
             let parts =
                 |rule: &str| Vec::from_iter(rule.split(';').filter(|it| !it.starts_with("UNTIL="))).join(";");
+            let rest = instance.as_ref().and_then(|id| {
+                let mut series = object.clone();
+                Some(
+                    cut(&mut series, Some(zones.instant(id)), "", 0)
+                        .ok()?
+                        .unwrap_or(series),
+                )
+            });
             let attendee = |line: &Property| {
                 Some(AttendeeRow {
                     address: line.address()?,
@@ -284,8 +318,11 @@ impl Operation for EventShow {
                 },
                 zone: start.tzid().map(str::to_owned),
                 repeat: main.value("RRULE").map(parts),
+                repeat_following: rest.and_then(|rest| rest.master()?.value("RRULE").map(parts)),
                 until: last_day(main, &zones).map(|day| day.to_string()),
                 reminder: entry.components.iter().find_map(reminder_of),
+                reminders: entry.components.iter().filter_map(reminder_of).collect(),
+                content: EventContent::of(entry),
                 description: entry.text("DESCRIPTION"),
                 organizer: entry.get("ORGANIZER").and_then(Property::address),
                 etag: item.etag.to_string(),
@@ -347,6 +384,9 @@ pub struct EventChange {
     event: Arg<ItemId>,
     /// Only this instance, from event list
     instance: Option<Arg<Moment>>,
+    /// Also all later instances, which become a series of their own
+    #[serde(default)]
+    following: bool,
     /// Only if it still has this etag
     etag: Option<Arg<SeenEtag>>,
     /// What it is
@@ -369,6 +409,12 @@ impl Operation for EventChange {
             fields: self.fields,
             now: account.now(),
         };
+        if self.following {
+            return account
+                .change_following(call, self.event.0, self.etag, instant(self.instance), edit)
+                .await;
+        }
+
         let directory = account.user.groupware.directory.snapshot();
         let change = move |open: &mut OpenItem| {
             let owner = directory
@@ -397,6 +443,9 @@ pub struct EventDelete {
     event: Arg<ItemId>,
     /// Only this instance, from event list
     instance: Option<Arg<Moment>>,
+    /// Also all later instances
+    #[serde(default)]
+    following: bool,
     /// Only if it still has this etag
     etag: Option<Arg<SeenEtag>>,
 }
@@ -408,8 +457,11 @@ impl Operation for EventDelete {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<ChangedItem, Problem> {
         let account = OpenAccount::find(context, call, &self.address).await?;
         let (instance, now) = (instant(self.instance), account.now());
-        let delete =
-            move |open: &mut OpenItem| instance.map_or(Ok(false), |it| exclude(&mut open.object, it, now));
+        let delete = move |open: &mut OpenItem| match instance {
+            _ if self.following => Ok(cut(&mut open.object, instance, "", now)?.is_some()),
+            Some(instance) => exclude(&mut open.object, instance, now),
+            None => Ok(false),
+        };
         account
             .edit(call, (Calendar, self.event.0), self.etag, delete)
             .await
@@ -459,13 +511,11 @@ impl Operation for EventAnswer {
             comment: self.comment,
             sending: Sending::Send,
         };
+        let mut changed = ChangedItem::new(Some(self.event.0), call);
         if !call.is_dry_run {
-            account
-                .user
-                .answer(&collection, &item.name, rsvp)
-                .await
-                .map_err(GroupwareError::problem)?;
+            let answered = account.user.respond(&collection, &item.name, rsvp).await;
+            changed.reply_sent = Some(answered.map_err(GroupwareError::problem)?.is_sent);
         }
-        Ok(ChangedItem::new(Some(self.event.0), call))
+        Ok(changed)
     }
 }

@@ -7,21 +7,27 @@
 //! the calendar; an app password for `dav` does.
 
 mod account;
+mod birthdays;
 mod collections;
 mod contacts;
 mod devices;
+mod event_content;
 mod event_editor;
 mod events;
 mod export;
+mod following;
 mod free_busy;
 mod import;
+mod reminders;
 mod remote;
 mod resources;
+mod restore;
 mod sharing;
+mod subscriptions;
 mod tasks;
 mod times;
 
 pub use self::{
-    collections::*, contacts::*, devices::*, events::*, export::*, free_busy::*, import::*, remote::*,
-    resources::*, sharing::*, tasks::*,
+    birthdays::*, collections::*, contacts::*, devices::*, event_content::*, events::*, export::*,
+    free_busy::*, import::*, remote::*, resources::*, restore::*, sharing::*, subscriptions::*, tasks::*,
 };

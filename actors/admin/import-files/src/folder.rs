@@ -13,6 +13,39 @@ const USUAL_NAMES: [(SpecialUse, &[&str]); 5] = [
     (SpecialUse::Trash, &["Trash", "Deleted Items", "Deleted Messages"]),
 ];
 
+/// What Outlook and other programs call the inbox and the folders of [`TRANSLATED_USES`], with a line for each language.
+const TRANSLATED_NAMES: &str = include_str!("folder_names.txt");
+const TRANSLATED_USES: [SpecialUse; 4] = [
+    SpecialUse::Sent,
+    SpecialUse::Drafts,
+    SpecialUse::Trash,
+    SpecialUse::Junk,
+];
+
+/// The column of [`TRANSLATED_NAMES`] that has a name.
+fn column_of(name: &str) -> Option<usize> {
+    let name = name.to_lowercase();
+    TRANSLATED_NAMES.lines().find_map(|line| {
+        line.split(" | ")
+            .position(|names| names.split(", ").any(|known| known == name))
+    })
+}
+
+pub(crate) fn is_inbox(name: &str) -> bool {
+    column_of(name) == Some(0)
+}
+
+/// Like [`at`], for files, which cannot declare what a folder is for.
+pub(crate) fn in_any_language(levels: Vec<String>) -> Folder {
+    let mut folder = at(levels);
+    if let [only] = &folder.levels[..]
+        && let Some(column @ 1..) = column_of(only)
+    {
+        folder.special_use = TRANSLATED_USES.get(column - 1).copied();
+    }
+    folder
+}
+
 /// A subscribed folder, whose special use follows from its name.
 #[must_use]
 pub fn at(levels: Vec<String>) -> Folder {

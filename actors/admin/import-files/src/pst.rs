@@ -1,8 +1,10 @@
 //! Outlook's data files. [MS-PST]
 //!
 //! `nodes` reads the blocks of a file, `heap` the properties and tables in them, and `item` a whole message or contact.
-//! `mail`, `rtf` and `contacts` convert those, and know no file. This module walks the folders.
+//! `mail`, `rtf`, `appointment` and `contacts` convert those, and know no file. This module walks the folders.
 
+mod appointment;
+mod attendees;
 mod contacts;
 mod heap;
 mod item;
@@ -10,9 +12,11 @@ mod mail;
 mod names;
 mod nodes;
 mod properties;
+mod recurrence;
 mod rtf;
 #[cfg(test)]
 mod tests;
+mod zone;
 
 use std::{
     collections::{BTreeSet, HashSet},
@@ -40,24 +44,12 @@ const CONTENTS_TYPE: u32 = 0x0e;
 /// Levels of folders. Exchange allows 300.
 const MAX_DEPTH: usize = 300;
 
-/// An exported file marks only its trash. The other folders have their names in the language of their owner.
-const INBOX_NAMES: [&str; 3] = ["Inbox", "Posteingang", "Boîte de réception"];
-const SPECIAL_NAMES: [(&str, SpecialUse); 6] = [
-    ("Gesendete Elemente", SpecialUse::Sent),
-    ("Éléments envoyés", SpecialUse::Sent),
-    ("Entwürfe", SpecialUse::Drafts),
-    ("Brouillons", SpecialUse::Drafts),
-    ("Junk-E-Mail", SpecialUse::Junk),
-    ("Courrier indésirable", SpecialUse::Junk),
-];
+/// Bytes of appointments that are passed on as one file.
+const CALENDAR_STEP: usize = 16 << 20;
 
 const REPAIR: &str = "repair a copy of the file with Outlook's scanpst.exe";
 /// Classes of items that are not imported, and why.
-const OMITTED_CLASSES: [(&str, &str); 4] = [
-    (
-        "ipm.appointment",
-        "appointments are not read from this format; in Outlook, choose File > Save Calendar, and import the .ics file",
-    ),
+const OMITTED_CLASSES: [(&str, &str); 3] = [
     (
         "ipm.task",
         "tasks are not read from this format; add the task again",
@@ -95,7 +87,7 @@ fn read_nodes(nodes: &mut dyn Nodes, file: &str, parent: &[String], sink: &mut d
         Ok(names) => names,
         Err(why) => {
             sink.put(damaged(
-                format!("{file}: categories, and the mail addresses of contacts"),
+                format!("{file}: appointments, categories, and the mail addresses of contacts"),
                 &why,
             ))?;
             Names::default()
@@ -129,7 +121,7 @@ fn properties_of(nodes: &mut dyn Nodes, id: u32) -> io::Result<Properties> {
 
 fn damaged(what: String, why: &io::Error) -> Entry {
     let why = match why.kind() {
-        io::ErrorKind::FileTooLarge => why.to_string(),
+        io::ErrorKind::FileTooLarge | io::ErrorKind::Unsupported => why.to_string(),
         _ => format!("it is damaged ({why}); {REPAIR}"),
     };
     Entry::Omitted { what, why }
@@ -208,17 +200,14 @@ impl Walk<'_> {
             };
         }
 
-        if let Some(first) = levels.first_mut().filter(|it| INBOX_NAMES.contains(&it.as_str())) {
+        if let Some(first) = levels.first_mut().filter(|it| crate::folder::is_inbox(it)) {
             "INBOX".clone_into(first);
         }
-        let named = SPECIAL_NAMES.into_iter().find(|(name, _)| path == [*name]);
-        let usual = crate::folder::at(levels);
+        // An exported file marks only its trash.
+        let usual = crate::folder::in_any_language(levels);
         Folder {
             name: path.join("/"),
-            special_use: declared
-                .map(|it| it.1)
-                .or(named.map(|it| it.1))
-                .or(usual.special_use),
+            special_use: declared.map(|it| it.1).or(usual.special_use),
             ..usual
         }
     }
@@ -237,6 +226,7 @@ impl Walk<'_> {
     fn items(&mut self, folder_id: u32, folder: &Folder) -> io::Result<()> {
         let folder_place = format!("{}: {}", self.file, folder.name);
         let mut contacts = Vec::new();
+        let mut events = Vec::new();
         for id in self.rows(folder_id, CONTENTS_TYPE, "items", folder)? {
             let (done, total) = self.nodes.progress();
             self.sink.progress(done, total);
@@ -252,6 +242,11 @@ impl Walk<'_> {
             let place = format!("{folder_place}, {:?}", item.title());
             if let Some((_, why)) = OMITTED_CLASSES.iter().find(|(class, _)| item.is_a(class)) {
                 self.omit(place, why)?;
+            } else if item.is_a("ipm.appointment") {
+                events.extend(self.appointment(id, &item, folder, place)?);
+                if events.len() > CALENDAR_STEP {
+                    self.item_file(folder, ItemFormat::Calendar, std::mem::take(&mut events))?;
+                }
             } else if item.is_a("ipm.contact") {
                 contacts.push(contacts::row(&item.properties, &self.names));
                 for attachment in &item.attachments {
@@ -266,15 +261,44 @@ impl Walk<'_> {
             }
         }
 
-        if contacts.is_empty() {
-            return Ok(());
+        if !events.is_empty() {
+            self.item_file(folder, ItemFormat::Calendar, events)?;
         }
+        if !contacts.is_empty() {
+            self.item_file(folder, ItemFormat::Csv, contacts::table(&contacts)?)?;
+        }
+        Ok(())
+    }
+
+    fn item_file(&mut self, folder: &Folder, format: ItemFormat, data: Vec<u8>) -> io::Result<()> {
         self.sink.put(Entry::Items(ItemFile {
-            place: folder_place,
+            place: format!("{}: {}", self.file, folder.name),
             collection: folder.levels.last().cloned(),
-            format: ItemFormat::Csv,
-            data: contacts::table(&contacts)?,
+            format,
+            data,
         }))
+    }
+
+    /// Returns it as iCalendar, or reports why not.
+    fn appointment(&mut self, id: u32, item: &Item, folder: &Folder, place: String) -> io::Result<Vec<u8>> {
+        if folder.special_use == Some(SpecialUse::Trash) {
+            self.sink.put(Entry::Note(format!(
+                "{place} is a deleted appointment, and stays deleted"
+            )))?;
+            return Ok(Vec::new());
+        }
+        let converted = match appointment::convert(item, &self.names, &self.identity(id, item).concat()) {
+            Ok(converted) => converted,
+            Err(error) => return self.sink.put(damaged(place, &error)).map(|()| Vec::new()),
+        };
+
+        for name in converted.omitted {
+            self.omit(
+                format!("{place}, attachment {name:?}"),
+                "an event holds only files, and at most 2 MiB of them; save it in Outlook",
+            )?;
+        }
+        Ok(converted.calendar.to_bytes())
     }
 
     fn mail(&mut self, id: u32, item: &Item, folder: &Folder, place: String) -> io::Result<()> {
@@ -292,8 +316,20 @@ impl Walk<'_> {
             )))?;
         }
 
-        // Copies of a file share their key, and give the same ids to the different items that each gets later.
-        let identity = vec![
+        self.sink.put(Entry::Mail(Mail {
+            folders: vec![folder.clone()],
+            place,
+            identity: self.identity(id, item),
+            flags: mail::flags(&item.properties),
+            keywords: mail::keywords(&item.properties, &self.names),
+            arrived: mail::arrival(&item.properties),
+            text: written.text,
+        }))
+    }
+
+    /// Copies of a file share their key, and give the same ids to the different items that each gets later.
+    fn identity(&self, id: u32, item: &Item) -> Vec<Vec<u8>> {
+        vec![
             b"pst".to_vec(),
             self.store.bytes(tag::RECORD_KEY).unwrap_or_default().to_vec(),
             id.to_be_bytes().to_vec(),
@@ -306,16 +342,7 @@ impl Walk<'_> {
                 .unwrap_or_default()
                 .to_be_bytes()
                 .to_vec(),
-        ];
-        self.sink.put(Entry::Mail(Mail {
-            folders: vec![folder.clone()],
-            place,
-            identity,
-            flags: mail::flags(&item.properties),
-            keywords: mail::keywords(&item.properties, &self.names),
-            arrived: mail::arrival(&item.properties),
-            text: written.text,
-        }))
+        ]
     }
 
     fn omit(&mut self, what: String, why: &str) -> io::Result<()> {

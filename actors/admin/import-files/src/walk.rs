@@ -104,7 +104,7 @@ impl<'t> Walk<'t> {
         if all.is_empty() {
             all.push(self.layout.root_folder());
         }
-        folder::at(all)
+        folder::in_any_language(all)
     }
 
     fn read_member(

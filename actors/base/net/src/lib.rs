@@ -9,6 +9,7 @@ mod address;
 mod aws_signature;
 mod dial;
 mod dns;
+mod download;
 mod https;
 mod openid;
 #[cfg(test)]
@@ -25,6 +26,7 @@ pub use self::{
     aws_signature::AwsCredentials,
     dial::{Socket, SocketStream, dial, dial_socket},
     dns::{DnsAnswer, DnsError, DnsSettings, DnsZone, Mx, Resolver, policy_tag},
+    download::Download,
     https::{HttpsClient, HttpsError, USER_AGENT, connect as connect_http, request_url},
     openid::OpenIdProvider,
     tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, file_roots, public_roots},

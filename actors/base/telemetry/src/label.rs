@@ -3,7 +3,7 @@
 use store::record::reason::ReasonKind;
 
 /// The most values that a label may have.
-pub(crate) const MAX_LABEL_VALUES: usize = 56;
+pub(crate) const MAX_LABEL_VALUES: usize = 64;
 
 const _: () = assert!(CLASSES.len() <= MAX_LABEL_VALUES && ReasonKind::NAMES.len() <= MAX_LABEL_VALUES);
 
@@ -71,6 +71,8 @@ pub const CLASSES: &[&str] = &[
     "imap_session",
     "indexer",
     "jmap_push",
+    "reminders",
+    "calendar_feeds",
     "limits",
     "local_delivery",
     "local_queue",

@@ -152,8 +152,8 @@ impl Folder {
                 .0,
             rights: match collection.access {
                 AccessLevel::FreeBusy => return None,
-                AccessLevel::Read => Rights::READ,
-                AccessLevel::Write | AccessLevel::Owner => Rights::ALL,
+                _ if collection.is_writable() => Rights::ALL,
+                _ => Rights::READ,
             },
             mailbox: None,
             collection: Some(collection),

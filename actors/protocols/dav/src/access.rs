@@ -42,6 +42,7 @@ pub(crate) const NOT_OWNER: GroupwareError = GroupwareError::Forbidden("only the
 /// The user's access. Every user of the tenant may read principals and homes, which list only what is shared with that user.
 pub(crate) fn level(session: &DavSession, resource: &DavResource) -> AccessLevel {
     match resource.collection() {
+        Some(collection) if collection.is_subscribed() => collection.access.min(AccessLevel::Read),
         Some(collection) => collection.access,
         None if resource.owner() == Some(session.user.account) => AccessLevel::Owner,
         None => AccessLevel::Read,

@@ -5,7 +5,9 @@ use dav::{
     condition::{IfHeader, IfList},
     headers::{self, lists_tag},
 };
-use groupware::{GroupwareError, Precondition, Sending, WriteOptions};
+use groupware::{
+    GroupwareError, Precondition, Sending, WriteOptions, invitations::is_superseded, last_modified,
+};
 use http_listener::http::Request;
 
 use crate::{
@@ -52,9 +54,21 @@ pub(crate) async fn of_write(
         field(request, "if-match"),
         field(request, "if-schedule-tag-match"),
     );
+    // It may be the answer to an invitation, which can be merged. Any other write fails later.
+    let superseded = if_match
+        .and_then(|tag| tag.trim_matches('"').parse().ok())
+        .filter(|etag| {
+            request.head.method == "PUT" && resource.document().is_some_and(|item| is_superseded(item, *etag))
+        });
     if resource.exists() {
         let tag = resource.entity_tag().unwrap_or_else(|| "*".to_owned());
-        if is_known(request, &tag, resource.item().map(|item| item.modified.as_secs()))? {
+        if superseded.is_none()
+            && is_known(
+                request,
+                &tag,
+                resource.item().map(|item| last_modified(item).as_secs()),
+            )?
+        {
             return Err(FAILED);
         }
     } else if if_match.or(if_schedule_tag).is_some() {
@@ -67,7 +81,7 @@ pub(crate) async fn of_write(
             .is_some()
         || lists.0.iter().any(IfList::has_entity_tag);
     let condition = match (resource.document(), if_schedule_tag) {
-        (Some(item), _) if is_conditional => Precondition::Etag(item.etag),
+        (Some(item), _) if is_conditional => Precondition::Etag(superseded.unwrap_or(item.etag)),
         (_, Some(tag)) => Precondition::ScheduleTag(tag.trim_matches('"').parse().map_err(|_| FAILED)?),
         _ if is_conditional && !resource.exists() => Precondition::Absent,
         _ if if_match.is_some() => Precondition::Present,

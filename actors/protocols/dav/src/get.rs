@@ -45,7 +45,7 @@ pub(crate) async fn get(call: DavCall) -> Result<Response> {
     }
 
     let tag = format!("\"{}\"", item.etag);
-    let modified = item.modified.as_secs();
+    let modified = groupware::last_modified(item).as_secs();
     let mut response = if conditions::is_known(&call.request, &tag, Some(modified))? {
         http::empty(StatusCode::NOT_MODIFIED)
     } else {
@@ -72,7 +72,7 @@ pub(crate) async fn get(call: DavCall) -> Result<Response> {
 
 pub(crate) fn get_file(user: &User, request: &Request, files: &Collection, item: &Item) -> Result<Response> {
     let tag = format!("\"{}\"", item.etag);
-    let modified = item.modified.as_secs();
+    let modified = groupware::last_modified(item).as_secs();
     let mut response = if conditions::is_known(request, &tag, Some(modified))? {
         http::empty(StatusCode::NOT_MODIFIED)
     } else {

@@ -17,8 +17,12 @@ use operation_schema::ProblemKind;
 use crate::{
     call::DavCall,
     error::{DavError, Result},
+    properties::unix_time,
     resource::{DavResource, ResourceKind},
 };
+
+/// The field in which rclone and the clients of ownCloud and Nextcloud send the date of a file.
+const OWN_DATE: &str = "x-oc-mtime";
 
 pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
     let collection = match &call.resource.kind {
@@ -33,13 +37,27 @@ pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
     }
     let options = call.write_options().await?;
     let (user, path, request) = (&call.session.user, &call.resource.path, &mut call.request);
+    let modified = call
+        .resource
+        .files()
+        .and(request.header(OWN_DATE))
+        .and_then(unix_time);
     let written = if call.resource.files().is_some() {
         let body = std::mem::replace(request.body.get_mut(), stream::empty().boxed());
         let media_type = media_type(request.header("content-type"), path);
         let length = request.length().map(|length| length as u64);
         let max = call.session.config.groupware.max_file_size.as_bytes();
-        user.put_file(&collection, path, media_type, body, length, max, options)
-            .await
+        user.put_dated_file(
+            &collection,
+            path,
+            media_type,
+            modified,
+            body,
+            length,
+            max,
+            options,
+        )
+        .await
     } else {
         let data = request
             .read(MAX_OBJECT_SIZE)
@@ -52,6 +70,9 @@ pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
     };
     let written = written.map_err(|error| call.resource.refused(error))?;
     let mut response = stored(&written);
+    if modified.is_some() {
+        http::set(&mut response, OWN_DATE, "accepted");
+    }
     // Without an ETag the client fetches what was stored. RFC 4791 §5.3.4
     if written.is_verbatim {
         http::set(&mut response, ETAG, &format!("\"{}\"", written.etag));

@@ -10,9 +10,10 @@ use dav::{
     multistatus::{self, DavStatus},
     report::DataForm,
     request::{PropertyUpdate, WantedProperties},
-    xml::{CALDAV, Xml},
+    xml::{CALDAV, DAV, Xml},
 };
-use groupware::{AccessLevel, GroupwareError, TIME_ZONE, TRANSPARENT};
+use groupware::{AccessLevel, GroupwareError, MODIFIED, TIME_ZONE, TRANSPARENT};
+use message::Timestamp;
 
 use self::{
     live::{LIVE, LiveProperty, LiveSource},
@@ -145,6 +146,14 @@ fn all(subject: &PropertySubject<'_>, is_chosen: fn(&LiveProperty) -> bool) -> R
 /// The key and the value to store for an update, or why it is refused.
 pub(crate) fn change(update: &PropertyUpdate) -> Result<(String, Option<String>), DavStatus> {
     let property = Some(&update.property).filter(|_| !update.is_removal);
+    // So rclone changes the date of a file without uploading it.
+    if update.property.is(DAV, "lastmodified") {
+        let time = property
+            .map(|it| unix_time(&it.text()).ok_or(DavStatus::Conflict))
+            .transpose()?;
+        return Ok((MODIFIED.to_owned(), time.map(|time| time.as_secs().to_string())));
+    }
+
     let key = match find(&update.property).map(|live| &live.source) {
         None => return Ok((update.property.expanded_name(), property.map(Xml::fragment))),
         Some(LiveSource::Computed(_)) => return Err(DavStatus::Forbidden),
@@ -160,6 +169,12 @@ pub(crate) fn change(update: &PropertyUpdate) -> Result<(String, Option<String>)
         return Err(DavStatus::Conflict);
     }
     Ok((key.to_owned(), text))
+}
+
+/// Seconds since 1970, up to the year 2106. A fraction is ignored.
+pub(crate) fn unix_time(text: &str) -> Option<Timestamp> {
+    let seconds: u32 = text.trim().split('.').next()?.parse().ok()?;
+    Some(Timestamp::from_secs(seconds.into()))
 }
 
 /// The zone in the text of `calendar-timezone` or `timezone`.

@@ -5,7 +5,6 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use config::{Config, WebhookUrl};
 use futures_util::future::BoxFuture;
 use http_listener::{
     Site,
@@ -15,7 +14,7 @@ use http_listener::{
 };
 use hyper::{StatusCode, header};
 use message::id::AccountId;
-use net::{WebClients, WebhookTarget};
+use net::{Download, WebClients};
 use operation_schema::{Problem, ProblemKind};
 use runtime::keyed_semaphore::KeyedSemaphore;
 use tokio::{
@@ -26,18 +25,18 @@ use url::Url;
 
 const PATH: &str = "/mail/remote-image";
 
-const MAX_BYTES: usize = 10 << 20;
-const MAX_REDIRECTS: usize = 3;
-/// For one image with all its redirects.
-const FETCH_TIME: Duration = Duration::from_secs(15);
+const IMAGE: Download = Download {
+    accepted_types: "image/avif,image/webp,image/png,image/jpeg,image/gif,*/*;q=0.5",
+    max_bytes: 10 << 20,
+    max_redirects: 3,
+    time: Duration::from_secs(15),
+};
 
 /// Images that are being fetched or sent. They are in memory, so this bounds it.
 const MAX_IN_ALL: usize = 32;
 const MAX_PER_ACCOUNT: usize = 6;
 /// How long further ones wait: a newsletter asks for dozens at once.
 const WAIT_TIME: Duration = Duration::from_secs(30);
-
-const ACCEPTED: &str = "image/avif,image/webp,image/png,image/jpeg,image/gif,*/*;q=0.5";
 
 /// The route of `/mail/remote-image`. Copies share the limits.
 #[derive(Clone)]
@@ -96,9 +95,12 @@ impl ImageProxy {
         let url = url.ok_or_else(|| http::invalid("url", "is required, as an absolute URL"))?;
 
         let turn = timeout(WAIT_TIME, self.turn(account)).await;
-        let turn = turn.map_err(|_| Problem::too_many("too many images are being fetched", FETCH_TIME))??;
-        let bytes = timeout(FETCH_TIME, self.fetch(&site.config, url)).await;
-        let bytes = bytes.map_err(|_| not_fetched("its server takes too long"))??;
+        let turn = turn.map_err(|_| Problem::too_many("too many images are being fetched", IMAGE.time))??;
+        let client = self.clients.client(&site.config)?;
+        let bytes = IMAGE
+            .fetch(&client, &site.config, &url, false)
+            .await
+            .map_err(|error| not_fetched(&error))?;
         let media_type = image_type(&bytes)
             .ok_or_else(|| not_fetched("it is not a PNG, JPEG, GIF, WebP, AVIF, BMP or ICO file"))?;
 
@@ -118,41 +120,6 @@ impl ImageProxy {
         let own = self.per_account.of(account).acquire_owned().await?;
         let shared = Arc::clone(&self.in_all).acquire_owned().await?;
         Ok([own, shared])
-    }
-
-    async fn fetch(&self, config: &Config, mut url: Url) -> Result<Bytes, Problem> {
-        let client = self.clients.client(config)?;
-
-        for _ in 0..=MAX_REDIRECTS {
-            url.set_fragment(None);
-            let checked = WebhookUrl::new(url.as_str())
-                .ok_or_else(|| not_fetched("its URL is not a plain one with http or https"))?;
-            let target = WebhookTarget {
-                url: &checked,
-                is_private: false,
-                config,
-            };
-            let response = target
-                .download(&client, ACCEPTED, (MAX_BYTES + 1, FETCH_TIME))
-                .await;
-            let response = response.map_err(|why| not_fetched(&why))?;
-
-            let status = response.status();
-            if status.is_redirection() {
-                let location = response.headers().get(header::LOCATION);
-                let next = location.and_then(|it| url.join(&String::from_utf8_lossy(it.as_bytes())).ok());
-                url = next.ok_or_else(|| not_fetched("its server redirects to no valid URL"))?;
-                continue;
-            }
-            if status != StatusCode::OK {
-                return Err(not_fetched(&format!("its server answers {status}")));
-            }
-            if response.body().len() > MAX_BYTES {
-                return Err(not_fetched(&format!("it is larger than {} MiB", MAX_BYTES >> 20)));
-            }
-            return Ok(response.into_body());
-        }
-        Err(not_fetched("its server redirects too often"))
     }
 }
 

@@ -134,7 +134,10 @@ pub async fn mail(context: &AdminContext, to: Resolution, text: &[u8], actor: &s
 }
 
 /// Writes the message of [`mail`], and returns the command that queues it.
-pub(crate) async fn write_mail(
+///
+/// # Errors
+/// When its data cannot be written.
+pub async fn write_mail(
     context: &AdminContext,
     to: Resolution,
     text: &[u8],

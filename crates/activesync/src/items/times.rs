@@ -4,7 +4,7 @@ use base64ct::{Base64, Encoding};
 use calendar::{Component, Daylight, Length, Onset, Property, When, YearlyZone, Zones, windows_name};
 use jiff::{
     SignedDuration, Timestamp,
-    civil::{Date, DateTime, Time, Weekday},
+    civil::{Date, DateTime, Time},
     tz::TimeZone,
 };
 
@@ -106,27 +106,7 @@ pub(super) fn parse_zone(blob: &str) -> Option<(YearlyZone, String)> {
         let minutes = i32::from_le_bytes(*blob.get(at..)?.first_chunk()?);
         (-1440..=1440).contains(&minutes).then_some(minutes)
     };
-    let onset = |at: usize| {
-        let &[
-            _,
-            month @ 1..=12,
-            day @ ..=6,
-            week @ 1..=5,
-            hour @ ..=24,
-            minute @ ..60,
-            second @ ..60,
-            millis,
-        ] = words.get(at / 2..)?.first_chunk()?
-        else {
-            return None;
-        };
-        Some(Onset {
-            month: month as i8,
-            week: week as i8,
-            weekday: Weekday::from_sunday_zero_offset(day as i8).ok()?,
-            second: i32::from(hour * 60 + minute) * 60 + i32::from(second) + i32::from(millis >= 500),
-        })
-    };
+    let onset = |at: usize| Onset::of_system_time(*words.get(at / 2..)?.first_chunk()?);
     let (bias, standard, summer) = (minutes(0)?, minutes(84)?, minutes(168)?);
     let onsets = onset(152).zip(onset(68)).filter(|_| summer != standard);
     let rules = YearlyZone {

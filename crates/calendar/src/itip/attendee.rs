@@ -1,10 +1,11 @@
 //! Changes by an attendee: what is allowed, and the replies. RFC 6638 §3.2.2
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     COMMENT_PARAMETER, CalendarUser, ItipError, ItipMessage, Method, Participation, REPLIED_PARAMETER,
     Result,
+    answers::inherit_answer,
     comparison::{ComparedEvent, InstanceKey, InstanceKeys, replace_entries},
     is_server_scheduled, organizer, parameter_address, set_sequence, set_stamp,
 };
@@ -38,6 +39,10 @@ pub(super) fn schedule(
         }
         is_update = check(&old, &ComparedEvent::of(Some(new)), &to, user)?;
     }
+    if let Some((address, _)) = old.get(None).and_then(|master| master.own(user)) {
+        inherit_answer(&old, new, address, &BTreeSet::new());
+    }
+
     // Clients raise them with every change, after which the organizer's next update would be taken for an old one.
     let keys = InstanceKeys::of(new, None);
     for entry in new.entries_mut().filter(|_| !is_update) {
@@ -176,6 +181,18 @@ pub(super) fn add_delegate(entry: &mut Component, delegator: &str, delegate: &st
     let attendee = Property::new("ATTENDEE", format!("mailto:{delegate}"));
     let attendee = attendee.with_param("DELEGATED-FROM", format!("mailto:{delegator}"));
     entry.push(attendee.with_param("RSVP", "TRUE"));
+}
+
+/// Removes the mark by which a client says that it mails the replies itself.
+pub fn reply_through_server(calendar: &mut Component) {
+    for organizer in calendar
+        .entries_mut()
+        .filter_map(|entry| entry.get_mut("ORGANIZER"))
+    {
+        if organizer.has_param("SCHEDULE-AGENT", "CLIENT") {
+            organizer.remove_param("SCHEDULE-AGENT");
+        }
+    }
 }
 
 /// Makes the owner an attendee of an invitation that came through a list, or was forwarded.

@@ -5,10 +5,11 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use super::{CalendarUser, Participation, Result};
-use crate::{
-    Budget, CalendarError, Component, Length, Property, Rrule, When, Zones, instance, recurrence_instant,
+use super::{
+    CalendarUser, Participation, Result,
+    occurrences::{Occurrences, is_plainly_within},
 };
+use crate::{Budget, CalendarError, Component, Length, Property, When, Zones, instance, recurrence_instant};
 
 /// Octets of the copies that one operation may make of an object's entries.
 const MAX_COPIED_OCTETS: usize = 4 << 20;
@@ -77,6 +78,10 @@ impl<'a> ComparedEntry<'a> {
         self.text == other.text && self.details == other.details
     }
 
+    pub(super) fn answer_of(&self, address: &str) -> Option<Participation> {
+        self.attendees.get(address).copied().map(Participation::of)
+    }
+
     /// The owner's address and ATTENDEE; of several, one with an answer.
     pub(super) fn own(&self, user: CalendarUser<'_>) -> Option<(&str, &'a Property)> {
         let address = self.own.get_or_init(|| {
@@ -98,6 +103,7 @@ pub(super) struct ComparedEvent<'a> {
     pub(super) zones: Zones,
     /// See [`generating_entries`].
     generating: OnceCell<Component>,
+    occurrences: OnceCell<Option<Occurrences>>,
     budget: Cell<Budget>,
     copied: Cell<usize>,
 }
@@ -124,6 +130,7 @@ impl<'a> ComparedEvent<'a> {
             excluded: excluded.map(|when| keys.instant(when)).collect(),
             zones: keys.zones,
             generating: OnceCell::new(),
+            occurrences: OnceCell::new(),
             budget: Cell::default(),
             copied: Cell::new(0),
         }
@@ -165,26 +172,29 @@ impl<'a> ComparedEvent<'a> {
     pub(super) fn is_rescheduled(&self, old: &Self, key: InstanceKey) -> bool {
         match (key, self.get(key), old.get(key)) {
             _ if self.time(key) != old.time(key) => true,
-            (None, Some(new_master), Some(old_master)) => {
-                let (new_master, old_master) = (new_master.component, old_master.component);
-                !added_instants(new_master, &self.zones).is_subset(&added_instants(old_master, &old.zones))
-                    || !is_within(self.rule(), old.rule())
+            (None, Some(master), Some(before)) if !is_plainly_within(master.component, before.component) => {
+                let both = self.occurrences().zip(old.occurrences());
+                both.is_none_or(|(new, old)| !new.is_within(old))
             }
             _ => false,
         }
     }
 
-    /// Whether the instance is at the same time; for the master, whether the rule and RDATE are the same, too.
+    /// Whether the instance is at the same time; for the master, whether it generates the same instances.
     pub(super) fn has_times_of(&self, old: &Self, key: InstanceKey) -> bool {
         !self.is_rescheduled(old, key) && !old.is_rescheduled(self, key)
     }
 
-    /// RRULE without its end, then COUNT and UNTIL.
-    fn rule(&self) -> Option<(String, Option<u32>, Option<i64>)> {
-        let mut rule = Rrule::parse(self.get(None)?.component.value("RRULE")?).ok()?;
-        let until = rule.until.take().map(|until| self.zones.instant(&until));
-        let count = rule.count.take();
-        Some((rule.to_string(), count, until))
+    fn occurrences(&self) -> Option<&Occurrences> {
+        self.occurrences
+            .get_or_init(|| Occurrences::of(self.get(None)?.component, &self.zones))
+            .as_ref()
+    }
+
+    /// The end of an instance.
+    pub(super) fn end(&self, key: InstanceKey) -> Option<i64> {
+        let (start, length) = self.time(key)?;
+        start?.checked_add(length)
     }
 
     /// Whether an override differs from the master only by answers.
@@ -247,27 +257,6 @@ fn generating_entries(calendar: &Component) -> Component {
         .components
         .extend(calendar.entries().filter(is_needed).cloned());
     series
-}
-
-/// Whether a rule is another one, or only ends earlier.
-fn is_within(
-    new: Option<(String, Option<u32>, Option<i64>)>,
-    old: Option<(String, Option<u32>, Option<i64>)>,
-) -> bool {
-    match (new, old) {
-        (None, _) => true,
-        (Some(_), None) => false,
-        (Some((rule, count, until)), Some((old_rule, old_count, old_until))) => {
-            rule == old_rule
-                && old_count.is_none_or(|old| count.is_some_and(|count| count <= old))
-                && old_until.is_none_or(|old| until.is_some_and(|until| until <= old))
-        }
-    }
-}
-
-fn added_instants(entry: &Component, zones: &Zones) -> BTreeSet<i64> {
-    let whens = entry.all("RDATE").flat_map(Property::whens);
-    whens.map(|when| zones.instant(&when)).collect()
 }
 
 /// Names the instances of an object. It does not borrow the object, whose entries can be changed meanwhile.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     COMMENT_PARAMETER, CalendarUser, ItipError, Method, Participation, REPLIED_PARAMETER, Result,
+    answers::{OWN_ANSWER, inherit_answer},
     attendee::add_delegate,
     check_organizers,
     comparison::{ComparedEntry, ComparedEvent, InstanceKey, copy_parameters, replace_entries},
@@ -88,6 +89,9 @@ pub fn receive(
         .retain(|it| it.name() != "VTIMEZONE" || !zones.contains_key(&it.value("TZID")));
     result.components.splice(..0, zones.into_values().cloned());
     replace_entries(&mut result, changed);
+    if method == Method::Reply {
+        inherit_answer(&old, &mut result, from, &new.entries.keys().copied().collect());
+    }
     result.add_missing_zones();
     Ok(result)
 }
@@ -106,6 +110,10 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
         return Ok(entries);
     }
     let stored = old.entries.keys().filter(|_| master.is_some());
+    // Google sends a series without its changed instances, although these stay.
+    let producer = new.calendar.and_then(|message| message.value("PRODID"));
+    let keeps_overrides =
+        producer.is_some_and(|it| it.starts_with("-//Google")) && !new.is_rescheduled(old, None);
     for key in new.entries.keys().chain(stored).copied().collect::<BTreeSet<_>>() {
         let Some(entry) = new.get(key) else {
             continue;
@@ -127,6 +135,8 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
                 }
                 personalize(entry, old.active(key), keeps_answer, user)
             })
+        } else if keeps_overrides && new.copy(key)?.is_some() {
+            old.copy(key)?
         } else {
             None
         };
@@ -155,11 +165,7 @@ fn personalize(
         }
         attendee.remove_param("DELEGATED-TO");
         if let Some((_, answer)) = answer {
-            copy_parameters(
-                answer,
-                attendee,
-                &["PARTSTAT", "RSVP", "DELEGATED-TO", COMMENT_PARAMETER],
-            );
+            copy_parameters(answer, attendee, &OWN_ANSWER);
         }
     }
     let Some(ComparedEntry {

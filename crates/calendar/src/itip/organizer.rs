@@ -1,6 +1,6 @@
 //! Changes by the organizer: invitations, updates and cancellations. RFC 6638 §3.2.1
 //!
-//! Attendees are not sent each other's answers, which would be up to 90,000 messages for one event.
+//! Attendees are not mailed each other's answers, which would be up to 90,000 messages for one event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +56,11 @@ pub(super) fn schedule(
     let (series, mut messages, mut octets) = (ComparedEvent::of(new.as_deref()), Vec::new(), 0);
     let notices = notices(&old, &series, &changed, user)?;
     // Requests are newer than cancellations, in whatever order they arrive.
-    let first_stamp = old.next_stamp(user.now);
+    let first_stamp = if old.calendar.is_some() {
+        old.next_stamp(user.now)
+    } else {
+        series.next_stamp(user.now)
+    };
     let stamp = first_stamp + i64::from(notices.keys().any(|it| it.is_cancellation));
     for (notice, to) in notices {
         let (method, source, mut entries) = match notice.is_cancellation {
@@ -136,12 +140,32 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
         set_sequence(entry, sequence);
         let others = entry.all_mut("ATTENDEE");
         for attendee in others.filter(|it| needs_answers && !user.is(it) && is_server_scheduled(it)) {
-            ANSWER.into_iter().for_each(|name| attendee.remove_param(name));
-            attendee.set_param("PARTSTAT", Participation::NeedsAction.name());
-            attendee.set_param("RSVP", "TRUE");
+            ask_again(attendee);
         }
     }
     changed
+}
+
+fn ask_again(attendee: &mut Property) {
+    for name in ANSWER {
+        attendee.remove_param(name);
+    }
+    attendee.set_param("PARTSTAT", Participation::NeedsAction.name());
+    attendee.set_param("RSVP", "TRUE");
+}
+
+/// Makes an organizer's event a new invitation, which has no answers and supersedes its own cancellation.
+pub fn invite_again(calendar: &mut Component) {
+    let Some(own) = organizer(calendar).map(Property::address) else {
+        return;
+    };
+    for entry in calendar.entries_mut() {
+        set_sequence(entry, sequence(entry).saturating_add(2));
+        entry
+            .all_mut("ATTENDEE")
+            .filter(|attendee| attendee.address() != own)
+            .for_each(ask_again);
+    }
 }
 
 /// Who gets what.

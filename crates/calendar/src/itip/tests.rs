@@ -1,9 +1,12 @@
 //! Ann organizes; Bob and Cyd are invited. Each has a copy, and messages go through `receive`.
 
+mod agreement;
+
 use super::*;
 use crate::check_calendar;
 
-const NOW: i64 = 1_800_000_000;
+/// The day before the first instance.
+const NOW: i64 = 1_799_000_000;
 /// The second instance of the series.
 const SECOND: i64 = 1_799_658_000;
 
@@ -629,4 +632,59 @@ fn an_instance_of_whole_days_is_found_by_its_date() {
         shown(&result.unwrap(), "bob"),
         "* 0 ACCEPTED, 11 1 ACCEPTED cancelled"
     );
+}
+
+#[test]
+fn rules_are_compared_by_their_instances() {
+    let (shorter, other) = (
+        "REQUEST bob@x cyd@x: * 1 ACCEPTED",
+        "REQUEST bob@x cyd@x: * 1 NEEDS-ACTION",
+    );
+    for (old, new, expected) in [
+        ("WEEKLY", "WEEKLY;WKST=SU;BYDAY=MO", ""),
+        ("WEEKLY;BYDAY=MO,WE", "DAILY;BYDAY=WE,MO", ""),
+        ("MONTHLY;BYDAY=1MO", "MONTHLY;BYDAY=MO;BYSETPOS=1", ""),
+        ("DAILY;COUNT=3", "DAILY;UNTIL=20270106T235959Z", ""),
+        ("DAILY;COUNT=10", "DAILY;UNTIL=20270106T235959Z", shorter),
+        ("WEEKLY;BYDAY=MO,WE", "WEEKLY;INTERVAL=2", shorter),
+        ("YEARLY", "YEARLY;COUNT=20", shorter),
+        ("YEARLY;COUNT=20", "YEARLY", other),
+        (
+            "WEEKLY;INTERVAL=2;BYDAY=SU,MO",
+            "WEEKLY;INTERVAL=2;BYDAY=SU,MO;WKST=SU",
+            other,
+        ),
+    ] {
+        let [old, new] = [old, new].map(|rule| EVENT.replace("WEEKLY;COUNT=5", rule));
+        assert_eq!(sent("ann", &old, &new), expected, "{new}");
+        assert_eq!(sent("bob", &old, &new).is_empty(), expected.is_empty(), "{new}");
+    }
+}
+
+#[test]
+fn nothing_is_sent_about_the_past() {
+    let past = EVENT.replace("20270104", "20190107");
+    let running = past.replace(";COUNT=5", "");
+    for name in ["ann", "bob"] {
+        assert_eq!(sent(name, "", &past) + &sent(name, &past, ""), "");
+        assert_eq!(
+            sent(name, &running, &format!("{running}|EXDATE:20190114T090000Z")),
+            ""
+        );
+        assert_ne!(
+            sent(name, &running, &format!("{running}|EXDATE:20270111T090000Z")),
+            ""
+        );
+        assert_ne!(sent(name, &running, ""), "");
+    }
+
+    let moved_back = with_override("20270111T100000", "20190111T100000");
+    for (old, new) in [
+        (EVENT, &*past),
+        (&past, EVENT),
+        (&running, &past),
+        (EVENT, &moved_back),
+    ] {
+        assert!(sent("ann", old, new).starts_with("REQUEST"), "{old} {new}");
+    }
 }

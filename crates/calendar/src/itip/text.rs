@@ -3,7 +3,7 @@
 use message::address::is_unfit;
 
 use super::{ItipMessage, Method, Participation};
-use crate::{Component, Frequency, Length, Property, Rrule, When, Zones};
+use crate::{Component, Frequency, Instance, Length, Property, Rrule, When, Zones};
 
 /// Characters of a title, a place or a name.
 const MAX_LINE: usize = 200;
@@ -70,6 +70,26 @@ impl MailText {
         }
         Self {
             subject: format!("{topic}: {title}"),
+            body,
+        }
+    }
+
+    /// Reminds of an instance.
+    pub fn reminder(instance: &Instance<'_>, zones: &Zones) -> Self {
+        let entry = instance.to_component();
+        let title = line(&entry.text("SUMMARY").unwrap_or_else(|| "(no title)".to_owned()));
+        let facts = [
+            ("When", time(&entry, zones)),
+            ("Where", entry.text("LOCATION").map(|place| line(&place))),
+            ("Join", entry.conference()),
+        ];
+
+        let mut body = format!("{title}\r\n\r\n");
+        for (label, value) in facts {
+            body.extend(value.map(|value| format!("{label}: {value:.MAX_PARAGRAPH$}\r\n")));
+        }
+        Self {
+            subject: format!("Reminder: {title}"),
             body,
         }
     }

@@ -4,6 +4,7 @@
 
 mod lines;
 mod long_series;
+mod meetings;
 mod mending;
 mod queries;
 mod recurrence;

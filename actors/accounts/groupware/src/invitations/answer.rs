@@ -1,15 +1,14 @@
 //! A user answers an invitation, in the calendar or in its mail.
 
 use calendar::{
-    Component, Zones,
-    itip::{self, ItipError, Method, Participation},
-    recurrence_instant,
+    Component,
+    itip::{self, Participation},
 };
 
 use super::{CalendarPart, stored::StoredEvent};
 use crate::{
-    Collection, GroupwareError, Item, Reader, Result, Sending, User,
-    scheduling::{Mailing, Scheduling},
+    Collection, GroupwareError, Item, Properties, Reader, Result, Sending, User,
+    scheduling::{MailDraft, Mailing, Scheduling, attendees},
     target::WriteTarget,
     user::retry,
 };
@@ -27,131 +26,154 @@ pub struct Rsvp {
     pub sending: Sending,
 }
 
+/// An event after an answer.
+#[non_exhaustive]
+pub struct Answered {
+    /// Its calendar.
+    pub collection: Collection,
+    /// The event.
+    pub item: Item,
+    /// Whether a reply is in the queue. There is none for a past event, an unchanged answer, or an organizer who gets no mail.
+    pub is_sent: bool,
+}
+
 /// What a user answers.
-struct Answerable {
-    stored: Option<StoredEvent>,
+pub(super) struct Answerable {
+    pub(super) stored: Option<StoredEvent>,
     /// The newest version.
-    calendar: Component,
+    pub(super) calendar: Component,
+    /// To add to the item.
+    pub(super) properties: Properties,
     /// False for a cancellation or a reply, which is only stored.
-    is_invitation: bool,
+    pub(super) is_invitation: bool,
     /// The instance, if a mail is about only one.
-    instance: Option<i64>,
+    pub(super) instance: Option<i64>,
 }
 
 impl User {
-    /// Answers an event in a calendar that the user may change. A declined one stays, but is not busy time.
+    /// The same as [`Self::respond`], with only the item.
     pub async fn answer(&self, collection: &Collection, name: &str, rsvp: Rsvp) -> Result<Item> {
-        let (key, name) = (collection.key, name.to_owned());
-        let find = move |_: &Self, reader: &Reader<'_>| {
+        Ok(self.respond(collection, name, rsvp).await?.item)
+    }
+
+    /// The same as [`Self::respond_to_mail`], with only the place of the event.
+    pub async fn answer_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<(Collection, Item)> {
+        let answered = self.respond_to_mail(part, rsvp).await?;
+        Ok((answered.collection, answered.item))
+    }
+
+    /// Answers an event in a calendar that the user may change. A declined one stays, but is not busy time.
+    pub async fn respond(&self, collection: &Collection, name: &str, rsvp: Rsvp) -> Result<Answered> {
+        let key = collection.key;
+        let name = name.to_owned();
+        self.answer_found(rsvp, move |_, reader| {
             let WriteTarget { collection, item, .. } = WriteTarget::read(reader, key, &name)?;
-            let item = item.ok_or(GroupwareError::NotFound)?;
-            let calendar = Component::parse(&reader.data(&collection, &item)?)?;
-            let stored = StoredEvent {
-                collection,
-                item,
-                calendar: calendar.clone(),
-            };
+            let stored = StoredEvent::read(reader, (collection, item.ok_or(GroupwareError::NotFound)?))?;
             Ok(Answerable {
+                calendar: stored.calendar.clone(),
                 stored: Some(stored),
-                calendar,
+                properties: Properties::new(),
                 is_invitation: true,
                 instance: None,
             })
-        };
-        Ok(self.answer_found(rsvp, find).await?.1)
+        })
+        .await
     }
 
     /// Answers the invitation in a mail, and enters it if the calendar lacks it or has an older version. A cancellation or a
     /// reply is only entered. The user vouches for the sender, but the rules of who may change an event still hold.
-    pub async fn answer_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<(Collection, Item)> {
+    pub async fn respond_to_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<Answered> {
         let part = part.clone();
         self.answer_found(rsvp, move |user, reader| user.invitation(reader, &part))
             .await
-    }
-
-    fn invitation(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<Answerable> {
-        let (scheduling, stored) = (
-            Scheduling::new(self, self.account),
-            self.stored_event(reader, &part.calendar)?,
-        );
-        let (old, mut message) = (stored.as_ref().map(|it| &it.calendar), part.calendar.clone());
-        let organizer = |calendar| itip::organizer(calendar).and_then(calendar::Property::address);
-        // A new invitation may have been forwarded.
-        let from = match old {
-            None => organizer(&part.calendar),
-            Some(_) => part.from.as_ref().map(|from| from.to_string().to_lowercase()),
-        };
-        let own = self
-            .groupware
-            .directory
-            .snapshot()
-            .address(self.account)
-            .map(ToString::to_string);
-        let received = scheduling.rule(|user| {
-            if part.method == Method::Request {
-                itip::join(&mut message, &own.unwrap_or_default(), user);
-            }
-            itip::receive(old, &message, &from.unwrap_or_default(), user)
-        });
-        let calendar = match (received, old) {
-            (Ok(calendar), _) => calendar,
-            (Err(ItipError::Outdated), Some(old)) => old.clone(),
-            // The mail of somebody else changes nothing, but the answer is for the event that is stored.
-            (Err(ItipError::NotApplicable(_)), Some(old))
-                if part.method == Method::Request && organizer(old) == organizer(&part.calendar) =>
-            {
-                old.clone()
-            }
-            (Err(why), _) => return Err(why.into()),
-        };
-        let single = message.main().filter(|_| message.entries().count() == 1);
-        let id = single.and_then(|it| it.when("RECURRENCE-ID"));
-        Ok(Answerable {
-            instance: id.map(|id| recurrence_instant(id, calendar.master(), &Zones::of(&message))),
-            is_invitation: part.method == Method::Request,
-            stored,
-            calendar,
-        })
     }
 
     async fn answer_found(
         &self,
         rsvp: Rsvp,
         find: impl Fn(&Self, &Reader<'_>) -> Result<Answerable> + Clone + Send + Sync + 'static,
-    ) -> Result<(Collection, Item)> {
-        let (collection, name) = retry(|| async {
-            let (user, rsvp, find) = (self.clone(), rsvp.clone(), find.clone());
+    ) -> Result<Answered> {
+        let (collection, name, is_sent) = retry(|| async {
+            let user = self.clone();
+            let rsvp = rsvp.clone();
+            let find = find.clone();
             let answered = self.read(move |reader| {
-                let Answerable {
-                    stored,
-                    calendar: unanswered,
-                    is_invitation,
-                    instance,
-                } = find(&user, reader)?;
-                let owner = stored.as_ref().map_or(user.account, |it| it.collection.owner());
-                let (scheduling, mut calendar) = (Scheduling::new(&user, owner), unanswered.clone());
-                let mut drafts = Vec::new();
-                if is_invitation {
-                    let instance = instance.or(rsvp.instance);
-                    let (comment, choose) = (rsvp.comment.as_deref(), |_| rsvp.participation);
-                    scheduling.rule(|user| itip::answer(&mut calendar, instance, comment, user, choose))?;
-                    if rsvp.sending == Sending::Send {
-                        drafts = scheduling.drafts(reader.view, Some(&unanswered), Some(&mut calendar))?;
-                    }
-                }
-                Ok((stored, calendar, drafts))
+                let mut event = find(&user, reader)?;
+                let drafts = user.set_answer(reader, &mut event, &rsvp)?;
+                Ok((event, drafts))
             });
-            let (stored, calendar, drafts) = answered.await?;
-            let (put, collection, name) = self.store_event(stored, &calendar, false).await?;
+            let (event, drafts) = answered.await?;
+
+            let (put, collection, name) = self
+                .store_event(event.stored, &event.calendar, event.properties, false)
+                .await?;
             let mailing = Mailing::of(self, drafts).await?;
-            self.commit(mailing.after(put)).await?;
-            Ok((collection, name))
+            self.commit(mailing.after(vec![put])).await?;
+            Ok((collection, name, !mailing.0.is_empty()))
         })
         .await?;
+
         self.read(move |reader| {
             let item = reader.item(&collection, &name)?.ok_or(GroupwareError::NotFound)?;
-            Ok((collection, item))
+            Ok(Answered {
+                collection,
+                item,
+                is_sent,
+            })
         })
         .await
+    }
+
+    /// Returns the reply.
+    fn set_answer(&self, reader: &Reader<'_>, event: &mut Answerable, rsvp: &Rsvp) -> Result<Vec<MailDraft>> {
+        if !event.is_invitation {
+            return Ok(Vec::new());
+        }
+        let owner = event
+            .stored
+            .as_ref()
+            .map_or(self.account, |stored| stored.collection.owner());
+        let scheduling = Scheduling::new(self, owner);
+        let calendar = &mut event.calendar;
+
+        // The program that wanted to send its replies by itself is not the one that answers now.
+        if rsvp.sending == Sending::Send {
+            itip::reply_through_server(calendar);
+        }
+        if rsvp.participation != Participation::Declined
+            && let Some(minutes) = reader.as_owner(owner).reminder_choices()?.default_reminder
+        {
+            add_default_reminder(&scheduling, calendar, minutes);
+        }
+
+        let unanswered = calendar.clone();
+        let instance = event.instance.or(rsvp.instance);
+        scheduling.rule(|user| {
+            itip::answer(calendar, instance, rsvp.comment.as_deref(), user, |_| {
+                rsvp.participation
+            })
+        })?;
+        match rsvp.sending {
+            Sending::Send => scheduling.drafts(reader.view, Some(&unanswered), Some(calendar)),
+            Sending::Nothing => Ok(Vec::new()),
+        }
+    }
+}
+
+/// An invitation comes without alarms, and gets the user's usual one with the first answer.
+fn add_default_reminder(scheduling: &Scheduling<'_>, event: &mut Component, minutes: u32) {
+    let own = scheduling.attendee(event);
+    if attendees(event)
+        .any(|line| line.address() == own && Participation::of(line) != Participation::NeedsAction)
+    {
+        return;
+    }
+
+    for entry in event.entries_mut() {
+        if entry.children("VALARM").next().is_none()
+            && entry.when("DTSTART").is_some_and(|start| !start.is_date())
+        {
+            entry.components.push(Component::reminder(minutes));
+        }
     }
 }

@@ -5,6 +5,7 @@ use calendar::{
     itip::{self, Method},
 };
 use message::{EmailAddress, id::MailboxId, mailbox::SpecialUse};
+use spam_signals::Report;
 use store::{
     command::Command,
     key::{collection::RESOURCES, mailbox::MailboxKey},
@@ -12,9 +13,12 @@ use store::{
     record::{collection::Bookable, spool::SpoolMessage},
 };
 
-use super::{CalendarPart, part, stored::StoredEvent};
+use super::{
+    CalendarPart, authors::SENDER, early_answer::superseding, part, receiving::organizer_of,
+    stored::StoredEvent,
+};
 use crate::{
-    GroupwareError, Reader, Result, User,
+    GroupwareError, Properties, Reader, Result, User,
     scheduling::{MailDraft, Mailing, Scheduling},
 };
 
@@ -32,6 +36,7 @@ pub struct DeliveredMail {
 }
 
 /// The calendar part of a mail that has a proven sender and is not spam.
+#[derive(Clone)]
 pub struct ProvenPart {
     part: CalendarPart,
     from: EmailAddress,
@@ -52,6 +57,7 @@ struct Entered {
     method: Method,
     stored: Option<StoredEvent>,
     calendar: Component,
+    properties: Properties,
     /// The record of a room, and whether it was free.
     booking: Option<(Bookable, bool)>,
     drafts: Vec<MailDraft>,
@@ -85,14 +91,31 @@ impl User {
         // An answer does not change the Schedule-Tag. RFC 6638 §3.2.10
         let keeps_tag = entered.method == Method::Reply;
         let (put, ..) = self
-            .store_event(entered.stored, &entered.calendar, keeps_tag)
+            .store_event(entered.stored, &entered.calendar, entered.properties, keeps_tag)
             .await?;
+        // Before the commit: after a kill the reply is delivered again, so nobody misses it.
+        if entered.method == Method::Reply {
+            self.share_answers(entered.calendar).await;
+        }
+
         let counted = entered.booking.map(|(room, _)| self.count_booking(&room));
         Ok(CalendarEffect {
             commands: [Ok(put)].into_iter().chain(counted).collect::<Result<_>>()?,
             mailing: Mailing::of(self, entered.drafts).await?,
             note,
         })
+    }
+
+    /// What to commit with a mail that [`Self::calendar_effect`] has refused.
+    pub async fn not_entered(&self, ProvenPart { part, from }: ProvenPart) -> Result<Vec<Command>> {
+        let user = self.clone();
+        self.read(move |reader| {
+            if part.method != Method::Request || user.stored_event(reader, &part.calendar)?.is_some() {
+                return Ok(Vec::new());
+            }
+            Ok(vec![user.remember_sender(&from, &part.calendar)?])
+        })
+        .await
     }
 
     fn find_proven(&self, reader: &Reader<'_>, mail: &DeliveredMail) -> Result<Option<ProvenPart>> {
@@ -114,7 +137,7 @@ impl User {
             .filter(|from| self.is_proven(&mail.spool.message, from))
         else {
             return Err(GroupwareError::Forbidden(
-                "its sender is not proven by DMARC or a log-in",
+                "its sender is not proven by SPF, DKIM or a log-in",
             ));
         };
         if mail.is_junk || self.is_in_junk(reader, &mail.mailboxes)? {
@@ -124,23 +147,25 @@ impl User {
     }
 
     fn decide(&self, reader: &Reader<'_>, ProvenPart { part, from }: ProvenPart) -> Result<Entered> {
-        let (scheduling, stored) = (
-            Scheduling::new(self, self.account),
-            self.stored_event(reader, &part.calendar)?,
-        );
-        let (old, sender) = (
-            stored.as_ref().map(|it| &it.calendar),
-            from.to_string().to_lowercase(),
-        );
-        let mut calendar = scheduling.rule(|user| itip::receive(old, &part.calendar, &sender, user))?;
-        let organizer =
-            itip::organizer(&calendar).and_then(|it| EmailAddress::parse_utf8(&it.address()?).ok());
-        if let Some(organizer) = organizer.as_ref().filter(|_| part.method != Method::Reply)
-            && !self.may_act_for(reader, &from, organizer)?
-        {
-            return Err(GroupwareError::Forbidden(
-                "its sender may not write to a calendar of the organizer",
-            ));
+        let scheduling = Scheduling::new(self, self.account);
+        let stored = self.stored_event(reader, &part.calendar)?;
+        let mut calendar = self.receive(reader, stored.as_ref(), &part.calendar, &from)?;
+        let organizer = organizer_of(&calendar);
+
+        let mut properties = Properties::new();
+        if part.method != Method::Reply {
+            if stored
+                .as_ref()
+                .is_none_or(|stored| stored.property(SENDER).is_none())
+            {
+                properties = self.origin(reader, Some(&from), &calendar)?;
+            }
+            properties.extend(stored.as_ref().map(|stored| superseding(&stored.item)));
+
+            // Others may have answered while this message was on its way.
+            if let Some(original) = self.original(reader, &calendar)? {
+                scheduling.rule(|user| itip::share_answers(&original.calendar, &mut calendar, user))?;
+            }
         }
 
         let room = saved(reader.view, &RESOURCES, self.tenant, &self.account.to_string())?;
@@ -165,6 +190,7 @@ impl User {
             method: part.method,
             stored,
             calendar,
+            properties,
             booking,
             drafts,
         })
@@ -172,7 +198,11 @@ impl User {
 
     fn is_proven(&self, message: &SpoolMessage, from: &EmailAddress) -> bool {
         let directory = self.groupware.directory.snapshot();
+        // Many small domains have aligned SPF or DKIM, and no DMARC record.
+        let is_aligned =
+            Report::of_fields(&message.screening.fields).is_some_and(|report| report.is_author_proven);
         message.screening.is_author_proven
+            || is_aligned
             || message
                 .login
                 .is_some_and(|login| directory.may_send_as(login, from))

@@ -101,7 +101,7 @@ impl User {
 }
 
 /// The zone of a calendar's whole days and floating times.
-pub(super) fn floating_zone(calendar: &Collection) -> TimeZone {
+pub(crate) fn floating_zone(calendar: &Collection) -> TimeZone {
     let zone = calendar
         .property(TIME_ZONE)
         .and_then(|it| Component::parse(it.as_bytes()).ok());

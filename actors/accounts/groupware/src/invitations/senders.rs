@@ -50,9 +50,36 @@ impl User {
         if self.is_colleague(sender) || has_written_to(reader.view, self.tenant, self.account, sender)? {
             return Ok(true);
         }
-        let (wanted, mut searched) = (sender.lookup_key(), 0);
-        let is_wanted =
-            |email: &str| EmailAddress::parse_utf8(email.trim()).is_ok_and(|it| it.lookup_key() == wanted);
+        Ok(!self.addresses_of_contact(reader, sender)?.is_empty())
+    }
+
+    /// The first of some addresses that is another of the sender's: it leads to the same account, has only a further tag, or is in
+    /// the same contact. Blocks.
+    pub(super) fn other_address(
+        &self,
+        reader: &Reader<'_>,
+        sender: &EmailAddress,
+        candidates: impl IntoIterator<Item = EmailAddress>,
+    ) -> Result<Option<EmailAddress>> {
+        let directory = self.groupware.directory.snapshot();
+        let account = calendar_account(&directory, sender);
+        let of_contact = self.addresses_of_contact(reader, sender)?;
+
+        Ok(candidates
+            .into_iter()
+            .find(|other| match calendar_account(&directory, other) {
+                Some(own) => Some(own) == account,
+                None => {
+                    other.base().lookup_key() == sender.lookup_key()
+                        || of_contact.contains(&other.lookup_key())
+                }
+            }))
+    }
+
+    /// All addresses of the first card in the user's address books that has this one.
+    fn addresses_of_contact(&self, reader: &Reader<'_>, address: &EmailAddress) -> Result<Vec<String>> {
+        let wanted = address.lookup_key();
+        let mut searched = 0;
         // A card may spell international parts in another way, so only the longest other part is searched for.
         let parts = wanted.split(|it: char| !it.is_ascii_graphic());
         let part = parts
@@ -65,7 +92,7 @@ impl User {
                 let item = item?;
                 searched += item.size;
                 if searched > MAX_SEARCHED_OCTETS {
-                    return Ok(false);
+                    return Ok(Vec::new());
                 }
                 let data = reader.data(&book, &item)?;
                 let mut unfolded = data.to_ascii_lowercase();
@@ -73,12 +100,18 @@ impl User {
                 if memmem::find(&unfolded, part.as_bytes()).is_none() {
                     continue;
                 }
-                let card = Component::parse(&data);
-                if card.is_ok_and(|card| card.all("EMAIL").any(|email| is_wanted(&email.text()))) {
-                    return Ok(true);
+                let Ok(card) = Component::parse(&data) else {
+                    continue;
+                };
+                let own = card
+                    .all("EMAIL")
+                    .filter_map(|line| EmailAddress::parse_utf8(line.text().trim()).ok());
+                let own = Vec::from_iter(own.map(|address| address.lookup_key()));
+                if own.contains(&wanted) {
+                    return Ok(own);
                 }
             }
         }
-        Ok(false)
+        Ok(Vec::new())
     }
 }

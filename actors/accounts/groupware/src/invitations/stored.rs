@@ -1,16 +1,44 @@
 //! Finds a user's copy of an event, and prepares the command that replaces it.
 
 use bytes::Bytes;
-use calendar::Component;
+use calendar::{Component, itip::Method};
+use message::AccountId;
 use store::command::Command;
 
-use crate::{Collection, CollectionKind, Item, Reader, Result, User};
+use crate::{Collection, CollectionKind, Item, Properties, Reader, Result, User};
 
 /// An event or a task in a collection.
 pub(super) struct StoredEvent {
     pub(super) collection: Collection,
     pub(super) item: Item,
     pub(super) calendar: Component,
+}
+
+impl StoredEvent {
+    pub(super) fn read(reader: &Reader<'_>, (collection, item): (Collection, Item)) -> Result<Self> {
+        Ok(Self {
+            calendar: Component::parse(&reader.data(&collection, &item)?)?,
+            collection,
+            item,
+        })
+    }
+
+    /// The copy that an account holds, read with the rights of that account.
+    pub(super) fn held_by(
+        reader: &Reader<'_>,
+        account: AccountId,
+        event: &Component,
+    ) -> Result<Option<Self>> {
+        let reader = reader.as_owner(account);
+        let mut copies = reader.copies(&event.uid().unwrap_or_default())?.into_iter();
+        let held = copies
+            .find(|(collection, item)| item.schedule_tag.is_some() && collection.holder_of(item) == account);
+        held.map(|copy| Self::read(&reader, copy)).transpose()
+    }
+
+    pub(super) fn property(&self, name: &str) -> Option<&str> {
+        self.item.properties.get(name).map(String::as_str)
+    }
 }
 
 impl User {
@@ -20,6 +48,7 @@ impl User {
     }
 
     /// The user's copy of the event that a message is about. Of several, one with an organizer.
+    /// A reply may be for a meeting that the user has planned in a calendar of others.
     pub(super) fn stored_event(
         &self,
         reader: &Reader<'_>,
@@ -28,16 +57,19 @@ impl User {
         let Some(uid) = message.uid() else {
             return Ok(None);
         };
-        let copies = reader.copies(self.account, &uid)?;
-        let Some((collection, item)) = copies.into_iter().min_by_key(|(_, it)| it.schedule_tag.is_none())
-        else {
-            return Ok(None);
-        };
-        Ok(Some(StoredEvent {
-            calendar: Component::parse(&reader.data(&collection, &item)?)?,
-            collection,
-            item,
-        }))
+        let is_reply = Method::of(message) == Method::Reply;
+        let mut copies = reader.copies(&uid)?;
+        copies.retain(|(collection, _)| {
+            collection.owner() == self.account || (is_reply && collection.is_writable())
+        });
+
+        let best = copies.into_iter().min_by_key(|(collection, item)| {
+            (
+                collection.holder_of(item) != self.account,
+                item.schedule_tag.is_none(),
+            )
+        });
+        best.map(|copy| StoredEvent::read(reader, copy)).transpose()
     }
 
     /// The command that stores a new version, or a new event in the default collection. Also returns where it will be.
@@ -45,6 +77,7 @@ impl User {
         &self,
         stored: Option<StoredEvent>,
         calendar: &Component,
+        properties: Properties,
         keeps_tag: bool,
     ) -> Result<(Command, Collection, String)> {
         let (collection, name, old) = match stored {
@@ -60,9 +93,10 @@ impl User {
             }
         };
         let data = Bytes::from(calendar.to_bytes());
-        let put = self
+        let mut put = self
             .prepare(&collection, &name, data, old.as_ref(), keeps_tag)
             .await?;
+        put.item.properties.extend(properties);
         Ok((Command::PutItem(Box::new(put)), collection, name))
     }
 }

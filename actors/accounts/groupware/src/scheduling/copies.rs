@@ -1,4 +1,6 @@
-//! Finds an event by its UID in all calendars of an account.
+//! Finds an event by its UID, and knows whose copy it is.
+//!
+//! An event is that of its calendar's owner, unless somebody else has planned it there as its organizer.
 
 use message::AccountId;
 use store::record::collection::{AccessLevel, CollectionKind, Item};
@@ -7,6 +9,26 @@ use crate::{
     error::Result,
     reader::{Collection, Reader},
 };
+
+/// Of an item: the id of its calendar, a space, and the id of the account that has planned it there. With the calendar in it, a
+/// copy of the item does not pass for the original.
+pub(crate) const PLANNER: &str = "planner";
+
+impl Collection {
+    /// The account for which an event in this calendar is scheduled.
+    pub fn holder_of(&self, item: &Item) -> AccountId {
+        let mark = item.properties.get(PLANNER).and_then(|mark| mark.split_once(' '));
+        let planner = mark.filter(|(id, _)| *id == self.id().to_string());
+        planner
+            .and_then(|(_, account)| account.parse().ok())
+            .unwrap_or(self.owner())
+    }
+
+    /// The value of [`PLANNER`].
+    pub(crate) fn planner_mark(&self, account: AccountId) -> String {
+        format!("{} {account}", self.id())
+    }
+}
 
 impl Reader<'_> {
     /// The collections of an account that are of some kinds, as far as the user can read them.
@@ -21,14 +43,18 @@ impl Reader<'_> {
         Ok(collections)
     }
 
-    /// The events and tasks of an account that have a UID.
-    pub(crate) fn copies(&self, owner: AccountId, uid: &str) -> Result<Vec<(Collection, Item)>> {
+    /// The events and tasks with a UID that the user can read, the own ones first. Those of subscriptions do not count.
+    pub(crate) fn copies(&self, uid: &str) -> Result<Vec<(Collection, Item)>> {
         let mut copies = Vec::new();
-        for collection in self.collections_of(owner, &[CollectionKind::Calendar, CollectionKind::Tasks])? {
-            let item = self
-                .item_by_uid(&collection, uid)?
-                .filter(|item| !collection.hides(item));
-            copies.extend(item.map(|item| (collection, item)));
+        for collection in self.collections()? {
+            if matches!(collection.kind, CollectionKind::Calendar | CollectionKind::Tasks)
+                && collection.access >= AccessLevel::Read
+                && !collection.is_subscribed()
+                && let Some(item) = self.item_by_uid(&collection, uid)?
+                && !collection.hides(&item)
+            {
+                copies.push((collection, item));
+            }
         }
         Ok(copies)
     }

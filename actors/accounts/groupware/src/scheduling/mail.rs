@@ -173,10 +173,10 @@ impl Mailing {
         }
     }
 
-    /// A change, and then the commands that accept the messages.
-    pub(crate) fn after(&self, change: Command) -> Vec<Command> {
-        let accepts = self.0.iter().map(|(accept, _)| Command::Accept(accept.clone()));
-        [change].into_iter().chain(accepts).collect()
+    /// Changes, and then the commands that accept the messages.
+    pub(crate) fn after(&self, mut changes: Vec<Command>) -> Vec<Command> {
+        changes.extend(self.0.iter().map(|(accept, _)| Command::Accept(accept.clone())));
+        changes
     }
 }
 

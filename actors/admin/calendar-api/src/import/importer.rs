@@ -204,7 +204,10 @@ impl ItemImporter {
                 .iter()
                 .filter(|it| it.access == AccessLevel::Owner),
         );
-        if let Some(found) = own.iter().find(|it| holds(it, kind) && it.display_name() == name) {
+        if let Some(found) = own
+            .iter()
+            .find(|it| holds(it, kind) && it.display_name() == name && it.is_writable())
+        {
             return Ok(Target::of(found));
         }
 

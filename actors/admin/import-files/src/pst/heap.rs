@@ -46,6 +46,7 @@ impl Heap {
     pub(super) fn properties(&mut self, nodes: &mut dyn Nodes) -> io::Result<Properties> {
         let records = self.records(self.root(PROPERTIES_SIGNATURE)?)?;
         let mut properties = Properties::default();
+        let mut ansi_texts = Vec::new();
         for record in Vec::from_iter(records.into_iter().map(<[u8]>::to_vec)) {
             let kind = u16_at(&record, 2)?;
             let mut cell = slice(&record, 4, 4)?.to_vec();
@@ -53,9 +54,13 @@ impl Heap {
                 cell = self.content(nodes, u32_at(&cell, 0)?)?.concat();
             }
             if let Some(value) = self.value(nodes, kind, &cell)? {
+                if kind == ANSI {
+                    ansi_texts.push(u16_at(&record, 0)?);
+                }
                 properties.set(u16_at(&record, 0)?, value);
             }
         }
+        properties.decode_together(&ansi_texts);
         Ok(properties)
     }
 

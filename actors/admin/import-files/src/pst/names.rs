@@ -18,10 +18,19 @@ const PUBLIC_STRINGS: usize = 2;
 /// PSETID_Address
 const CONTACT_SET: [u8; 16] = [4, 0x20, 6, 0, 0, 0, 0, 0, 0xc0, 0, 0, 0, 0, 0, 0, 0x46];
 
+/// PSETID_Appointment, PSETID_Common and PSETID_Meeting. No number that is read occurs in two of them.
+const APPOINTMENT_SETS: [&[u8]; 3] = [
+    b"\x02\x20\x06\0\0\0\0\0\xc0\0\0\0\0\0\0\x46",
+    b"\x08\x20\x06\0\0\0\0\0\xc0\0\0\0\0\0\0\x46",
+    b"\x90\xda\xd8\x6e\x0b\x45\x1b\x10\x98\xda\0\xaa\0\x3f\x13\x05",
+];
+
 #[derive(Default)]
 pub(super) struct Names {
     /// The ids in this file of the properties of contacts, by their numbers in [MS-OXOCNTC].
     pub(super) of_contacts: HashMap<u32, u16>,
+    /// The same for appointments.
+    pub(super) of_appointments: HashMap<u16, u16>,
     pub(super) categories: Option<u16>,
 }
 
@@ -43,12 +52,30 @@ impl Names {
                 if u32_at(strings, at)? == 16 && utf16(slice(strings, at + 4, 16)?) == "Keywords" {
                     names.categories = Some(id);
                 }
-            } else if !has_string && set > PUBLIC_STRINGS && slice(guids, (set - 3) * 16, 16)? == CONTACT_SET
-            {
-                names.of_contacts.insert(number, id);
+            } else if !has_string && set > PUBLIC_STRINGS {
+                let guid = slice(guids, (set - 3) * 16, 16)?;
+                if guid == CONTACT_SET {
+                    names.of_contacts.insert(number, id);
+                } else if APPOINTMENT_SETS.contains(&guid)
+                    && let Ok(number) = u16::try_from(number)
+                {
+                    names.of_appointments.insert(number, id);
+                }
             }
         }
         Ok(names)
+    }
+
+    /// The named properties of an appointment, by their numbers.
+    pub(super) fn of_appointment(&self, item: &Properties) -> Properties {
+        let mut named = Properties::default();
+        named.inherit_code_page(item);
+        for (number, id) in &self.of_appointments {
+            if let Some(value) = item.get(*id) {
+                named.set(*number, value.clone());
+            }
+        }
+        named
     }
 
     pub(super) fn categories_of(&self, item: &Properties) -> Vec<String> {

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use message::Timestamp;
 
 /// Seconds from 1601, where the times of Windows begin, to 1970.
 const EPOCH_OFFSET: i64 = 11_644_473_600;
 /// The year 4500. Outlook writes a later time for "none".
 const NEVER: i64 = 79_839_129_600;
+
+/// Bytes of each text from which a code page is guessed.
+const MAX_SAMPLE: usize = 2048;
 
 /// The ids of properties. [MS-OXPROPS]
 pub(super) mod tag {
@@ -86,6 +90,43 @@ impl Properties {
     pub(super) fn inherit_code_page(&mut self, message: &Self) {
         if let Some(code_page) = message.number(tag::CODE_PAGE) {
             self.0.entry(tag::CODE_PAGE).or_insert(Value::Number(code_page));
+        }
+    }
+
+    /// Guesses the code page of an item that names none from all of its short texts: one character is too little for that.
+    pub(super) fn decode_together(&mut self, tags: &[u16]) {
+        if self.number(tag::CODE_PAGE).is_some() {
+            return;
+        }
+
+        // The header and the HTML of a message have their own character sets.
+        let mut unknown = Vec::new();
+        for &tag in tags.iter().filter(|tag| ![tag::HEADER, tag::HTML].contains(tag)) {
+            if let Some(bytes) = self.bytes(tag)
+                && bytes.len() <= MAX_SAMPLE
+                && str::from_utf8(bytes).is_err()
+            {
+                unknown.push((tag, bytes.to_vec()));
+            }
+        }
+        if unknown.len() < 2 {
+            return;
+        }
+
+        let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+        for (_, bytes) in &unknown {
+            detector.feed(bytes, false);
+            detector.feed(b" ", false);
+        }
+        // A few Western names are too little as well, and are better guessed one by one.
+        let encoding = detector.guess(None, Utf8Detection::Deny);
+        if !encoding.is_single_byte() {
+            for (tag, bytes) in unknown {
+                self.set(
+                    tag,
+                    Value::Text(encoding.decode_without_bom_handling(&bytes).0.into_owned()),
+                );
+            }
         }
     }
 

@@ -401,7 +401,7 @@ fn rtf_is_decompressed() {
 }
 
 #[test]
-fn contacts_are_converted_and_appointments_named() {
+fn contacts_are_converted_and_damaged_appointments_named() {
     // Midnight of 2 March 1965 in Berlin, in Auckland's summer and in Honolulu, and the time that newer versions write.
     for offset in [-3600, -13 * 3600, 10 * 3600, 12 * 3600 - 60] {
         let birthday = time(0x3a42, -152_582_400 + offset);
@@ -422,7 +422,8 @@ fn contacts_are_converted_and_appointments_named() {
     let found = only_item(&[text(tag::CLASS, "IPM.Appointment"), text(tag::SUBJECT, "Dentist")]);
     assert!(found.mail.is_empty());
     assert!(
-        found.omitted[0].starts_with("a.pst: Posteingang, \"Dentist\"") && found.omitted[0].contains(".ics")
+        found.omitted[0].starts_with("a.pst: Posteingang, \"Dentist\"")
+            && found.omitted[0].contains("no start")
     );
 }
 
@@ -469,6 +470,33 @@ fn a_file_that_cannot_be_opened_is_named_with_a_remedy() {
             found.omitted[0].contains(words) && found.omitted[0].contains("readpst"),
             "{:?}",
             found.omitted
+        );
+    }
+}
+
+#[test]
+fn texts_without_a_code_page_are_guessed_together() {
+    let ansi = |id, text| (id, 0x1e, encoding_rs::SHIFT_JIS.encode(text).0.into_owned());
+    let found = only_item(&[
+        text(tag::CLASS, "IPM.Contact"),
+        ansi(0x3a05, "殿"),
+        ansi(0x3a11, "やまだ"),
+        ansi(0x3a16, "みどり株式会社"),
+    ]);
+    assert!(String::from_utf8_lossy(&found.items[0].data).contains("やまだ,殿"));
+}
+
+#[test]
+fn special_folders_are_known_in_other_languages() {
+    assert!(crate::folder::is_inbox("Posta in arrivo"));
+    for (name, expected) in [
+        ("Bozze", Some(SpecialUse::Drafts)),
+        ("Отправленные", Some(SpecialUse::Sent)),
+        ("Posta", None),
+    ] {
+        assert_eq!(
+            crate::folder::in_any_language(vec![name.to_owned()]).special_use,
+            expected
         );
     }
 }

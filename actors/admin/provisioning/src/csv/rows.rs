@@ -48,13 +48,15 @@ impl Column {
             .filter(|it| it.is_alphanumeric())
             .collect();
         Some(match letters.as_str() {
-            "address" | "email" | "mail" | "emailaddress" | "mailaddress" | "primarysmtpaddress" => {
-                Self::Address
+            "address" | "email" | "mail" | "emailaddress" | "mailaddress" | "primarysmtpaddress"
+            | "emailadresse" | "courriel" | "adresseemail" | "correoelectrónico" => Self::Address,
+            "name" | "fullname" | "displayname" | "anzeigename" | "nomcomplet" | "nombrecompleto" => {
+                Self::Name
             }
-            "name" | "fullname" | "displayname" => Self::Name,
-            "firstname" | "givenname" => Self::FirstName,
-            "lastname" | "surname" | "familyname" => Self::LastName,
-            "password" => Self::Password,
+            "firstname" | "givenname" | "vorname" | "prénom" | "nombre" => Self::FirstName,
+            "lastname" | "surname" | "familyname" | "nachname" | "nom" | "nomdefamille" | "apellidos"
+            | "apellido" => Self::LastName,
+            "password" | "passwort" | "kennwort" | "motdepasse" | "contraseña" => Self::Password,
             "hash" | "passwordhash" => Self::Hash,
             "passwordhashfunction" => Self::HashFunction,
             "status" | "accountstatus" | "zimbraaccountstatus" => Self::Status,

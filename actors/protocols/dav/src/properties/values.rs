@@ -75,7 +75,10 @@ impl PropertySubject<'_> {
 
     /// When it was created and modified.
     pub(super) fn times(&self) -> Option<(Timestamp, Timestamp)> {
-        let of_item = self.resource.item().map(|item| (item.created, item.modified));
+        let of_item = self
+            .resource
+            .item()
+            .map(|item| (item.created, groupware::last_modified(item)));
         // File managers show an error for a folder without times.
         of_item.or_else(|| self.resource.files().map(|it| (it.created, it.created)))
     }
@@ -160,9 +163,7 @@ impl PropertySubject<'_> {
             return Ok(None);
         };
         // Others get only the times of a private event, and a card may be converted.
-        let is_hidden =
-            collection.access != AccessLevel::Owner && item.outline.as_ref().is_some_and(|it| it.private);
-        if is_hidden || collection.kind == CollectionKind::Contacts {
+        if collection.hides(item) || collection.kind == CollectionKind::Contacts {
             return text(Some(self.reader.object(collection, item, false)?.len()));
         }
         text(Some(item.size))

@@ -39,7 +39,7 @@ pub use self::{
     blobs::OpenBlob,
     call::{BlobSource, Capability, JmapCall, JmapMethod, account_id, parse_account_id},
     error::{MAX_ATTEMPTS, Result, explain, retry_stale},
-    push::sender::SubscriptionSender,
+    push::{devices::PushDevice, sender::SubscriptionSender},
     repetition::REPEAT_WINDOW,
     service::{Jmap, JmapContext},
 };

@@ -1,5 +1,6 @@
 //! Tells clients that states have changed (RFC 8620 §7). All three ways to do so follow the states with a [`states::StateWatch`].
 
+pub(crate) mod devices;
 pub(crate) mod event_source;
 pub(crate) mod sender;
 mod states;

@@ -87,6 +87,11 @@ fn present(kind: ItemType, call: &JmapCall, collection: &Collection) -> JsonObje
             .collect(),
         "myRights" => {
             let mut rights = rights(collection.access);
+            if collection.is_subscribed() {
+                for right in ["mayWriteAll", "mayWriteOwn", "mayUpdatePrivate", "mayRSVP"] {
+                    rights.insert(right.into(), false.into());
+                }
+            }
             rights.insert(
                 "mayDelete".into(),
                 (call.is_own() && !collection.is_default()).into(),

@@ -11,6 +11,7 @@ mod events;
 mod items;
 mod principals;
 mod query;
+pub mod reminders;
 mod search;
 mod set;
 mod state;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use calendar::{Component, Zones};
-use groupware::{AccessLevel, Collection, Precondition, Sending, WriteOptions};
+use groupware::{Collection, Precondition, Sending, WriteOptions};
 use jmap::{CopyCall, JmapError, JsonObject, MethodArguments, PatchObject, SetCall};
 use jmap_server::JmapCall;
 use message::id::Id;
@@ -172,7 +172,7 @@ async fn attempt(kind: ItemType, call: &JmapCall, change: Arc<ItemChange>, sends
 }
 
 fn check_privacy((collection, item): &ItemCopy) -> Result<()> {
-    match collection.access < AccessLevel::Owner && item.outline.as_ref().is_some_and(|it| it.private) {
+    match collection.hides(item) {
         true => Err(JmapError::forbidden("only its owner may change or copy a private event").into()),
         false => Ok(()),
     }
@@ -180,7 +180,7 @@ fn check_privacy((collection, item): &ItemCopy) -> Result<()> {
 
 /// Checked before the first write, so that a change of several is not refused halfway.
 fn check_writable(collection: &Collection) -> Result<()> {
-    match collection.access >= AccessLevel::Write {
+    match collection.is_writable() {
         true => Ok(()),
         false => Err(JmapError::forbidden("the collection is read-only for you").into()),
     }

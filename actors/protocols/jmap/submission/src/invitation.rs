@@ -1,9 +1,10 @@
-//! `Email/getInvitation` and `Email/answerInvitation`.
+//! `Email/getInvitation`, `Email/answerInvitation` and `Email/enterInvitation`.
 
 use calendar::{Component, Length, Property, When, Zones, itip};
 use groupware::{
     GroupwareError, Sending, User,
-    invitations::{CalendarPart, Method, Participation, Rsvp, calendar_part},
+    invitations::{CalendarPart, MailStanding, Method, Participation, Rsvp, calendar_part},
+    scheduling::calendar_account,
 };
 use jmap::{JmapError, MethodArguments, utc_date};
 use jmap_server::{JmapCall, Result};
@@ -11,7 +12,7 @@ use message::{EmailAddress, Timestamp};
 use operation_schema::Scope;
 use serde_json::{Value, json};
 
-use crate::email;
+use crate::{email, listed::put};
 
 /// Attendees that are shown.
 const MAX_ATTENDEES: usize = 200;
@@ -55,25 +56,46 @@ pub(crate) async fn answer(call: JmapCall, mut args: MethodArguments) -> Result<
     let (user, part) = read(&call, &mut args).await?;
     let part = part.filter(|part| part.method == Method::Request);
     let part = part.ok_or_else(|| JmapError::invalid_arguments("the message is not an invitation"))?;
-    user.answer_mail(&part, rsvp)
+    let answered = user
+        .respond_to_mail(&part, rsvp)
         .await
         .map_err(GroupwareError::problem)?;
+
+    let mut response = respond(call, &user, part).await?;
+    put(&mut response, "isSent", answered.is_sent);
+    Ok(response)
+}
+
+pub(crate) async fn enter(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
+    let (user, part) = read(&call, &mut args).await?;
+    let part = part.ok_or_else(|| JmapError::invalid_arguments("the message is not about an event"))?;
+    user.enter_mail(&part).await.map_err(GroupwareError::problem)?;
     respond(call, &user, part).await
 }
 
 async fn respond(call: JmapCall, user: &User, part: CalendarPart) -> Result<Value> {
     let own = user.clone();
     let describe = user.read(move |reader| {
+        let mut stored = own.copy_of(reader, &part.calendar)?;
+        // An answer for another time is none to this message.
+        stored
+            .take_if(|stored| part.method == Method::Request && !itip::is_answerable(stored, &part.calendar));
         Ok(describe(
             &call,
             &part,
-            own.copy_of(reader, &part.calendar)?.as_ref(),
+            stored.as_ref(),
+            &own.standing(reader, &part)?,
         ))
     });
     Ok(json!({"invitation": describe.await.map_err(GroupwareError::problem)?}))
 }
 
-fn describe(call: &JmapCall, part: &CalendarPart, stored: Option<&Component>) -> Option<Value> {
+fn describe(
+    call: &JmapCall,
+    part: &CalendarPart,
+    stored: Option<&Component>,
+    standing: &MailStanding,
+) -> Option<Value> {
     let (event, zones) = (part.calendar.main()?, Zones::of(&part.calendar));
     let start = event.when("DTSTART").or_else(|| event.when("DUE"))?;
     let length = event.value("DURATION").and_then(Length::parse);
@@ -106,7 +128,14 @@ fn describe(call: &JmapCall, part: &CalendarPart, stored: Option<&Component>) ->
     let directory = call.directory();
     let is_user = |it: &&Property| {
         let address = it.address().and_then(|it| EmailAddress::parse_utf8(&it).ok());
-        address.is_some_and(|it| directory.local_user(&it) == Some(call.account))
+        address.is_some_and(|it| calendar_account(&directory, &it) == Some(call.account))
+    };
+    let (standing, reason) = match standing {
+        MailStanding::Entered => ("entered", None),
+        MailStanding::Absent => ("absent", None),
+        MailStanding::OtherSender => ("otherSender", None),
+        MailStanding::NotApplicable(reason) => ("notApplicable", Some(reason)),
+        _ => ("notEntered", None),
     };
     Some(json!({
         "method": match part.method {
@@ -119,6 +148,9 @@ fn describe(call: &JmapCall, part: &CalendarPart, stored: Option<&Component>) ->
         "end": time(end),
         "isAllDay": start.is_date(),
         "isRecurring": event.get("RRULE").is_some() || event.get("RDATE").is_some(),
+        "repeat": event.value("RRULE"),
+        "calendar": standing,
+        "reason": reason,
         "organizer": itip::organizer(&part.calendar).map(person),
         "attendees": Vec::from_iter(attendees),
         "status": copy.and_then(|it| it.all("ATTENDEE").find(is_user)).map_or_else(|| "needs-action".to_owned(), status),

@@ -159,6 +159,7 @@ static WEBMAIL: Capability = Capability {
         send "Email/unsubscribe" => unsubscribe::unsubscribe,
         read "Email/getInvitation" => invitation::get,
         send "Email/answerInvitation" => invitation::answer,
+        write "Email/enterInvitation" => invitation::enter,
         read "Address/suggest" => suggest::suggest,
         read "Blob/unpack" => unpack::unpack,
     },

@@ -1,4 +1,4 @@
-//! `Preferences`: one object with whatever the app wants to keep for a user. The server does not interpret it.
+//! `Preferences`: one object with whatever the app wants to keep for a user. The server reads only the choices about reminders.
 
 use jmap::{GetCall, JmapError, JsonObject, MethodArguments, PatchObject};
 use jmap_server::{JmapCall, Result, explain, retry_stale};

@@ -72,12 +72,16 @@ impl State {
         if attempt.calendar_lock.get_or_try_init(lock).await.is_err() {
             return unchanged(BUSY).filter(|_| attempt.number > MAX_DEFERRALS);
         }
-        match user.calendar_effect(part).await {
+        match user.calendar_effect(part.clone()).await {
             Ok(effect) => {
                 deliver.sent.extend(effect.mailing.0);
                 Some((effect.commands, Some(format!("calendar: {}", effect.note))))
             }
-            Err(why) => unchanged(&why.problem().to_string()),
+            Err(error) => {
+                let (_, note) = unchanged(&error.problem().to_string())?;
+                // Without these records, the user must enter later updates by hand.
+                Some((user.not_entered(part).await.unwrap_or_default(), note))
+            }
         }
     }
 

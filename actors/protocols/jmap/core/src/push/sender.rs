@@ -3,11 +3,7 @@
 //! Supervised by `/` (permanent); in a cluster it runs on the leader. Changes while it does not run are not pushed: a message is
 //! only a hint, and the next one makes the client read all that it has missed.
 
-use std::{
-    collections::HashMap,
-    net::{Ipv4Addr, SocketAddr},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
 use futures_util::future::join_all;
 use http_listener::push::PushOutcome;
@@ -28,10 +24,11 @@ use tokio::{
 };
 
 use super::{
+    devices::call_of_owner,
     states::{StateWatch, TypeState, state_change},
-    subscriptions::{UserSubscriptions, send},
+    subscriptions::{UserSubscriptions, is_logged_in, send},
 };
-use crate::{call::JmapCall, error::Result, login::JmapLogin, service::JmapContext};
+use crate::{call::JmapCall, error::Result, service::JmapContext};
 
 /// Changes within this time after a message are announced together by the next.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -151,11 +148,7 @@ async fn notify(context: JmapContext, admin: AdminContext, account: AccountId) {
 }
 
 async fn watch_account(context: &JmapContext, admin: &AdminContext, account: AccountId) -> Result<()> {
-    let directory = &context.directory;
-    let nobody = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-    directory.catch_up().await?;
-    let login = JmapLogin::of_owner(&directory.snapshot(), account, String::new(), nobody)?;
-    let mut watch = StateWatch::new(JmapCall::new(context, admin, admin.config(), login), None)?;
+    let mut watch = StateWatch::new(call_of_owner(context, admin, account).await?, None)?;
     watch.changes().await?;
     loop {
         watch.woken().await;
@@ -193,7 +186,7 @@ async fn send_changes(
 ) -> Result<PushOutcome> {
     for of_account in changes
         .chunk_by(|a, b| a.0 == b.0)
-        .filter(|_| subscription.is_verified)
+        .filter(|_| subscription.is_verified && is_logged_in(call, subscription))
     {
         if let Some(change) = state_change(of_account, subscription.types.as_deref())
             && let failure @ (PushOutcome::Refused | PushOutcome::Failed) =

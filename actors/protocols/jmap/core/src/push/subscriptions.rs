@@ -35,7 +35,7 @@ const PROPERTIES: [&str; 4] = ["deviceClientId", "verificationCode", "expires", 
 /// The subscriptions of the user while they are changed.
 pub(super) struct UserSubscriptions {
     stored: Option<JmapSubscriptions>,
-    /// Without those that have expired, or whose log-in has ended.
+    /// Without those that have expired, or whose log-in has ended. Those of idle sessions stay, for the reminders of the next morning.
     pub(super) all: Vec<JmapSubscription>,
 }
 
@@ -47,7 +47,10 @@ impl UserSubscriptions {
             .read_saved(JMAP_SUBSCRIPTIONS, call.tenant, &name)
             .await?;
         let (mut all, directory, now) = (stored.clone().unwrap_or_default().0, call.directory(), call.now());
-        all.retain(|it| it.expires > now && login::is_valid(&directory, call.user, &it.login, now));
+        all.retain(|it| {
+            it.expires > now
+                && (is_logged_in(call, it) || access::is_valid_or_idle(&directory, &it.login, now))
+        });
         Ok(Self { stored, all })
     }
 
@@ -72,6 +75,10 @@ impl UserSubscriptions {
         let is_wanted = |it: &JmapSubscription| it.login == call.client.login.id && id_of(it) == id;
         self.all.iter().position(is_wanted).ok_or(JmapError::not_found())
     }
+}
+
+pub(super) fn is_logged_in(call: &JmapCall, subscription: &JmapSubscription) -> bool {
+    login::is_valid(&call.directory(), call.user, &subscription.login, call.now())
 }
 
 fn id_of(subscription: &JmapSubscription) -> String {

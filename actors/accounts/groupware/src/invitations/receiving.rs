@@ -1,0 +1,110 @@
+//! Applies a message to the user's copy of its event.
+
+use calendar::{
+    Component, MAX_ATTENDEES, Property,
+    itip::{self, Method},
+};
+use message::EmailAddress;
+
+use super::{authors::address_of, stored::StoredEvent};
+use crate::{
+    GroupwareError, Reader, Result, User,
+    scheduling::{Scheduling, groups},
+};
+
+/// Of an attendee's copy: the invitation has not named the user, so its cancellation will not either.
+pub(super) const JOINED: &str = "joined";
+
+impl User {
+    /// The event after a message, if its sender may change it.
+    pub(super) fn receive(
+        &self,
+        reader: &Reader<'_>,
+        stored: Option<&StoredEvent>,
+        message: &Component,
+        from: &EmailAddress,
+    ) -> Result<Component> {
+        let message = &self.as_invited(reader, message, stored)?;
+        if self.speaks_for(reader, from, message, stored)? {
+            return self.apply(stored, message, None);
+        }
+
+        let calendar = self.apply(stored, message, Some(from))?;
+        if Method::of(message) != Method::Reply
+            && let Some(organizer) = organizer_of(&calendar)
+            && !self.may_act_for(reader, from, &organizer)?
+        {
+            return Err(GroupwareError::Forbidden(
+                "its sender may not write to a calendar of the organizer",
+            ));
+        }
+        Ok(calendar)
+    }
+
+    /// The event after a message from an address; without one, from the person whose message it claims to be.
+    pub(super) fn apply(
+        &self,
+        stored: Option<&StoredEvent>,
+        message: &Component,
+        from: Option<&EmailAddress>,
+    ) -> Result<Component> {
+        let mut message = message.clone();
+        if Method::of(&message) != Method::Reply {
+            if stored.is_some_and(|stored| stored.collection.holder_of(&stored.item) != self.account) {
+                return Err(GroupwareError::Forbidden(
+                    "the organizer keeps this event in the recipient's calendar",
+                ));
+            }
+            if self.is_invited_indirectly(stored, &message) {
+                self.join(&mut message);
+            }
+        }
+
+        let sender = match from {
+            Some(from) => from.to_string().to_lowercase(),
+            None => itip::author(&message)
+                .and_then(Property::address)
+                .unwrap_or_default(),
+        };
+        let old = stored.map(|stored| &stored.calendar);
+        Ok(Scheduling::new(self, self.account).rule(|user| itip::receive(old, &message, &sender, user))?)
+    }
+
+    /// Whether a message is for the user, although it may name only a group or a mailing list.
+    fn is_invited_indirectly(&self, stored: Option<&StoredEvent>, message: &Component) -> bool {
+        let scheduling = Scheduling::new(self, self.account);
+        if scheduling.attendee(message).is_some() {
+            return false;
+        }
+        if let Some(stored) = stored
+            && scheduling.attendee(&stored.calendar).is_some()
+            && (Method::of(message) == Method::Request || stored.property(JOINED).is_some())
+        {
+            return true;
+        }
+
+        let directory = self.groupware.directory.snapshot();
+        let main = message
+            .main()
+            .into_iter()
+            .flat_map(|entry| entry.all("ATTENDEE"))
+            .take(MAX_ATTENDEES);
+        let own = directory
+            .address(self.account)
+            .map(|address| address.to_string().to_lowercase())
+            .unwrap_or_default();
+        main.filter_map(|attendee| groups::members(&directory, self.tenant, attendee))
+            .any(|members| members.contains(&own))
+    }
+
+    /// Makes the user an attendee, unless it is one.
+    pub(super) fn join(&self, message: &mut Component) {
+        if let Some(own) = self.groupware.directory.snapshot().address(self.account) {
+            Scheduling::new(self, self.account).rule(|user| itip::join(message, &own.to_string(), user));
+        }
+    }
+}
+
+pub(super) fn organizer_of(event: &Component) -> Option<EmailAddress> {
+    address_of(itip::organizer(event)?)
+}

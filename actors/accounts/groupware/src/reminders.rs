@@ -1,0 +1,210 @@
+//! Finds the reminders of a calendar that are due, and when the next one is.
+
+use calendar::{
+    Budget, Component, Instance, TimeRange, When, Zones,
+    itip::{MailText, Participation},
+    jiff::tz::TimeZone,
+};
+use memchr::memmem;
+use serde_json::Value;
+use store::{key::outbox::PREFERENCES, read::outbound::saved};
+
+use crate::{Collection, Reader, Result, TOP, User, invitations::floating_zone, scheduling::Scheduling};
+
+const DAY: i64 = 86_400;
+/// Events are looked at so long before their start. A reminder that is further ahead comes then.
+const MAX_LEAD: i64 = 32 * DAY;
+/// A reminder that was missed is still due until so long after the start, in seconds.
+const GRACE: i64 = 300;
+/// A calendar may take as much work as so many of the most expensive events.
+const BUDGET_OBJECTS: usize = 8;
+/// Of more reminders that are due at once, the latest count.
+const MAX_DUE: usize = 200;
+
+/// When a reminder comes by mail, unless it asks for that itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReminderMail {
+    /// Never.
+    #[default]
+    Never,
+    /// If no push service has taken it.
+    Fallback,
+    /// Always.
+    Always,
+}
+
+/// What a user has chosen in the app.
+#[non_exhaustive]
+pub struct ReminderChoices {
+    /// Minutes before the start.
+    pub default_reminder: Option<u32>,
+    /// Whether reminders come by mail.
+    pub mail: ReminderMail,
+    /// For whole days and floating times.
+    pub zone: Option<TimeZone>,
+}
+
+/// A reminder whose time has come.
+#[non_exhaustive]
+pub struct DueReminder {
+    /// The UID of its event.
+    pub uid: String,
+    /// The title of the instance, at most 200 characters.
+    pub title: String,
+    /// The instant of its start.
+    pub start: i64,
+    /// The same as it is written.
+    pub start_when: When,
+    /// When the reminder became due.
+    pub at: i64,
+    /// When it is too late for it.
+    pub expires: i64,
+    /// Whether its alarm asks for mail.
+    pub is_mail: bool,
+    /// For that mail.
+    pub text: MailText,
+}
+
+/// The reminders of a calendar.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Reminders {
+    /// Also those that were sent already.
+    pub due: Vec<DueReminder>,
+    /// When to look again.
+    pub next: Option<i64>,
+}
+
+impl Reader<'_> {
+    /// Values that the app has not written count as absent.
+    pub fn reminder_choices(&self) -> Result<ReminderChoices> {
+        let stored = saved(self.view, &PREFERENCES, self.tenant, &self.account.to_string())?;
+        let all: Value = stored
+            .and_then(|json| serde_json::from_str(&json.0).ok())
+            .unwrap_or_default();
+        Ok(ReminderChoices {
+            default_reminder: all
+                .get("defaultReminder")
+                .and_then(|minutes| u16::try_from(minutes.as_u64()?).ok())
+                .map(u32::from),
+            mail: match all.get("reminderMail").and_then(Value::as_str) {
+                Some("always") => ReminderMail::Always,
+                Some("fallback") => ReminderMail::Fallback,
+                _ => ReminderMail::Never,
+            },
+            zone: all
+                .get("timeZone")
+                .and_then(Value::as_str)
+                .and_then(calendar::named_zone),
+        })
+    }
+}
+
+impl User {
+    /// The reminders in one of the user's calendars. Cancelled and declined events have none. Blocks.
+    pub fn reminders(
+        &self,
+        reader: &Reader<'_>,
+        collection: &Collection,
+        choices: &ReminderChoices,
+    ) -> Result<Reminders> {
+        let now = reader.now.as_secs().cast_signed();
+        let range = TimeRange {
+            start: now - DAY,
+            end: now + MAX_LEAD,
+        };
+        let zone = choices.zone.clone().unwrap_or_else(|| floating_zone(collection));
+        let scheduling = Scheduling::new(self, self.account);
+        let mut budget = Budget::of_objects(BUDGET_OBJECTS);
+
+        let mut found = Reminders::default();
+        for item in reader.items(collection, TOP)? {
+            let item = item?;
+            if item
+                .outline
+                .as_ref()
+                .is_none_or(|outline| outline.component != "VEVENT" || outline.end < range.start)
+            {
+                continue;
+            }
+            found.come_again(now + DAY);
+            if !item.may_overlap(range.start, range.end) {
+                continue;
+            }
+            let data = reader.data(collection, &item)?;
+            if memmem::find(&data.to_ascii_uppercase(), b"VALARM").is_none() {
+                continue;
+            }
+
+            // An event that cannot be read or expanded must not silence the others.
+            let Ok(mut event) = Component::parse(&data) else {
+                continue;
+            };
+            event.entries_mut().for_each(|entry| reduce(entry, &scheduling));
+            let zones = Zones::of(&event).with_floating(zone.clone());
+            for instance in budget
+                .share(|budget| calendar::instances(&event, &zones, range, budget))
+                .unwrap_or_default()
+            {
+                found.add(&instance, &zones, now);
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Removes the alarms of an entry that the owner does not attend, and the attendees, which would be read for each instance.
+fn reduce(entry: &mut Component, owner: &Scheduling<'_>) {
+    let has_declined = entry.all("ATTENDEE").any(|attendee| {
+        Participation::of(attendee) == Participation::Declined
+            && attendee.address().is_some_and(|address| owner.owns(&address))
+    });
+    if has_declined || entry.is("STATUS", "CANCELLED") {
+        entry.components.clear();
+    }
+    entry.remove("ATTENDEE");
+}
+
+impl Reminders {
+    fn come_again(&mut self, time: i64) {
+        self.next = Some(self.next.map_or(time, |next| next.min(time)));
+    }
+
+    fn add(&mut self, instance: &Instance<'_>, zones: &Zones, now: i64) {
+        let alarms = instance.alarms(zones);
+        if let Some(next) = alarms.iter().map(|alarm| alarm.at).filter(|at| *at > now).min() {
+            self.come_again(next);
+        }
+
+        // Of several that have passed, as when an event is added shortly before its start, the last of each kind is enough.
+        for is_mail in [false, true] {
+            let passed = alarms
+                .iter()
+                .filter(|alarm| alarm.is_mail == is_mail && alarm.at <= now);
+            let Some(at) = passed.map(|alarm| alarm.at).max() else {
+                continue;
+            };
+            let expires = at.max(instance.start) + GRACE;
+            if now >= expires
+                || (self.due.len() == MAX_DUE && self.due.last().is_some_and(|last| last.at >= at))
+            {
+                continue;
+            }
+
+            let reminder = DueReminder {
+                uid: instance.component.uid().unwrap_or_default(),
+                title: format!("{:.200}", instance.component.text("SUMMARY").unwrap_or_default()),
+                start: instance.start,
+                start_when: instance.start_when.clone(),
+                at,
+                expires,
+                is_mail,
+                text: MailText::reminder(instance, zones),
+            };
+            self.due
+                .insert(self.due.partition_point(|other| other.at >= at), reminder);
+            self.due.truncate(MAX_DUE);
+        }
+    }
+}

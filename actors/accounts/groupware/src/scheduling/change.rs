@@ -1,0 +1,181 @@
+//! A client changes an event: finds its previous version, and the account for which it is scheduled.
+
+use bytes::Bytes;
+use calendar::{Component, Property, itip};
+use message::AccountId;
+
+use super::{Scheduled, Scheduling, groups};
+use crate::{
+    Collection, Item, Precondition, Reader, Result, Sending, User, WriteOptions, target::WriteTarget,
+};
+
+/// The change of an item that has an organizer, before or afterwards.
+struct EventChange {
+    user: User,
+    collection: Collection,
+    uid: String,
+    old: Option<Item>,
+    new: Option<Bytes>,
+    /// Whether the client may not have seen the latest answers.
+    merges: bool,
+    sends: bool,
+}
+
+impl User {
+    /// What a client's change of an item causes. `new` is the valid item with its data; `None` removes it.
+    pub(crate) async fn schedule(
+        &self,
+        target: &WriteTarget,
+        new: Option<(&Item, &Bytes)>,
+        options: &WriteOptions,
+    ) -> Result<Scheduled> {
+        // Only items with an ORGANIZER have a Schedule-Tag.
+        let old = target.item.as_ref().filter(|item| item.schedule_tag.is_some());
+        let Some(scheduled) = old.or(new
+            .map(|(item, _)| item)
+            .filter(|item| item.schedule_tag.is_some()))
+        else {
+            return Ok(Scheduled::default());
+        };
+
+        let change = EventChange {
+            user: self.clone(),
+            collection: target.collection.clone(),
+            uid: scheduled.uid.clone().unwrap_or_default(),
+            old: old.cloned(),
+            new: new.map(|(_, data)| data.clone()),
+            merges: matches!(options.condition, Precondition::ScheduleTag(_)),
+            sends: options.sending == Sending::Send,
+        };
+        if !change.sends && !change.merges {
+            return Ok(Scheduled::default());
+        }
+        self.read(move |reader| change.schedule(reader)).await
+    }
+}
+
+impl EventChange {
+    fn schedule(&self, reader: &Reader<'_>) -> Result<Scheduled> {
+        let written = self.new.as_deref().map(Component::parse).transpose()?;
+        let mut old = match &self.old {
+            Some(item) => readable(reader, &self.collection, item)?,
+            None => None,
+        };
+        let mut others = reader.copies(&self.uid)?;
+        others.retain(|(collection, item)| {
+            collection.key != self.collection.key && item.schedule_tag.is_some()
+        });
+        let holder = self.holder(&others, old.as_ref(), written.as_ref());
+
+        // Many clients move an event by storing it in the other calendar and then removing it.
+        match others
+            .iter()
+            .find(|(collection, item)| collection.holder_of(item) == holder)
+        {
+            Some(_) if written.is_none() => return Ok(Scheduled::default()),
+            Some((collection, item)) if self.old.is_none() => old = readable(reader, collection, item)?,
+            _ => {}
+        }
+
+        let is_planned = holder != self.collection.owner();
+        let mut scheduling = Scheduling::new(&self.user, holder);
+        scheduling.sends_as_owner = !is_planned || holder == self.user.account;
+        let mut new = written.clone();
+        if let Some(new) = &mut new {
+            self.complete(&scheduling, old.as_mut(), new)?;
+        }
+
+        let mut scheduled = Scheduled::default();
+        if self.sends {
+            scheduled.drafts = scheduling.drafts(reader.view, old.as_ref(), new.as_mut())?;
+        }
+        if is_planned {
+            scheduled.planner = Some(self.collection.planner_mark(holder));
+        }
+        if new != written {
+            scheduled.data = new.map(|new| new.to_bytes().into());
+        }
+        Ok(scheduled)
+    }
+
+    /// The account for which the event is scheduled. `others` are its copies in other calendars.
+    fn holder(
+        &self,
+        others: &[(Collection, Item)],
+        old: Option<&Component>,
+        new: Option<&Component>,
+    ) -> AccountId {
+        let owner = self.collection.owner();
+        let known = match &self.old {
+            Some(item) => Some(self.collection.holder_of(item)),
+            None => others
+                .iter()
+                .find(|(collection, _)| collection.owner() == owner)
+                .map(|(collection, item)| collection.holder_of(item)),
+        };
+        let Some(event) = old.or(new) else { return owner };
+        if let Some(planner) = known.filter(|holder| *holder != owner)
+            && Scheduling::new(&self.user, planner).organizes(event)
+        {
+            return planner;
+        }
+
+        // The owner's copy of a meeting stays the owner's, also if its organizer changes it.
+        let is_invitation = old.is_some_and(|old| Scheduling::new(&self.user, owner).attendee(old).is_some());
+        let is_own = Scheduling::new(&self.user, self.user.account).organizes(event)
+            || self.is_organized_by_group(event);
+        if is_own && !is_invitation {
+            self.user.account
+        } else {
+            owner
+        }
+    }
+
+    /// Clients name the owner of a calendar as the organizer. A group without a mailbox could not collect the answers.
+    fn is_organized_by_group(&self, event: &Component) -> bool {
+        let owner = self.collection.owner();
+        let of_owner = Scheduling::new(&self.user, owner);
+        let organizer = itip::organizer(event).and_then(Property::address);
+        of_owner.directory.group(owner).is_some()
+            && organizer.is_some_and(|address| {
+                of_owner.directory.account(&address) == Some(owner) && !of_owner.owns(&address)
+            })
+    }
+
+    /// Adds what the client could not know: who organizes for a group, the members of invited groups, and the latest answers.
+    fn complete(
+        &self,
+        scheduling: &Scheduling<'_>,
+        mut old: Option<&mut Component>,
+        new: &mut Component,
+    ) -> Result<()> {
+        let directory = &scheduling.directory;
+        if self.is_organized_by_group(new)
+            && let Some(address) = directory.address(scheduling.owner)
+        {
+            for entry in new.entries_mut() {
+                entry.set(Property::new("ORGANIZER", format!("mailto:{address}")));
+            }
+        }
+
+        if self.sends && scheduling.organizes(new) {
+            // Otherwise a group that is still an attendee there would get a cancellation.
+            if let Some(old) = &mut old {
+                groups::expand(directory, self.user.tenant, old, None);
+            }
+            groups::expand(directory, self.user.tenant, new, old.as_deref());
+        }
+
+        if self.merges
+            && let Some(old) = old
+        {
+            scheduling.rule(|user| itip::merge_answers(old, new, user))?;
+        }
+        Ok(())
+    }
+}
+
+/// An object that cannot be read any more can still be replaced and removed.
+fn readable(reader: &Reader<'_>, collection: &Collection, item: &Item) -> Result<Option<Component>> {
+    Ok(Component::parse(&reader.data(collection, item)?).ok())
+}

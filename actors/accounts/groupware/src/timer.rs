@@ -1,0 +1,228 @@
+//! Visits collections when their time has come, and soon after they have changed: for reminders and for subscriptions.
+//!
+//! Supervised by `/` (permanent); in a cluster it runs on the leader. Nothing is lost when it dies: at its start it visits all
+//! collections again, and what is due follows from the store.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    marker::PhantomData,
+    pin::pin,
+    time::Duration,
+};
+
+use message::{AccountId, Timestamp};
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+use store::{
+    apply::Change,
+    feed::{Changes, Feed},
+    key::mailbox::MailboxKey,
+    read::{collection as stored, directory::tenants},
+    record::collection::CollectionRow,
+    view::View,
+};
+use supervision::{Actor, ActorError, Context, boxed, catching};
+use tokio::{task::JoinSet, time::sleep};
+
+use crate::{Collection, Groupware, GroupwareError, Result, User};
+
+/// A series of changes causes one visit in this time.
+const AFTER_CHANGE: Duration = Duration::from_secs(2);
+/// The pause after a failure, and the longest sleep, because the clock may be set meanwhile.
+const PAUSE: Duration = Duration::from_secs(60);
+/// A suspended or deleted account may come back.
+const WHILE_SUSPENDED: Duration = Duration::from_secs(600);
+
+/// What is done with collections.
+pub trait CollectionJob: Send + Sync + 'static {
+    /// The class of the actor.
+    const CLASS: &'static str;
+    /// Visits at the same time. An account has only one.
+    const PARALLEL: usize;
+
+    /// Whether a collection is visited at all.
+    fn concerns(row: &CollectionRow) -> bool;
+
+    /// Does what is due, and returns when to come again if the collection does not change.
+    fn visit(
+        context: &AdminContext,
+        owner: User,
+        collection: Collection,
+    ) -> impl Future<Output = Result<Option<Timestamp>>> + Send;
+}
+
+/// The actor. Its only message says why its task has panicked.
+pub struct CollectionTimer<J>(PhantomData<J>);
+
+impl<J: CollectionJob> Actor for CollectionTimer<J> {
+    const CLASS: &'static str = J::CLASS;
+    type Msg = String;
+    type Args = AdminContext;
+    type State = JoinSet<()>;
+
+    async fn pre_start(ctx: &Context<String>, context: AdminContext) -> Result<JoinSet<()>, ActorError> {
+        let actor = ctx.address();
+        let changes = context.store.changes();
+        let mut task = JoinSet::new();
+        task.spawn(boxed(async move {
+            if let Err(panic) = catching(pin!(run::<J>(context, changes))).await {
+                let _ = actor.cast(panic);
+            }
+        }));
+        Ok(task)
+    }
+
+    async fn handle(_: &Context<String>, panic: String, _: &mut JoinSet<()>) -> Result<(), ActorError> {
+        Err(ActorError::because(panic))
+    }
+}
+
+/// When to visit which collection.
+#[derive(Default)]
+struct Agenda {
+    times: BTreeMap<MailboxKey, Timestamp>,
+    in_order: BTreeSet<(Timestamp, MailboxKey)>,
+    /// The accounts with a visit under way.
+    busy: BTreeSet<AccountId>,
+}
+
+impl Agenda {
+    /// An earlier time for the same collection stays.
+    fn add(&mut self, key: MailboxKey, time: Timestamp) {
+        let planned = self.times.entry(key).or_insert(time);
+        self.in_order.remove(&(*planned, key));
+        *planned = time.min(*planned);
+        self.in_order.insert((*planned, key));
+    }
+
+    fn next(&self, parallel: usize) -> Option<(Timestamp, MailboxKey)> {
+        if self.busy.len() >= parallel {
+            return None;
+        }
+        self.in_order
+            .iter()
+            .find(|(_, key)| !self.busy.contains(&key.account))
+            .copied()
+    }
+
+    fn begin(&mut self, key: MailboxKey, time: Timestamp) {
+        self.times.remove(&key);
+        self.in_order.remove(&(time, key));
+        self.busy.insert(key.account);
+    }
+
+    fn end(&mut self, key: MailboxKey, again: Option<Timestamp>) {
+        self.busy.remove(&key.account);
+        if let Some(time) = again {
+            self.add(key, time);
+        }
+    }
+}
+
+/// Runs until the store is closed.
+async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
+    let clock = context.clock;
+    let mut agenda = Agenda::default();
+    let mut visits = JoinSet::new();
+    let mut list_all_at = Some(clock.timestamp() + AFTER_CHANGE);
+
+    loop {
+        let now = clock.timestamp();
+        if list_all_at.take_if(|time| *time <= now).is_some() {
+            match context.read(|store| all::<J>(&store.snapshot())).await {
+                Ok(keys) => keys.into_iter().for_each(|key| agenda.add(key, now)),
+                Err(error) => {
+                    tracing::warn!(target: "angarium::web", job = J::CLASS, %error, "cannot list the calendars");
+                    list_all_at = Some(now + PAUSE);
+                }
+            }
+        }
+        while let Some((time, key)) = agenda.next(J::PARALLEL).filter(|(time, _)| *time <= now) {
+            agenda.begin(key, time);
+            visits.spawn(boxed(visit::<J>(context.clone(), key)));
+        }
+
+        let next = agenda
+            .next(J::PARALLEL)
+            .map(|(time, _)| time)
+            .into_iter()
+            .chain(list_all_at)
+            .min();
+        tokio::select! {
+            () = sleep(next.unwrap_or(now).since(now).min(PAUSE)), if next.is_some() => {}
+            Some(Ok((key, again))) = visits.join_next() => agenda.end(key, again),
+            changed = changed_collections(&mut changes) => match changed {
+                Changed::These(keys) => keys.into_iter().for_each(|key| agenda.add(key, clock.timestamp() + AFTER_CHANGE)),
+                Changed::Unknown => _ = list_all_at.get_or_insert(clock.timestamp() + PAUSE),
+                Changed::Closed => return,
+            },
+        }
+    }
+}
+
+enum Changed {
+    These(Vec<MailboxKey>),
+    /// The feed has dropped changes.
+    Unknown,
+    Closed,
+}
+
+async fn changed_collections(changes: &mut Changes) -> Changed {
+    let mut keys = Vec::new();
+    while keys.is_empty() {
+        let group = match changes.next().await {
+            Some(Feed::Committed(group)) => group,
+            Some(Feed::Lagged(_)) => return Changed::Unknown,
+            None => return Changed::Closed,
+        };
+        for change in group.iter().flat_map(|committed| &committed.changes) {
+            if let Change::Collection(key) = change {
+                keys.push(*key);
+            }
+        }
+    }
+    Changed::These(keys)
+}
+
+fn all<J: CollectionJob>(view: &View) -> Result<Vec<MailboxKey>, Problem> {
+    let mut keys = Vec::new();
+    for (tenant, _) in tenants(view)? {
+        for row in stored::all(view, tenant) {
+            let (key, row) = row?;
+            if J::concerns(&row) {
+                keys.push(key);
+            }
+        }
+    }
+    Ok(keys)
+}
+
+/// One calendar that fails, or makes the job panic, must not stop the others.
+async fn visit<J: CollectionJob>(context: AdminContext, key: MailboxKey) -> (MailboxKey, Option<Timestamp>) {
+    let error = match catching(pin!(try_visit::<J>(&context, key))).await {
+        Ok(Ok(again)) => return (key, again),
+        Ok(Err(GroupwareError::NotFound)) => return (key, None),
+        Ok(Err(error)) => error.problem().message,
+        Err(panic) => panic,
+    };
+    tracing::warn!(target: "angarium::web", job = J::CLASS, account = %key.account, %error, "cannot attend to a calendar");
+    (key, Some(context.clock.timestamp() + PAUSE))
+}
+
+async fn try_visit<J: CollectionJob>(context: &AdminContext, key: MailboxKey) -> Result<Option<Timestamp>> {
+    let found = context
+        .read(move |store| stored::collection(&store.snapshot(), key))
+        .await?;
+    if found.is_none_or(|(row, _)| !J::concerns(&row)) {
+        return Ok(None);
+    }
+
+    let groupware = context.service::<Groupware>()?;
+    match groupware.user(key.account) {
+        Ok(owner) if !groupware.directory.is_suspended(key.account) => {
+            let collection = owner.read(move |reader| reader.open(key)).await?;
+            J::visit(context, owner, collection).await
+        }
+        _ => Ok(Some(context.clock.timestamp() + WHILE_SUSPENDED)),
+    }
+}

@@ -1,0 +1,342 @@
+//! An appointment or a meeting as iCalendar. [MS-OXOCAL], [MS-OXCICAL]
+
+use std::{collections::BTreeSet, io};
+
+use calendar::{Component, Property, When, Zones, jiff::civil::DateTime, vtimezone};
+use data_encoding::{BASE64, HEXUPPER};
+
+use super::{
+    attendees,
+    item::{Attachment, Content, Item},
+    names::Names,
+    nodes::invalid,
+    properties::{Properties, tag, text_of},
+    recurrence::{Exception, Pattern},
+    rtf::{self, Source},
+    zone,
+};
+
+// Numbers of named properties.
+const GLOBAL_ID: u16 = 0x0023;
+const SEQUENCE: u16 = 0x8201;
+const BUSY: u16 = 0x8205;
+const LOCATION: u16 = 0x8208;
+const START: u16 = 0x820d;
+const END: u16 = 0x820e;
+const IS_ALL_DAY: u16 = 0x8215;
+const RECURRENCE: u16 = 0x8216;
+const STATE: u16 = 0x8217;
+const OWN_ANSWER: u16 = 0x8218;
+const ZONE_RULES: u16 = 0x8233;
+const ZONE_OF_START: u16 = 0x825e;
+const ZONE_OF_SERIES: u16 = 0x8260;
+const REMINDER_MINUTES: u16 = 0x8501;
+const HAS_REMINDER: u16 = 0x8503;
+
+// Bits of STATE.
+const IS_MEETING: i64 = 1;
+const IS_CANCELLED: i64 = 4;
+
+const SENSITIVITY: u16 = 0x0036;
+/// Of the attachment that holds a changed instance: its start, on the clock of the series.
+const EXCEPTION_START: u16 = 0x7ffb;
+/// Outlook writes a huge number for "the default".
+const USUAL_REMINDER: u16 = 15;
+/// Bytes of the files in one event, which may have 4 MiB when it is encoded.
+const MAX_ATTACHED: usize = 2 << 20;
+
+pub(super) struct Converted {
+    pub(super) calendar: Component,
+    /// The names of the attachments that it lacks.
+    pub(super) omitted: Vec<String>,
+}
+
+/// `identity` makes the UID of an appointment that has none.
+pub(super) fn convert(item: &Item, names: &Names, identity: &[u8]) -> io::Result<Converted> {
+    let mut appointment = Appointment {
+        item,
+        named: names.of_appointment(&item.properties),
+        like: When::utc(0),
+        room: MAX_ATTACHED,
+        result: Converted {
+            calendar: Component::calendar(),
+            omitted: Vec::new(),
+        },
+    };
+    let start = appointment
+        .named
+        .seconds(START)
+        .ok_or_else(|| invalid("the appointment has no start"))?;
+    appointment.find_zone(start);
+
+    let mut event = appointment.event(identity);
+    let categories = names.categories_of(&item.properties);
+    if !categories.is_empty() {
+        event.push(Property::from_list("CATEGORIES", &categories));
+    }
+
+    match appointment
+        .named
+        .bytes(RECURRENCE)
+        .filter(|bytes| !bytes.is_empty())
+    {
+        Some(bytes) => appointment.add_series(
+            event,
+            Pattern::read(bytes, item.properties.number(tag::CODE_PAGE))?,
+        )?,
+        None => appointment.add_single(event, start),
+    }
+    appointment.result.calendar.add_missing_zones();
+    Ok(appointment.result)
+}
+
+struct Appointment<'i> {
+    item: &'i Item,
+    /// By their numbers.
+    named: Properties,
+    /// Some time in its zone.
+    like: When,
+    /// Bytes that further files may take.
+    room: usize,
+    result: Converted,
+}
+
+impl Appointment<'_> {
+    fn find_zone(&mut self, start: i64) {
+        let year = When::utc(start).civil().year();
+        let zone = self
+            .named
+            .bytes(ZONE_OF_SERIES)
+            .and_then(zone::of_definition)
+            .or_else(|| zone::of_rules(self.named.bytes(ZONE_RULES)?, year))
+            .or_else(|| zone::of_definition(self.named.bytes(ZONE_OF_START)?));
+        let Some(zone) = zone else { return };
+
+        let name = zone.iana_name().map_or_else(
+            || {
+                format!(
+                    "Outlook {:.8}",
+                    blake3::hash(format!("{zone:?}").as_bytes()).to_hex().as_str()
+                )
+            },
+            str::to_owned,
+        );
+        if zone.iana_name().is_none() {
+            self.result
+                .calendar
+                .components
+                .push(vtimezone(&name, &zone, year));
+        }
+        self.like = When::Zoned(DateTime::default(), name);
+    }
+
+    /// What all its instances have.
+    fn event(&self, identity: &[u8]) -> Component {
+        let properties = &self.item.properties;
+        let uid = self
+            .named
+            .bytes(GLOBAL_ID)
+            .map_or_else(|| blake3::hash(identity).to_string(), uid_of);
+        let mut event = Component::new("VEVENT")
+            .with(Property::from_text("UID", uid))
+            .with(Property::from_when(
+                "DTSTAMP",
+                &When::utc(properties.seconds(tag::CREATED).unwrap_or(0)),
+            ));
+        event.set_text("SUMMARY", self.item.subject().unwrap_or_default());
+        event.set_text("LOCATION", self.named.text(LOCATION).unwrap_or_default());
+        event.set_text("DESCRIPTION", body(properties).unwrap_or_default().trim());
+        if properties.number(SENSITIVITY).unwrap_or(0) > 0 {
+            event.set_value("CLASS", "PRIVATE");
+        }
+
+        if self.named.number(STATE).unwrap_or(0) & IS_MEETING != 0 {
+            event.set_value("SEQUENCE", self.named.number(SEQUENCE).unwrap_or(0).to_string());
+            attendees::add(&mut event, self.item, self.named.number(OWN_ANSWER));
+        }
+        event
+    }
+
+    fn add_single(&mut self, event: Component, start: i64) {
+        let zones = Zones::of(&self.result.calendar);
+        let end = self.named.seconds(END).unwrap_or(start);
+        // Whole days begin at midnight in a zone that may be unknown. Those from -10 to +13 hours are told apart.
+        let margin = if self.named.number(IS_ALL_DAY).unwrap_or(0) == 0 {
+            0
+        } else {
+            13 * 3600
+        };
+        let [start, end] = [start, end].map(|instant| zones.at(instant + margin, &self.like).civil());
+
+        let mut event = self.instance(
+            event,
+            &Exception {
+                start,
+                end,
+                ..Exception::default()
+            },
+        );
+        self.attach(&mut event, self.item);
+        self.result.calendar.components.push(event);
+    }
+
+    fn add_series(&mut self, event: Component, mut pattern: Pattern) -> io::Result<()> {
+        // Each changed instance is a copy of the whole event.
+        if pattern.exceptions.len() * event.to_bytes().len() > 16 * calendar::MAX_OBJECT_SIZE {
+            return Err(io::Error::new(
+                io::ErrorKind::FileTooLarge,
+                "the series has too many changed instances",
+            ));
+        }
+        if self.like.tzid().is_none() {
+            self.like = When::Floating(DateTime::default());
+        }
+        let first = Exception {
+            start: pattern.start,
+            end: pattern.end,
+            ..Exception::default()
+        };
+        let start = self.when(first.start, &first);
+        let mut master = self.instance(event.clone(), &first);
+        self.attach(&mut master, self.item);
+
+        let zones = Zones::of(&self.result.calendar);
+        pattern.rule.until = pattern.last.map(|last| match start.with_civil(last) {
+            zoned @ When::Zoned(..) => When::utc(zones.instant(&zoned)),
+            other => other,
+        });
+        master.set_value("RRULE", pattern.rule.to_string());
+        let changed = BTreeSet::from_iter(
+            pattern
+                .exceptions
+                .iter()
+                .map(|exception| exception.original_start.date()),
+        );
+        for deleted in pattern
+            .removed
+            .iter()
+            .filter(|time| !changed.contains(&time.date()))
+        {
+            master.push(Property::from_when("EXDATE", &start.with_civil(*deleted)));
+        }
+        self.result.calendar.components.push(master);
+
+        for exception in &pattern.exceptions {
+            let mut entry = self.instance(event.clone(), exception);
+            entry.push(Property::from_when(
+                "RECURRENCE-ID",
+                &start.with_civil(exception.original_start),
+            ));
+            if let Some(own) = self
+                .item
+                .attachments
+                .iter()
+                .find_map(|attachment| changed_instance(attachment, exception.start))
+            {
+                if let Some(text) = body(&own.properties) {
+                    entry.set_text("DESCRIPTION", text.trim());
+                }
+                self.attach(&mut entry, own);
+            }
+            self.result.calendar.components.push(entry);
+        }
+        Ok(())
+    }
+
+    /// Adds what can differ between instances.
+    fn instance(&self, mut event: Component, own: &Exception) -> Component {
+        event.push(Property::from_when("DTSTART", &self.when(own.start, own)));
+        event.push(Property::from_when("DTEND", &self.when(own.end, own)));
+        for (name, text) in [("SUMMARY", &own.subject), ("LOCATION", &own.location)] {
+            if let Some(text) = text {
+                event.set_text(name, text);
+            }
+        }
+
+        match self.number(BUSY, own.busy) {
+            Some(0) => event.set_value("TRANSP", "TRANSPARENT"),
+            Some(1) => event.set_value("STATUS", "TENTATIVE"),
+            _ => {}
+        }
+        if self.number(STATE, own.state).unwrap_or(0) & IS_CANCELLED != 0 {
+            event.set_value("STATUS", "CANCELLED");
+        }
+        if self.number(HAS_REMINDER, own.has_reminder).unwrap_or(0) != 0 {
+            let minutes = self
+                .number(REMINDER_MINUTES, own.reminder_minutes)
+                .and_then(|minutes| u16::try_from(minutes).ok());
+            event
+                .components
+                .push(Component::reminder(minutes.unwrap_or(USUAL_REMINDER).into()));
+        }
+        event
+    }
+
+    fn number(&self, property: u16, of_instance: Option<u32>) -> Option<i64> {
+        of_instance.map(i64::from).or(self.named.number(property))
+    }
+
+    fn when(&self, time: DateTime, own: &Exception) -> When {
+        match self.number(IS_ALL_DAY, own.is_all_day) {
+            None | Some(0) => self.like.with_civil(time),
+            Some(_) => When::Date(time.date()),
+        }
+    }
+
+    fn attach(&mut self, event: &mut Component, item: &Item) {
+        for attachment in &item.attachments {
+            match &attachment.content {
+                Content::File(bytes) if bytes.len() <= self.room => {
+                    self.room -= bytes.len();
+                    let line = Property::new("ATTACH", BASE64.encode(bytes))
+                        .with_param("ENCODING", "BASE64")
+                        .with_param("VALUE", "BINARY");
+                    event.push(line.with_param("FILENAME", attachment.name()));
+                }
+                Content::Message(_) if attachment.properties.seconds(EXCEPTION_START).is_some() => {}
+                _ => self.result.omitted.push(attachment.name()),
+            }
+        }
+    }
+}
+
+fn changed_instance(attachment: &Attachment, start: DateTime) -> Option<&Item> {
+    match &attachment.content {
+        Content::Message(item)
+            if When::utc(attachment.properties.seconds(EXCEPTION_START)?).civil() == start =>
+        {
+            Some(item)
+        }
+        _ => None,
+    }
+}
+
+/// The UID that the other attendees know, so that later updates find the event.
+fn uid_of(global_id: &[u8]) -> String {
+    match global_id
+        .get(40..)
+        .and_then(|data| data.strip_prefix(b"vCal-Uid\x01\0\0\0"))
+    {
+        Some(foreign) => String::from_utf8_lossy(foreign).trim_end_matches('\0').to_owned(),
+        None => HEXUPPER.encode(global_id),
+    }
+}
+
+fn body(item: &Properties) -> Option<String> {
+    if let Some(plain) = item.text(tag::BODY) {
+        return Some(plain);
+    }
+    if let Some(html) = item
+        .get(tag::HTML)
+        .and_then(|html| text_of(html, item.number(tag::HTML_CODE_PAGE)))
+    {
+        return Some(search::html_to_text(&html));
+    }
+    match rtf::read(&rtf::decompress(item.bytes(tag::RTF)?)?) {
+        (Source::Html, html) => Some(search::html_to_text(&html)),
+        (_, text) => Some(text),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+//! Pushes messages other than changes of state, for work that no request has started.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use http_listener::push::PushOutcome;
+use message::AccountId;
+use runtime::admin::AdminContext;
+use serde_json::Value;
+use store::record::jmap::JmapSubscription;
+
+use super::subscriptions::{UserSubscriptions, is_logged_in, send};
+use crate::{call::JmapCall, error::Result, login::JmapLogin, service::JmapContext};
+
+/// A verified push subscription whose log-in is valid, or only idle.
+pub struct PushDevice {
+    call: JmapCall,
+    subscription: JmapSubscription,
+}
+
+impl PushDevice {
+    /// Those of an account that have asked for a type by its name.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub async fn all(admin: &AdminContext, account: AccountId, wanted: &str) -> Result<Vec<Self>> {
+        if !admin.config().web.jmap {
+            return Ok(Vec::new());
+        }
+        let call = call_of_owner(admin.service::<JmapContext>()?, admin, account).await?;
+
+        let mut all = UserSubscriptions::read(&call).await?.all;
+        all.retain(|it| it.is_verified && it.types.iter().flatten().any(|name| name == wanted));
+        Ok(all
+            .into_iter()
+            .map(|subscription| Self {
+                call: call.clone(),
+                subscription,
+            })
+            .collect())
+    }
+
+    /// It stays the same when the client renews the subscription.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.subscription.device_client_id
+    }
+
+    /// Whether messages may have private content: the push service cannot read them, and the session is not idle.
+    #[must_use]
+    pub fn is_trusted(&self) -> bool {
+        self.subscription.keys.is_some() && is_logged_in(&self.call, &self.subscription)
+    }
+
+    /// Returns whether the push service has taken the message. A subscription that it no longer knows is removed.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn push(&self, message: &Value) -> Result<bool> {
+        let outcome = send(&self.call, &self.subscription, message).await?;
+        if outcome == PushOutcome::Refused {
+            let mut subscriptions = UserSubscriptions::read(&self.call).await?;
+            subscriptions.all.retain(|other| other.id != self.subscription.id);
+            // If the client has changed them meanwhile, it is removed after the next message.
+            drop(subscriptions.save(&self.call).await);
+        }
+        Ok(outcome == PushOutcome::Accepted)
+    }
+}
+
+pub(super) async fn call_of_owner(
+    context: &JmapContext,
+    admin: &AdminContext,
+    account: AccountId,
+) -> Result<JmapCall> {
+    let nobody = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+    context.directory.catch_up().await?;
+    let login = JmapLogin::of_owner(&context.directory.snapshot(), account, String::new(), nobody)?;
+    Ok(JmapCall::new(context, admin, admin.config(), login))
+}

@@ -1,0 +1,44 @@
+//! Whether a calendar says what a message says.
+
+use super::{Method, comparison::ComparedEvent, organizer};
+use crate::{Component, Property};
+
+/// The person whose message it claims to be: the attendee of a reply, else the organizer.
+pub fn author(message: &Component) -> Option<&Property> {
+    if Method::of(message) == Method::Reply {
+        message.main()?.get("ATTENDEE")
+    } else {
+        organizer(message)
+    }
+}
+
+/// Whether the stored event has the times and texts, the cancellation or the answer of a message, however it got them.
+pub fn is_entered(stored: &Component, message: &Component) -> bool {
+    let old = ComparedEvent::of(Some(stored));
+    let new = ComparedEvent::in_series(Some(message), Some(stored));
+    let method = Method::of(message);
+    let author = author(message).and_then(Property::address).unwrap_or_default();
+
+    new.entries
+        .iter()
+        .all(|(&key, entry)| match (method, old.active(key)) {
+            (Method::Cancel, known) => known.is_none(),
+            (Method::Reply, known) => {
+                known.is_some_and(|known| known.answer_of(&author) == entry.answer_of(&author))
+            }
+            (_, Some(known)) => {
+                new.active(key).is_some() && old.has_times_of(&new, key) && known.reads_as(entry)
+            }
+            (_, None) => new.active(key).is_none(),
+        })
+}
+
+/// Whether an answer to an invitation holds for the stored event: that has not moved, and has no further instances.
+pub fn is_answerable(stored: &Component, message: &Component) -> bool {
+    let old = ComparedEvent::of(Some(stored));
+    let new = ComparedEvent::in_series(Some(message), Some(stored));
+    let main = new.entries.keys().next();
+
+    organizer(stored).map(Property::address) == organizer(message).map(Property::address)
+        && main.is_some_and(|key| !old.is_rescheduled(&new, *key))
+}
