@@ -1,8 +1,9 @@
 // Starts the service worker, and tells it of new mail: from this tab while it is open, and else by Web Push (RFC 8620 §7.2).
 import { call, session, set } from '../jmap/client';
 import { onChange } from '../jmap/push';
-import { language, t } from '../shared/language';
+import { language, locale, t } from '../shared/language';
 import { toast } from '../shared/toast';
+import { preferences } from './preferences';
 
 declare const trustedTypes:
   | {
@@ -17,6 +18,13 @@ const WORKER = new URL('worker.js', import.meta.url).href;
 
 /** The id of this browser, while notifications are on. */
 const KEY = 'notifications';
+
+const TYPES = ['EmailDelivery', 'Reminder'];
+
+/** Whether a message of the server has reached this browser through its push service. */
+let isVerified = false;
+
+export const getsPushes = (): boolean => isVerified && isNotifying();
 
 export const isNotifying = (): boolean =>
   localStorage.getItem(KEY) !== null && globalThis.Notification?.permission === 'granted';
@@ -38,7 +46,10 @@ export async function startWorker(): Promise<void> {
 
   await navigator.serviceWorker.register(policy?.createScriptURL('') ?? WORKER, { scope: '/' });
   onChange('EmailDelivery', () => isNotifying() && tellWorker('announce'));
-  if (language !== 'en') await tellWorker({ language });
+  await tellWorker({
+    language,
+    wording: { locale, hourCycle: preferences.hourCycle ?? undefined, noTitle: t('Reminder') },
+  });
 
   // Where Web Push does not work, the user was told when turning notifications on.
   if (isNotifying()) subscribe().catch(() => {});
@@ -55,8 +66,8 @@ async function subscribe(): Promise<unknown> {
   });
 
   const known = list.filter((subscription) => subscription.deviceClientId === deviceClientId);
-  if (current && known[0]?.verificationCode)
-    return set('PushSubscription', { update: { [known[0].id]: { expires: null } } });
+  isVerified = Boolean(current && known[0]?.verificationCode);
+  if (isVerified) return set('PushSubscription', { update: { [known[0].id]: { expires: null, types: TYPES } } });
 
   await current?.unsubscribe();
   const { applicationServerKey } = session.capabilities['urn:ietf:params:jmap:webpush-vapid'];
@@ -64,7 +75,7 @@ async function subscribe(): Promise<unknown> {
     await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey })
   ).toJSON();
   return set('PushSubscription', {
-    create: { subscription: { deviceClientId, url, keys, types: ['EmailDelivery'] } },
+    create: { subscription: { deviceClientId, url, keys, types: TYPES } },
     destroy: known.map(({ id }) => id),
   });
 }

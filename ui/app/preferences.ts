@@ -19,6 +19,11 @@ export interface Preferences extends Locale {
   readingPane?: 'none' | null;
   plainText?: boolean | null;
   remoteImages?: 'always' | null;
+  /** Minutes before the start. The server reads this and the next two. */
+  defaultReminder?: number | null;
+  reminderMail?: 'always' | 'fallback' | null;
+  /** That of the browser, for the reminders of all-day events. */
+  timeZone?: string | null;
   /** Proven senders whose images are always loaded. */
   imageSenders?: string[] | null;
   /** By their keyword in IMAP and JMAP. */

@@ -88,6 +88,6 @@ export function keepCopy(key: string, value: unknown): void {
 export async function wipe(): Promise<void> {
   const cleared = (['values', 'copies'] as const).map((name) => transact(name, 'readwrite', (table) => table.clear()));
   isWiped = true;
-  await Promise.allSettled(cleared);
+  await Promise.allSettled([...cleared, globalThis.caches?.delete('notes')]);
   localStorage.clear();
 }

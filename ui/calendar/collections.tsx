@@ -8,6 +8,7 @@ import { select } from '../shared/route';
 import { ofUser } from '../shared/session';
 import { importFile, importServer } from './import';
 import { canWrite, type Collection, colourOf, type Kind, nameOf, useCollections } from './items';
+import { FeedState, Subscribe, UpdateNow } from './subscriptions';
 
 export { importServer };
 
@@ -112,6 +113,7 @@ function CollectionSection({ kind, collection }: { kind: Kind; collection: Colle
             : t('Shared with you. You cannot change it.')}
         </p>
       )}
+      {collection.feed && <FeedState calendar={collection} />}
       {shares.length > 0 && (
         <ul class="items">
           {shares.map(({ user, access }) => (
@@ -141,6 +143,7 @@ function CollectionSection({ kind, collection }: { kind: Kind; collection: Colle
           />
         )}
         {isOwn && kind === 'calendar' && <Publishing at={at} name={name} link={link} />}
+        {collection.feed && <UpdateNow id={collection.id} />}
         {canWrite(collection) && <button onClick={() => importFile(collection)}>{t('Import')}…</button>}
         <a class="button" href={`${API}${at}/content`} download>
           {t('Export')}
@@ -187,6 +190,7 @@ export function CollectionsPanel({ kind }: { kind: Kind }) {
           fields={settings(kind)}
           run={(values) => change('POST', ofUser('/collections'), { kind, ...values })}
         />
+        {kind === 'calendar' && <Subscribe settings={settings(kind)} />}
         <button onClick={importServer}>{t('Import from a server')}…</button>
       </div>
       {loaded(list, (rows) =>

@@ -1,42 +1,30 @@
 // The panel of one event: what is known of it, the answer to an invitation, and the ways to change it.
 import { Action } from '../shared/action';
-import { get } from '../shared/api';
-import { dayName, ZONE } from '../shared/days';
+import { type Answer, get, request } from '../shared/api';
+import { ZONE } from '../shared/days';
 import type { Field, Texts } from '../shared/form';
 import { t } from '../shared/language';
 import { withLinks } from '../shared/links';
-import { useData } from '../shared/live';
+import { refresh, useData } from '../shared/live';
 import { facts, Item, loaded, Notice, Panel, Section } from '../shared/parts';
 import { select } from '../shared/route';
+import { toast } from '../shared/toast';
+import { Attachments, Description, JoinButton } from './content';
 import { editEvent } from './editor';
-import {
-  ANSWERED,
-  detailsAddress,
-  eventAddress,
-  type EventDetails,
-  hoursName,
-  reminderName,
-  ruleName,
-  spanName,
-} from './events';
-import { canWrite, type Collection, colourOf, LIVE, nameOf, save, titleOf } from './items';
+import { ANSWERED, detailsAddress, eventAddress, type EventDetails, hoursName, reminderName, spanName } from './events';
+import { canWrite, type Collection, colourOf, LIVE, nameOf, remove, titleOf } from './items';
+import { ruleName } from './rules';
 import { clockIn, isKnownZone } from './zones';
 
 const ANSWERS = { accepted: t('Accept'), tentative: t('Maybe'), declined: t('Decline') };
 
-const SCOPE: Field = {
-  name: 'scope',
-  label: t('Which'),
-  options: [
-    ['', t('Only this event')],
-    ['all', t('The whole series')],
-  ],
-  isOptional: true,
-};
+/** Only the organizer can end a series. */
+const canSplit = ({ answer, repeat_following }: EventDetails): boolean => !answer && Boolean(repeat_following);
 
-function repetition({ repeat, until }: EventDetails): string | undefined {
-  if (!repeat) return;
-  return until ? t('{rule} until {day}', { rule: ruleName(repeat), day: dayName(until) }) : ruleName(repeat);
+function scopeField(event: EventDetails): Field {
+  const following = canSplit(event) ? [['following', t('This and following events')]] : [];
+  const options = [['', t('Only this event')], ...following, ['all', t('The whole series')]];
+  return { name: 'scope', label: t('Which'), options, isOptional: true };
 }
 
 /** Only if its clock differs from that of the browser. */
@@ -47,10 +35,18 @@ function inItsZone({ zone, start, end }: EventDetails): string | undefined {
 
 function Answers({ event }: { event: EventDetails }) {
   const { id, instance } = event;
-  const send =
-    (answer: string) =>
-    ({ scope }: Texts): Promise<void> =>
-      save('POST', `${eventAddress(id)}/answer`, { answer, instance: scope ? undefined : instance }, t('Answer sent.'));
+
+  async function send(answer: string, { scope }: Texts): Promise<void> {
+    const body = { answer, instance: scope ? undefined : instance };
+    const { reply_sent } = await request<Answer<'event_answer'>>('POST', `${eventAddress(id)}/answer`, body).finally(
+      refresh,
+    );
+    toast({
+      text: reply_sent
+        ? t('Answer sent.')
+        : t('Your answer is in your calendar, but no mail was sent to the organizer.'),
+    });
+  }
 
   return (
     <div class="buttons">
@@ -62,8 +58,8 @@ function Answers({ event }: { event: EventDetails }) {
               kind={answer === 'accepted' ? 'primary' : undefined}
               label={label}
               title={instance ? titleOf(event) : undefined}
-              fields={[SCOPE]}
-              run={send(answer)}
+              fields={[scopeField(event)]}
+              run={(values) => send(answer, values)}
             />
           ),
       )}
@@ -71,16 +67,20 @@ function Answers({ event }: { event: EventDetails }) {
   );
 }
 
-function deletionText({ answer, attendees }: EventDetails): string {
-  if (answer) return t('The organizer is told that you decline. This cannot be undone.');
-  return attendees.length ? t('The attendees get a cancellation. This cannot be undone.') : t('This cannot be undone.');
+/** Whom a deletion tells. Undo cannot take that mail back, so the page asks first. */
+function deletionText({ answer, attendees, cancelled }: EventDetails): string | undefined {
+  if (cancelled || !attendees.length) return;
+  return answer
+    ? t('Unless the event is over, the organizer is told that you decline.')
+    : t('Unless the event is over, the attendees get a cancellation.');
 }
 
 function Changes({ event }: { event: EventDetails }) {
   const { id, etag, instance, answer, repeat } = event;
 
-  async function remove({ scope }: Texts): Promise<void> {
-    await save('DELETE', eventAddress(id), { etag, instance: scope ? undefined : instance }, t('Event deleted.'));
+  async function deleteEvent({ scope }: Texts): Promise<void> {
+    const body = { etag, instance: scope === 'all' ? undefined : instance, following: scope === 'following' };
+    await remove(event, eventAddress(id), body, t('Event deleted.'));
     select(null);
   }
 
@@ -89,6 +89,7 @@ function Changes({ event }: { event: EventDetails }) {
       <button onClick={() => editEvent(event)}>
         {answer ? t('Set reminder') : instance ? t('Edit this event') : t('Edit')}…
       </button>
+      {canSplit(event) && <button onClick={() => editEvent(event, true)}>{t('Edit this and following')}…</button>}
       {instance && repeat && (
         <Action
           label={`${t('Edit series')}…`}
@@ -98,27 +99,29 @@ function Changes({ event }: { event: EventDetails }) {
       <Action
         kind="danger"
         label={t('Delete')}
-        title={t('Delete “{name}”?', { name: titleOf(event) })}
+        title={instance || deletionText(event) ? t('Delete “{name}”?', { name: titleOf(event) }) : undefined}
         text={deletionText(event)}
-        fields={instance ? [SCOPE] : []}
-        run={remove}
+        fields={instance ? [scopeField(event)] : []}
+        run={deleteEvent}
       />
     </div>
   );
 }
 
 function Details({ event, calendar }: { event: EventDetails; calendar?: Collection }) {
-  const { answer, attendees, reminder, location, description } = event;
+  const { answer, attendees, reminders, location, repeat, url, conference } = event;
 
   return (
     <>
       {event.cancelled && <Notice level="warning">{t('This event was cancelled.')}</Notice>}
+      {conference && !event.cancelled && <JoinButton url={conference} />}
       {facts({
         [t('When')]: spanName(event),
         [t('Time zone')]: inItsZone(event),
-        [t('Repeats')]: repetition(event),
+        [t('Repeats')]: repeat && ruleName(repeat, event.until),
         [t('Location')]: location && <bdi>{withLinks(location)}</bdi>,
-        [t('Reminder')]: reminder != null && reminderName(reminder),
+        [t('Link')]: url && url !== conference && withLinks(url),
+        [t('Reminder')]: reminders.length > 0 && reminders.map((minutes) => <div>{reminderName(minutes)}</div>),
         [t('Calendar')]: calendar && (
           <>
             <i class="calendar-dot" style={{ '--colour': colourOf(calendar) }} />
@@ -130,11 +133,8 @@ function Details({ event, calendar }: { event: EventDetails; calendar?: Collecti
       })}
       {canWrite(calendar) && answer && !event.cancelled && <Answers event={event} />}
       {canWrite(calendar) && <Changes event={event} />}
-      {description && (
-        <p class="lines" dir="auto">
-          {withLinks(description)}
-        </p>
-      )}
+      <Description event={event} />
+      <Attachments event={event} />
       {attendees.length > 0 && (
         <Section title={t('Attendees')}>
           <ul class="items">

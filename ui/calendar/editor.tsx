@@ -1,5 +1,6 @@
 // The form that adds or changes an event.
 import { useState } from 'preact/hooks';
+import { preferences } from '../app/preferences';
 import type { Address } from '../jmap/types';
 import { isValid, parseAddresses } from '../mail/address';
 import { AddressField } from '../mail/compose/addresses';
@@ -12,14 +13,14 @@ import { readAll } from '../shared/live';
 import { select } from '../shared/route';
 import { ofUser } from '../shared/session';
 import { Availability, type Saved } from './availability';
-import { eventAddress, type EventDetails, isAllDay, reminderName, RULES, type Span, spanName } from './events';
+import { eventAddress, type EventDetails, isAllDay, type Span, spanName } from './events';
 import { type Collection, collectionField, collectionsAddress, differences, needUser, save } from './items';
+import { REMINDER_FIELD } from './reminder-field';
+import { daysToFirst, movedWeekday, repeatFields, type Repetition, repetitionOf, ruleOf } from './repeat-fields';
 import { clockIn, instantOf, isKnownZone, zoneOptions } from './zones';
 
-const REMINDERS = ['0', '5', '15', '30', '60', '1440'];
-
 /** The values of the form. Its times are on the clock of its zone. */
-type Draft = {
+type Draft = Repetition & {
   title?: string;
   collection?: string;
   all_day?: boolean;
@@ -28,10 +29,7 @@ type Draft = {
   first_day: string;
   last_day: string;
   zone: string;
-  repeat?: string;
-  rule?: string;
-  until?: string;
-  reminder?: string;
+  reminders?: string[];
   location?: string;
   attendees?: string[];
   description?: string;
@@ -54,15 +52,17 @@ function timesOf(span: Span, zone: string): Draft {
 
 function draftOf(event: EventDetails): Draft {
   const zone = event.zone && isKnownZone(event.zone) ? event.zone : ZONE;
-  const rule = event.repeat ?? '';
+  const times = timesOf(
+    event.all_day ? event : { start: clockIn(event.start, zone), end: clockIn(event.end, zone) },
+    zone,
+  );
 
   return {
-    ...timesOf(event.all_day ? event : { start: clockIn(event.start, zone), end: clockIn(event.end, zone) }, zone),
+    ...times,
+    ...repetitionOf(event.repeat ?? '', times.first_day),
     title: event.title,
-    repeat: RULES.has(rule) ? rule : 'other',
-    rule,
     until: event.until ?? undefined,
-    reminder: String(event.reminder ?? ''),
+    reminders: event.reminders.map(String),
     location: event.location ?? undefined,
     attendees: event.attendees.map(({ address }) => address).filter((address) => address !== event.organizer),
     description: event.description ?? undefined,
@@ -79,7 +79,7 @@ function spanOf({ all_day, first_day, last_day, start, end }: Draft): Span | nul
 
 /** Times are sent as instants, so that an event keeps its zone unless another is sent. */
 function requestOf(draft: Draft): Record<string, unknown> {
-  const { title, collection, zone, repeat, rule, until, attendees, reminder, location, description } = draft;
+  const { title, collection, zone, until, attendees, reminders, location, description } = draft;
   const span = spanOf(draft);
   if (!span) throw invalid('start', t('Enter a day between the years 1000 and 8999.'));
 
@@ -88,13 +88,24 @@ function requestOf(draft: Draft): Record<string, unknown> {
     title,
     collection,
     ...times,
-    repeat: repeat === 'other' ? rule : repeat,
+    repeat: ruleOf(draft, span.start.slice(0, 10)),
     until,
     attendees,
-    reminder: reminder || 'none',
+    reminders,
     location,
     description,
   };
+}
+
+/** Moves the start of a weekly series to the first day on which it repeats. */
+function onChosenWeekday(draft: Draft): Draft {
+  const span = spanOf(draft);
+  if (!span) return draft;
+
+  const day = span.start.slice(0, 10);
+  const days = daysToFirst(ruleOf(draft, day), day);
+  const later = (time: string): string => addDays(time, days) + time.slice(10);
+  return { ...draft, ...timesOf({ start: later(span.start), end: later(span.end) }, draft.zone) };
 }
 
 /** What is typed but not yet a chip counts too, once it is an address. */
@@ -119,9 +130,11 @@ const keepingLength =
   (value, before) => {
     const start = before[from];
     const end = before[to];
-    return hasDay(value) && hasDay(start) && hasDay(end)
-      ? { [to]: addMinutes(value, minutesBetween(start, end)).slice(0, value.length) }
-      : {};
+    if (!hasDay(value) || !hasDay(start) || !hasDay(end)) return {};
+    return {
+      [to]: addMinutes(value, minutesBetween(start, end)).slice(0, value.length),
+      ...movedWeekday(before, value.slice(0, 10)),
+    };
   };
 
 function inOwnZone(values: Values) {
@@ -176,36 +189,6 @@ function timeFields(first: Draft): Field[] {
   ];
 }
 
-const REPEAT_FIELDS: Field[] = [
-  {
-    name: 'repeat',
-    label: t('Repeat'),
-    options: [...RULES, ['other', t('By another rule')]],
-    isOptional: true,
-    isHalf: true,
-  },
-  { name: 'until', label: t('Until'), type: 'date', isOptional: true, isHalf: true, when: ({ repeat }) => repeat },
-  {
-    name: 'rule',
-    label: t('Rule'),
-    hint: t('As in iCalendar: FREQ=MONTHLY;BYDAY=-1FR is the last Friday of each month.'),
-    when: ({ repeat }) => repeat === 'other',
-  },
-];
-
-function reminderField(first: Draft): Field {
-  const options = [...new Set([...REMINDERS, first.reminder])].flatMap((minutes) =>
-    minutes ? [[minutes, reminderName(Number(minutes))]] : [],
-  );
-  return {
-    name: 'reminder',
-    label: t('Reminder'),
-    options: [['', t('None')], ...options],
-    isOptional: true,
-    isHalf: true,
-  };
-}
-
 function attendeesField(first: Draft, isSaved: boolean): Field {
   const savedIn = (zone: string): Saved | undefined => {
     const span = spanOf(first);
@@ -237,20 +220,20 @@ function attendeesField(first: Draft, isSaved: boolean): Field {
 }
 
 /** `event` is the one that is changed. */
-function fieldsOf(first: Draft, collections: Collection[], event?: EventDetails): Fields {
+function fieldsOf(first: Draft, collections: Collection[], event?: EventDetails, isOneInstance = false): Fields {
   const all: Fields = [
     { name: 'title', label: t('Title'), attributes: { autofocus: true, autocapitalize: 'sentences', dir: 'auto' } },
     ...timeFields(first),
-    ...(event?.instance ? [] : REPEAT_FIELDS),
+    ...(isOneInstance ? [] : repeatFields(first)),
     attendeesField(first, Boolean(event)),
-    reminderField(first),
+    REMINDER_FIELD,
     collectionField(collections, t('Calendar')),
     { name: 'location', label: t('Location'), isOptional: true, attributes: { dir: 'auto' } },
     { name: 'description', label: t('Description'), type: 'lines', isOptional: true, attributes: { rows: 2 } },
   ];
 
   // An attendee can change only the reminder.
-  const fields = event?.answer ? [reminderField(first)] : all;
+  const fields = event?.answer ? [REMINDER_FIELD] : all;
   return fields.map((field) => field && { ...field, value: (first as Values)[field.name] });
 }
 
@@ -265,9 +248,11 @@ export function addEvent(
   calendars: Collection[],
   values: Pick<Draft, 'title' | 'description' | 'attendees'> = {},
 ): void {
-  const first = { ...values, ...timesOf(span, ZONE) };
+  const usual = preferences.defaultReminder;
+  const reminders = usual == null || isAllDay(span) ? [] : [String(usual)];
+  const first = { ...values, ...timesOf(span, ZONE), ...repetitionOf('', span.start.slice(0, 10)), reminders };
   const submit = (filled: Draft): Promise<void> =>
-    save('POST', ofUser('/events'), { zone: ZONE, ...requestOf(filled) }, t('Event added.'));
+    save('POST', ofUser('/events'), { zone: ZONE, ...requestOf(onChosenWeekday(filled)) }, t('Event added.'));
 
   ask({ title: t('New event'), action: t('Add event'), fields: fieldsOf(first, calendars), submit });
 }
@@ -289,18 +274,22 @@ export async function newEvent({
   addEvent(isDay(start) ? usualSpan(start) : { start: time, end: addMinutes(time, 60) }, calendars, values);
 }
 
-/** Changes the whole series, unless the event is an instance. */
-export function editEvent(event: EventDetails): void {
+/** Changes the whole series, unless the event is an instance: then that one, or with `following` also the later ones. */
+export function editEvent(event: EventDetails, following = false): void {
   const { etag, instance } = event;
-  const first = draftOf(event);
+  const isOneInstance = Boolean(instance) && !following;
+  const first = draftOf(following ? { ...event, repeat: event.repeat_following } : event);
 
   async function submit(filled: Draft): Promise<void> {
-    const wanted = requestOf(event.answer ? { ...first, reminder: filled.reminder } : filled);
+    const hasNewDays =
+      filled.repeat !== first.repeat || String(filled.weekdays ?? first.weekdays) !== String(first.weekdays);
+    const edited = hasNewDays ? onChosenWeekday(filled) : filled;
+    const wanted = requestOf(event.answer ? { ...first, reminders: filled.reminders } : edited);
     const { repeat, until, zone, ...changes } = differences(requestOf(first), wanted);
 
     // An end that is left out would move with the start. A new rule needs the zone, which comes with the times.
-    const times = (changes.start || zone || (repeat && !instance)) && { start: wanted.start, end: wanted.end };
-    const series = !instance && { repeat, until };
+    const times = (changes.start || zone || (repeat && !isOneInstance)) && { start: wanted.start, end: wanted.end };
+    const series = !isOneInstance && { repeat, until, following };
     const body = {
       ...changes,
       ...(times || {}),
@@ -312,9 +301,10 @@ export function editEvent(event: EventDetails): void {
     await save('PATCH', eventAddress(event.id), body, t('Event saved.'));
 
     // The instances have other ids now.
-    if (!instance && event.repeat) select(null);
+    if (!isOneInstance && event.repeat) select(null);
   }
 
-  const title = instance ? t('Edit this event') : event.repeat ? t('Edit the series') : t('Edit event');
-  ask({ title, action: t('Save'), fields: fieldsOf(first, [], event), submit });
+  const ofSeries = following ? t('Edit this and following') : t('Edit the series');
+  const title = isOneInstance ? t('Edit this event') : event.repeat ? ofSeries : t('Edit event');
+  ask({ title, action: t('Save'), fields: fieldsOf(first, [], event, isOneInstance), submit });
 }

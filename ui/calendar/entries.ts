@@ -1,30 +1,36 @@
-// What the views of the calendar draw: events, tasks that are due, and the times at which colleagues are busy.
-import type { Row } from '../shared/api';
+// What the views of the calendar draw: events, tasks that are due, birthdays, and the times at which colleagues are busy.
+import { type Row, withQuery } from '../shared/api';
 import { addDays } from '../shared/days';
 import { t } from '../shared/language';
+import { go, select } from '../shared/route';
 import { ANSWERED, clockSpan, type EventRow, keyOf, type Span } from './events';
 import { canWrite, type Collection, colourOf, titleOf } from './items';
 
 /** The parameter `id` while the tasks are beside the calendar. */
 export const TASKS = 'tasks';
 
+/** They can be hidden like a calendar. */
+export const BIRTHDAYS = { id: 'birthdays', colour: '#d0508f' };
+
 const COLLEAGUE_COLOURS = ['#d9822b', '#3b78d8', '#d0508f', '#5a9e3a', '#8e5bd0'];
 
 export interface Entry extends Span {
   key: string;
-  kind: 'event' | 'task' | 'busy';
+  kind: 'event' | 'task' | 'busy' | 'birthday';
   title: string;
   colour: string;
   location?: string | null;
   /** "cancelled", or an answer other than "accepted". */
   state?: string;
   isMovable?: boolean;
+  /** Another page that a click on it opens. */
+  address?: string;
 }
 
 export const colleagueColour = (index: number): string => COLLEAGUE_COLOURS[index % COLLEAGUE_COLOURS.length];
 
-/** The parameter `id` that a click on it sets. */
-export const targetOf = ({ kind, key }: Entry): string => (kind === 'task' ? TASKS : key);
+export const openEntry = ({ kind, key, address }: Entry): void =>
+  address ? go(address) : select(kind === 'task' ? TASKS : key);
 
 /** What its look says, for those who do not see it. */
 export function stateName({ kind, state = '' }: Entry): string | undefined {
@@ -64,6 +70,27 @@ export function taskEntries(tasks: Row<'task_list'>[], { start, end }: Span): En
       end: addDays(day, 1),
     };
   });
+}
+
+export function birthdayEntries(people: Row<'contact_birthdays'>[], { start, end }: Span): Entry[] {
+  const years = [...new Set([start, end].map((day) => Number(day.slice(0, 4))))];
+
+  return years.flatMap((year) =>
+    people.flatMap(({ id, name, day: dayOfYear, year: born }): Entry | [] => {
+      // The last day of February, in any year.
+      const day = dayOfYear === '02-29' ? addDays(`${year}-03-01`, -1) : `${year}-${dayOfYear}`;
+      if (day < start || day >= end || (born ?? 0) >= year) return [];
+      return {
+        key: `birthday-${id}`,
+        kind: 'birthday',
+        title: born ? t('{name} turns {age, number}', { name, age: year - born }) : t('Birthday of {name}', { name }),
+        colour: BIRTHDAYS.colour,
+        start: day,
+        end: addDays(day, 1),
+        address: withQuery('/contacts', { q: name }),
+      };
+    }),
+  );
 }
 
 export function busyEntries(colleagues: Row<'event_busy'>[]): Entry[] {

@@ -1,7 +1,7 @@
 // Events as the REST API gives them, and their times, rules and reminders in words.
 import { type Answer, path, type Row, withQuery } from '../shared/api';
-import { addDays, daysFrom, hourOf, rangeName, weekday, ZONE } from '../shared/days';
-import { locale, t } from '../shared/language';
+import { addDays, hourOf, rangeName, ZONE } from '../shared/days';
+import { t } from '../shared/language';
 import { ofUser } from '../shared/session';
 
 /** An event, or an instance of a series. Its times are on the clock of the browser. */
@@ -44,29 +44,8 @@ export function spanName(span: Span): string {
   return rangeName(span.start, span.end, { dateStyle: 'full', timeStyle: 'short' });
 }
 
-export const RULES = new Map([
-  ['', t('Never')],
-  ['FREQ=DAILY', t('Every day')],
-  ['FREQ=WEEKLY;BYDAY=MO,TU,WE,TH,FR', t('Monday to Friday')],
-  ['FREQ=WEEKLY', t('Every week')],
-  ['FREQ=WEEKLY;INTERVAL=2', t('Every two weeks')],
-  ['FREQ=MONTHLY', t('Every month')],
-  ['FREQ=YEARLY', t('Every year')],
-]);
-
-const DAY_CODES = ['MO', 'TU', 'WE', 'TH', 'FR', 'SA', 'SU'];
-const A_MONDAY = '2024-01-01';
-
-/** In words if it is a usual one. */
-export function ruleName(rule: string): string {
-  const usual = RULES.get(rule);
-  const weekly = rule.match(/^FREQ=WEEKLY(;INTERVAL=2)?;BYDAY=([A-Z,]+)$/);
-  if (usual || !weekly) return usual ?? rule;
-
-  const chosen = daysFrom(A_MONDAY, 7).filter((_, index) => weekly[2].split(',').includes(DAY_CODES[index]));
-  const days = new Intl.ListFormat(locale).format(chosen.map(weekday));
-  return weekly[1] ? t('Every two weeks on {days}', { days }) : t('Every week on {days}', { days });
-}
+/** Minutes before the start. */
+export const USUAL_REMINDERS = [0, 5, 10, 15, 30, 60, 120, 1440, 2880, 10_080];
 
 export function reminderName(minutes: number): string {
   if (!minutes) return t('At the start');

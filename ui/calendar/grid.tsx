@@ -15,8 +15,8 @@ import {
 } from '../shared/days';
 import { shortWeekday } from '../shared/format';
 import { locale, t } from '../shared/language';
-import { isPhone, select, setParameters } from '../shared/route';
-import { type Entry, stateName, targetOf } from './entries';
+import { isPhone, setParameters } from '../shared/route';
+import { type Entry, openEntry, stateName } from './entries';
 import { hoursName, isAllDay, type Span } from './events';
 import { firstDay } from './views';
 
@@ -96,7 +96,7 @@ function entryContent({ event, view }: Calendar.EventContentInfo, selected: stri
   face.ariaPressed = String(entry.key === selected);
   face.onclick = () => {
     face.closest('dialog')?.close();
-    select(targetOf(entry));
+    openEntry(entry);
   };
   return { domNodes: [face] };
 }

@@ -1,5 +1,5 @@
 // What events and tasks share: the collections that hold them, and how they are changed.
-import { request, type Row } from '../shared/api';
+import { type Answer, API, path, problemOf, request, type Row, unreachable, withQuery } from '../shared/api';
 import type { Field } from '../shared/form';
 import { t } from '../shared/language';
 import { refresh, type Updates, useWholeList, type WholeList } from '../shared/live';
@@ -21,8 +21,7 @@ export const collectionsAddress = (kind: Kind): string => ofUser(`/collections?k
 export const useCollections = (kind: Kind): WholeList<'collection_list'> =>
   useWholeList<'collection_list'>(collectionsAddress(kind), LIVE);
 
-export const canWrite = (collection?: Collection): boolean =>
-  collection?.access === 'owner' || collection?.access === 'write';
+export const canWrite = (collection?: Collection): boolean => Boolean(collection?.writable);
 
 /** The server names the first collections in English. */
 function ownName({ name, default: isDefault }: Collection): string {
@@ -61,6 +60,22 @@ export async function save(
 ): Promise<void> {
   await request(method, address, body).finally(refresh);
   toast({ text, undo });
+}
+
+/** Deletes an event, a part of a series, or a task. The page keeps it as it was, for Undo. */
+export async function remove(
+  item: { id: string; collection: string },
+  address: string,
+  body: object,
+  text: string,
+): Promise<void> {
+  const response = await fetch(API + ofUser(path`/items/${item.id}`)).catch(() => Promise.reject(unreachable()));
+  if (!response.ok) throw await problemOf(response);
+  const before = await response.blob();
+
+  const { etag } = await request<Answer<'event_delete'>>('DELETE', address, body).finally(refresh);
+  const restore = withQuery(ofUser(path`/collections/${item.collection}/restore`), { etag });
+  toast({ text, undo: () => save('POST', restore, before, t('Undone.')) });
 }
 
 /** Only what was changed is sent, so that the rest of the item stays as another client wrote it. What was cleared is sent empty. */

@@ -3,8 +3,7 @@ import { classes } from '../shared/classes';
 import { DAY_MINUTES, daysFrom, hourOf, minutesBetween, rangeName, today } from '../shared/days';
 import { t } from '../shared/language';
 import { Empty } from '../shared/parts';
-import { select } from '../shared/route';
-import { type Entry, stateName, targetOf } from './entries';
+import { type Entry, openEntry, stateName } from './entries';
 import { hoursName, type Span } from './events';
 import { AGENDA_DAYS } from './views';
 
@@ -35,7 +34,7 @@ function Line({ day, entry, isSelected }: { day: string; entry: Entry; isSelecte
       class={classes('face', `is-${entry.kind}`, entry.state && `is-${entry.state}`)}
       style={{ '--colour': entry.colour }}
       aria-pressed={isSelected}
-      onClick={() => select(targetOf(entry))}
+      onClick={() => openEntry(entry)}
     >
       <time>{timeOn(day, entry)} </time>
       <i class="calendar-dot" />

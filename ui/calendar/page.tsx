@@ -8,11 +8,12 @@ import { isRightToLeft, t } from '../shared/language';
 import { useWholeList } from '../shared/live';
 import { Failure, Panel } from '../shared/parts';
 import { isPhone, parameter, select, setParameters } from '../shared/route';
+import { ofUser } from '../shared/session';
 import { attempt } from '../shared/toast';
 import { COLLECTIONS, CollectionsPanel } from './collections';
 import { EventPanel } from './details';
 import { addEvent, usualSpan } from './editor';
-import { busyEntries, eventEntry, taskEntries, TASKS } from './entries';
+import { birthdayEntries, BIRTHDAYS, busyEntries, eventEntry, taskEntries, TASKS } from './entries';
 import { type EventRow, freeBusyAddress, keyOf, type Span } from './events';
 import { Grid } from './grid';
 import { useCollections } from './items';
@@ -121,10 +122,13 @@ export default function CalendarPage() {
   const collections = useCollections('calendar');
   const period = usePeriod(span, [spanOf(step(day, 1)), spanOf(step(day, -1))]);
   const tasks = useTasks(false);
+  const birthdays = useWholeList<'contact_birthdays'>(!hidden.includes(BIRTHDAYS.id) && ofUser('/birthdays'), {
+    isConstant: true,
+  });
   const busy = useWholeList<'event_busy'>(colleagues.length > 0 && freeBusyAddress(colleagues, span, ZONE), {
     every: BUSY_TIMES_MS,
   });
-  const error = period.error ?? collections.error ?? busy.error;
+  const error = period.error ?? collections.error ?? busy.error ?? birthdays.error;
   const isLoaded = Boolean(period.data && collections.data);
 
   const calendars = collections.data ?? [];
@@ -132,6 +136,7 @@ export default function CalendarPage() {
   const events = (period.data ?? []).filter(({ collection }) => shown.has(collection));
   const entries = [
     ...events.map((event) => eventEntry(event, shown.get(event.collection))),
+    ...birthdayEntries(birthdays.data ?? [], span),
     ...taskEntries(tasks.data ?? [], span),
   ];
 

@@ -1,7 +1,7 @@
 // The events of the period on screen and of its neighbours, which are read in advance, and the moves that are shown before they are saved.
 import { useLayoutEffect } from 'preact/hooks';
 import { get, request } from '../shared/api';
-import { ZONE } from '../shared/days';
+import { addMinutes, DAY_MINUTES, now, ZONE } from '../shared/days';
 import { t } from '../shared/language';
 import { follow, refresh, WholeList } from '../shared/live';
 import type { Loading } from '../shared/parts';
@@ -85,7 +85,7 @@ export function usePeriod(span: Span, neighbours: Span[]): Loading<EventRow[]> {
   return { data: period.data?.map(withMove), error: period.error };
 }
 
-/** Returns whether the event has attendees. */
+/** Returns whether the attendees are told, which they are not about the past. */
 async function saveMove(event: EventRow, to: Span): Promise<boolean> {
   const { id, instance } = event;
   const stored = await get<'event_show'>(detailsAddress(id, instance));
@@ -100,7 +100,8 @@ async function saveMove(event: EventRow, to: Span): Promise<boolean> {
     etag: stored.etag,
     zone: stored.zone ? undefined : ZONE,
   });
-  return stored.attendees.length > 0;
+  const yesterday = addMinutes(now(), -DAY_MINUTES);
+  return stored.attendees.length > 0 && (event.end > yesterday || to.end > yesterday);
 }
 
 /** Each move starts from where the last one has put the event. */
@@ -116,12 +117,12 @@ export async function moveEvent(event: EventRow, to: Span, isUndo = false): Prom
   const saving = lastSave.then(() => saveMove(event, to));
   lastSave = Promise.allSettled([saving]);
   try {
-    const hasAttendees = await saving;
+    const areTold = await saving;
     move.savedIn = ++version;
 
     const undo = (): Promise<void> => moveEvent({ ...event, ...to }, clockSpan(event), true);
     if (isUndo) toast({ text: t('The event has its old time again.') });
-    else toast({ text: hasAttendees ? t('Event saved. The attendees get an update.') : t('Event saved.'), undo });
+    else toast({ text: areTold ? t('Event saved. The attendees get an update.') : t('Event saved.'), undo });
   } catch (error) {
     if (moves.get(key) === move) moves.delete(key);
     throw error;

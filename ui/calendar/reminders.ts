@@ -1,6 +1,9 @@
-// Reminds of events while the app is open: with a toast, and with a notification if the user has allowed these.
+// Reminds of events while the app is open: with a toast, and with a notification unless the server pushes one.
+import { getsPushes, isNotifying } from '../app/notifications';
+import { preferences, setPreferences } from '../app/preferences';
 import { isTemporary, limit, session } from '../jmap/client';
 import { withQuery } from '../shared/api';
+import { ZONE } from '../shared/days';
 import { day, hour, isToday, timeText } from '../shared/format';
 import { t } from '../shared/language';
 import { follow } from '../shared/live';
@@ -55,7 +58,7 @@ function remindersOf(event: Instance): Reminder[] {
   });
 }
 
-const mayNotify = (): boolean => 'Notification' in window && Notification.permission === 'granted';
+const mayNotify = (): boolean => 'Notification' in window && Notification.permission === 'granted' && !getsPushes();
 
 /** Those that no tab has shown, which from now on count as shown. */
 function claim(due: Reminder[]): Reminder[] {
@@ -76,19 +79,20 @@ function startName({ utcStart, showWithoutTime }: Instance): string {
   return isToday(utcStart) ? hour(utcStart) : timeText(utcStart);
 }
 
-async function show(events: Instance[]): Promise<void> {
+async function show(due: Reminder[]): Promise<void> {
+  const latest = new Map(due.toSorted((a, b) => a.at - b.at).map(({ event, at }) => [event, at]));
   const titleOf = ({ title }: Instance): string => title || t('No title');
   toast({
-    text: events
+    text: [...latest.keys()]
       .map((event) => t('Reminder: “{title}”, {time}.', { title: titleOf(event), time: startName(event) }))
       .join(' '),
   });
 
   const registration = mayNotify() ? await navigator.serviceWorker?.getRegistration() : undefined;
-  for (const event of events) {
+  for (const [event, at] of latest) {
     await registration?.showNotification(titleOf(event), {
       body: startName(event),
-      tag: event.id,
+      tag: `${event.uid} ${at}`,
       data: withQuery('/calendar', { day: dayOf(event), show: 'day' }),
     });
   }
@@ -104,7 +108,22 @@ async function check(): Promise<void> {
 
   // Browsers have locks only with HTTPS and on loopback.
   const fresh = navigator.locks ? await navigator.locks.request(KEY, () => claim(due)) : claim(due);
-  if (fresh.length) await show([...new Set(fresh.map(({ event }) => event))]);
+  if (fresh.length) await show(fresh);
+}
+
+let hasToldZone = false;
+
+/** The server needs it for all-day events. Once for each page, so that devices in two zones do not take turns. */
+async function tellZone(): Promise<void> {
+  if (hasToldZone || !(isNotifying() || preferences.reminderMail)) return;
+  hasToldZone = true;
+  if (preferences.timeZone !== ZONE) await setPreferences({ timeZone: ZONE }).catch(() => (hasToldZone = false));
+}
+
+/** For the worker: once the session is idle, the server pushes reminders without their titles. */
+async function keepTitles(): Promise<void> {
+  const titles = reminders.map(({ event }) => [event.uid, event.title]);
+  await (await caches.open('notes')).put('/calendar/titles', Response.json(titles));
 }
 
 async function read(): Promise<void> {
@@ -116,6 +135,7 @@ async function read(): Promise<void> {
   };
   try {
     reminders = (await queryEvents(query, { isBackground: true })).flatMap(remindersOf);
+    if (isNotifying()) await keepTitles();
   } catch (error) {
     // Offline, those that are known still come.
     if (!isTemporary(error)) console.warn('the reminders could not be read', error);
@@ -128,5 +148,6 @@ export function watchReminders(): void {
   follow(read, { on: ['collection.'] });
   setInterval(read, READ_MS);
   setInterval(check, CHECK_MS);
+  setInterval(tellZone, CHECK_MS);
   addEventListener('visibilitychange', check);
 }

@@ -1,5 +1,6 @@
 // Beside the calendar: which calendars are shown, and whose busy times are laid over them.
 import { useState } from 'preact/hooks';
+import { isNotifying, setNotifying } from '../app/notifications';
 import type { Address } from '../jmap/types';
 import { isValid } from '../mail/address';
 import { AddressField } from '../mail/compose/addresses';
@@ -7,9 +8,9 @@ import type { Row } from '../shared/api';
 import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
 import { select, setParameters } from '../shared/route';
-import { showError } from '../shared/toast';
+import { attempt } from '../shared/toast';
 import { COLLECTIONS } from './collections';
-import { colleagueColour } from './entries';
+import { BIRTHDAYS, colleagueColour } from './entries';
 import { type Collection, colourOf, nameOf } from './items';
 
 export function Calendars({
@@ -41,8 +42,22 @@ export function Calendars({
         <label key={calendar.id} class="shown" style={{ '--colour': colourOf(calendar) }}>
           <input type="checkbox" checked={!hidden.includes(calendar.id)} onChange={() => toggle(calendar.id)} />
           <bdi class="truncate">{nameOf(calendar)}</bdi>
+          {calendar.problem && (
+            <button
+              class="bare icon"
+              aria-label={t('This subscription has a problem')}
+              title={calendar.problem}
+              onClick={() => select(COLLECTIONS)}
+            >
+              <Icon name="alert" />
+            </button>
+          )}
         </label>
       ))}
+      <label class="shown" style={{ '--colour': BIRTHDAYS.colour }}>
+        <input type="checkbox" checked={!hidden.includes(BIRTHDAYS.id)} onChange={() => toggle(BIRTHDAYS.id)} />
+        {t('Birthdays')}
+      </label>
     </div>
   );
 }
@@ -92,11 +107,10 @@ export function Colleagues({ addresses, times }: { addresses: string[]; times: R
 
 /** A browser asks for the permission only after a click. */
 export function ReminderPermission() {
-  const [permission, setPermission] = useState(() => 'Notification' in window && Notification.permission);
-  if (permission !== 'default') return null;
+  if (isNotifying() || (globalThis.Notification?.permission ?? 'denied') === 'denied') return null;
 
   return (
-    <button class="bare permission" onClick={() => Notification.requestPermission().then(setPermission, showError)}>
+    <button class="bare permission" onClick={() => attempt(() => setNotifying(true))}>
       {t('Show reminders as notifications')}
     </button>
   );

@@ -11,7 +11,7 @@ import { useWholeList, type WholeList } from '../shared/live';
 import { badge, Empty, loaded, type Loading } from '../shared/parts';
 import { ofUser } from '../shared/session';
 import { showError } from '../shared/toast';
-import { canWrite, type Collection, collectionField, differences, LIVE, nameOf, save, titleOf } from './items';
+import { canWrite, type Collection, collectionField, differences, LIVE, nameOf, remove, save, titleOf } from './items';
 
 export type Task = Row<'task_list'>;
 
@@ -110,13 +110,7 @@ function TaskItem({ task, lists }: { task: Task; lists: Collection[] }) {
             fields={FIELDS.map((field) => ({ ...field, value: values[field.name] }))}
             run={(filled) => save('PATCH', at, { ...differences(values, filled), etag }, t('Task saved.'))}
           />
-          <Action
-            kind="bare danger"
-            label={t('Delete')}
-            title={t('Delete “{name}”?', { name: title })}
-            text={t('This cannot be undone.')}
-            run={() => save('DELETE', at, { etag }, t('Task deleted.'))}
-          />
+          <Action kind="bare danger" label={t('Delete')} run={() => remove(task, at, { etag }, t('Task deleted.'))} />
         </div>
       )}
     </li>

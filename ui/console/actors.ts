@@ -44,6 +44,8 @@ const CLASSES: Partial<Record<string, [purpose: string, loss?: string]>> = {
   pop3_session: ['POP3 session', SESSION],
   managesieve_session: ['ManageSieve session', SESSION],
   readiness: ['tests whether the store commits'],
+  reminders: ['sends the reminders of events', 'A push message that is being sent is sent again.'],
+  calendar_feeds: ['refreshes subscribed calendars'],
   reloader: ['reloads the configuration'],
   remote_queue: ['sends to this domain', 'A message that is being sent is sent again, and may arrive twice.'],
   sampler: ['samples gauges'],

@@ -177,6 +177,10 @@ export interface Invitation {
   end: string;
   isAllDay: boolean;
   isRecurring: boolean;
+  repeat: string | null;
+  /** How the message relates to the calendar. */
+  calendar: 'entered' | 'absent' | 'notEntered' | 'otherSender' | 'notApplicable';
+  reason: string | null;
   organizer: Address | null;
   attendees: (Address & { status: string })[];
   status: string;
@@ -220,7 +224,8 @@ export interface Results {
   'Blob/unpack': { files: BodyPart[]; isIncomplete: boolean };
   'Calendar/get': GetResult<{ id: string; name: string; isDefault: boolean }>;
   'CalendarEvent/parse': { parsed: Record<string, Patch[]> | null };
-  'Email/answerInvitation': { invitation: Invitation | null };
+  'Email/answerInvitation': { invitation: Invitation | null; isSent: boolean };
+  'Email/enterInvitation': { invitation: Invitation | null };
   'Email/explainJunk': { reasons: string[] };
   'Email/get': GetResult<Email & Content>;
   'Email/getInvitation': { invitation: Invitation | null };

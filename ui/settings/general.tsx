@@ -1,6 +1,7 @@
 // Language, appearance, and how mail is read and written.
 import { isNotifying, setNotifying } from '../app/notifications';
 import { type Preferences, preferences, setPreferences } from '../app/preferences';
+import { reminderName, USUAL_REMINDERS } from '../calendar/events';
 import { hasProxy, trustSender } from '../mail/reader/images';
 import { addDays, weekday } from '../shared/days';
 import { dateTime } from '../shared/format';
@@ -184,10 +185,36 @@ const Reading = () => (
   </Section>
 );
 
+const Reminders = () => (
+  <Section title={t('Calendar')}>
+    <ul class="items">
+      <Preference
+        name="defaultReminder"
+        label={t('Default reminder')}
+        detail={t('For events that you add or accept here.')}
+        options={[
+          [null, t('None')],
+          ...USUAL_REMINDERS.map((minutes): [number, string] => [minutes, reminderName(minutes)]),
+        ]}
+      />
+      <Preference
+        name="reminderMail"
+        label={t('Reminders by mail')}
+        options={[
+          [null, t('Never')],
+          ['fallback', t('If no notification can be sent')],
+          ['always', t('Always')],
+        ]}
+      />
+    </ul>
+  </Section>
+);
+
 export const General = () => (
   <>
     <Formats />
     <Appearance />
     <Reading />
+    <Reminders />
   </>
 );

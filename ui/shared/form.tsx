@@ -34,7 +34,7 @@ export interface Field {
   /** What is shown after it. */
   below?: (values: Values, set: (changes: Values) => void) => ComponentChildren;
   /** A control of its own in place of the input. */
-  control?: (value: Value, set: (value: Value) => void) => ComponentChildren;
+  control?: (value: Value, set: (value: Value) => void, values: Values) => ComponentChildren;
 }
 
 export type Fields = (Field | false | null | undefined)[];
@@ -49,6 +49,7 @@ export const Check = ({ label, isOn, set }: { label: string; isOn: boolean; set:
 interface InputProps {
   field: Field;
   value: Value;
+  values: Values;
   set: (value: Value) => void;
   isWrong: boolean;
   below: ComponentChildren;
@@ -117,7 +118,7 @@ function Input(props: InputProps) {
         {label}
         {field.isOptional && !options && <span class="muted"> {t('(optional)')}</span>}
       </label>
-      {field.control ? field.control(value, set) : <Control {...props} />}
+      {field.control ? field.control(value, set, props.values) : <Control {...props} />}
       {note}
       {below}
     </div>
@@ -181,6 +182,7 @@ export function Form<V = Texts>({ fields = [], action, isDangerous, submit, chil
           key={field.name}
           field={field}
           value={values[field.name]}
+          values={values}
           isWrong={error instanceof Problem && error.field === field.name}
           below={field.below?.(values, edit)}
           set={(value) => edit({ [field.name]: value, ...field.also?.(value, values) })}

@@ -2,6 +2,7 @@
 // Its address changes with the files, so each version has a worker and a cache of its own.
 import { APP_PAGES } from '../shared/app-pages';
 import { announce, jmap, NOTES, tabs } from './new-mail';
+import { keepWording, remind, type Reminder, type Wording } from './reminders';
 
 declare const self: ServiceWorkerGlobalScope;
 
@@ -37,8 +38,9 @@ async function answerOrCopy(request: Request, copy: string): Promise<Response> {
 }
 
 /** Of the catalogues, only that of the user's language is kept. */
-async function keepLanguage(language: string): Promise<void> {
-  await (await caches.open(ASSETS)).add(`${ASSETS}languages/${language}.json`);
+async function keepLanguage(language: string, wording?: Wording): Promise<void> {
+  if (wording) await keepWording(wording);
+  if (language !== 'en') await (await caches.open(ASSETS)).add(`${ASSETS}languages/${language}.json`);
 }
 
 async function openNotification(notification: Notification): Promise<void> {
@@ -50,7 +52,10 @@ async function openNotification(notification: Notification): Promise<void> {
 }
 
 async function takePush(event: PushEvent): Promise<void> {
-  const { pushSubscriptionId: id, verificationCode } = (event.data?.json() ?? {}) as Record<string, string>;
+  const message = (event.data?.json() ?? {}) as Record<string, string> & Reminder;
+  if (message['@type'] === 'Reminder') return remind(message);
+
+  const { pushSubscriptionId: id, verificationCode } = message;
   if (id) await jmap(() => [['PushSubscription/set', { update: { [id]: { verificationCode } } }]]);
   else if (await announce({ isSilent: false })) return;
 
@@ -74,9 +79,11 @@ self.onfetch = (event) => {
 };
 
 self.onmessage = (event) => {
-  const message = event.data as 'begin' | 'announce' | { language: string };
+  const message = event.data as 'begin' | 'announce' | { language: string; wording?: Wording };
   event.waitUntil(
-    typeof message === 'object' ? keepLanguage(message.language) : announce({ isSilent: message === 'begin' }),
+    typeof message === 'object'
+      ? keepLanguage(message.language, message.wording)
+      : announce({ isSilent: message === 'begin' }),
   );
 };
 

@@ -1,6 +1,8 @@
 // The calendar and the tasks. The browser has a fixed zone, and the days are given.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
 import { activate, PHONE } from '../browser.mjs';
 import { PASSWORD, until } from '../server.mjs';
 import { mailStory, USER } from '../webmail.mjs';
@@ -283,3 +285,97 @@ mailStory('tasks and the calendar work on a phone', async (tab, server) => {
   await tab.see('No calendar here');
   await tab.check();
 }, { ...PHONE, ...BERLIN });
+
+mailStory('an event of another program shows its rule in words, its links and files, and cleaned HTML', async (tab, server) => {
+  const alarm = (trigger) => ['BEGIN:VALARM', 'ACTION:DISPLAY', `TRIGGER:${trigger}`, 'END:VALARM'];
+  const rule = 'RRULE:FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1';
+  await dav(server, 'PUT', 'board.ics', calendar(...event(
+    'board', 'SUMMARY:Board', 'DTSTART;TZID=Europe/Berlin:20980304T140000', 'DURATION:PT1H', rule, 'CONFERENCE:https://meet.example/board',
+    'DESCRIPTION:<b>Agenda</b><ul><li>Budget</li></ul><script>document.write("ran")</script>', 'URL:https://example.org/board',
+    'ATTACH;FILENAME=agenda.pdf:https://example.org/a.pdf', 'ATTACH;FILENAME=bad:javascript:alert(1)',
+    `ATTACH;ENCODING=BASE64;VALUE=BINARY;X-FILENAME=notes.txt:${btoa('Notes')}`, ...alarm('-PT10M'), ...alarm('-P1D'),
+  )));
+  await server.shell('contact', 'add', USER, '--first-name', 'Nora', '--birthday', '2058-03-06');
+  await tab.start(`${MARCH}&show=week`);
+
+  await open(tab, 'Board');
+  for (const text of ['Every month on the first Tuesday', '10 minutes before', '1 day before']) await tab.see(text, tab.panel);
+  assert.deepEqual(await tab.panel.getByRole('link').allTextContents(), ['Join the meeting', 'https://example.org/board', 'agenda.pdf', 'notes.txt']);
+  await until(async () => (await tab.panel.frameLocator('iframe').locator('body').innerText()).replace(/\s/g, '') === 'AgendaBudget');
+  const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.panel.getByText('notes.txt').click()]);
+  assert.equal(await readFile(await download.path(), 'utf8'), 'Notes');
+  await tab.check();
+
+  await tab.click('Edit series…');
+  await tab.dialog.getByLabel('Reminder 3').selectOption('1 hour before');
+  assert.equal(await tab.dialog.getByLabel('Day of the month').inputValue(), 'nth');
+  await tab.check();
+  await tab.submit();
+  await tab.see('Event saved.');
+  const saved = await dav(server, 'GET', 'board.ics');
+  assert(saved.includes(rule) && saved.match(/TRIGGER/g).length === 3, saved);
+
+  await open(tab, 'Nora turns 40');
+  await tab.page.waitForURL(/contacts/);
+}, BERLIN);
+
+mailStory('a series on two weekdays is split, and each deletion is undone, also for its attendee', async (tab, server) => {
+  await server.addAccount(BOB);
+  await tab.start('/settings');
+  await Promise.all([tab.page.waitForResponse((response) => response.request().postData()?.includes('defaultReminder')), tab.page.getByLabel('Default reminder').selectOption('10 minutes before')]);
+  await tab.page.goto(`${MARCH}&show=month`);
+  tab.expectFailed(/status of 404/);
+
+  await tab.click('Add event…');
+  await tab.dialog.getByLabel('Repeat').selectOption('By another rule');
+  for (const day of ['Monday', 'Tuesday', 'Thursday']) await tab.dialog.getByLabel(day).click();
+  await tab.check();
+  await tab.submit({ Title: 'Choir', Attendees: `${BOB},`, 'Number of events': '4' });
+  await open(tab, 'Choir', 2);
+  await tab.see('Every week on Tuesday and Thursday, 4 times', tab.panel);
+  await tab.see('10 minutes before', tab.panel);
+  await tab.act('Edit this and following', { Start: '2098-03-11T18:00' });
+
+  const all = ['09:00 Choir', '09:00 Choir', '18:00 Choir', '18:00 Choir'];
+  const ofBob = async () => (await server.shell('event', 'list', BOB, '--start', '2098-03-01')).filter(({ cancelled }) => !cancelled);
+  async function bothHave(count) {
+    await shows(tab, ...all.slice(0, count));
+    await until(async () => (await ofBob()).length === count);
+  }
+  await stores(server, BOB, '04T09:00-10:00', '06T09:00-10:00', '11T18:00-19:00', '13T18:00-19:00');
+
+  for (const [Which, left] of [['Only this event', 3], ['This and following events', 3], ['The whole series', 2]]) {
+    await bothHave(4);
+    await open(tab, 'Choir', 3);
+    await tab.act('Delete', { Which });
+    await tab.holdToast();
+    await bothHave(left);
+    await tab.click('Undo');
+  }
+  await bothHave(4);
+}, BERLIN);
+
+mailStory('a subscribed calendar cannot be changed, and says when its feed fails', async (tab, server) => {
+  let status = 200;
+  const text = calendar('X-WR-CALNAME:Holidays', ...event('a', 'SUMMARY:Carnival', 'DTSTART;VALUE=DATE:20980304'));
+  const feed = createServer((_, response) => response.writeHead(status).end(text)).unref();
+  await once(feed.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${feed.address().port}/a.ics`;
+  await tab.start(`${MARCH}&id=collections`);
+  tab.expectFailed(/status of 409/);
+
+  await tab.click('Subscribe…');
+  await tab.submit({ Link: url });
+  await tab.see('private', tab.dialog);
+  await tab.check();
+  await tab.click('Cancel');
+
+  await server.shell('collection', 'subscribe', USER, url, '--private');
+  status = 404;
+  await tab.click('Update now');
+  await tab.see('404', tab.page.getByRole('region', { name: 'Holidays' }));
+  await tab.check();
+  await open(tab, 'Carnival');
+  await tab.see('4 March 2098', tab.panel);
+  assert.equal(await tab.panel.getByRole('button', { name: /Edit|Delete/ }).count(), 0);
+}, BERLIN);

@@ -231,6 +231,10 @@ mailStory('a push message shows the new mail while the page is closed', async (m
   });
   await protocol.send('ServiceWorker.deliverPushMessage', { origin: server.origin, registrationId: (await registered).registrationId, data });
   assert.match(await until(() => worker.evaluate(() => globalThis.shown)), /^✉/);
+
+  const reminder = JSON.stringify({ '@type': 'Reminder', uid: 'a', title: 'Fitting', utcStart: '2098-03-09T12:00:00Z', at: '2098-03-09T11:45:00Z' });
+  await protocol.send('ServiceWorker.deliverPushMessage', { origin: server.origin, registrationId: (await registered).registrationId, data: reminder });
+  await until(async () => /^Fitting: .*2098/.test(await worker.evaluate(() => globalThis.shown)));
   // The browser of the tests has no push service.
   mail.errors = mail.errors.filter((error) => !error.includes('does not support the Push API'));
 });

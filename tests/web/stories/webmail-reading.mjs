@@ -174,6 +174,16 @@ mailStory('junk says why, an invitation is accepted, and snoozed mail says until
   await mail.check();
   await until(async () => JSON.stringify(await server.get('/queue')).includes('jonas@post.example'));
 
+  const moved = event.join('\r\n').replace('T07', 'T08').replace('UID', 'SEQUENCE:1\r\nUID');
+  await mail.deliver({ from: 'office@post.example', subject: 'Moved', rest: multipart('alternative', part('text/plain', 'Later.'), part('text/calendar; method=REQUEST', moved)) });
+  await mail.read('Moved');
+  await mail.see('This was not entered in your calendar, because it comes from office@post.example.');
+  await mail.check();
+  await mail.click('Enter in calendar');
+  await until(async () => (await server.shell('event', 'list', USER, '--start', '2098-03-09'))[0].start.includes('T08'));
+  await mail.read('Invitation');
+  await mail.see('Your calendar differs from this message');
+
   const { ids: [emailId] } = await mail.jmap('Email/query', { filter: { subject: 'Invitation' } });
   await mail.jmap('Snooze/set', { create: { one: { emailId, until: `${new Date().getFullYear() + 1}-03-01T07:00:00Z` } } });
   await mail.folder('Snoozed');

@@ -1,5 +1,6 @@
 // The event in a message: an invitation to answer, or a ticket to add to the calendar.
 import { useState } from 'preact/hooks';
+import { ruleName } from '../../calendar/rules';
 import { call, request, set } from '../../jmap/client';
 import type { BodyPart, Invitation as Event, Patch } from '../../jmap/types';
 import { dateFormat } from '../../shared/format';
@@ -7,7 +8,7 @@ import { Icon } from '../../shared/icons';
 import { t } from '../../shared/language';
 import { lazy, useLoaded } from '../../shared/lazy';
 import { withLinks } from '../../shared/links';
-import { facts, Failure } from '../../shared/parts';
+import { facts, Failure, Notice } from '../../shared/parts';
 import { isLoggedIn } from '../../shared/session';
 import { attempt, toast } from '../../shared/toast';
 import { nameOf } from '../address';
@@ -31,7 +32,7 @@ const isCalendar = ({ type, name }: BodyPart): boolean =>
   /^(text\/calendar|application\/ics)$/.test(type) || /\.ics$/i.test(name ?? '');
 
 /** "Tue, 5 Jan 2027, 09:00 – 10:00" in the zone of the browser. The end of whole days is the day after the last. */
-function period({ start, end, isAllDay, isRecurring }: Event): string | null {
+function period({ start, end, isAllDay, isRecurring, repeat }: Event): string | null {
   const first = Date.parse(start);
   const last = Date.parse(end) - (isAllDay ? 1 : 0);
   if (isNaN(first)) return null;
@@ -41,7 +42,7 @@ function period({ start, end, isAllDay, isRecurring }: Event): string | null {
     first,
     last > first ? last : first,
   );
-  return isRecurring ? t('{time}, repeats', { time }) : time;
+  return isRecurring && !repeat ? t('{time}, repeats', { time }) : time;
 }
 
 const attendeesOf = ({ attendees }: Event): string =>
@@ -95,6 +96,43 @@ async function addToCalendar(files: BodyPart[]): Promise<void> {
   });
 }
 
+/** Says when the calendar does not have what the message says. */
+function Standing({
+  event: { calendar, method, reason },
+  sender,
+  enter,
+}: {
+  event: Event;
+  sender: string;
+  enter: () => Promise<void>;
+}) {
+  if (calendar === 'entered') return null;
+  if (calendar === 'absent')
+    return (
+      <p class="muted">
+        {method === 'request'
+          ? t('It will be in your calendar when you answer.')
+          : t('This event is not in your calendar.')}
+      </p>
+    );
+  if (calendar === 'notApplicable')
+    return <Notice>{t('Your calendar differs from this message: {reason}.', { reason: reason ?? '' })}</Notice>;
+
+  return (
+    <>
+      <Notice level="warning">
+        {calendar === 'otherSender'
+          ? t(
+              'This was not entered in your calendar, because it comes from {sender}. Enter it only if this sender may change the event.',
+              { sender },
+            )
+          : t('This was not entered in your calendar. Enter it only if you trust the message.')}
+      </Notice>
+      <button onClick={() => attempt(enter)}>{t('Enter in calendar')}</button>
+    </>
+  );
+}
+
 export function Invitation({ email, content }: Opened) {
   const first = useLoaded(
     () => account === own && content.attachments.some(isCalendar) && call('Email/getInvitation', { id: email.id }),
@@ -111,8 +149,18 @@ export function Invitation({ email, content }: Opened) {
     );
 
   async function answer(status: string): Promise<void> {
-    setAnswered((await call('Email/answerInvitation', { id: email.id, status })).invitation);
-    toast({ text: t('Your answer was sent to {name}.', { name: nameOf(event?.organizer) }) });
+    const { invitation, isSent } = await call('Email/answerInvitation', { id: email.id, status });
+    setAnswered(invitation);
+    toast({
+      text: isSent
+        ? t('Your answer was sent to {name}.', { name: nameOf(event?.organizer) })
+        : t('Your answer is in your calendar, but no mail was sent to the organizer.'),
+    });
+  }
+
+  async function enter(): Promise<void> {
+    setAnswered((await call('Email/enterInvitation', { id: email.id })).invitation);
+    toast({ text: t('Entered in your calendar.') });
   }
 
   const isRequest = event.method === 'request' && !isJunk(email);
@@ -126,10 +174,14 @@ export function Invitation({ email, content }: Opened) {
       </h2>
       {facts({
         [t('When')]: period(event),
+        [t('Repeats')]: event.repeat && ruleName(event.repeat),
         [t('Location')]: event.location && withLinks(event.location),
         [t('Organizer')]: event.organizer && nameOf(event.organizer),
         [t('Attendees')]: attendeesOf(event),
       })}
+      {event.method in KINDS && !isJunk(email) && (
+        <Standing event={event} sender={email.from?.[0]?.email ?? ''} enter={enter} />
+      )}
       {isRequest && isLoggedIn() && period(event) && (
         <DayAgenda start={event.start} end={event.end} title={event.title ?? ''} />
       )}
