@@ -33,7 +33,8 @@ people           run      servers  the chores of an organisation, SCIM, OpenLDAP
 guards           run      servers  forged authors, the end of access, each credential on each protocol, and budgets
 mail             run      servers  SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
 operations       run      servers  restarts, mailing lists, forwarding, personal data and encryption
-groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients
+groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients; invitations, reminders and feeds
+meetings         run      servers  series of meetings between Thunderbird, python-caldav, the app, ActiveSync and other servers
 filters          run      servers  sender authentication, scanners, Sieve, ACME and events with other programs
 bucket           run      servers  object storage in SeaweedFS
 firefox          run      servers  a day with the app in Firefox
@@ -49,6 +50,7 @@ cluster-all      release  -        each fault once in the cluster, and power cut
 database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
 adoption-all     release  -        angarium adopt from mdbox, and with kills
 clients-all      release  -        IMAP clients also against Dovecot; attacks and irregular mail with a new seed
+meetings-all     release  -        300 random steps of those meetings, with a new seed
 console-all      release  -        all stories of the app and the console in Chromium
 api              release  -        the REST API against its description, with generated requests
 postgres-e2e     release  -        the end-to-end tests with their stores in PostgreSQL
@@ -151,7 +153,7 @@ step_downloads() {
     need_npm firefox
     need_npm oidc
     need_page_tools
-    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr postgresql
+    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr thunderbird:thunderbird postgresql
     need_pyspf
     need_exim
     need_corpus
@@ -288,7 +290,18 @@ step_clients_all() {
 
 step_groupware() {
     need_clients groupware
-    interop interop/{dav_clients.py,scheduling.py,activesync.py}
+    interop interop/{dav_clients.py,scheduling.py,activesync.py,invitations.py,reminders.py,feeds.py}
+}
+
+step_meetings() {
+    need_debian thunderbird:thunderbird
+    need_clients groupware
+    tests/interop/meetings.py "$ANGARIUM" "$@"
+}
+
+step_meetings_all() {
+    use_new_seed
+    step_meetings 300
 }
 
 step_jmap() {

@@ -38,6 +38,20 @@ def litmus(server):
     assert all("fragment" in warning for warning in re.findall("WARNING: (.*)", output)) and "SKIPPED" not in output, output
 
 
+def rclone(server):
+    """Files keep their dates, so it uploads what has changed, even at the same size, and nothing else."""
+    user, file = "rclone@example.org", home / "synchronised/a.txt"
+    remote = [f"--webdav-url={url}dav/files/{user}/", "--webdav-vendor=owncloud", f"--webdav-user={user}", "--config="]
+    remote.append("--webdav-pass=" + run("rclone", "obscure", PASSWORD).strip())
+    file.parent.mkdir()
+    for text, date in ("one", 1_500_000_000), ("two", 1_400_000_000):
+        file.write_text(text)
+        os.utime(file, (date, date))
+        assert ["Copied" in run("rclone", "sync", "-v", file.parent, ":webdav:", *remote) for _ in range(2)] == [True, False]
+        run("rclone", "copy", ":webdav:", home / text, *remote)
+        assert ((home / text / "a.txt").read_text(), (home / text / "a.txt").stat().st_mtime) == (text, date)
+
+
 def vdirsyncer(server):
     """With khal, todoman and khard, which edit its directories."""
     dav = Dav(server, "vdirsyncer@example.org")
@@ -168,10 +182,10 @@ def push(server):
     assert (sent_key, json.loads(decode(signed.split(".")[1]))["aud"]) == (vapid, origin)
 
 
-checks = [check for check in (litmus, vdirsyncer, python_caldav, tsdav, evolution, push) if check.__name__ in sys.argv[2:] or not sys.argv[2:]]
+checks = [check for check in (litmus, rclone, vdirsyncer, python_caldav, tsdav, evolution, push) if check.__name__ in sys.argv[2:] or not sys.argv[2:]]
 with tempfile.TemporaryDirectory() as directory:
     home = pathlib.Path(directory)
-    server = Server(sys.argv[1], directory, [f"{name}@example.org" for name in ("litmus", "vdirsyncer", "caldav", "tsdav", "evolution", "push")], "webhooks.allowed_networks=127.0.0.1")
+    server = Server(sys.argv[1], directory, [f"{name}@example.org" for name in ("litmus", "rclone", "vdirsyncer", "caldav", "tsdav", "evolution", "push")], "webhooks.allowed_networks=127.0.0.1")
     url = f"http://127.0.0.1:{server.ports['web']}/"
     try:
         sys.exit(run_checks(checks, server))

@@ -1,0 +1,138 @@
+#!/usr/bin/env python3
+"""Reminders by Web Push and by mail, with no client running: tests/interop/reminders.py PROGRAM [CHECK...]"""
+
+import base64
+import http.server
+import json
+import os
+import sys
+import threading
+import time
+
+import http_ece
+from calendar_site import ALICE, run_each_on_a_new_site
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from jmap import Jmap
+from routes import certificate
+from scheduling import FAY, event
+from server import PASSWORD, until
+
+
+class PushRequest(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        browser, status = self.server, self.server.status
+        body = self.rfile.read(int(self.headers["content-length"]))
+        message = json.loads(http_ece.decrypt(body, private_key=browser.key, auth_secret=browser.secret))
+        (browser.messages if status == 201 else browser.refused).append(message)
+        self.send_response_only(status)
+        self.end_headers()
+
+
+class Browser(http.server.ThreadingHTTPServer):
+    """A push service with the subscription of one session."""
+
+    def __init__(self, site):
+        super().__init__(("127.0.0.1", 0), PushRequest)
+        certificate(site, "ca", "DNS:ca.example")
+        self.socket = certificate(site, "push", "IP:127.0.0.1", "ca").wrap_socket(self.socket, server_side=True)
+        self.key, self.secret = ec.generate_private_key(ec.SECP256R1()), os.urandom(16)
+        self.status, self.messages, self.refused = 201, [], []
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+        site.configure('webhooks.allowed_networks = ["127.0.0.1"]', f'webhooks.ca_file = "{site.directory}/ca.pem"')
+
+        cookie = site.http("POST", "/api/v1/session", {"address": ALICE, "password": PASSWORD})[2]["Set-Cookie"]
+        client = Jmap(site.ports["web"], headers={"Cookie": cookie.partition(";")[0], "Sec-Fetch-Site": "same-origin"})
+        public = self.key.public_key().public_bytes(serialization.Encoding.X962, serialization.PublicFormat.UncompressedPoint)
+        keys = {name: base64.urlsafe_b64encode(value).decode() for name, value in (("p256dh", public), ("auth", self.secret))}
+        new = {"deviceClientId": "a", "url": f"https://127.0.0.1:{self.server_port}/", "keys": keys, "types": ["Reminder"]}
+        client.call("PushSubscription/set", create={"a": new})
+        check = until("the verification", lambda: self.messages).pop()
+        client.call("PushSubscription/set", update={check["pushSubscriptionId"]: {"verificationCode": check["verificationCode"]}})
+
+    def has_shown(self, *titles):
+        until(titles, lambda: len(self.messages) >= len(titles))
+        assert [message["title"] for message in self.messages] == list(titles), self.messages
+
+
+def add(site, title, due_in=0):
+    """Its reminder is due in so many seconds, half an hour before its start."""
+    start = time.strftime("%FT%TZ", time.gmtime(time.time() + 1800 + due_in))
+    site.run(f"event add {ALICE} {title} {start} --reminders 30")
+
+
+def choose(site, **preferences):
+    site.jmap().call("Preferences/set", update={"singleton": preferences})
+
+
+def each_comes_at_its_time_and_once(site):
+    browser = Browser(site)
+    choose(site, reminderMail="always")
+    add(site, "later", 1000)
+    due = int(time.time()) + 5
+    add(site, "soon", 5)
+    browser.has_shown("soon")
+    assert time.time() >= due
+    site.gets("alice", "Reminder: soon")
+
+    site.restart("+20m")
+    site.gets("alice", "Reminder: later")
+    site.run("actor kill /reminders")
+    add(site, "last")
+    site.gets("alice", "Reminder: last")
+    browser.has_shown("soon", "later", "last")
+    assert len(site.subjects("alice")) == 3
+
+
+def a_failed_push_is_repeated_or_mailed(site):
+    browser = Browser(site)
+    browser.status = 503
+    add(site, "repeated")
+    until("the attempt", lambda: browser.refused)
+    browser.status = 201
+    browser.has_shown("repeated")
+
+    choose(site, reminderMail="fallback")
+    browser.status = 410
+    add(site, "mailed")
+    site.gets("alice", "mailed")
+    assert site.subjects("alice") == ["Reminder: mailed"]
+
+
+def an_idle_session_gets_no_titles_and_an_ended_one_nothing(site):
+    browser = Browser(site)
+    choose(site, reminderMail="fallback")
+    add(site, "morning", 14 * 3600)
+    site.restart("+14h")
+    browser.has_shown(None)
+
+    site.run(f"account password {ALICE}", "another long secret")
+    add(site, "afterwards", 14 * 3600)
+    site.gets("alice", "afterwards")
+    browser.has_shown(None)
+
+
+def an_alarm_that_asks_for_mail_goes_only_to_the_owner(site):
+    start = time.strftime("%Y%m%dT%H%M%S", time.gmtime(time.time() + 6 * 3600))
+    alarm = f"BEGIN:VALARM ACTION:EMAIL TRIGGER:-P1D ATTENDEE:mailto:{FAY} END:VALARM"
+    for uid, answer, more in [
+        ("declined", "DECLINED", alarm),
+        ("cancelled", "ACCEPTED", f"STATUS:CANCELLED {alarm}"),
+        ("dismissed", "ACCEPTED", f"X-MOZ-LASTACK:{start}Z {alarm}"),
+        ("shown", "ACCEPTED", alarm.replace("EMAIL", "DISPLAY")),
+        ("wanted", "ACCEPTED", f"{alarm} {alarm.replace('P1D', 'P2D')}"),
+    ]:
+        site.create(ALICE, event(uid, FAY, (ALICE, answer), start=start, more=more), Schedule_Reply="F")
+    site.gets("alice", "wanted")
+    assert site.left() == [] and site.subjects("alice") == ["Reminder: Café wanted"]
+
+
+CHECKS = [
+    each_comes_at_its_time_and_once,
+    a_failed_push_is_repeated_or_mailed,
+    an_idle_session_gets_no_titles_and_an_ended_one_nothing,
+    an_alarm_that_asks_for_mail_goes_only_to_the_owner,
+]
+
+if __name__ == "__main__":
+    sys.exit(run_each_on_a_new_site(CHECKS))
