@@ -11,7 +11,7 @@ use crate::{
     engine::StoreError,
     key::{
         Key,
-        collection::{self as keys, COLLECTIONS, ITEM_CHANGES, ITEM_NAMES, ITEMS, REMOVED_ITEMS},
+        collection::{self as keys, ITEM_CHANGES, ITEM_NAMES, ITEMS, REMOVED_ITEMS},
         mailbox::MailboxKey,
     },
     record::{
@@ -24,15 +24,6 @@ use crate::{
 /// The collections of an account.
 pub fn list(view: &View, tenant: TenantId, account: AccountId) -> Result<CollectionList, ReadError> {
     Ok(record(view, &keys::list(tenant, account))?.unwrap_or_default())
-}
-
-/// All collections of a tenant.
-pub fn all(
-    view: &View,
-    tenant: TenantId,
-) -> impl Iterator<Item = Result<(MailboxKey, CollectionRow), StoreError>> {
-    let rows = COLLECTIONS.records(view, COLLECTIONS.of_tenant(tenant));
-    rows.map(move |row| row.map(|(id, row)| (MailboxKey::new(tenant, row.owner, id), row)))
 }
 
 /// A collection with its counters.
