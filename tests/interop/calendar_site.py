@@ -4,7 +4,6 @@ import contextlib
 import email.policy
 import os
 import pathlib
-
 import sys
 import tempfile
 from unittest import mock
@@ -12,7 +11,7 @@ from unittest import mock
 from jmap import Jmap
 from nameserver import TXT, strings
 from outside import Sending
-from scheduling import HONEST, Scheduling, unfolded
+from scheduling import HONEST, Scheduling
 from server import run_checks, until
 
 ALICE, BOB, CYD = (f"{name}@example.org" for name in ("alice", "bob", "cyd"))

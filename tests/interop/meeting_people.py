@@ -263,7 +263,7 @@ class Outsider(Person):
             key = event["recurrence-id"].dt.timestamp() if "recurrence-id" in event else None
             assert key not in known or event.get("sequence", 0) >= known[key].get("sequence", 0), event
             if message["method"] == "REPLY":
-                [own] = [line for line in known[key].attendees if str(line) == str(event["attendee"])]
+                [own] = [line for line in known[key].attendees if line.lower() == event["attendee"].lower()]
                 own.params["partstat"] = event["attendee"].params["partstat"]
                 continue
             if key is None:

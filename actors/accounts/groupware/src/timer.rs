@@ -17,7 +17,10 @@ use store::{
     apply::Change,
     feed::{Changes, Feed},
     key::mailbox::MailboxKey,
-    read::{collection as stored, directory::tenants},
+    read::{
+        collection as stored,
+        directory::{accounts, tenants},
+    },
     record::collection::CollectionRow,
     view::View,
 };
@@ -187,10 +190,14 @@ async fn changed_collections(changes: &mut Changes) -> Changed {
 fn all<J: CollectionJob>(view: &View) -> Result<Vec<MailboxKey>, Problem> {
     let mut keys = Vec::new();
     for (tenant, _) in tenants(view)? {
-        for row in stored::all(view, tenant) {
-            let (key, row) = row?;
-            if J::concerns(&row) {
-                keys.push(key);
+        let mut owners = Vec::new();
+        accounts(view, tenant, |account| owners.push(account.id))?;
+        for owner in owners {
+            for id in stored::list(view, tenant, owner)?.own {
+                let key = MailboxKey::new(tenant, owner, id);
+                if stored::collection(view, key)?.is_some_and(|(row, _)| J::concerns(&row)) {
+                    keys.push(key);
+                }
             }
         }
     }
