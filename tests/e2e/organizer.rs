@@ -176,7 +176,7 @@ async fn another_server_is_imported_once_and_without_invitations() -> Result<()>
     let (old, node) = (Node::new(&[]).await?, Node::new(&[]).await?);
     for line in [
         "collection add alice@example.org calendar Club --colour #3b78d8",
-        "event add alice@example.org Regatta 2027-03-08 --collection Club --attendees somebody@remote.example",
+        "event add alice@example.org Regatta 2087-03-08 --collection Club --attendees somebody@remote.example",
         "task add alice@example.org Paint",
         "contact add alice@example.org --last-name Keller",
     ] {

@@ -13,7 +13,7 @@ use crate::has;
 
 const ALICE: &str = "alice@example.org";
 const BOB: &str = "bob@example.org";
-const INVITE: &str = "event add alice@example.org Regatta 2037-03-08 --attendees bob@example.org";
+const INVITE: &str = "event add alice@example.org Regatta 2087-03-08 --attendees bob@example.org";
 
 /// A server with an rspamd that gives the same answer until it is told another.
 struct Site {
@@ -64,7 +64,7 @@ impl Site {
     async fn events(&self, address: &str) -> Result<Vec<String>> {
         let list = self
             .node
-            .run(&format!("event list {address} --start 2037-03-07"))
+            .run(&format!("event list {address} --start 2087-03-07"))
             .await?;
         let events = list.as_array().unwrap().iter();
         Ok(events.map(|it| it["id"].as_str().unwrap().to_owned()).collect())
@@ -113,7 +113,7 @@ async fn a_refused_invitation_changes_nothing() -> Result<()> {
 
     // Of several chunks.
     let event = format!(
-        "BEGIN:VCALENDAR VERSION:2.0 PRODID:test BEGIN:VEVENT UID:a DTSTAMP:20270101T000000Z DTSTART:20370308T090000Z \
+        "BEGIN:VCALENDAR VERSION:2.0 PRODID:test BEGIN:VEVENT UID:a DTSTAMP:20270101T000000Z DTSTART:20870308T090000Z \
          DESCRIPTION:{} ORGANIZER:mailto:{ALICE} ATTENDEE:mailto:{BOB} END:VEVENT END:VCALENDAR ",
         "a".repeat(200_000)
     );

@@ -18,7 +18,7 @@ ALICE, BOB, CYD = (f"{name}@example.org" for name in ("alice", "bob", "cyd"))
 
 
 class CalendarSite(Sending, Scheduling):
-    """Mail that `receive` sends passes SPF for every domain below .test, and for gmail.com."""
+    """Mail that `receive` sends passes SPF for every domain below .test, and for gmail.com and apple.com."""
 
     def __init__(self, program, directory):
         super().__init__(program, directory)
@@ -27,7 +27,7 @@ class CalendarSite(Sending, Scheduling):
         self.configure()
 
     def lookup(self, name, kind):
-        if kind == TXT and name.endswith((".test", "gmail.com")) and not name.startswith("_"):
+        if kind == TXT and name.endswith((".test", "gmail.com", "apple.com")) and not name.startswith("_"):
             return [strings(f"v=spf1 ip4:{HONEST} -all")]
         return super().lookup(name, kind)
 

@@ -62,6 +62,7 @@ def a_feed_of_radicale_stays_fresh_for_all_clients(site):
         requests.put(f"{url}{uid}.ics", event(uid, ALICE, FAY).encode()).raise_for_status()
 
     assert site.run(f"collection subscribe {ALICE} {url} --private --name Club")["events"] == 2
+    assert "subscribed calendar" in str(site.run(f"account exposure {ALICE}"))
     calendar = over_caldav(site)
     assert [site.dav(ALICE, "DELETE", it.url.path).status for it in calendar.events()] == [403, 403]
     assert [it["myRights"]["mayWriteAll"] for it in site.jmap().call("Calendar/get")["list"] if it["name"] == "Club"] == [False]
@@ -83,8 +84,8 @@ def a_failure_changes_nothing_and_says_why(site):
     before = sorted(it.data for it in over_caldav(site).events())
 
     empty = "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nEND:VCALENDAR\r\n"
-    many = empty.replace("END", "".join(f"BEGIN:VEVENT\nUID:{it}\nDTSTART:20900101\nEND:VEVENT\n" for it in range(20_001)) + "END")
-    for feed.answer, cause in [
+    many = empty.replace("END:", "".join(f"BEGIN:VEVENT\nUID:{it}\nDTSTART:20900101\nEND:VEVENT\n" for it in range(20_001)) + "END:")
+    for answer, cause in [
         ((503, good), "503"),
         ((200, "<html>Please log in</html>"), "web page"),
         ((200, good[:-60]), "cut off"),
@@ -92,8 +93,10 @@ def a_failure_changes_nothing_and_says_why(site):
         ((200, many), "20000 events"),
         ((302, feed.url), "too often"),
         ((302, inside.url), "private"),
+        ((302, serve(good).url), "private"),
         ((200, empty), "no events"),
     ]:
+        feed.answer = answer
         assert cause in (said := site.fails(f"collection refresh {ALICE} Club")) and cause in club(site)["problem"], said
         assert titles(site) == ["Café one", "Café two"] and inside.requests == 0
 
@@ -105,6 +108,7 @@ def a_failure_changes_nothing_and_says_why(site):
     feed.answer = 200, empty
     site.fails(f"collection refresh {ALICE} Club")
     assert site.run(f"collection refresh {ALICE} Club")["events"] == 0
+    assert site.run(f"collection subscribe {ALICE} {inside.url} --private --name Club")["name"] == "Club 2"
 
 
 def only_an_operator_reaches_a_private_address_and_only_the_owner_sees_it(site):
@@ -117,7 +121,7 @@ def only_an_operator_reaches_a_private_address_and_only_the_owner_sees_it(site):
 
     site.run(f"collection subscribe {ALICE} {feed.url} --private --name Club")
     site.run(f"collection share {ALICE} Club {BOB} write")
-    assert club(site)["feed"] == feed.url and "token.ics" not in str([club(site, BOB), site.run("audit")])
+    assert club(site)["feed"] == feed.url and "token.ics" not in str([club(site, BOB), site.run("audit list")])
     assert "read-only" in site.fails(f"event add {BOB} Mine 2090-01-01 --collection Club")
 
 

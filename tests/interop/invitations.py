@@ -51,7 +51,49 @@ def only_an_undisputed_sender_is_followed(site):
         assert ("update was entered" in site.receive(senders[0], ALICE, request(uid, 1, ALICE, EVE))) == is_followed, uid
 
 
+def an_unproven_invitation_disputes_a_stranger(site):
+    versions = [request("a", sequence).replace(FAY, "fay@no-spf.example") for sequence in range(2)]
+    assert "not proven" in site.receive("fay@no-spf.example", ALICE, versions[0])
+    site.receive(RELAY, ALICE, versions[0])
+    site.create(ALICE, versions[0])
+    assert "not the organizer" in site.receive(RELAY, ALICE, versions[1])
+
+
+def a_forwarder_gains_no_say(site):
+    site.receive(RELAY, ALICE, request("a", 0))
+    in_app(site, "answer", status="accepted")
+    assert "update was entered" in site.receive(FAY, ALICE, request("a", 1, ALICE, RELAY))
+    assert "not the organizer" in site.receive(RELAY, ALICE, request("a", 2))
+
+    site.receive(RELAY, ALICE, request("local", 0).replace(FAY, BOB))
+    in_app(site, "answer", status="accepted")
+    assert "not the organizer" in site.receive(RELAY, ALICE, request("local", 1).replace(FAY, BOB))
+
+
+def a_reply_reaches_only_the_organizer_and_can_be_changed(site):
+    path = site.create(ALICE, event("a", ALICE, FAY))
+    for year in "2099", "2098":
+        reply = event("a", ALICE, (FAY, "DECLINED"), method="REPLY").replace("DTSTAMP:2025", f"DTSTAMP:{year}")
+        assert "answer was entered" in site.receive(FAY, ALICE, reply)
+
+    site.dav(ALICE, "DELETE", path)
+    site.run(f"collection share {CYD} Calendar {ALICE} write")
+    site.create(CYD, event("a", ALICE, FAY))
+    assert "not in the calendar" in site.receive(FAY, ALICE, reply)
+
+
+def a_group_reveals_no_outside_address_and_multiplies_no_text(site):
+    site.run(f"group add board@example.org {BOB} {FAY}")
+    site.create(ALICE, event("a", ALICE, "board@example.org"))
+    assert FAY not in site.copy(ALICE, "a")[1] + site.sees(BOB, "a")[1] and site.left() == [(ALICE, "Invitation")]
+
+    site.run(f"group add staff@example.org {BOB} {CYD}")
+    site.create(ALICE, event("long", ALICE, ("staff@example.org", "NEEDS-ACTION;ROLE=" + "X" * 9000)))
+    assert len(site.copy(ALICE, "long")[1]) < 9000
+
+
 def an_invitation_through_a_list_is_followed(site):
+    site.configure("inbound.signals = false")
     site.receive(FAY, ALICE, request("a", 0, "all@lists.test"))
     in_app(site, "answer", status="accepted")
     assert "update was entered" in site.receive(FAY, ALICE, request("a", 1, "all@lists.test"))
@@ -67,8 +109,11 @@ def assistants_and_aliases_answer(site):
         (FAY, "fay@home.test", FAY, False, True),
         (FAY, "fay@home.test", "fay@home.test", False, True),
         ("gus+work@far.test", "gus@far.test", "gus@far.test", False, True),
+        ("ida@me.com", "noreply@email.apple.com", "ida@me.com", False, True),
+        (FAY, "noreply@email.apple.com", FAY, False, False),
         (FAY, "office@far.test", FAY, False, False),
         (FAY, EVE, FAY, True, False),
+        (FAY, EVE.replace("@", "+x@"), FAY, True, False),
         (FAY, "office@other.test", FAY, True, False),
         ("one@gmail.com", "other@gmail.com", "one@gmail.com", True, False),
         (FAY, "friend@far.test", "friend@far.test", False, False),
@@ -119,6 +164,11 @@ def whoever_writes_in_a_group_calendar_schedules_in_their_own_name(site):
         site.dav(ALICE, "DELETE", of_alice)
         assert site.left() == [(ALICE, "Cancelled")] and site.sees(CYD, uid, "CANCELLED")
 
+    site.put(BOB, of_bob.replace(uid, "member"), event("member", BOB, ALICE))
+    site.sees(ALICE, "member")
+    for row, answer in zip(site.run(f"event list {ALICE} --start 2090-01-01"), ["accepted", "tentative"], strict=True):
+        assert site.run(f"event answer {ALICE} {row['id']} {answer}")["reply_sent"]
+
     site.put(ALICE, of_alice, event("posing", BOB, FAY, more="CLASS:PRIVATE"))
     assert site.left() == []
     assert "Café" in site.dav(ALICE, "GET", of_alice).text and "Café" not in site.dav(BOB, "GET", of_bob).text
@@ -150,6 +200,10 @@ def an_answer_about_the_past_is_not_reported_as_sent(site):
 CHECKS = [
     a_stranger_changes_nothing_until_the_user_enters_it,
     only_an_undisputed_sender_is_followed,
+    an_unproven_invitation_disputes_a_stranger,
+    a_forwarder_gains_no_say,
+    a_reply_reaches_only_the_organizer_and_can_be_changed,
+    a_group_reveals_no_outside_address_and_multiplies_no_text,
     an_invitation_through_a_list_is_followed,
     assistants_and_aliases_answer,
     an_early_answer_overwrites_nothing,

@@ -201,7 +201,7 @@ class WithActiveSync(User):
             self.sync()
 
     def id(self, series):
-        return next(f"<ServerId>{id}</ServerId>" for id, event in self.events.items() if event and event.findtext("Subject") == series.title)
+        return next(f"<ServerId>{id}</ServerId>" for id, it in self.events.items() if it and it.findtext("Subject") == series.title)
 
     def instances(self):
         self.sync()
@@ -228,7 +228,8 @@ class WithActiveSync(User):
     def answer(self, series, answer):
         mail = f"<CollectionId>{self.inbox}</CollectionId><RequestId>{self.inbox}:{self.invitations[series.title][2]}</RequestId>"
         choice = f"<UserResponse>{1 + ['ACCEPTED', 'TENTATIVE', 'DECLINED'].index(answer)}</UserResponse>"
-        result = self.phone.command("MeetingResponse", f"<MeetingResponse><Request>{choice}{mail}<SendResponse/></Request></MeetingResponse>")
+        request = f"<Request>{choice}{mail}<SendResponse/></Request>"
+        result = self.phone.command("MeetingResponse", f"<MeetingResponse>{request}</MeetingResponse>")
         assert result.findtext("Result/Status") == "1", show(result)
 
     def move(self, series, number):

@@ -119,6 +119,8 @@ def an_alarm_that_asks_for_mail_goes_only_to_the_owner(site):
         ("declined", "DECLINED", alarm),
         ("cancelled", "ACCEPTED", f"STATUS:CANCELLED {alarm}"),
         ("dismissed", "ACCEPTED", f"X-MOZ-LASTACK:{start}Z {alarm}"),
+        ("dense", "ACCEPTED", f"RRULE:FREQ=SECONDLY;COUNT=5000 {alarm}"),
+        ("stale", "ACCEPTED", alarm.replace("P1D", "P9D")),
         ("shown", "ACCEPTED", alarm.replace("EMAIL", "DISPLAY")),
         ("wanted", "ACCEPTED", f"{alarm} {alarm.replace('P1D', 'P2D')}"),
     ]:

@@ -218,7 +218,7 @@ def mail_from_sendmail_is_changed_before_the_server_signs_it(server):
 def an_invitation_is_changed_before_the_server_signs_it(server):
     new = server.data.parent / "far/new"
     before, records = set(new.iterdir()), dkim_records(server)
-    command(server, f"event add {ALICE} Regatta 2037-03-08 --attendees bob@far.test")
+    command(server, f"event add {ALICE} Regatta 2087-03-08 --attendees bob@far.test")
     text = until("the delivery", lambda: set(new.iterdir()) - before).pop().read_bytes()
     assert b"X-Added: yes" in text and b"s=milter" in text, text
     assert dkim.verify(text, dnsfunc=lambda name, **_: records.get(name)), text

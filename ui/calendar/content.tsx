@@ -20,7 +20,12 @@ export const JoinButton = ({ url }: { url: string }) => (
 );
 
 export function Description({ event: { description, description_html: html, etag } }: { event: EventDetails }) {
-  if (html) return <HtmlFrame key={etag} title={t('Description')} html={html} />;
+  if (html)
+    return (
+      <div class="event-html">
+        <HtmlFrame key={etag} title={t('Description')} html={html} />
+      </div>
+    );
   return (
     description && (
       <p class="lines" dir="auto">

@@ -301,7 +301,7 @@ mailStory('an event of another program shows its rule in words, its links and fi
   await open(tab, 'Board');
   for (const text of ['Every month on the first Tuesday', '10 minutes before', '1 day before']) await tab.see(text, tab.panel);
   assert.deepEqual(await tab.panel.getByRole('link').allTextContents(), ['Join the meeting', 'https://example.org/board', 'agenda.pdf', 'notes.txt']);
-  await until(async () => (await tab.panel.frameLocator('iframe').locator('body').innerText()).replace(/\s/g, '') === 'AgendaBudget');
+  await until(async () => (await tab.panel.frameLocator('iframe').locator('body').last().innerText()).replace(/\s/g, '') === 'AgendaBudget');
   const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.panel.getByText('notes.txt').click()]);
   assert.equal(await readFile(await download.path(), 'utf8'), 'Notes');
   await tab.check();

@@ -116,7 +116,11 @@ function Standing({
       </p>
     );
   if (calendar === 'notApplicable')
-    return <Notice>{t('Your calendar differs from this message: {reason}.', { reason: reason ?? '' })}</Notice>;
+    return (
+      <Notice>
+        <span title={reason ?? ''}>{t('Your calendar differs from this message, which may be out of date.')}</span>
+      </Notice>
+    );
 
   return (
     <>
@@ -163,7 +167,7 @@ export function Invitation({ email, content }: Opened) {
     toast({ text: t('Entered in your calendar.') });
   }
 
-  const isRequest = event.method === 'request' && !isJunk(email);
+  const canAnswer = event.method === 'request' && !isJunk(email) && event.calendar !== 'otherSender';
   return (
     <div class="invitation" role="group" aria-label={t('Event')}>
       <h2>
@@ -182,10 +186,10 @@ export function Invitation({ email, content }: Opened) {
       {event.method in KINDS && !isJunk(email) && (
         <Standing event={event} sender={email.from?.[0]?.email ?? ''} enter={enter} />
       )}
-      {isRequest && isLoggedIn() && period(event) && (
+      {canAnswer && isLoggedIn() && period(event) && (
         <DayAgenda start={event.start} end={event.end} title={event.title ?? ''} />
       )}
-      {isRequest && (
+      {canAnswer && (
         <div class="choice" role="group" aria-label={t('Your answer')}>
           {Object.entries(ANSWERS).map(([status, label]) => (
             <button

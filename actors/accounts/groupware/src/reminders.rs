@@ -1,7 +1,9 @@
 //! Finds the reminders of a calendar that are due, and when the next one is.
 
+use std::cmp::Reverse;
+
 use calendar::{
-    Budget, Component, Instance, TimeRange, When, Zones,
+    Alarm, Budget, Component, Instance, TimeRange, When, Zones,
     itip::{MailText, Participation},
     jiff::tz::TimeZone,
 };
@@ -12,14 +14,18 @@ use store::{key::outbox::PREFERENCES, read::outbound::saved};
 use crate::{Collection, Reader, Result, TOP, User, invitations::floating_zone, scheduling::Scheduling};
 
 const DAY: i64 = 86_400;
-/// Events are looked at so long before their start. A reminder that is further ahead comes then.
-const MAX_LEAD: i64 = 32 * DAY;
-/// A reminder that was missed is still due until so long after the start, in seconds.
+/// A reminder that is further ahead of its event comes then.
+const MAX_LEAD: i64 = 31 * DAY;
+/// A reminder that was missed is still due until so long after the start, in seconds, but at most for a day.
 const GRACE: i64 = 300;
 /// A calendar may take as much work as so many of the most expensive events.
 const BUDGET_OBJECTS: usize = 8;
 /// Of more reminders that are due at once, the latest count.
 const MAX_DUE: usize = 200;
+/// The same for one series.
+const MAX_DUE_OF_SERIES: usize = 4;
+/// A series with more instances in a day has no reminders. Its organizer could use up those of an attendee.
+const MAX_DAILY_INSTANCES: usize = 48;
 
 /// When a reminder comes by mail, unless it asks for that itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,10 +62,8 @@ pub struct DueReminder {
     pub start: i64,
     /// The same as it is written.
     pub start_when: When,
-    /// When the reminder became due.
+    /// When the reminder became due, less than a day ago.
     pub at: i64,
-    /// When it is too late for it.
-    pub expires: i64,
     /// Whether its alarm asks for mail.
     pub is_mail: bool,
     /// For that mail.
@@ -112,7 +116,7 @@ impl User {
         let now = reader.now.as_secs().cast_signed();
         let range = TimeRange {
             start: now - DAY,
-            end: now + MAX_LEAD,
+            end: now + MAX_LEAD + DAY,
         };
         let zone = choices.zone.clone().unwrap_or_else(|| floating_zone(collection));
         let scheduling = Scheduling::new(self, self.account);
@@ -143,11 +147,11 @@ impl User {
             };
             event.entries_mut().for_each(|entry| reduce(entry, &scheduling));
             let zones = Zones::of(&event).with_floating(zone.clone());
-            for instance in budget
+            let instances = budget
                 .share(|budget| calendar::instances(&event, &zones, range, budget))
-                .unwrap_or_default()
-            {
-                found.add(&instance, &zones, now);
+                .unwrap_or_default();
+            if !is_too_dense(&instances) {
+                found.add_series(&instances, &zones, now);
             }
         }
         Ok(found)
@@ -166,45 +170,60 @@ fn reduce(entry: &mut Component, owner: &Scheduling<'_>) {
     entry.remove("ATTENDEE");
 }
 
+fn is_too_dense(instances: &[Instance<'_>]) -> bool {
+    let mut starts = Vec::from_iter(instances.iter().map(|instance| instance.start));
+    starts.sort_unstable();
+    let later = starts.iter().skip(MAX_DAILY_INSTANCES);
+    starts.iter().zip(later).any(|(first, last)| last - first < DAY)
+}
+
 impl Reminders {
     fn come_again(&mut self, time: i64) {
         self.next = Some(self.next.map_or(time, |next| next.min(time)));
     }
 
-    fn add(&mut self, instance: &Instance<'_>, zones: &Zones, now: i64) {
-        let alarms = instance.alarms(zones);
-        if let Some(next) = alarms.iter().map(|alarm| alarm.at).filter(|at| *at > now).min() {
-            self.come_again(next);
-        }
-
-        // Of several that have passed, as when an event is added shortly before its start, the last of each kind is enough.
-        for is_mail in [false, true] {
-            let passed = alarms
-                .iter()
-                .filter(|alarm| alarm.is_mail == is_mail && alarm.at <= now);
-            let Some(at) = passed.map(|alarm| alarm.at).max() else {
-                continue;
-            };
-            let expires = at.max(instance.start) + GRACE;
-            if now >= expires
-                || (self.due.len() == MAX_DUE && self.due.last().is_some_and(|last| last.at >= at))
-            {
-                continue;
+    fn add_series(&mut self, instances: &[Instance<'_>], zones: &Zones, now: i64) {
+        let mut due = Vec::new();
+        for instance in instances {
+            let mut alarms = instance.alarms(zones);
+            for alarm in &mut alarms {
+                alarm.at = alarm.at.max(instance.start - MAX_LEAD);
+                if alarm.at > now {
+                    self.come_again(alarm.at);
+                }
             }
+            alarms.retain(|alarm| {
+                (alarm.at..alarm.at + DAY).contains(&now) && now < alarm.at.max(instance.start) + GRACE
+            });
 
-            let reminder = DueReminder {
-                uid: instance.component.uid().unwrap_or_default(),
-                title: format!("{:.200}", instance.component.text("SUMMARY").unwrap_or_default()),
-                start: instance.start,
-                start_when: instance.start_when.clone(),
-                at,
-                expires,
-                is_mail,
-                text: MailText::reminder(instance, zones),
-            };
-            self.due
-                .insert(self.due.partition_point(|other| other.at >= at), reminder);
-            self.due.truncate(MAX_DUE);
+            // Of several that have passed, as when an event is added shortly before its start, the last of each kind is enough.
+            alarms.sort_by_key(|alarm| (alarm.is_mail, Reverse(alarm.at)));
+            alarms.dedup_by_key(|alarm| alarm.is_mail);
+            due.extend(alarms.into_iter().map(|alarm| (instance, alarm)));
         }
+
+        due.sort_by_key(|(_, alarm)| Reverse(alarm.at));
+        for (instance, alarm) in due.into_iter().take(MAX_DUE_OF_SERIES) {
+            self.add(instance, alarm, zones);
+        }
+    }
+
+    fn add(&mut self, instance: &Instance<'_>, alarm: Alarm, zones: &Zones) {
+        let position = self.due.partition_point(|other| other.at >= alarm.at);
+        if position == MAX_DUE {
+            return;
+        }
+
+        let reminder = DueReminder {
+            uid: instance.component.uid().unwrap_or_default(),
+            title: format!("{:.200}", instance.component.text("SUMMARY").unwrap_or_default()),
+            start: instance.start,
+            start_when: instance.start_when.clone(),
+            at: alarm.at,
+            is_mail: alarm.is_mail,
+            text: MailText::reminder(instance, zones),
+        };
+        self.due.insert(position, reminder);
+        self.due.truncate(MAX_DUE);
     }
 }

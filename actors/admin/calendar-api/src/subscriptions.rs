@@ -86,7 +86,7 @@ impl Operation for CollectionSubscribe {
             .filter(|name| !name.is_empty())
             .or(feed.name.clone())
             .unwrap_or(source.host().to_owned());
-        let mut properties = Properties::from([(DISPLAY_NAME.to_owned(), name)]);
+        let mut properties = Properties::from([(DISPLAY_NAME.to_owned(), unused_name(&account, &name))]);
         properties.extend(
             self.colour
                 .filter(|colour| !colour.is_empty())
@@ -109,6 +109,21 @@ impl Operation for CollectionSubscribe {
             })
             .await
     }
+}
+
+/// Commands take a collection by its name, and many feeds call themselves Calendar.
+fn unused_name(account: &OpenAccount, wanted: &str) -> String {
+    let mut name = wanted.to_owned();
+    let mut number = 1;
+    while account
+        .collections
+        .iter()
+        .any(|other| other.display_name().eq_ignore_ascii_case(&name))
+    {
+        number += 1;
+        name = format!("{wanted} {number}");
+    }
+    name
 }
 
 /// Fetch the feed of a subscribed calendar now

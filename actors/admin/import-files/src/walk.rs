@@ -104,6 +104,15 @@ impl<'t> Walk<'t> {
         if all.is_empty() {
             all.push(self.layout.root_folder());
         }
+        // A Maildir has its inbox at the top, whatever the language.
+        if self.position.parent.is_empty()
+            && self.layout.maildirs.is_empty()
+            && let Some(first) = all.first_mut()
+            && !first.eq_ignore_ascii_case("inbox")
+            && folder::is_inbox(first)
+        {
+            "INBOX".clone_into(first);
+        }
         folder::in_any_language(all)
     }
 

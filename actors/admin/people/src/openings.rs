@@ -67,6 +67,7 @@ ways! {
     Rules: folders::rules, Continues;
     Shares: folders::shares, Continues;
     Links: folders::own_links, Stops;
+    Feeds: folders::feeds, Stops;
     FoldersOfOthers: folders::of_others, Continues;
 }
 

@@ -52,7 +52,7 @@ impl Download {
                 WebhookUrl::new(url.as_str()).ok_or("its URL is not a plain one with http or https")?;
             let target = WebhookTarget {
                 url: &checked,
-                is_private: is_private && url.host() == first.host(),
+                is_private: is_private && url.host() == first.host() && url.port() == first.port(),
                 config,
             };
             let response = target

@@ -14,6 +14,8 @@ use crate::{CalendarError, Component, MAX_ATTENDEES, MAX_OBJECT_SIZE, Property, 
 
 /// Octets of a reply's comment that are kept.
 const MAX_COMMENT_OCTETS: usize = 500;
+/// Seconds by which the clock of a reply's sender may be ahead.
+const MAX_CLOCK_ERROR: i64 = 3600;
 
 fn refuse<T>(why: &'static str) -> Result<T> {
     Err(ItipError::NotApplicable(why))
@@ -60,7 +62,7 @@ pub fn receive(
     let is_organizer = [known.address(), sent_by].contains(&Some(from.to_owned()));
     let is_invited = new.entries.values().any(|entry| entry.own(user).is_some());
     let changed = match method {
-        Method::Reply if user.is(known) => reply(&old, &new, from)?,
+        Method::Reply if user.is(known) => reply(&old, &new, from, user.now)?,
         Method::Reply => return refuse("the recipient is not the organizer"),
         _ if user.is(known) => return refuse("the recipient is the organizer"),
         _ if !is_organizer => return refuse("the sender is not the organizer"),
@@ -110,10 +112,8 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
         return Ok(entries);
     }
     let stored = old.entries.keys().filter(|_| master.is_some());
-    // Google sends a series without its changed instances, although these stay.
-    let producer = new.calendar.and_then(|message| message.value("PRODID"));
-    let keeps_overrides =
-        producer.is_some_and(|it| it.starts_with("-//Google")) && !new.is_rescheduled(old, None);
+    let is_rescheduled = new.is_rescheduled(old, None);
+
     for key in new.entries.keys().chain(stored).copied().collect::<BTreeSet<_>>() {
         let Some(entry) = new.get(key) else {
             continue;
@@ -135,7 +135,7 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
                 }
                 personalize(entry, old.active(key), keeps_answer, user)
             })
-        } else if keeps_overrides && new.copy(key)?.is_some() {
+        } else if !is_rescheduled && stays(old, new, key) && new.copy(key)?.is_some() {
             old.copy(key)?
         } else {
             None
@@ -147,6 +147,15 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
         entries.extend(taken.map(|it| (key, it)));
     }
     Ok(entries)
+}
+
+/// Whether an override stays although a new version of the series lacks it. Google always leaves them out. Of others, a series
+/// whose SEQUENCE has not risen says nothing about an instance with a higher one. RFC 5546 §2.1.5
+fn stays(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, key: InstanceKey) -> bool {
+    let producer = new.calendar.and_then(|message| message.value("PRODID"));
+    let [before, now, of_instance] =
+        [old.get(None), new.get(None), old.get(key)].map(|entry| entry.map(|it| it.version.0));
+    producer.is_some_and(|it| it.starts_with("-//Google")) || (now <= before && now < of_instance)
 }
 
 /// An entry of the organizer with the recipient's own alarms and answer. Nobody else can set these.
@@ -224,7 +233,7 @@ fn cancel(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<'
 }
 
 /// Takes the sender's own answer, with its comment and delegate, and nothing else.
-fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str) -> Result<Entries> {
+fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str, now: i64) -> Result<Entries> {
     let (mut entries, mut why) = (Entries::new(), "it has no answer of its sender");
     let mut has_delegate = false;
     for (key, entry) in &new.entries {
@@ -251,6 +260,12 @@ fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str) -> Result
             why = "the event has no such instance";
             continue;
         };
+        // A stamp from the future would shut out all later replies.
+        let stamp = if entry.version.1 > now + MAX_CLOCK_ERROR {
+            now
+        } else {
+            entry.version.1
+        };
         let comment = entry.component.text("COMMENT");
         let comment = comment.as_deref().or_else(|| answer.param(COMMENT_PARAMETER));
         let participation = Participation::of(answer);
@@ -265,7 +280,7 @@ fn reply(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, from: &str) -> Result
             }
             attendee.set_param("PARTSTAT", participation.name());
             attendee.set_param("SCHEDULE-STATUS", "2.0");
-            attendee.set_param(REPLIED_PARAMETER, When::utc(entry.version.1).to_string());
+            attendee.set_param(REPLIED_PARAMETER, When::utc(stamp).to_string());
             if let Some(comment) = comment.map(str::trim).filter(|it| !it.is_empty()) {
                 let (kept, _) = comment.split_at(comment.floor_char_boundary(MAX_COMMENT_OCTETS));
                 attendee.set_param(COMMENT_PARAMETER, kept);

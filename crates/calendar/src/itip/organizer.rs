@@ -128,6 +128,14 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
         changed.extend(is_changed.then_some(key));
         revisions.insert(key, (sequence, needs_answers));
     }
+    for key in series.keys_with(old) {
+        if let Some(least) = sequence_of_restored(old, &series, key) {
+            let sent = key.filter(|_| series.entries.contains_key(&key));
+            let (sequence, _) = revisions.entry(sent).or_insert((least, false));
+            *sequence = least.max(*sequence);
+            changed.insert(sent);
+        }
+    }
     // The series as a whole is sent, so that an override or an exclusion that was removed is removed for the attendees, too.
     if changed.iter().any(|key| !series.entries.contains_key(key)) {
         changed.insert(None);
@@ -144,6 +152,16 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
         }
     }
     changed
+}
+
+/// For an instance whose exclusion or override was removed: a SEQUENCE above that of the last message about it.
+fn sequence_of_restored(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, key: InstanceKey) -> Option<u32> {
+    let highest = new.active(key)?.version.0.max(old.active(None)?.version.0);
+    match old.get(key) {
+        None => Some(highest.saturating_add(2)),
+        Some(_) if new.entries.contains_key(&key) || old.is_only_answer(key) => None,
+        Some(before) => Some(highest.max(before.version.0).saturating_add(1)),
+    }
 }
 
 fn ask_again(attendee: &mut Property) {

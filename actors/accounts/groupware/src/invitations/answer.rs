@@ -5,7 +5,7 @@ use calendar::{
     itip::{self, Participation},
 };
 
-use super::{CalendarPart, stored::StoredEvent};
+use super::{CalendarPart, receiving::organizer_of, stored::StoredEvent};
 use crate::{
     Collection, GroupwareError, Item, Properties, Reader, Result, Sending, User,
     scheduling::{MailDraft, Mailing, Scheduling, attendees},
@@ -66,9 +66,10 @@ impl User {
     pub async fn respond(&self, collection: &Collection, name: &str, rsvp: Rsvp) -> Result<Answered> {
         let key = collection.key;
         let name = name.to_owned();
-        self.answer_found(rsvp, move |_, reader| {
+        self.answer_found(rsvp, move |user, reader| {
             let WriteTarget { collection, item, .. } = WriteTarget::read(reader, key, &name)?;
             let stored = StoredEvent::read(reader, (collection, item.ok_or(GroupwareError::NotFound)?))?;
+            let stored = user.own_copy(reader, &stored)?.unwrap_or(stored);
             Ok(Answerable {
                 calendar: stored.calendar.clone(),
                 stored: Some(stored),
@@ -86,6 +87,15 @@ impl User {
         let part = part.clone();
         self.answer_found(rsvp, move |user, reader| user.invitation(reader, &part))
             .await
+    }
+
+    /// The user's invitation to a meeting that somebody has planned in a shared calendar.
+    fn own_copy(&self, reader: &Reader<'_>, seen: &StoredEvent) -> Result<Option<StoredEvent>> {
+        if seen.collection.holder_of(&seen.item) == seen.collection.owner() {
+            return Ok(None);
+        }
+        let own = StoredEvent::held_by(reader, self.account, &seen.calendar)?;
+        Ok(own.filter(|own| organizer_of(&own.calendar) == organizer_of(&seen.calendar)))
     }
 
     async fn answer_found(

@@ -4,7 +4,7 @@ use calendar::{
     Component,
     itip::{self, Method},
 };
-use message::{EmailAddress, id::MailboxId, mailbox::SpecialUse};
+use message::{EmailAddress, ReversePath, id::MailboxId, mailbox::SpecialUse};
 use spam_signals::Report;
 use store::{
     command::Command,
@@ -64,13 +64,40 @@ struct Entered {
 }
 
 impl User {
-    /// The calendar part of a mail; `None` if it has none of its own. No calendar is read for this.
+    /// The calendar part of a mail; `None` if it has none of its own.
     ///
     /// # Errors
     /// Why the mail changes nothing.
     pub async fn proven_part(&self, mail: DeliveredMail) -> Result<Option<ProvenPart>> {
         let user = self.clone();
-        self.read(move |reader| user.find_proven(reader, &mail)).await
+        let read = self.read(move |reader| {
+            let Some(part) = user.find_part(reader, &mail)? else {
+                return Ok(None);
+            };
+            let from = user.proven_sender(reader, &mail, &part);
+            Ok(Some((part, from)))
+        });
+
+        match read.await? {
+            None => Ok(None),
+            Some((part, Ok(from))) => Ok(Some(ProvenPart { part, from })),
+            Some((part, Err(error))) => {
+                self.dispute(part).await?;
+                Err(error)
+            }
+        }
+    }
+
+    /// The user may accept this invitation all the same. Then another sender of it must not count as the only one.
+    async fn dispute(&self, part: CalendarPart) -> Result<()> {
+        let user = self.clone();
+        let commands = self
+            .read(move |reader| user.remember_sender(reader, None, &part.calendar))
+            .await?;
+        if !commands.is_empty() {
+            self.commit(commands).await?;
+        }
+        Ok(())
     }
 
     /// What a calendar part changes.
@@ -109,16 +136,11 @@ impl User {
     /// What to commit with a mail that [`Self::calendar_effect`] has refused.
     pub async fn not_entered(&self, ProvenPart { part, from }: ProvenPart) -> Result<Vec<Command>> {
         let user = self.clone();
-        self.read(move |reader| {
-            if part.method != Method::Request || user.stored_event(reader, &part.calendar)?.is_some() {
-                return Ok(Vec::new());
-            }
-            Ok(vec![user.remember_sender(&from, &part.calendar)?])
-        })
-        .await
+        self.read(move |reader| user.remember_sender(reader, Some(&from), &part.calendar))
+            .await
     }
 
-    fn find_proven(&self, reader: &Reader<'_>, mail: &DeliveredMail) -> Result<Option<ProvenPart>> {
+    fn find_part(&self, reader: &Reader<'_>, mail: &DeliveredMail) -> Result<Option<CalendarPart>> {
         let (blob, mut text) = (
             reader.store.blob_reader(self.tenant, &mail.spool.blob),
             Vec::new(),
@@ -128,9 +150,15 @@ impl User {
                 text.extend_from_slice(&blob.chunk(number)?);
             }
         }
-        let Some(part) = part::find(&text).transpose()? else {
-            return Ok(None);
-        };
+        Ok(part::find(&text).transpose()?)
+    }
+
+    fn proven_sender(
+        &self,
+        reader: &Reader<'_>,
+        mail: &DeliveredMail,
+        part: &CalendarPart,
+    ) -> Result<EmailAddress> {
         let Some(from) = part
             .from
             .clone()
@@ -143,7 +171,7 @@ impl User {
         if mail.is_junk || self.is_in_junk(reader, &mail.mailboxes)? {
             return Err(GroupwareError::Forbidden("it is spam"));
         }
-        Ok(Some(ProvenPart { part, from }))
+        Ok(from)
     }
 
     fn decide(&self, reader: &Reader<'_>, ProvenPart { part, from }: ProvenPart) -> Result<Entered> {
@@ -201,7 +229,11 @@ impl User {
         // Many small domains have aligned SPF or DKIM, and no DMARC record.
         let is_aligned =
             Report::of_fields(&message.screening.fields).is_some_and(|report| report.is_author_proven);
+        // Without the built-in signals there is no report. A redirect has no fields, and its script may have edited From.
+        let is_return_path = !message.screening.fields.is_empty()
+            && matches!(&message.reverse_path, ReversePath::Address(it) if it.lookup_key() == from.lookup_key());
         message.screening.is_author_proven
+            || (is_return_path && message.screening.is_sender_proven)
             || is_aligned
             || message
                 .login

@@ -24,11 +24,15 @@ use crate::{
 
 /// Of an attendee's copy: the address that has sent the invitation, and may send its updates. Empty if only the organizer may.
 pub(super) const SENDER: &str = "sender";
+/// Of an attendee's copy: the address whose message the user has entered by hand.
+pub(super) const TRUSTED: &str = "trusted";
 /// Of an attendee's copy: the id of the shared calendar with the original. Whoever can write there may send updates.
 const PLANNED_IN: &str = "planned-in";
 
 /// How long the sender of an invitation that was not entered is remembered.
 const REMEMBERED: Duration = Duration::from_hours(400 * 24);
+/// How many of them an account has, apart from those that dispute another.
+const MAX_REMEMBERED: usize = 2000;
 
 impl User {
     /// Whether a sender who is not the [author](itip::author) of a message speaks for that person. Blocks.
@@ -49,7 +53,11 @@ impl User {
 
         let is_reply = Method::of(message) == Method::Reply;
         // Some programs list all attendees in a reply. Then it is the sender's own.
-        if is_reply && is_attendee(sender, message) {
+        if is_reply
+            && attendees(message)
+                .filter_map(address_of)
+                .any(|it| it.lookup_key() == sender.lookup_key())
+        {
             return Ok(false);
         }
         if !is_reply && self.plans_with_organizer(reader, sender, message, stored)? {
@@ -58,9 +66,13 @@ impl User {
         let Some(stored) = stored else { return Ok(false) };
 
         let is_agent = if is_reply {
-            names(line, "SENT-BY", sender) && self.is_assistant(reader, sender, &author, &stored.calendar)?
+            is_relay_of(sender, &author)
+                || (names(line, "SENT-BY", sender)
+                    && self.is_assistant(reader, sender, &author, &stored.calendar)?)
         } else {
-            self.has_sent_invitation(reader, sender, stored)?
+            stored.property(TRUSTED) == Some(&sender.lookup_key())
+                || (self.may_act_for(reader, sender, &author)?
+                    && self.has_sent_invitation(reader, sender, stored)?)
         };
         Ok(is_agent || self.other_address(reader, sender, [author])?.is_some())
     }
@@ -76,7 +88,9 @@ impl User {
         let mut message = message.clone();
         if let Some(stored) = stored.filter(|_| Method::of(&message) == Method::Reply)
             && let Some(author) = itip::author(&message).and_then(address_of)
-            && !is_attendee(&author, &stored.calendar)
+            && attendees(&stored.calendar)
+                .filter_map(address_of)
+                .all(|it| it.lookup_key() != author.lookup_key())
             && let Some(invited) = self.other_address(
                 reader,
                 &author,
@@ -120,7 +134,9 @@ impl User {
     fn planning_calendar(&self, reader: &Reader<'_>, message: &Component) -> Result<Option<String>> {
         let original = self.original(reader, message)?;
         let planned = original.filter(|it| it.collection.holder_of(&it.item) != it.collection.owner());
-        Ok(planned.map(|it| it.collection.id().to_string()))
+        // Other writers cannot change a private one.
+        let open = planned.filter(|it| !it.calendar.entries().any(Component::is_private));
+        Ok(open.map(|it| it.collection.id().to_string()))
     }
 
     fn plans_with_organizer(
@@ -136,10 +152,9 @@ impl User {
         };
 
         // After a cancellation the original is gone.
+        let is_gone = Method::of(message) == Method::Cancel && self.original(reader, message)?.is_none();
         let current = self.planning_calendar(reader, message)?;
-        let recorded = stored
-            .and_then(|it| it.property(PLANNED_IN))
-            .filter(|_| Method::of(message) == Method::Cancel);
+        let recorded = stored.and_then(|it| it.property(PLANNED_IN)).filter(|_| is_gone);
         let Some(id) = current.as_deref().or(recorded) else {
             return Ok(false);
         };
@@ -171,7 +186,10 @@ impl User {
     ) -> Result<bool> {
         // iCloud has a relay as the organizer, and the person's own address in this parameter.
         if itip::organizer(&stored.calendar).is_some_and(|line| names(line, "EMAIL", sender)) {
-            return Ok(true);
+            return Ok(!self.is_colleague(sender));
+        }
+        if self.is_forwarder(sender, &stored.calendar) {
+            return Ok(false);
         }
         if let Some(known) = stored.property(SENDER) {
             return Ok(known == sender.lookup_key());
@@ -179,23 +197,54 @@ impl User {
 
         // A client has stored it. If several have sent such an invitation, it is unknown whose the user has accepted.
         let prefix = self.invitation_prefix(&stored.calendar);
-        let mut senders = Vec::new();
-        for row in saved_after(reader.view, &TRACKED, self.tenant, Some(&prefix)).take(2) {
-            senders.extend(row?.0.strip_prefix(&prefix).map(str::to_owned));
-        }
-        Ok(senders == [digest(&sender.lookup_key())] && !self.is_forwarder(sender, &stored.calendar))
+        Ok(self.remembered(reader, &prefix, 2)? == [digest(&sender.lookup_key())])
     }
 
-    /// Remembers who has sent an invitation that was not entered, in case the user accepts it in a mail program.
-    pub(super) fn remember_sender(&self, sender: &EmailAddress, message: &Component) -> Result<Command> {
-        let name = self.invitation_prefix(message) + &digest(&sender.lookup_key());
+    /// Remembers who has sent a new invitation that was not entered, in case the user accepts it in a mail program. A sender who is
+    /// not proven only disputes the others. Blocks.
+    pub(super) fn remember_sender(
+        &self,
+        reader: &Reader<'_>,
+        sender: Option<&EmailAddress>,
+        message: &Component,
+    ) -> Result<Vec<Command>> {
+        if Method::of(message) != Method::Request || self.stored_event(reader, message)?.is_some() {
+            return Ok(Vec::new());
+        }
+
+        let prefix = self.invitation_prefix(message);
+        let is_wanted = match self.remembered(reader, &prefix, 2)?.len() {
+            0 => {
+                self.remembered(reader, &self.invitations_prefix(), MAX_REMEMBERED)?
+                    .len()
+                    < MAX_REMEMBERED
+            }
+            others => others == 1,
+        };
+        if !is_wanted {
+            return Ok(Vec::new());
+        }
+
+        let name = prefix + &digest(&sender.map(EmailAddress::lookup_key).unwrap_or_default());
         let expires = self.groupware.node.clock.timestamp() + REMEMBERED;
-        Ok(Command::Save(Save::new(
-            &TRACKED,
-            self.tenant,
-            &name,
-            &Tracked { expires },
-        )?))
+        let save = Save::new(&TRACKED, self.tenant, &name, &Tracked { expires })?;
+        Ok(vec![Command::Save(save)])
+    }
+
+    /// The rest of each name with a prefix.
+    fn remembered(&self, reader: &Reader<'_>, prefix: &str, limit: usize) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        for row in saved_after(reader.view, &TRACKED, self.tenant, Some(prefix)).take(limit) {
+            match row?.0.strip_prefix(prefix) {
+                Some(rest) => names.push(rest.to_owned()),
+                None => break,
+            }
+        }
+        Ok(names)
+    }
+
+    fn invitations_prefix(&self) -> String {
+        format!("{}/invitation/", self.account)
     }
 
     fn invitation_prefix(&self, event: &Component) -> String {
@@ -203,12 +252,21 @@ impl User {
             .and_then(Property::address)
             .unwrap_or_default();
         let event = digest(&format!("{organizer} {}", event.uid().unwrap_or_default()));
-        format!("{}/invitation/{event}/", self.account)
+        format!("{}{event}/", self.invitations_prefix())
     }
 }
 
 pub(super) fn address_of(person: &Property) -> Option<EmailAddress> {
     EmailAddress::parse_utf8(&person.address()?).ok()
+}
+
+/// iCloud sends the replies of all its users from one address.
+fn is_relay_of(sender: &EmailAddress, attendee: &EmailAddress) -> bool {
+    sender.lookup_key() == "noreply@email.apple.com"
+        && matches!(
+            &*attendee.domain().to_string(),
+            "icloud.com" | "me.com" | "mac.com"
+        )
 }
 
 fn digest(text: &str) -> String {
@@ -219,7 +277,10 @@ fn names(person: &Property, parameter: &str, address: &EmailAddress) -> bool {
     itip::parameter_address(person, parameter) == Some(address.to_string().to_lowercase())
 }
 
+/// With whatever tag.
 fn is_attendee(address: &EmailAddress, event: &Component) -> bool {
-    let wanted = Some(address.to_string().to_lowercase());
-    attendees(event).any(|attendee| attendee.address() == wanted)
+    let wanted = address.base().lookup_key();
+    attendees(event)
+        .filter_map(address_of)
+        .any(|attendee| attendee.base().lookup_key() == wanted)
 }

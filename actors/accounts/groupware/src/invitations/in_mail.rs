@@ -6,7 +6,7 @@ use calendar::{
     recurrence_instant,
 };
 
-use super::{CalendarPart, answer::Answerable, authors::SENDER, receiving::JOINED, stored::StoredEvent};
+use super::{CalendarPart, answer::Answerable, authors::TRUSTED, receiving::JOINED, stored::StoredEvent};
 use crate::{GroupwareError, Properties, Reader, Result, User, retry, scheduling::Scheduling};
 
 /// How a mail relates to the calendar.
@@ -55,7 +55,7 @@ impl User {
             properties.extend(
                 part.from
                     .as_ref()
-                    .map(|from| (SENDER.to_owned(), from.lookup_key())),
+                    .map(|from| (TRUSTED.to_owned(), from.lookup_key())),
             );
         }
 

@@ -94,7 +94,7 @@ impl User {
             .map(|address| address.to_string().to_lowercase())
             .unwrap_or_default();
         main.filter_map(|attendee| groups::members(&directory, self.tenant, attendee))
-            .any(|members| members.contains(&own))
+            .any(|members| members.accounts.contains(&own))
     }
 
     /// Makes the user an attendee, unless it is one.

@@ -59,8 +59,9 @@ impl User {
         };
         let is_reply = Method::of(message) == Method::Reply;
         let mut copies = reader.copies(&uid)?;
-        copies.retain(|(collection, _)| {
-            collection.owner() == self.account || (is_reply && collection.is_writable())
+        copies.retain(|(collection, item)| {
+            collection.owner() == self.account
+                || (is_reply && collection.is_writable() && collection.holder_of(item) == self.account)
         });
 
         let best = copies.into_iter().min_by_key(|(collection, item)| {

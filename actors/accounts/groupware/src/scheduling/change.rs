@@ -161,9 +161,9 @@ impl EventChange {
         if self.sends && scheduling.organizes(new) {
             // Otherwise a group that is still an attendee there would get a cancellation.
             if let Some(old) = &mut old {
-                groups::expand(directory, self.user.tenant, old, None);
+                groups::expand(directory, self.user.tenant, old, None)?;
             }
-            groups::expand(directory, self.user.tenant, new, old.as_deref());
+            groups::expand(directory, self.user.tenant, new, old.as_deref())?;
         }
 
         if self.merges

@@ -2,20 +2,32 @@
 
 use std::collections::BTreeSet;
 
-use calendar::{Component, Property};
+use calendar::{CalendarError, Component, MAX_OBJECT_SIZE, Property};
 use directory::{DirectorySnapshot, Resolution};
 use message::{EmailAddress, TenantId};
 use store::record::spool::Route;
 
 /// A larger group stays one attendee. Its members still get the event, but the organizer does not see their answers in it.
 const MAX_MEMBERS: usize = 200;
+/// Members of the groups in all entries of an event. More would not fit into it.
+const MAX_ADDED: usize = 20_000;
+/// Bytes of a group's parameter that its members inherit.
+const MAX_INHERITED: usize = 32;
+
+/// The recipients of a group or an alias.
+#[derive(Default)]
+pub(crate) struct Members {
+    pub(crate) accounts: Vec<String>,
+    /// Addresses elsewhere are private, so such a group stays one attendee.
+    has_others: bool,
+}
 
 /// Who gets the mail of an attendee that is a group of this tenant, or an alias for several of its accounts.
 pub(crate) fn members(
     directory: &DirectorySnapshot,
     tenant: TenantId,
     attendee: &Property,
-) -> Option<Vec<String>> {
+) -> Option<Members> {
     let address = EmailAddress::parse_utf8(&attendee.address()?).ok()?;
     let routes = match directory.resolve(&address) {
         Resolution::Local(own, routes) if own == tenant => routes,
@@ -25,18 +37,17 @@ pub(crate) fn members(
         .account(&address.lookup_key())
         .is_some_and(|id| directory.group(id).is_some());
 
-    let mut members = Vec::new();
-    for (to, route) in &routes {
-        let member = match route {
-            Route::Local(account) if directory.group(*account).is_some() => continue,
-            Route::Local(account) => directory.address(*account)?,
-            _ if is_group => to,
-            // Where an alias forwards to is private.
-            _ => return None,
-        };
-        members.push(member.to_string().to_lowercase());
+    let mut members = Members::default();
+    for (_, route) in &routes {
+        match route {
+            Route::Local(account) if directory.group(*account).is_some() => {}
+            Route::Local(account) => members
+                .accounts
+                .push(directory.address(*account)?.to_string().to_lowercase()),
+            _ => members.has_others = true,
+        }
     }
-    (members.len() > usize::from(!is_group)).then_some(members)
+    (members.accounts.len() > usize::from(!is_group)).then_some(members)
 }
 
 /// Replaces the groups among the attendees by their members, who keep the answers that they have in the `old` version.
@@ -45,17 +56,22 @@ pub(super) fn expand(
     tenant: TenantId,
     calendar: &mut Component,
     old: Option<&Component>,
-) {
+) -> Result<(), CalendarError> {
+    let mut added = 0;
+    let mut bytes = 0;
     for entry in calendar.entries_mut() {
         let mut invited = Vec::new();
         entry.properties.retain(|line| {
             let is_ours = line.name() == "ATTENDEE" && !line.has_param("SCHEDULE-AGENT", "CLIENT");
             if is_ours
+                && added <= MAX_ADDED
                 && let Some(members) = members(directory, tenant, line)
-                && members.len() <= MAX_MEMBERS
             {
-                invited.push((line.clone(), members));
-                return false;
+                added += members.accounts.len().min(MAX_MEMBERS);
+                if !members.has_others && members.accounts.len() <= MAX_MEMBERS {
+                    invited.push((line.clone(), members.accounts));
+                    return false;
+                }
             }
             true
         });
@@ -82,7 +98,13 @@ pub(super) fn expand(
                 );
             }
         }
+
+        bytes += entry.to_bytes().len();
+        if added > MAX_ADDED || bytes > MAX_OBJECT_SIZE {
+            return Err(CalendarError::TooLarge);
+        }
     }
+    Ok(())
 }
 
 fn attendee(directory: &DirectorySnapshot, member: &str, group: &Property) -> Property {
@@ -97,7 +119,7 @@ fn attendee(directory: &DirectorySnapshot, member: &str, group: &Property) -> Pr
         line.set_param("CN", name);
     }
     for name in ["ROLE", "SCHEDULE-AGENT"] {
-        if let Some(value) = group.param(name) {
+        if let Some(value) = group.param(name).filter(|value| value.len() <= MAX_INHERITED) {
             line.set_param(name, value);
         }
     }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use directory::{accounts::FoundAccount, argument};
-use groupware::{CollectionKind, DISPLAY_NAME, files_with_links};
+use groupware::{
+    CollectionKind, DISPLAY_NAME, files_with_links, subscription::RefreshFeeds, timer::CollectionJob,
+};
 use managesieve_server::{forwarding, search_rules};
 use operation_schema::Problem;
 use store::{
@@ -90,6 +92,18 @@ pub(super) fn own_links(search: &mut Search<'_>) -> Result<(), Problem> {
             }
         } else if row.link.is_some() {
             search.by_hand("public link", "to a calendar or an address book", command);
+        }
+    }
+    Ok(())
+}
+
+/// Whoever serves a feed can put events with links into the calendar.
+pub(super) fn feeds(search: &mut Search<'_>) -> Result<(), Problem> {
+    for (key, row) in own_collections(search)? {
+        if RefreshFeeds::concerns(&row) {
+            let name = row.properties.get(DISPLAY_NAME).unwrap_or(&row.name);
+            let command = format!("collection delete {} {}", search.address, key.mailbox);
+            search.by_hand("subscribed calendar", format!("{name:?}"), command);
         }
     }
     Ok(())

@@ -23,6 +23,7 @@ const fn tables_of(way: Way) -> &'static str {
         Way::Push => "JMAP_SUBSCRIPTIONS PUSH_SUBSCRIPTIONS",
         Way::Rules => "MAIL_RULES SENDER_RULES",
         Way::Shares => "ACLS COLLECTIONS",
+        Way::Feeds => "COLLECTIONS",
         Way::Links => "COLLECTIONS ITEMS",
         Way::FoldersOfOthers => "SHARED COLLECTION_LISTS",
     }

@@ -34,8 +34,8 @@ use tenancy::notices::write_mail;
 const TYPE: &str = "Reminder";
 /// The pause after a push service has failed.
 const RETRY: Duration = Duration::from_secs(30);
-/// How long a mark outlasts its reminder.
-const MARK_KEPT: Duration = Duration::from_hours(24);
+/// A reminder is due for at most a day, and its mark must outlast that.
+const MARK_KEPT: Duration = Duration::from_hours(25);
 /// With so many marks an account gets no further reminders. This bounds what a day's events can cause.
 const MAX_MARKS: usize = 500;
 
@@ -212,7 +212,7 @@ impl<'c> Sender<'c> {
 
     async fn commit(&mut self, mark: String, reminder: &DueReminder, mail: Option<Command>) -> Result<()> {
         let record = Tracked {
-            expires: timestamp(reminder.expires) + MARK_KEPT,
+            expires: timestamp(reminder.at) + MARK_KEPT,
         };
         let save = Save::new(&TRACKED, self.owner.tenant, &mark, &record)?.replacing::<Tracked>(None)?;
         self.owner

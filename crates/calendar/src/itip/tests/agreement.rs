@@ -98,6 +98,47 @@ fn deliver(copies: &mut [Option<Component>; 3], who: usize, mut new: Component) 
     recipients
 }
 
+#[test]
+fn an_instance_is_restored_only_by_a_higher_sequence() {
+    for steps in [
+        &[Step::MoveOne][..],
+        &[Step::CancelOne],
+        &[Step::MoveOne, Step::CancelOne],
+    ] {
+        let mut copies = [None, None, None];
+        deliver(&mut copies, 0, object("", EVENT));
+        let mut series_alone = copies[1].clone().unwrap();
+        let at = view(&series_alone)[1].0;
+        let mut versions = Vec::new();
+        for step in steps {
+            let mut new = copies[0].clone().unwrap();
+            versions.push(new.clone());
+            take(*step, &mut new, 0, at, Participation::Accepted);
+            deliver(&mut copies, 0, new);
+        }
+
+        series_alone.set_value("METHOD", "REQUEST");
+        set_stamp(series_alone.master_mut().unwrap(), NOW + 60);
+        let updated = as_user("bob", |user| {
+            receive(copies[1].as_ref(), &series_alone, "ann@x", user)
+        });
+        assert_eq!(
+            starts(&updated.unwrap()),
+            starts(copies[0].as_ref().unwrap()),
+            "{steps:?}"
+        );
+
+        while let Some(undone) = versions.pop() {
+            deliver(&mut copies, 0, undone.clone());
+            assert_eq!(starts(copies[1].as_ref().unwrap()), starts(&undone), "{steps:?}");
+        }
+    }
+}
+
+fn starts(copy: &Component) -> Vec<i64> {
+    view(copy).iter().map(|instance| instance.1).collect()
+}
+
 fn steps() -> impl Strategy<Value = Vec<((Step, usize), usize, usize)>> {
     let of_organizer = prop::sample::select(vec![
         Step::Rename,
