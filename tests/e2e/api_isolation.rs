@@ -281,12 +281,13 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
     let queued = client
         .ask(&format!("From: {account}\r\n\r\nHello\r\n."), "250")
         .await?;
+    import_event(node, &account).await?;
     let add_own =
         async |path: &str, body| text(&add(&format!("accounts/{account}/{path}"), body).await?, "/id");
     let objects = vec![
         (
             "event",
-            add_own("events", json!({"title": "Planning", "start": "2001-03-01"})).await?,
+            first(&format!("accounts/{account}/events?start=2001-03-01")).await?,
         ),
         (
             "contact",
@@ -316,6 +317,21 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
         ("tenant", name.to_owned()),
     ];
     Ok((api, objects))
+}
+
+/// With the attachments 0 and 1.
+async fn import_event(node: &Node, account: &str) -> Result<()> {
+    let event = "BEGIN:VCALENDAR BEGIN:VEVENT UID:a SUMMARY:Planning DTSTART;VALUE=DATE:20010301 \
+        ATTACH;ENCODING=BASE64;VALUE=BINARY:b25l ATTACH;ENCODING=BASE64;VALUE=BINARY:dHdv END:VEVENT END:VCALENDAR ";
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("event.ics");
+    std::fs::write(&file, event.replace(' ', "\r\n"))?;
+    node.run(&format!(
+        "collection import file {account} Calendar {}",
+        file.display()
+    ))
+    .await?;
+    Ok(())
 }
 
 /// All that a tenant can read of itself, except what differs each time: usage and history record these requests, and a ZIP file has its time.

@@ -31,6 +31,7 @@ export function SmallMonth({ day, marked, choose }: { day: string; marked: Span;
   const [cursor, setCursor] = useState(day);
   useLayoutEffect(() => setCursor(day), [day]);
   const days = daysFrom(startOfWeek(addMonths(cursor, 0), firstDay()), 42);
+  const thisDay = today();
 
   function onKeyDown(event: KeyboardEvent): void {
     const step = STEPS[event.key];
@@ -51,7 +52,7 @@ export function SmallMonth({ day, marked, choose }: { day: string; marked: Span;
       )}
       tabindex={other === cursor ? 0 : -1}
       aria-label={longDayName(other)}
-      aria-current={other === today() ? 'date' : undefined}
+      aria-current={other === thisDay ? 'date' : undefined}
       onClick={() => choose(other)}
     >
       {dayNumber(other)}

@@ -220,13 +220,13 @@ async fn each_reminder_comes_once_whichever_node_leads() -> Result<()> {
     let cluster = TestCluster::start(PROGRAM, &[]).await?;
     let directory = tempfile::tempdir()?;
     let in_two_days = Timestamp::from_secs(UNIX_EPOCH.elapsed()?.as_secs() + 2 * 86_400);
-    let day = in_two_days.rfc3339()[..10].replace('-', "");
+    let start = in_two_days.rfc3339()[..19].replace(['-', ':'], "");
 
     for leader in 0..3 {
         cluster.hand_over(leader).await?;
         let event = format!(
-            "BEGIN:VCALENDAR BEGIN:VEVENT UID:{leader} SUMMARY:Event{leader} DTSTART:{day}T000000Z \
-             BEGIN:VALARM ACTION:EMAIL TRIGGER:-P3D END:VALARM END:VEVENT END:VCALENDAR "
+            "BEGIN:VCALENDAR BEGIN:VEVENT UID:{leader} SUMMARY:Event{leader} DTSTART:{start}Z \
+             BEGIN:VALARM ACTION:EMAIL TRIGGER:-P2D END:VALARM END:VEVENT END:VCALENDAR "
         );
         let file = directory.path().join("event.ics");
         std::fs::write(&file, event.replace(' ', "\r\n"))?;
