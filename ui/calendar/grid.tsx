@@ -91,7 +91,10 @@ function entryContent({ event, view }: Calendar.EventContentInfo, selected: stri
     face.append(' ', element('bdi', 'place', entry.location));
   if (entry.kind === 'busy') return { domNodes: [face] };
 
-  face.title = [entry.title, !event.allDay && hoursName(span), entry.location].filter(Boolean).join('\n');
+  // Formatting times is a noticeable part of a page turn.
+  face.onpointerenter = () => {
+    face.title = [entry.title, !event.allDay && hoursName(span), entry.location].filter(Boolean).join('\n');
+  };
   face.dataset.key = entry.key;
   face.ariaPressed = String(entry.key === selected);
   face.onclick = () => {

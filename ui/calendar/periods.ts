@@ -1,5 +1,5 @@
 // The events of the period on screen and of its neighbours, which are read in advance, and the moves that are shown before they are saved.
-import { useLayoutEffect } from 'preact/hooks';
+import { useEffect, useLayoutEffect } from 'preact/hooks';
 import { get, request } from '../shared/api';
 import { addMinutes, DAY_MINUTES, now, ZONE } from '../shared/days';
 import { t } from '../shared/language';
@@ -73,8 +73,8 @@ export function usePeriod(span: Span, neighbours: Span[]): Loading<EventRow[]> {
     }, LIVE);
   }, [period]);
 
-  // The neighbours wait, so that they do not delay what is on screen.
-  useLayoutEffect(() => {
+  // The neighbours wait until the page is painted, so that they do not delay it.
+  useEffect(() => {
     if (period.data) neighbours.forEach((neighbour) => periodOf(neighbour).update());
   }, [period, period.data]);
 

@@ -36,7 +36,8 @@ export function usualFirstDay(): number {
 export const daysFrom = (first: string, length: number): string[] =>
   Array.from({ length }, (_, index) => addDays(first, index));
 
-export const localTime = (date: Date): string => addMinutes(date.toISOString(), -date.getTimezoneOffset());
+export const localTime = (date: Date): string =>
+  new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 export const now = (): string => localTime(new Date());
 export const today = (): string => now().slice(0, 10);
 

@@ -182,7 +182,7 @@ fn changes_of_the_organizer() {
         (
             &with_override("T100000", "T110000"),
             EVENT.to_owned(),
-            "REQUEST bob@x cyd@x: * 0 ACCEPTED",
+            "REQUEST bob@x cyd@x: * 1 ACCEPTED",
         ),
         (
             "",
