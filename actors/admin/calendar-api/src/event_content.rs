@@ -111,7 +111,7 @@ fn formatted(entry: &Component) -> Option<String> {
         return Some(percent_decode_str(encoded).decode_utf8_lossy().into_owned());
     }
 
-    // Google appends plain lines to it.
+    // Google puts HTML into DESCRIPTION, followed by lines of plain text.
     let text = description.text();
     let lower = text.to_ascii_lowercase();
     SIGNS_OF_HTML

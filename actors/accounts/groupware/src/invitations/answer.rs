@@ -42,7 +42,7 @@ pub(super) struct Answerable {
     pub(super) stored: Option<StoredEvent>,
     /// The newest version.
     pub(super) calendar: Component,
-    /// To add to the item.
+    /// Stored with the event, such as who may send its updates.
     pub(super) properties: Properties,
     /// False for a cancellation or a reply, which is only stored.
     pub(super) is_invitation: bool,
@@ -51,12 +51,12 @@ pub(super) struct Answerable {
 }
 
 impl User {
-    /// The same as [`Self::respond`], with only the item.
+    /// The same as [`Self::respond`], but returns only the event. Kept for compatibility.
     pub async fn answer(&self, collection: &Collection, name: &str, rsvp: Rsvp) -> Result<Item> {
         Ok(self.respond(collection, name, rsvp).await?.item)
     }
 
-    /// The same as [`Self::respond_to_mail`], with only the place of the event.
+    /// The same as [`Self::respond_to_mail`], but returns only the calendar and the event. Kept for compatibility.
     pub async fn answer_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<(Collection, Item)> {
         let answered = self.respond_to_mail(part, rsvp).await?;
         Ok((answered.collection, answered.item))

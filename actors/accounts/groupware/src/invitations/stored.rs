@@ -48,7 +48,7 @@ impl User {
     }
 
     /// The user's copy of the event that a message is about. Of several, one with an organizer.
-    /// A reply may be for a meeting that the user has planned in a calendar of others.
+    /// A reply may be for a meeting that the user has organized in a shared calendar.
     pub(super) fn stored_event(
         &self,
         reader: &Reader<'_>,

@@ -15,7 +15,7 @@ use crate::{
 pub(crate) const PLANNER: &str = "planner";
 
 impl Collection {
-    /// The account for which an event in this calendar is scheduled.
+    /// The account that sends and receives the event's invitations and replies: the writer who has organized it, else the owner.
     pub fn holder_of(&self, item: &Item) -> AccountId {
         let mark = item.properties.get(PLANNER).and_then(|mark| mark.split_once(' '));
         let planner = mark.filter(|(id, _)| *id == self.id().to_string());

@@ -74,9 +74,9 @@ impl FeedSource {
 
 /// A feed that was fetched completely.
 pub struct Feed {
-    /// What it calls itself.
+    /// The name of the calendar, from NAME or X-WR-CALNAME.
     pub name: Option<String>,
-    /// What could not be read of it.
+    /// A warning about the events that were skipped.
     pub left_out: Option<String>,
     pub(super) interval: Duration,
     /// Valid objects, by UID.

@@ -60,7 +60,7 @@ impl PushDevice {
         if outcome == PushOutcome::Refused {
             let mut subscriptions = UserSubscriptions::read(&self.call).await?;
             subscriptions.all.retain(|other| other.id != self.subscription.id);
-            // If the client has changed them meanwhile, it is removed after the next message.
+            // Saving fails if a client has changed its subscriptions meanwhile. Then the next push removes this one.
             drop(subscriptions.save(&self.call).await);
         }
         Ok(outcome == PushOutcome::Accepted)
