@@ -45,7 +45,7 @@ fn access_allowed(context: &AdminContext, call: &Call, account: &FoundAccount) -
     }
 }
 
-/// After a break-in: end the password, sessions, tokens, app passwords, passkeys, forwarding, automatic Bcc and script of an account, and hold its queued mail
+/// After a break-in: end the password, sessions, tokens, app passwords, passkeys, recovery address, forwarding, automatic Bcc and script of an account, and hold its queued mail
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountSecure {
     /// Address of the account

@@ -64,7 +64,7 @@ pub struct AccountLeave {
 impl Operation for AccountLeave {
     const SPEC: Spec = Spec::permanent(
         "account leave",
-        "account resume unlocks it, but brings back no groups and no passkeys",
+        "account resume unlocks it, but brings back no groups, passkeys or recovery address",
     );
     type Answer = Changed;
 
@@ -128,7 +128,7 @@ impl Operation for AccountLeave {
 }
 
 impl AccountLeave {
-    /// The commands for its rules, its profile and its passkeys, and notes on them.
+    /// The commands for its rules, its profile, its passkeys and its recovery address, and notes on them.
     async fn locking(
         &self,
         context: &AdminContext,
@@ -181,6 +181,7 @@ impl AccountLeave {
         let mut commands = vec![
             profiles::command(profile),
             passkeys::removal((account.tenant, account.id)),
+            access::recovery::removal(account.tenant, account.id),
         ];
         if set.new != set.old {
             commands.push(rules::command(context, set).await?);

@@ -213,6 +213,30 @@ impl Limits {
         count(counted, now, now.sent, 1, |counters| &mut counters.sent).is_ok()
     }
 
+    /// Counts a client's request for a link that resets a password.
+    ///
+    /// # Errors
+    /// How long the client must wait, if it has made too many.
+    pub fn reset_request(&self, peer: IpAddr) -> Result<(), Duration> {
+        let policy = self.shared.policy.load();
+        if policy.is_exempt(peer) {
+            return Ok(());
+        }
+
+        // Strangers choose these keys, as they do sender domains, so they must not displace the counters of accounts.
+        let key = name_key(&format!(
+            "reset requests of {}",
+            policy.network_to_ban(peer).first()
+        ));
+        let counted = [(
+            &policy.tables.domains,
+            key,
+            policy.limits.reset_requests_per_address,
+        )];
+        let now = policy.times(self.shared.clock.tick());
+        count(counted, now, now.messages, 1, |counters| &mut counters.messages)
+    }
+
     /// The limit of new recipients of the account with this address, if it has one.
     #[must_use]
     pub fn most_new_recipients(&self, address: Option<&EmailAddress>) -> Option<u32> {

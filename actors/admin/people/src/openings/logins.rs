@@ -4,7 +4,7 @@ use directory::{DirectorySnapshot, access::IndexedCredential, accounts::FoundAcc
 use operation_schema::Problem;
 use store::{
     command::{Command, RemoveAppPassword, SetProfile},
-    key::{access::PASSKEYS, collection::DEVICES},
+    key::{access::PASSKEYS, collection::DEVICES, recovery::RECOVERIES},
     read::{
         outbound::{saved, saved_after},
         people,
@@ -95,6 +95,25 @@ pub(super) fn invitation(search: &mut Search<'_>) -> Result<(), Problem> {
             after,
         }));
     }
+    Ok(())
+}
+
+pub(super) fn recovery(search: &mut Search<'_>) -> Result<(), Problem> {
+    let &FoundAccount { tenant, id, .. } = search.account;
+    let Some(recovery) = saved(search.view, &RECOVERIES, tenant, &id.to_string())? else {
+        return Ok(());
+    };
+
+    if let Some(confirmed) = recovery.confirmed {
+        search.ended("recovery address", confirmed.address.to_string());
+    }
+    if let Some(pending) = recovery.pending {
+        search.ended(
+            "recovery address",
+            format!("{} (not confirmed)", pending.to.address),
+        );
+    }
+    search.found.endings.push(access::recovery::removal(tenant, id));
     Ok(())
 }
 
