@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 
-/** Takes all mail, except for the addresses that have a reply in `refusals`. Returns its port. */
-export async function startRemote(refusals) {
+/** Takes all mail, except for the addresses that have a reply in `refusals`. Adds the lines of the mail to `lines`. Returns its port. */
+export async function startRemote(refusals, lines = []) {
   const listener = createServer((socket) => {
     let isInData = false;
     const reply = (line) => {
@@ -18,6 +18,7 @@ export async function startRemote(refusals) {
     createInterface({ input: socket, crlfDelay: Infinity }).on('error', () => socket.destroy()).on('line', (line) => {
       const text = reply(line);
       if (text) socket.write(`${text}\r\n`);
+      else lines.push(line);
     });
   });
   await once(listener.unref().listen(0, '127.0.0.1'), 'listening');

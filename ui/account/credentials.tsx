@@ -8,6 +8,13 @@ import { t } from '../shared/language';
 import { useList } from '../shared/live';
 import { Item, items, Section } from '../shared/parts';
 
+export const CURRENT_PASSWORD: Field = {
+  name: 'password',
+  label: t('Current password'),
+  type: 'password',
+  attributes: { autocomplete: 'current-password' },
+};
+
 export const NEW_PASSWORD: Field = {
   name: 'password',
   label: t('New password'),

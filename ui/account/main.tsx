@@ -5,16 +5,19 @@ import { Action } from '../shared/action';
 import { asError } from '../shared/api';
 import { Brand, brandName, readBranding } from '../shared/brand';
 import { ask, Dialog } from '../shared/dialog';
+import { FactorReminder } from '../shared/factor-reminder';
+import FactorSetup from '../shared/factor-setup';
 import { t } from '../shared/language';
 import UserLogin, { ENDED } from '../shared/login';
 import { Failure, Section } from '../shared/parts';
-import { useRedraw } from '../shared/redraw';
+import { redraw, useRedraw } from '../shared/redraw';
 import { hasEnded, isLoggedIn, logOut, ofUser, readUser, setUser, user } from '../shared/session';
 import { showError, Toast, toast } from '../shared/toast';
 import { MailAccess } from './credentials';
 import { DeviceList } from './devices';
 import { Invitation, invitationCode } from './invitation';
 import { DeletedMail, Exports, Forwarding, Quarantine, Senders } from './mail';
+import { recoveryPage } from './recovery';
 import { History, LogIn, Sessions } from './security';
 
 function Account({ address }: { address: string }) {
@@ -34,6 +37,7 @@ function Account({ address }: { address: string }) {
         <h1>{t('Your account')}</h1>
         <p class="secondary">{t('You are logged in as {address}.', { address })}</p>
       </div>
+      <FactorReminder />
       <Quarantine />
       <LogIn />
       <Sessions />
@@ -51,7 +55,10 @@ function Account({ address }: { address: string }) {
 }
 
 function Page() {
+  const recovery = recoveryPage();
+  if (recovery) return recovery;
   if (invitationCode()) return <Invitation />;
+  if (user.totp_overdue) return <FactorSetup address={user.name} onDone={readUser} onLogOut={readUser} />;
   if (!isLoggedIn()) return <UserLogin page="account" notice={hasEnded && ENDED} onLogIn={setUser} />;
 
   return (
@@ -86,6 +93,7 @@ function Root() {
   );
 }
 
+addEventListener('hashchange', redraw);
 addEventListener('unauthorized', () => {
   if (isLoggedIn()) readUser().catch(showError);
 });

@@ -11,7 +11,8 @@ import { addPasskey, hasPasskeys } from '../shared/passkeys';
 import { type Modules, QrCode } from '../shared/qr';
 import { ofUser, renewSession, user } from '../shared/session';
 import { toast } from '../shared/toast';
-import { AppPasswords, NEW_PASSWORD } from './credentials';
+import { AppPasswords, CURRENT_PASSWORD, NEW_PASSWORD } from './credentials';
+import { RecoveryAddress } from './recovery-address';
 
 interface Passkey {
   id: string;
@@ -20,18 +21,16 @@ interface Passkey {
   last_used: string | null;
 }
 
-const PASSWORD: Field = {
-  name: 'password',
-  label: t('Current password'),
-  type: 'password',
-  attributes: { autocomplete: 'current-password' },
-};
 const CODE: Field = { name: 'code', label: t('Code'), attributes: { autocomplete: 'one-time-code' } };
+const OLD_CODE: Field = { ...CODE, name: 'old_code', label: t('Code of the old device, or a recovery code') };
 const PASSWORDS: Field[] = [
-  { ...PASSWORD, name: 'old_password' },
+  { ...CURRENT_PASSWORD, name: 'old_password' },
   NEW_PASSWORD,
   { ...NEW_PASSWORD, name: 'repeated', label: t('Repeat it') },
 ];
+
+/** How the history names whoever has reset the password. */
+const RECOVERY_LINK = 'recovery link';
 
 /** In this order, because browsers also name their ancestors. */
 const BROWSERS = { Firefox: 'Firefox', Edg: 'Edge', Chrome: 'Chrome', Safari: 'Safari' };
@@ -58,6 +57,7 @@ async function changePassword({ repeated, ...values }: Texts): Promise<void> {
   toast({ text: t('Your password was changed.') });
 }
 
+/** A user who has a second factor moves it to another device. */
 async function turnOn(): Promise<void> {
   const { secret, qr } = await request<{ secret: string; qr: Modules }>('POST', '/session/totp');
 
@@ -81,7 +81,7 @@ async function turnOn(): Promise<void> {
         <Copyable text={secret} what={t('secret')} />
       </>
     ),
-    fields: [CODE, PASSWORD],
+    fields: [CODE, user.totp && OLD_CODE, CURRENT_PASSWORD],
     action: t('Turn on'),
     submit,
   });
@@ -106,7 +106,7 @@ function Passkeys() {
       kind="bare"
       label={t('Add passkey')}
       title={t('Add passkey')}
-      fields={[{ name: 'name', label: t('Name'), value: browserOf(navigator.userAgent) }, PASSWORD]}
+      fields={[{ name: 'name', label: t('Name'), value: browserOf(navigator.userAgent) }, CURRENT_PASSWORD]}
       run={(values) => addPasskey(values).then(done(t('Passkey added.')))}
     />
   );
@@ -145,19 +145,25 @@ export const LogIn = () => (
           }
         >
           {user.totp ? (
-            <Action
-              kind="danger"
-              label={t('Turn off')}
-              title={t('Turn off the second factor?')}
-              fields={[CODE, PASSWORD]}
-              run={turnOff}
-            />
+            <div class="buttons">
+              <Action label={`${t('Change device')}…`} run={turnOn} />
+              {!user.totp_required && (
+                <Action
+                  kind="danger"
+                  label={t('Turn off')}
+                  title={t('Turn off the second factor?')}
+                  fields={[CODE, CURRENT_PASSWORD]}
+                  run={turnOff}
+                />
+              )}
+            </div>
           ) : (
             <Action kind="primary" label={`${t('Set up')}…`} run={turnOn} />
           )}
         </Item>
       </ul>
     </Section>
+    <RecoveryAddress />
     <Passkeys />
     <AppPasswords address={user.address ?? ''} />
   </>
@@ -205,7 +211,7 @@ export function History({ address }: { address?: string }) {
         )
       }
       detail={[
-        by ? t('An administrator or a token') : peer,
+        by && by !== RECOVERY_LINK ? t('An administrator or a token') : peer,
         day(first) !== day(last) && t('since {day}', { day: day(first) }),
       ]
         .filter(Boolean)

@@ -1,7 +1,7 @@
 // The login of the console: also through the identity provider, or with a link.
 import { API } from '../shared/api';
 import { useJson } from '../shared/live';
-import { ENDED, Login, type LoginMethods } from '../shared/login';
+import { ENDED, ForgotLink, Login, type LoginMethods } from '../shared/login';
 import { Failure } from '../shared/parts';
 import { parameter, setParameters } from '../shared/route';
 import { hasEnded, setUser, type User } from '../shared/session';
@@ -32,6 +32,7 @@ export default function ConsoleLogin() {
           Log in with single sign-on
         </a>
       )}
+      {methods.data?.password_reset && <ForgotLink />}
     </Login>
   );
 }

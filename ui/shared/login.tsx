@@ -16,27 +16,31 @@ export const ENDED = t('Your session has ended. Log in to continue.');
 export interface LoginMethods {
   oidc: boolean;
   oidc_for_accounts: boolean;
+  password_reset: boolean;
 }
 
 export type LoginAnswer = User | { code_required: true };
 
+export const FORGOT_PAGE = '/account#forgot';
+
+export const ADDRESS: Field = {
+  name: 'address',
+  label: t('Email address'),
+  attributes: { autocomplete: 'username', inputmode: 'email', dir: 'ltr' },
+};
+export const CODE: Field = {
+  name: 'code',
+  label: t('Code'),
+  hint: t('The six digits from your authenticator app, or a recovery code.'),
+  attributes: { autocomplete: 'one-time-code' },
+};
+
 const credentialFields = (address?: string): Field[] => [
-  {
-    name: 'address',
-    value: address,
-    label: t('Email address'),
-    attributes: { autocomplete: 'username', inputmode: 'email', dir: 'ltr' },
-  },
+  { ...ADDRESS, value: address },
   { name: 'password', label: t('Password'), type: 'password', attributes: { autocomplete: 'current-password' } },
 ];
-const CODE: Field[] = [
-  {
-    name: 'code',
-    label: t('Code'),
-    hint: t('The six digits from your authenticator app, or a recovery code.'),
-    attributes: { autocomplete: 'one-time-code' },
-  },
-];
+
+export const ForgotLink = () => <a href={FORGOT_PAGE}>{t('Forgot your password?')}</a>;
 
 export interface LoginProps extends Parent {
   /** What the field for the address begins with. */
@@ -80,7 +84,7 @@ export function Login({ address, notice, footer, onLogIn, children }: LoginProps
       <div class="card">
         <h1>{credentials ? t('Enter your code') : t('Log in')}</h1>
         {notice && !credentials && <Notice level="warning">{notice}</Notice>}
-        <Form fields={credentials ? CODE : credentialFields(address)} action={t('Log in')} submit={submit}>
+        <Form fields={credentials ? [CODE] : credentialFields(address)} action={t('Log in')} submit={submit}>
           {credentials && (
             <button type="button" onClick={() => setCredentials(null)}>
               {t('Back')}
@@ -112,6 +116,7 @@ export default function UserLogin({ page, children, ...props }: LoginProps & { p
           </a>
         </>
       )}
+      {methods.data?.password_reset && <ForgotLink />}
       {children}
     </Login>
   );

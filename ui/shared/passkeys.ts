@@ -53,13 +53,18 @@ export async function addPasskey({ name, password }: Record<string, string>): Pr
   await request('PUT', '/session/passkeys', { name, password, credential });
 }
 
-export async function logInWithPasskey(): Promise<User> {
+/** The device's answer to a new challenge of the server. */
+export async function proveWithPasskey(): Promise<object> {
   const options = await request<PublicKeyCredentialRequestOptionsJSON>('POST', '/session/passkey-login');
   const publicKey = {
     ...options,
     challenge: fromBase64Url(options.challenge),
     allowCredentials: descriptors(options.allowCredentials),
   } as PublicKeyCredentialRequestOptions;
-  const credential = await answerOf(navigator.credentials.get({ publicKey }));
+  return answerOf(navigator.credentials.get({ publicKey }));
+}
+
+export async function logInWithPasskey(): Promise<User> {
+  const credential = await proveWithPasskey();
   return request('PUT', '/session/passkey-login', { credential });
 }

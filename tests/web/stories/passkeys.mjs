@@ -1,19 +1,10 @@
 // Passkeys, with the virtual authenticator of Chromium.
 import assert from 'node:assert/strict';
+import { addAuthenticator } from '../authenticator.mjs';
 import { PASSWORD } from '../server.mjs';
 import { story } from '../story.mjs';
 
 const ALICE = 'alice@localhost';
-
-/** A device that has verified its user whenever it is asked. Returns a function that lists its passkeys. */
-async function addAuthenticator(page) {
-  const devtools = await page.context().newCDPSession(page);
-  await devtools.send('WebAuthn.enable');
-
-  const options = { protocol: 'ctap2', transport: 'internal', hasResidentKey: true, hasUserVerification: true, isUserVerified: true };
-  const { authenticatorId } = await devtools.send('WebAuthn.addVirtualAuthenticator', { options });
-  return async () => (await devtools.send('WebAuthn.getCredentials', { authenticatorId })).credentials;
-}
 
 /** Answers as the extension of a password manager does: with plain objects that have only the fields of WebAuthn level 1. */
 function imitatePasswordManager() {

@@ -55,7 +55,7 @@ async function secure(address: string): Promise<void> {
 
   ask({
     title: `Secure ${address}?`,
-    text: 'Its password, sessions, tokens, app passwords, forwarding and script end, and its queued mail is held. You get a link for a new password.',
+    text: 'Its password, sessions, tokens, app passwords, recovery address, forwarding and script end, and its queued mail is held. You get a link for a new password.',
     body: (
       <ul class="items">
         {found.items.map((opening) => (

@@ -92,7 +92,7 @@ export function Login(account: Account) {
             scope="passwords:write"
             label="Reset second factor"
             title={`Reset the second factor of ${address}?`}
-            text="Its passkeys are removed too, and the password alone will log in. Make sure that it is the owner who asks."
+            text="Its passkeys are removed too, and the password alone will log in, or set up a new second factor where one is required. Make sure that it is the owner who asks."
             run={(values) => change('DELETE', `${at}/totp`, values)}
           />
         )}
