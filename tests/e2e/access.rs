@@ -1,11 +1,14 @@
 //! Tokens, roles, web sessions, second factors, passkeys, and the log-in through an OpenID provider.
 
+mod factor_rule;
 mod image_proxy;
 mod oidc;
 pub(crate) mod passkeys;
 mod permissions;
+mod recovery;
 mod roles;
 mod sessions;
+mod signature;
 mod slots;
 mod tokens;
 mod totp;

@@ -17,7 +17,7 @@ CROWD = 600
 
 ENTRIES = (
     person("alice", "displayName: Alice Miller", f"mail: {at('alice')}", f"mail: {at('a.m')}", "description: 2G", "userPassword: apples")
-    + person("bob", f"mail: {at('bob')}", "userPassword: bananas")
+    + person("bob", f"mail: {at('bob')}", "userPassword: bananas", "title: Intern", "telephoneNumber: 555 0100")
     + "".join(person(f"p{number}", f"mail: {at(f'p{number}')}") for number in range(CROWD))
     + f"dn: cn=sales,{BASE}\nobjectClass: groupOfNames\nobjectClass: extensibleObject\ncn: sales\nmail: {at('sales')}\n"
     + f"member: UID=Alice, {BASE}\nmember: cn=interns,{BASE}\n\n"
@@ -38,6 +38,8 @@ def people_and_groups_arrive_by_themselves(site):
     shown = site.run(f"account show {at('alice')}")
     assert (shown["name"], shown["limit_size"], shown["directory"]) == ("Alice Miller", 2 << 30, "staff"), shown
     assert site.run(f"group show {at('sales')}")["members"] == [at("alice"), at("bob")]
+    profile = site.run(f"account profile show {at('bob')}")
+    assert (profile["title"], profile["phone"]) == ("Intern", "555 0100"), profile
     site.deliver("a.m", "By the alias")
     site.gets("alice", "By the alias")
 
@@ -51,7 +53,16 @@ def passwords_are_checked_in_the_directory(site):
     assert site.logs_in("alice", "apples") and not site.logs_in("alice", "bananas")
     assert not site.logs_in("alice", ""), "slapd takes an empty password as an anonymous bind"
     assert "in the directory staff" in site.fails(f"account password {at('alice')}")
+    assert "in the directory staff" in site.fails(f"account recovery set {at('alice')} alice@private.example")
     assert site.logs_in("admin")
+
+
+def a_password_of_the_directory_is_no_second_factor(site):
+    site.run("second-factor require --grace 0s")
+    assert at("alice") in [row["address"] for row in site.run("second-factor list")]
+    assert not site.logs_in("alice", "apples")
+    site.run("second-factor lift")
+    assert site.logs_in("alice", "apples")
 
 
 def text_stays_text_in_a_filter(site):
@@ -189,6 +200,7 @@ CHECKS = [
     people_and_groups_arrive_by_themselves,
     an_unchanged_directory_changes_nothing,
     passwords_are_checked_in_the_directory,
+    a_password_of_the_directory_is_no_second_factor,
     text_stays_text_in_a_filter,
     a_new_address_is_a_rename,
     a_group_with_a_mistyped_address_keeps_its_members,

@@ -129,6 +129,7 @@ def a_restore_is_for_the_same_person_and_can_be_repeated(site):
     for number in range(20):
         site.deliver("first", f"Private {number}")
     until("the mail", lambda: len(site.subjects("first")) == 20)
+    site.run(f"account profile set {at('first')} --title Chef")
     site.run(f"backup {site.data.parent}/backups")
     restore = f"restore {site.data.parent}/backups --account {at('first')}"
 
@@ -140,6 +141,7 @@ def a_restore_is_for_the_same_person_and_can_be_repeated(site):
     kill_during(site, restore, lambda: site.refusal("first") == 250)
     site.run(restore)
     assert len(site.subjects("first")) == 20
+    assert site.run(f"account profile show {at('first')}")["title"] == "Chef"
 
     site.run(f"account delete {at('first')}")
     site.add("first")

@@ -57,6 +57,10 @@ fn answer(request: &str, pending: &mut Option<(Fields, String)>) -> Value {
 
 impl Setup {
     async fn start() -> Result<Self> {
+        Self::start_with(&[]).await
+    }
+
+    async fn start_with(settings: &[&str]) -> Result<Self> {
         let (authority, pending) = (Authority::new(), Arc::new(Mutex::new(None)));
         let shared = Arc::clone(&pending);
         let respond = move |request: &str| {
@@ -84,6 +88,7 @@ impl Setup {
             "oidc.client_id=mail",
             r#"oidc.roles=["cn=admins=operator", "desk=help-desk default", "web=domain-admin example.org"]"#,
         ]);
+        home.set(settings);
         Ok(Self {
             node: Node::start(&home).await?,
             issuer,
@@ -203,5 +208,26 @@ async fn forged_and_foreign_logins_are_refused() -> Result<()> {
         assert!(come_back((browser, path.clone())).await?.is_none());
     }
     assert!(come_back((attacker, path)).await?.is_some());
+    setup.node.stop().await
+}
+
+#[tokio::test]
+async fn the_provider_stands_in_for_a_required_second_factor() -> Result<()> {
+    let setup = Setup::start_with(&["oidc.account_claim=email"]).await?;
+    setup.node.run("second-factor require --grace 0s").await?;
+
+    let (web, path) = setup
+        .authorize_with("?page=mail", "email", json!(ALICE), 1)
+        .await?;
+    let response = web.get(&path).await?;
+    let alice = setup.node.web()?.cookie(response.cookie().context("no cookie")?);
+    alice.get("/jmap/session").await?.expect(200)?;
+    assert_eq!(who(&alice).await?["totp_deadline"], Value::Null);
+
+    let with_password = browser(&setup.node, ALICE).await?;
+    with_password.get("/jmap/session").await?.expect(401)?;
+
+    setup.node.run(&format!("account password {ALICE}")).await?;
+    assert_eq!(status(&alice).await?, 401);
     setup.node.stop().await
 }

@@ -6,10 +6,10 @@ use aws_lc_rs::hmac;
 
 use super::*;
 
-const TOTP: &str = "/api/v1/session/totp";
+pub(super) const TOTP: &str = "/api/v1/session/totp";
 
 /// The code of the next time step, which a server whose clock is so many seconds ahead accepts for at least a minute.
-fn code(secret: &str, ahead: u64) -> String {
+pub(super) fn code(secret: &str, ahead: u64) -> String {
     let secret = data_encoding::BASE32_NOPAD.decode(secret.as_bytes()).unwrap();
     let step = (UNIX_EPOCH.elapsed().unwrap().as_secs() + ahead) / 30 + 1;
     let tag = hmac::sign(
@@ -24,7 +24,7 @@ fn code(secret: &str, ahead: u64) -> String {
 }
 
 /// Turns it on. Returns the secret, the code that was used, and the recovery codes.
-async fn enable(alice: &Http) -> Result<(String, String, Vec<String>)> {
+pub(super) async fn enable(alice: &Http) -> Result<(String, String, Vec<String>)> {
     let proposed = alice.post(TOTP, json!({})).await?.expect(200)?;
     let secret = proposed["secret"].as_str().unwrap();
     let put = async |password: &str, code: &str| {
@@ -43,7 +43,7 @@ async fn enable(alice: &Http) -> Result<(String, String, Vec<String>)> {
     Ok((secret.to_owned(), used, serde_json::from_value(codes)?))
 }
 
-async fn log_in(node: &Node, code: &str) -> Result<u16> {
+pub(super) async fn log_in(node: &Node, code: &str) -> Result<u16> {
     let response = node
         .web()?
         .post(
@@ -123,7 +123,7 @@ async fn mail_programs_need_app_passwords_until_a_reset() -> Result<()> {
 }
 
 /// The reply codes for the password of the account with PLAIN and with SCRAM.
-async fn mail_logins(node: &Node) -> Result<[String; 2]> {
+pub(super) async fn mail_logins(node: &Node) -> Result<[String; 2]> {
     let command = testkit::plain(ALICE, PASSWORD);
     let plain = node.starttls("submission").await?.command(&command).await?;
     let scram = crate::login::scram_submission(node, ALICE, PASSWORD).await?;

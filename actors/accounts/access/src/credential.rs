@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use data_encoding::HEXLOWER;
 use directory::{Directory, DirectorySnapshot, access::IndexedCredential, commit};
 use message::{address::EmailAddress, time::Timestamp};
-use operation_schema::{Problem, Role};
+use operation_schema::{Problem, Role, Scopes};
 use runtime::{
     admin::{AdminContext, Caller, Reach},
     clock::Clock,
@@ -17,6 +17,7 @@ use store::{
 };
 
 use crate::{
+    factor_rule,
     grants::{GrantDetails, RoleName},
     rights::{Rights, chain},
 };
@@ -84,6 +85,13 @@ pub struct Presented<'s> {
     pub is_background: bool,
 }
 
+/// What a credential is presented for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Any,
+    FactorSetup,
+}
+
 /// A token or a session that was valid when its request came.
 #[derive(Clone)]
 pub struct Credential {
@@ -107,6 +115,25 @@ impl Credential {
     /// # Errors
     /// Why a known one is refused.
     pub fn verify(context: &AdminContext, presented: &Presented<'_>) -> Result<Option<Self>, Problem> {
+        Self::verify_for(Purpose::Any, context, presented)
+    }
+
+    /// The same for the requests that set up a second factor. A session that is overdue with one passes, without any scope.
+    ///
+    /// # Errors
+    /// Why a known secret is refused.
+    pub fn verify_for_setup(
+        context: &AdminContext,
+        presented: &Presented<'_>,
+    ) -> Result<Option<Self>, Problem> {
+        Self::verify_for(Purpose::FactorSetup, context, presented)
+    }
+
+    fn verify_for(
+        purpose: Purpose,
+        context: &AdminContext,
+        presented: &Presented<'_>,
+    ) -> Result<Option<Self>, Problem> {
         let Presented {
             secret,
             is_cookie,
@@ -130,7 +157,7 @@ impl Credential {
             }
             _ => return Ok(None),
         }
-        let (caller, grant) = caller(&snapshot, found, peer, is_console, now)?;
+        let (caller, grant) = caller(&snapshot, found, purpose, peer, is_console, now)?;
         if !(is_cookie && is_background) {
             note_use(context, found, now)?;
         }
@@ -151,6 +178,13 @@ impl Credential {
     #[must_use]
     pub const fn is_session(&self) -> bool {
         self.is_session
+    }
+
+    /// By when the user of this session must set up a second factor, if one is owed.
+    #[must_use]
+    pub fn factor_deadline(&self) -> Option<Timestamp> {
+        let snapshot = self.directory.snapshot();
+        factor_rule::deadline(&snapshot, &snapshot.access.credentials.get(&self.id)?.record)
     }
 
     /// Its role.
@@ -185,7 +219,15 @@ impl Credential {
     fn caller_now(&self, is_console: bool) -> Option<Caller> {
         let snapshot = self.directory.snapshot();
         let found = snapshot.access.credentials.get(&self.id)?;
-        let (caller, _) = caller(&snapshot, found, self.peer, is_console, self.clock.timestamp()).ok()?;
+        let (caller, _) = caller(
+            &snapshot,
+            found,
+            Purpose::Any,
+            self.peer,
+            is_console,
+            self.clock.timestamp(),
+        )
+        .ok()?;
         Some(caller)
     }
 }
@@ -207,17 +249,31 @@ pub fn is_valid_or_idle(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) 
 fn caller(
     snapshot: &DirectorySnapshot,
     credential: &IndexedCredential,
+    purpose: Purpose,
     peer: IpAddr,
     is_console: bool,
     now: Timestamp,
 ) -> Result<(Caller, Grant), Problem> {
     let IndexedCredential { id, record, .. } = credential;
-    let mut rights = Rights::of(snapshot, credential, now)?;
+    let is_setup_only = purpose == Purpose::FactorSetup && factor_rule::is_overdue(snapshot, record, now);
+    let mut rights = if is_setup_only {
+        Rights::unless_overdue(snapshot, credential, now)?
+    } else {
+        Rights::of(snapshot, credential, now)?
+    };
+
     let account = record.grant.tenant().zip(record.grant.account());
     if record.is_session() && !is_console {
         account.ok_or_else(|| Problem::not_allowed(format!("{peer} is not in web.console")))?;
         rights = record.grant.clone().into();
     }
+    if is_setup_only {
+        rights = Rights {
+            grant: record.grant.clone(),
+            scopes: Scopes::default(),
+        };
+    }
+
     let address = account.and_then(|(_, account)| snapshot.address(account));
     let reach = match (&rights.grant, address) {
         (Grant::Operator, _) => Reach::Server,

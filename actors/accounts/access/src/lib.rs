@@ -8,11 +8,13 @@
 
 mod audit;
 mod credential;
+mod factor_rule;
 mod grants;
 pub mod invitation;
 pub mod joining;
 pub mod link;
 pub mod passkeys;
+pub mod recovery;
 mod rights;
 pub mod roles;
 pub mod sessions;

@@ -13,7 +13,10 @@ use operation_schema::{Problem, Scope, Scopes};
 use runtime::admin::{AdminContext, Arg, Caller, Reach};
 use store::record::access::{CredentialKind, Grant, Maker};
 
-use crate::grants::{ARCHIVE, RoleName, includes, role_of, unknown_domain};
+use crate::{
+    factor_rule,
+    grants::{ARCHIVE, RoleName, includes, role_of, unknown_domain},
+};
 
 /// A session ends when it is not used for so long.
 const OWNER_IDLE: Duration = Duration::from_hours(12);
@@ -48,7 +51,18 @@ impl Rights {
         credential: &IndexedCredential,
         now: Timestamp,
     ) -> Result<Self, Problem> {
-        let rights = Self::unless_idle(snapshot, credential, now)?;
+        let rights = Self::unless_overdue(snapshot, credential, now)?;
+        require_factor(snapshot, credential, now)?;
+        Ok(rights)
+    }
+
+    /// The rights that a credential would have if its account owed no second factor.
+    pub(crate) fn unless_overdue(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
+        let rights = Self::granted(snapshot, credential, now)?;
         if credential.record.is_session() {
             let limit = match rights.grant {
                 Grant::Owner(..) => OWNER_IDLE,
@@ -62,6 +76,15 @@ impl Rights {
 
     /// The rights that it would have if it had been used lately.
     pub(crate) fn unless_idle(
+        snapshot: &DirectorySnapshot,
+        credential: &IndexedCredential,
+        now: Timestamp,
+    ) -> Result<Self, Problem> {
+        require_factor(snapshot, credential, now)?;
+        Self::granted(snapshot, credential, now)
+    }
+
+    fn granted(
         snapshot: &DirectorySnapshot,
         credential: &IndexedCredential,
         now: Timestamp,
@@ -92,6 +115,12 @@ impl Rights {
         }
         let grantable = grantable(snapshot, &record.maker, &record.grant, now);
         let is_within = grantable.is_some_and(|scopes| is_subset(rights.scopes, scopes));
+        // No role has this scope, so the maker's right to give it was checked when the token was made.
+        if let CredentialKind::Token { scopes, .. } = &record.kind
+            && scopes.iter().any(|name| name == Scopes::MASKS_WRITE)
+        {
+            rights.scopes = rights.scopes.with_masks();
+        }
         require(
             is_within,
             "whoever created the token or session no longer has its rights",
@@ -99,8 +128,9 @@ impl Rights {
         if let CredentialKind::Session { password, .. } = &record.kind
             && let Some(account) = record.grant.account()
         {
+            let digest = password_digest(snapshot, account);
             require(
-                *password == password_digest(snapshot, account),
+                *password == digest || *password == Some(factor_rule::provider_digest(digest)),
                 "the password was changed",
             )?;
             rights = role_of(snapshot, account).map_or(rights, Self::from);
@@ -111,6 +141,17 @@ impl Rights {
 
 fn require(is_true: bool, why: &str) -> Result<(), Problem> {
     is_true.then_some(()).ok_or_else(|| Problem::unauthorized(why))
+}
+
+fn require_factor(
+    snapshot: &DirectorySnapshot,
+    credential: &IndexedCredential,
+    now: Timestamp,
+) -> Result<(), Problem> {
+    require(
+        !factor_rule::is_overdue(snapshot, &credential.record, now),
+        "your organisation requires a second factor; set one up at /account",
+    )
 }
 
 pub(crate) fn require_api(snapshot: &DirectorySnapshot, tenant: TenantId) -> Result<(), Problem> {

@@ -24,6 +24,7 @@ use store::{
 use crate::{
     compare_and_swap,
     credential::{CredentialSecret, id_of, save},
+    factor_rule::provider_digest,
     grants::{RoleName, grant, in_tenant},
     rights::{Principal, Rights, newest_first, password_digest},
 };
@@ -59,6 +60,17 @@ impl SessionUser {
             maker: Maker::Account(tenant, account),
             password: password_digest(snapshot, account),
         })
+    }
+
+    /// The owner of an account who has logged in at the OpenID provider, which stands in for a required second factor.
+    #[must_use]
+    pub fn of_account_at_provider(snapshot: &DirectorySnapshot, account: AccountId) -> Option<Self> {
+        let mut user = Self::of_account(snapshot, account)?;
+        // An older node would refuse such a session, and a rule exists only when all nodes are upgraded.
+        if snapshot.factor_rule(snapshot.tenant(account)?).is_some() {
+            user.password = Some(provider_digest(user.password));
+        }
+        Some(user)
     }
 
     /// Uses up a link of `angarium web`; `None` if it is unknown, used or expired.
@@ -227,7 +239,8 @@ impl Operation for WebSessionList {
             let CredentialKind::Session { peer, client, .. } = &record.kind else {
                 return None;
             };
-            let rights = Rights::of(&principal.snapshot, session, context.clock.timestamp()).ok()?;
+            let rights =
+                Rights::unless_overdue(&principal.snapshot, session, context.clock.timestamp()).ok()?;
             Some(WebSessionRow {
                 id: session.id.clone(),
                 name: record.name.clone(),

@@ -145,6 +145,52 @@ pub async fn enable(
     secret: &str,
     code: &str,
 ) -> Result<Vec<String>, Problem> {
+    let (factor, codes) = new_factor(secret, code, context.clock.timestamp())?;
+    let save = Save::new(&SECOND_FACTORS, tenant, &account.to_string(), &factor)?;
+    if !compare_and_swap(context, save.replacing::<SecondFactor>(None)?).await? {
+        return Err(Problem::failed("the account has a second factor already"));
+    }
+    Ok(codes)
+}
+
+/// Moves the second factor to another device, so that the account is never without one. `old_code` is a code of the old device,
+/// or a recovery code. Returns the new recovery codes.
+///
+/// # Errors
+/// When the secret or one of the codes is wrong, or the store cannot be written.
+pub async fn replace(
+    context: &AdminContext,
+    (tenant, account): (TenantId, AccountId),
+    old_code: &str,
+    secret: &str,
+    code: &str,
+) -> Result<Vec<String>, Problem> {
+    // The new code is checked first, so that a typing error does not use up a recovery code.
+    let (factor, codes) = new_factor(secret, code, context.clock.timestamp())?;
+
+    let name = account.to_string();
+    if context
+        .node
+        .read_saved(SECOND_FACTORS, tenant, &name)
+        .await?
+        .is_none()
+    {
+        return Err(Problem::failed("the account has no second factor"));
+    }
+    if verify(context, (tenant, account), old_code).await? != CodeResult::Passed {
+        return Err(Problem::not_allowed("the code is wrong or was used before").in_field("old_code"));
+    }
+
+    commit(
+        context,
+        Command::Save(Save::new(&SECOND_FACTORS, tenant, &name, &factor)?),
+    )
+    .await?;
+    Ok(codes)
+}
+
+/// A second factor with its recovery codes, if the code belongs to the secret.
+fn new_factor(secret: &str, code: &str, now: Timestamp) -> Result<(SecondFactor, Vec<String>), Problem> {
     let secret = BASE32_NOPAD
         .decode(secret.as_bytes())
         .ok()
@@ -163,7 +209,6 @@ pub async fn enable(
     let hashes = codes
         .iter()
         .map(|code| blake3::hash(normalised(code).as_bytes()).into());
-    let now = context.clock.timestamp();
     let mut factor = SecondFactor {
         secret,
         last_step: 0,
@@ -174,11 +219,7 @@ pub async fn enable(
     if !attempt(&mut factor, code, now) {
         return Err(Problem::not_allowed("the code is wrong").in_field("code"));
     }
-    let save = Save::new(&SECOND_FACTORS, tenant, &account.to_string(), &factor)?;
-    match compare_and_swap(context, save.replacing::<SecondFactor>(None)?).await? {
-        true => Ok(codes),
-        false => Err(Problem::failed("the account has a second factor already")),
-    }
+    Ok((factor, codes))
 }
 
 /// Turns the second factor off.
@@ -224,10 +265,22 @@ impl Operation for TotpReset {
             }
         };
 
+        let mut notes = Vec::new();
+        if principal
+            .snapshot
+            .is_factor_enforced(owner.1, context.clock.timestamp())
+        {
+            notes.push(
+                "a second factor is required, so the password only opens the page that sets up a new one"
+                    .to_owned(),
+            );
+        }
+
         let at = context.clone();
         let work = async move {
             commit(&at, passkeys::removal(owner)).await?;
-            disable(at, owner).await
+            disable(at, owner).await?;
+            Ok(Notes::from(notes))
         };
         call.change(format!("remove {what} of {address}"))
             .make(context, work)

@@ -1,10 +1,13 @@
 //! What a source says about its people and groups.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use directory::new_password::GivenPassword;
 use message::{AccountId, DomainName, EmailAddress, LocalPart, TenantId};
-use store::record::people::{GroupMail, MAX_FULL_NAME_BYTES};
+use store::record::{
+    organisation::ProfileField,
+    people::{GroupMail, MAX_FULL_NAME_BYTES},
+};
 
 /// A person or a group. What is `None` stays as it is.
 #[derive(Clone, Debug)]
@@ -17,6 +20,8 @@ pub(crate) struct Entry {
     pub(crate) account: Option<AccountId>,
     pub(crate) address: EmailAddress,
     pub(crate) name: Option<String>,
+    /// The fields of the profile for which the source has a value.
+    pub(crate) details: BTreeMap<ProfileField, String>,
     /// Set if its password is checked by a bind.
     pub(crate) distinguished_name: Option<String>,
     pub(crate) user_name: Option<String>,
@@ -45,6 +50,7 @@ impl Entry {
             account: None,
             address,
             name: None,
+            details: BTreeMap::new(),
             distinguished_name: None,
             user_name: None,
             aliases: BTreeSet::new(),

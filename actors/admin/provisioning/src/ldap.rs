@@ -259,6 +259,7 @@ fn person(
     entry.is_active = Some(!Schema::is_disabled(object, now));
     entry.groups = Some(BTreeSet::new());
 
+    entry.details = schema.details(object);
     if let Some(attribute) = &schema.0.quota_attribute {
         match quota::parse(object.first(&attribute.to_ascii_lowercase()).unwrap_or("none")) {
             Ok(quota) => entry.quota = Some(quota),

@@ -89,6 +89,16 @@ impl Logins {
         let directory = self.directory.snapshot();
         directory.is_suspended(account) || directory.tenant(account).is_none()
     }
+
+    /// Whether a connection must end, because it logged in with the password alone and its tenant now requires a second factor.
+    #[must_use]
+    pub fn is_too_weak(&self, account: AccountId, connection: &ConnectionState) -> bool {
+        connection.has_password_login()
+            && self
+                .directory
+                .snapshot()
+                .is_factor_enforced(account, self.clock.timestamp())
+    }
 }
 
 /// The log-ins of one connection.
@@ -371,6 +381,11 @@ impl Sasl {
                 Err(why) => return self.defer(name, mechanism, &why.to_string()),
             }
         }
+
+        let is_app_password = given.is_some_and(|given| self.logins.app_password(account, given).is_some());
+        let is_passwordless = matches!(mechanism, "EXTERNAL" | "OAUTHBEARER" | "XOAUTH2");
+        self.connection
+            .set_password_login(!is_app_password && !is_passwordless);
 
         let (peer, connection, protocol) = (self.peer, self.connection.id, self.protocol);
         self.logins.record(account, protocol, peer.ip(), mechanism, given);

@@ -31,6 +31,8 @@ pub struct ConnectionState {
     turns: Mutex<Turns>,
     /// Here, because a login outlasts a crash of the session.
     login: Mutex<Option<AccountPermit>>,
+    /// Whether the login was with the password of the account, not with an app password, a token or a certificate.
+    has_password_login: AtomicBool,
     is_draining: AtomicBool,
     drain: Notify,
     wake: Notify,
@@ -55,6 +57,7 @@ impl ConnectionState {
             tls: OnceLock::new(),
             turns: Mutex::default(),
             login: Mutex::default(),
+            has_password_login: AtomicBool::new(false),
             is_draining: AtomicBool::new(false),
             drain: Notify::new(),
             wake: Notify::new(),
@@ -139,6 +142,14 @@ impl ConnectionState {
     /// Sets for which account the connection counts.
     pub(crate) fn set_login(&self, permit: Option<AccountPermit>) {
         *self.login.lock() = permit;
+    }
+
+    pub(crate) fn set_password_login(&self, is_password: bool) {
+        self.has_password_login.store(is_password, Ordering::Release);
+    }
+
+    pub(crate) fn has_password_login(&self) -> bool {
+        self.has_password_login.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_tls(&self, tls: Handshake) {

@@ -428,10 +428,13 @@ impl State {
             .admit(self.clock.tick(), reference.account, password, limit)
     }
 
-    /// Mail programs cannot ask for a second factor, so the password of an account that has one does not work for them.
+    /// Mail programs cannot ask for a second factor, so the password of an account that has one, or must, does not work for them.
     fn needs_app_password(&self, account: AccountId, attempt: &LoginAttempt) -> bool {
         attempt.protocol != Protocol::Web
-            && self.directory.snapshot().access.second_factors.contains(&account)
+            && self
+                .directory
+                .snapshot()
+                .needs_app_password(account, self.clock.timestamp())
     }
 
     fn is_app_password(&self, credentials: &Credentials, attempt: &LoginAttempt, password: &Secret) -> bool {

@@ -5,6 +5,7 @@ mod basic;
 mod browser;
 mod oidc;
 mod passkeys;
+mod recovery;
 mod slot;
 
 use std::{net::SocketAddr, time::Duration};
@@ -13,7 +14,8 @@ pub use access::Credential;
 use access::{CredentialSecret, Presented, sessions::SessionUser};
 use hyper::StatusCode;
 use limits::Offence;
-use operation_schema::{Level, Problem, Scope};
+use operation_schema::{Level, Problem, Scope, Time};
+use runtime::admin::AdminContext;
 use serde_json::{Value, json};
 use store::record::directory::Protocol;
 
@@ -42,13 +44,24 @@ const RETRY: Duration = Duration::from_secs(60);
 /// # Errors
 /// When there is no valid one, or another site has made the browser send the request.
 pub fn authenticate(site: &Site, request: &Request) -> Result<Credential, Problem> {
+    authenticate_with(Credential::verify, site, request)
+}
+
+/// The same for what a session may do while it is overdue with a required second factor: describe itself, and set one up.
+fn authenticate_for_setup(site: &Site, request: &Request) -> Result<Credential, Problem> {
+    authenticate_with(Credential::verify_for_setup, site, request)
+}
+
+type Verifier = fn(&AdminContext, &Presented<'_>) -> Result<Option<Credential>, Problem>;
+
+fn authenticate_with(verifier: Verifier, site: &Site, request: &Request) -> Result<Credential, Problem> {
     if !request.head.headers.contains_key("authorization") {
         let slot = Slot::of(request)?;
         let secret = slot.cookie().of(request);
         let secret = secret.ok_or_else(|| Problem::unauthorized("log in, or send a bearer token"))?;
         browser::check_forgery(request)?;
 
-        let credential = session(site, request, &secret)?;
+        let credential = session(verifier, site, request, &secret)?;
         slot.check_account(credential.caller.account.map(|(_, account)| account))?;
         return Ok(credential);
     }
@@ -57,7 +70,13 @@ pub fn authenticate(site: &Site, request: &Request) -> Result<Credential, Proble
         .and_then(|field| field.split_once(' '));
     let token = field.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let (_, token) = token.ok_or_else(|| Problem::unauthorized("expected a bearer token"))?;
-    let credential = verify(site, request, &CredentialSecret(token.trim().to_owned()), false)?;
+    let credential = verify(
+        verifier,
+        site,
+        request,
+        &CredentialSecret(token.trim().to_owned()),
+        false,
+    )?;
     let credential =
         credential.ok_or_else(|| refuse(site, request.peer, "token", "", "the token is unknown"))?;
     site.logins.limits.authenticated(request.peer.ip());
@@ -71,13 +90,14 @@ pub fn has_session_cookie(request: &Request) -> bool {
 }
 
 fn verify(
+    verifier: Verifier,
     site: &Site,
     request: &Request,
     secret: &CredentialSecret,
     is_cookie: bool,
 ) -> Result<Option<Credential>, Problem> {
     let (peer, is_console) = (request.peer.ip().to_canonical(), is_console(site, request));
-    Credential::verify(
+    verifier(
         &site.admin,
         &Presented {
             secret,
@@ -90,8 +110,13 @@ fn verify(
 }
 
 /// An unknown cookie is not an offence: browsers keep sending those of ended sessions.
-fn session(site: &Site, request: &Request, secret: &CredentialSecret) -> Result<Credential, Problem> {
-    verify(site, request, secret, true)?
+fn session(
+    verifier: Verifier,
+    site: &Site,
+    request: &Request,
+    secret: &CredentialSecret,
+) -> Result<Credential, Problem> {
+    verify(verifier, site, request, secret, true)?
         .ok_or_else(|| Problem::unauthorized("the session has ended; log in again"))
 }
 
@@ -127,7 +152,7 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
     let (request, has_oidc) = (&mut request, site.config.oidc.issuer.is_some());
     let has_oidc_for_accounts = has_oidc && site.config.oidc.account_claim.is_some();
     match (method.as_str(), uri.path().strip_prefix(PATH).unwrap_or_default()) {
-        ("GET", "") => match authenticate(site, request) {
+        ("GET", "") => match authenticate_for_setup(site, request) {
             Err(_) if parameter(request, "optional") == "true" => Ok(http::json(&Value::Null)),
             credential => Ok(http::json(&describe(site, &credential?))),
         },
@@ -136,8 +161,14 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
         ("GET", "/methods") => Ok(http::json(&json!({
             "oidc": has_oidc && is_console(site, request),
             "oidc_for_accounts": has_oidc_for_accounts,
+            "password_reset": site.config.auth.password_reset,
             "hostname": site.config.server.hostname.as_str(),
         }))),
+        ("PUT", "/recovery") => recovery::set_address(site, request).await,
+        ("POST" | "PUT", "/recovery-confirmation") => recovery::confirmation(site, request).await,
+        ("POST", "/reset-request") => recovery::request_link(site, request).await,
+        ("POST", "/reset") => recovery::describe_link(site, request).await,
+        ("PUT", "/reset") => recovery::reset_password(site, request).await,
         ("POST", "/invitation") => account::accept_invitation(site, request).await,
         ("GET", "/oidc") if has_oidc_for_accounts => Ok(oidc::begin(site, request, Slot::of(request)?).await),
         ("GET", "/oidc/callback") if has_oidc_for_accounts => Ok(oidc::finish(site, request).await),
@@ -173,6 +204,7 @@ fn describe(site: &Site, credential: &Credential) -> Value {
     let (caller, details) = (&credential.caller, credential.details());
     let snapshot = site.logins.directory.snapshot();
     let account = caller.account.map(|(_, account)| account);
+    let deadline = credential.factor_deadline();
     json!({
         "id": credential.id,
         "name": caller.name,
@@ -183,6 +215,9 @@ fn describe(site: &Site, credential: &Credential) -> Value {
         "domains": details.domains,
         "hostname": site.config.server.hostname.as_str(),
         "totp": account.is_some_and(|account| snapshot.access.second_factors.contains(&account)),
+        "totp_required": account.is_some_and(|account| account::must_keep_totp(site, account)),
+        "totp_deadline": deadline.map(Time),
+        "totp_overdue": deadline.is_some_and(|deadline| deadline <= site.admin.clock.timestamp()),
     })
 }
 
@@ -207,7 +242,7 @@ async fn begin_session_in(
     end_session(site, request, slot).await?;
     let (peer, client) = (request.peer, request.header("user-agent").unwrap_or_default());
     let secret = user.begin(&site.admin, peer.ip().to_canonical(), client).await?;
-    let credential = session(site, request, &secret)?;
+    let credential = session(Credential::verify_for_setup, site, request, &secret)?;
     let who = &credential.caller;
     if who.reach.level() > Level::Account {
         tracing::info!(target: "angarium::security", %peer, mechanism, %who, "an administrator logged in");
@@ -241,7 +276,7 @@ async fn log_out(site: &Site, request: &Request) -> Result<Response, Problem> {
     };
 
     if let Some(secret) = slot.cookie().of(request)
-        && let Ok(credential) = session(site, request, &secret)
+        && let Ok(credential) = session(Credential::verify_for_setup, site, request, &secret)
     {
         slot.check_account(credential.caller.account.map(|(_, account)| account))?;
     }

@@ -227,7 +227,11 @@ impl ImapSession {
     /// Why the session must end now. A shutdown waits for a message that is being received.
     fn ending(&self) -> Option<&'static str> {
         let server = &self.state.server;
-        if server.user().is_some_and(|it| self.parts.logins.is_revoked(it)) {
+        let logins = &self.parts.logins;
+        if server
+            .user()
+            .is_some_and(|it| logins.is_revoked(it) || logins.is_too_weak(it, &self.connection))
+        {
             return Some("your log-in has ended");
         }
         (self.connection.is_draining() && !server.is_appending()).then_some("[UNAVAILABLE] shutting down")

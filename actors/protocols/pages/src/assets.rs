@@ -100,6 +100,8 @@ fn policy(name: &str) -> String {
             "worker-src 'self'; manifest-src 'self'; frame-src 'self' blob:; media-src blob:; \
              trusted-types worker svelte-trusted-html"
         }
+        // The preview of a signature is in the frame for HTML mail.
+        "console.html" => "frame-src 'self'; trusted-types 'none'",
         _ => "trusted-types 'none'",
     };
     format!("{PAGE_POLICY}; {rest}")

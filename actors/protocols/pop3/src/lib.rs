@@ -217,10 +217,13 @@ impl Pop3Session {
         limits.offences(peer, Offence::ErrorReply, errors);
     }
 
-    /// Whether the account of the client was suspended or removed.
+    /// Whether the account of the client was suspended or removed, or its password is no longer enough.
     fn has_lost_login(&self) -> bool {
         let opened = self.state.opened.as_ref();
-        opened.is_some_and(|opened| self.parts.logins.is_revoked(opened.account))
+        let logins = &self.parts.logins;
+        opened.is_some_and(|opened| {
+            logins.is_revoked(opened.account) || logins.is_too_weak(opened.account, &self.connection)
+        })
     }
 
     async fn answer(&mut self, event: Pop3Event) -> Result<(), ActorError> {

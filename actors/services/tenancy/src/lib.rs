@@ -4,7 +4,7 @@
 //! [`tenants`] adds a tenant with one of the [`tiers`], [`domains`] has it prove its domains, [`status`] suspends or deletes it,
 //! and [`erasure`] removes its data. Once a minute the [`keeper`] records [`usage`], sends notices and continues erasures.
 //! [`retention`] says how long a tenant keeps mail, and [`account_erasure`] erases one of its accounts.
-//! [`quarantine`] tells users what is held for them.
+//! [`quarantine`] tells users what is held for them. [`organisation`] has the rules that a tenant makes for its people.
 //! [`branches`] builds the part of the supervision tree that each tenant has.
 
 pub mod account_erasure;
@@ -15,6 +15,7 @@ pub mod domains;
 pub mod erasure;
 pub mod keeper;
 pub mod notices;
+pub mod organisation;
 pub mod quarantine;
 mod quota_warnings;
 pub mod retention;

@@ -51,19 +51,19 @@ impl TenantChoice {
 }
 
 /// A record of a tenant while it is changed.
-struct Edited<R: 'static> {
+pub(crate) struct Edited<R: 'static> {
     /// Limited to the tenant, which therefore sees the change in its audit log.
     context: AdminContext,
     tenant: TenantId,
     table: &'static Table<String, R>,
     before: Option<R>,
-    after: R,
+    pub(crate) after: R,
     /// The end of a command for this tenant.
-    option: String,
+    pub(crate) option: String,
 }
 
 impl<R: Record + Clone + Default + Send + Sync + 'static> Edited<R> {
-    async fn read(
+    pub(crate) async fn read(
         context: &AdminContext,
         tenant: TenantId,
         table: &'static Table<String, R>,
@@ -81,7 +81,7 @@ impl<R: Record + Clone + Default + Send + Sync + 'static> Edited<R> {
     }
 
     /// Fails if the record was changed meanwhile, or if the erasure of the tenant has begun.
-    async fn save(&self, change: Change<'_>) -> Result<Changed, Problem> {
+    pub(crate) async fn save(&self, change: Change<'_>) -> Result<Changed, Problem> {
         let save = Save::new(self.table, self.tenant, ONLY, &self.after)?.replacing(self.before.as_ref())?;
         let is_kept = Save::unchanged(&ERASURES, SYSTEM_TENANT, &self.tenant.to_string(), None)?;
         let both = Batch(vec![Command::Save(is_kept), Command::Save(save)]);

@@ -7,7 +7,7 @@ use contact_csv::table::{self, TableRow};
 use directory::new_password::{GivenPassword, is_hash};
 use message::EmailAddress;
 use operation_schema::Problem;
-use store::record::people::GroupMail;
+use store::record::{organisation::ProfileField, people::GroupMail};
 
 use super::passwords::is_masked;
 use crate::{
@@ -36,6 +36,7 @@ enum Column {
     NewStatus,
     Enabled,
     Suspended,
+    Detail(ProfileField),
 }
 
 impl Column {
@@ -66,6 +67,15 @@ impl Column {
             | "archived" => Self::Suspended,
             "userprincipalname" | "username" => Self::Login,
             "quota" => Self::Quota,
+            "title" | "jobtitle" | "employeetitle" => Self::Detail(ProfileField::Title),
+            "department" => Self::Detail(ProfileField::Department),
+            "company" | "companyname" => Self::Detail(ProfileField::Company),
+            "office" | "officelocation" => Self::Detail(ProfileField::Office),
+            "phone" | "phonenumber" | "workphone" | "officephone" | "telephonenumber" => {
+                Self::Detail(ProfileField::Phone)
+            }
+            "mobile" | "mobilephone" => Self::Detail(ProfileField::Mobile),
+            "pronouns" => Self::Detail(ProfileField::Pronouns),
             "aliases" | "alias" => Self::Aliases,
             "groups" | "group" => Self::Groups,
             _ => return None,
@@ -89,7 +99,7 @@ pub(super) fn entries(
     let mut columns = BTreeMap::new();
     for (position, title) in &titles.cells {
         match Column::of(title) {
-            Some(Column::Login | Column::Enabled | Column::Suspended) => {}
+            Some(Column::Login | Column::Enabled | Column::Suspended | Column::Detail(_)) => {}
             Some(column) if columns.insert(column, *position).is_some() => {
                 return Err(wrong(&format!(
                     "the column {title:.60?} says the same as an earlier one; delete one of them"
@@ -199,6 +209,7 @@ fn entry(
 
     let entry = Entry {
         is_active: is_suspended.then_some(false),
+        details: details(row, titles),
         name: Some(name).filter(|name| !name.is_empty()),
         aliases,
         quota: cell(Column::Quota).map(quota::parse).transpose()?,
@@ -207,6 +218,16 @@ fn entry(
         ..Entry::new(address.lookup_key(), place.to_owned(), address)
     };
     Ok((entry, groups))
+}
+
+fn details(row: &TableRow, titles: &TableRow) -> BTreeMap<ProfileField, String> {
+    let mut details = BTreeMap::new();
+    for field in ProfileField::ALL {
+        if let Some(value) = cells(row, titles, Column::Detail(*field)).last() {
+            details.insert(*field, value.to_owned());
+        }
+    }
+    details
 }
 
 /// The cells of a kind of column that a file may have several times.

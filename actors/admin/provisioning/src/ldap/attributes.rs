@@ -1,10 +1,11 @@
 //! What the attributes of OpenLDAP and Active Directory mean.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use config::{DirectoryConfig, DirectoryPreset};
 use ldap3::{SearchEntry, ldap_escape};
 use message::{EmailAddress, Timestamp};
+use store::record::organisation::ProfileField;
 
 use crate::entry::{Entry, fitting_name};
 
@@ -178,6 +179,32 @@ impl<'a> Schema<'a> {
         }
     }
 
+    /// The attribute of each field of a profile, in lower case.
+    const fn detail_attributes(self) -> [(ProfileField, &'static str); 6] {
+        let is_microsoft = self.is_active_directory();
+        [
+            (ProfileField::Title, "title"),
+            (
+                ProfileField::Department,
+                if is_microsoft { "department" } else { "ou" },
+            ),
+            (ProfileField::Company, if is_microsoft { "company" } else { "o" }),
+            (ProfileField::Office, "physicaldeliveryofficename"),
+            (ProfileField::Phone, "telephonenumber"),
+            (ProfileField::Mobile, "mobile"),
+        ]
+    }
+
+    pub(super) fn details(self, object: &LdapObject) -> BTreeMap<ProfileField, String> {
+        let mut details = BTreeMap::new();
+        for (field, attribute) in self.detail_attributes() {
+            if let Some(value) = object.first(attribute) {
+                details.insert(field, value.to_owned());
+            }
+        }
+        details
+    }
+
     /// Those to ask for. Operational ones, such as `entryUUID`, are sent only if they are named.
     pub(super) fn attributes(self) -> Vec<&'a str> {
         let mut names = vec!["mail", "displayName", "cn"];
@@ -200,6 +227,7 @@ impl<'a> Schema<'a> {
         }
         names.extend(self.alias_attributes().into_iter().filter(|name| *name != "mail"));
         names.extend(self.0.quota_attribute.as_deref());
+        names.extend(self.detail_attributes().map(|(_, attribute)| attribute));
         names
     }
 

@@ -10,12 +10,14 @@ use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::{Problem, text::size};
 use store::{
     command::{
-        Command, CreateAlias, DeleteAlias, LimitAccount, ResumeAccount, SetPassword, SetProfile,
+        Command, CreateAlias, DeleteAlias, LimitAccount, ResumeAccount, Save, SetPassword, SetProfile,
         SuspendAccount,
     },
-    read::{directory as read, people},
+    key::organisation::PROFILE_DETAILS,
+    read::{directory as read, outbound::saved, people},
     record::{
         directory::AddressOwner,
+        organisation::MAX_DETAIL_BYTES,
         people::{Group, GroupMail, Profile},
         state::Limits,
     },
@@ -24,7 +26,7 @@ use store::{
 
 use super::{Planner, matching::Match};
 use crate::{
-    entry::{Quota, Source},
+    entry::{Quota, Source, fitting_name},
     report::Effect,
 };
 
@@ -137,6 +139,7 @@ impl Planner<'_> {
         self.plan_guests(&mut draft);
         self.plan_groups(&mut draft)?;
         self.plan_quota(&mut draft)?;
+        self.plan_details(&mut draft)?;
         self.plan_password(&mut draft);
         self.plan_state(&mut draft);
 
@@ -456,6 +459,33 @@ impl Planner<'_> {
                 "quota {}",
                 octets.map_or_else(|| "none".to_owned(), size)
             ));
+        }
+        Ok(())
+    }
+
+    /// A field without a value in the source stays, because the person or an administrator may have entered it here.
+    fn plan_details(&self, draft: &mut Draft<'_>) -> Result<(), Problem> {
+        let found = draft.found;
+        if found.entry.details.is_empty() {
+            return Ok(());
+        }
+        let name = found.id.to_string();
+        let before = saved(self.view, &PROFILE_DETAILS, found.tenant, &name)?;
+
+        let mut after = before.clone().unwrap_or_default();
+        for (field, value) in &found.entry.details {
+            let mut value = fitting_name(value);
+            value.truncate(value.floor_char_boundary(MAX_DETAIL_BYTES));
+            if !value.is_empty() {
+                after.0.insert(*field, value);
+            }
+        }
+
+        if before.as_ref() != Some(&after) {
+            let save =
+                Save::new(&PROFILE_DETAILS, found.tenant, &name, &after)?.replacing(before.as_ref())?;
+            draft.step.commands.push(Command::Save(save));
+            draft.parts.push("profile".to_owned());
         }
         Ok(())
     }

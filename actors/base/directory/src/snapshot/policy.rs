@@ -1,4 +1,6 @@
-//! Alias domains, allowed and denied senders, and the Sieve scripts of the server.
+//! Alias domains, allowed and denied senders, rules about second factors, and the Sieve scripts of the server.
+
+mod factor_rules;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,11 +9,15 @@ use rpds::HashTrieMapSync;
 use store::{
     key::{
         Key, SYSTEM_TENANT,
+        organisation::FACTOR_RULES,
         people::{ALIAS_DOMAINS, GLOBAL_SCRIPTS, SENDER_RULES},
         tenant::ONLY,
     },
     read::{self, ReadError},
-    record::policy::{AliasDomain, GlobalScript, ScriptStage, SenderRules, SenderVerdict},
+    record::{
+        organisation::FactorRule,
+        policy::{AliasDomain, GlobalScript, ScriptStage, SenderRules, SenderVerdict},
+    },
     view::View,
 };
 
@@ -46,6 +52,7 @@ pub(super) struct PolicyIndex {
     pub(super) alias_domains: HashTrieMapSync<DomainName, DomainName>,
     senders: HashTrieMapSync<(TenantId, String), SenderRules>,
     scripts: Arc<BTreeMap<String, Arc<GlobalScript>>>,
+    factor_rules: HashTrieMapSync<TenantId, FactorRule>,
 }
 
 impl PolicyIndex {
@@ -63,6 +70,8 @@ impl PolicyIndex {
                 Some(rules) => self.senders.insert_mut(scope, rules),
                 None => drop(self.senders.remove_mut(&scope)),
             }
+        } else if let Some((tenant, _)) = FACTOR_RULES.parse(&key.bytes) {
+            self.update_factor_rule(view, tenant, key);
         } else if let Some((_, name)) = GLOBAL_SCRIPTS.parse(&key.bytes) {
             let found = read::record(view, key)?;
             let scripts = Arc::make_mut(&mut self.scripts);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use access::{
-    CredentialSecret, invitation,
+    Credential, CredentialSecret, invitation,
     sessions::SessionUser,
     totp::{self, CodeResult},
 };
@@ -27,7 +27,10 @@ use store::{
     record::directory::Protocol,
 };
 
-use super::{RETRY, authenticate, begin_session, browser, is_console, no_content, refuse, refuse_for};
+use super::{
+    RETRY, authenticate, authenticate_for_setup, begin_session, browser, is_console, no_content, refuse,
+    refuse_for,
+};
 use crate::{
     Site,
     http::{self, Request, Response},
@@ -193,7 +196,15 @@ pub(super) struct OwnRequest {
 
 impl OwnRequest {
     pub(super) fn of(site: &Site, request: &Request) -> Result<Self, Problem> {
-        let credential = authenticate(site, request)?;
+        Self::with(authenticate(site, request)?, site, request)
+    }
+
+    /// The same for a request that sets up a second factor.
+    fn for_setup(site: &Site, request: &Request) -> Result<Self, Problem> {
+        Self::with(authenticate_for_setup(site, request)?, site, request)
+    }
+
+    fn with(credential: Credential, site: &Site, request: &Request) -> Result<Self, Problem> {
         let owner = credential.caller.account.filter(|_| credential.is_session());
         let owner = owner
             .ok_or_else(|| Problem::not_allowed("this needs a log-in with the password of an account"))?;
@@ -218,14 +229,22 @@ impl OwnRequest {
         request: &mut Request,
         field: &str,
     ) -> Result<(Self, LoginForm), Problem> {
-        let own = Self::of(site, request)?;
+        Self::of(site, request)?.confirm(site, request, field).await
+    }
+
+    async fn confirm(
+        self,
+        site: &Site,
+        request: &mut Request,
+        field: &str,
+    ) -> Result<(Self, LoginForm), Problem> {
         let form = LoginForm::read(request).await?;
-        let name = LoginName::new(&own.call.caller.name, None);
+        let name = LoginName::new(&self.call.caller.name, None);
         let password = Secret::new(form.text(field)?);
-        if check_password(site, request, Protocol::Web, &name, password).await? != Some(own.owner.1) {
+        if check_password(site, request, Protocol::Web, &name, password).await? != Some(self.owner.1) {
             return Err(Problem::not_allowed("the password is wrong").in_field(field));
         }
-        Ok((own, form))
+        Ok((self, form))
     }
 }
 
@@ -260,7 +279,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
 
 /// Nothing is stored before the user sends the secret back with a code.
 pub(super) async fn propose_totp(site: &Site, request: &Request) -> Result<Response, Problem> {
-    let own = OwnRequest::of(site, request)?;
+    let own = OwnRequest::for_setup(site, request)?;
     let (secret, issuer) = (totp::new_secret(), &site.config.server.hostname);
     let name = utf8_percent_encode(&own.call.caller.name, NON_ALPHANUMERIC);
     let uri = format!("otpauth://totp/{issuer}:{name}?secret={secret}&issuer={issuer}");
@@ -274,13 +293,25 @@ pub(super) async fn propose_totp(site: &Site, request: &Request) -> Result<Respo
     ))
 }
 
-/// The other sessions of the account end: they began without a code.
+/// With `old_code`, the new factor replaces the old one. The other sessions of the account end: they began without a code of
+/// this device.
 pub(super) async fn enable_totp(site: &Site, request: &mut Request) -> Result<Response, Problem> {
-    let (OwnRequest { owner, context, call }, form) =
-        OwnRequest::confirmed(site, request, "password").await?;
+    let (OwnRequest { owner, context, call }, form) = OwnRequest::for_setup(site, request)?
+        .confirm(site, request, "password")
+        .await?;
+    let what = match form.text("old_code") {
+        Ok(_) => format!("replace the second factor of {}", call.caller.name),
+        Err(_) => format!("add a second factor to {}", call.caller.name),
+    };
+
     let (at, current) = (context.clone(), call.caller.credential.clone());
     let work = async move {
-        let codes = totp::enable(&at, owner, form.text("secret")?, form.text("code")?).await?;
+        let secret = form.text("secret")?;
+        let code = form.text("code")?;
+        let codes = match form.text("old_code") {
+            Ok(old_code) => totp::replace(&at, owner, old_code, secret, code).await?,
+            Err(_) => totp::enable(&at, owner, secret, code).await?,
+        };
         for session in directory::current_snapshot(&at)
             .await?
             .access
@@ -292,14 +323,28 @@ pub(super) async fn enable_totp(site: &Site, request: &mut Request) -> Result<Re
         }
         Ok(codes)
     };
-    let change = call.change(format!("add a second factor to {}", call.caller.name));
+    let change = call.change(what);
     let codes = change.make(&context, work).await?.answer;
     Ok(http::json(&json!({"recovery_codes": codes})))
+}
+
+/// Whether the tenant of an account forbids turning its second factor off. That holds during the grace, too.
+pub(super) fn must_keep_totp(site: &Site, account: AccountId) -> bool {
+    site.logins
+        .directory
+        .snapshot()
+        .factor_deadline(account)
+        .is_some()
 }
 
 pub(super) async fn disable_totp(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let (OwnRequest { owner, context, call }, form) =
         OwnRequest::confirmed(site, request, "password").await?;
+    if must_keep_totp(site, owner.1) {
+        return Err(Problem::not_allowed(
+            "your organisation requires a second factor; you can move it to another device instead",
+        ));
+    }
     if totp::verify(&context, owner, form.text("code")?).await? != CodeResult::Passed {
         return Err(Problem {
             kind: ProblemKind::NotAllowed,

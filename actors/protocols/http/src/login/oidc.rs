@@ -207,7 +207,8 @@ async fn log_in_to_account(
 
     let snapshot = site.logins.directory.snapshot();
     let found = snapshot.login(LoginName::new(address, site.logins.default_domain.as_ref()).key());
-    let found = found.and_then(|(account, _)| Some((account, SessionUser::of_account(&snapshot, account)?)));
+    let found = found
+        .and_then(|(account, _)| Some((account, SessionUser::of_account_at_provider(&snapshot, account)?)));
     let (account, user) =
         found.ok_or_else(|| Problem::failed(format!("{address:.200} is no active account")))?;
 

@@ -14,7 +14,7 @@ use crate::{
     http::{self, Request, Response},
 };
 
-fn relying_party(request: &Request) -> RelyingParty {
+pub(super) fn relying_party(request: &Request) -> RelyingParty {
     // Behind a proxy that ends TLS, the browser has https and the request has not.
     let with_tls = format!("https://{}", request.authority().unwrap_or_default());
     RelyingParty {

@@ -1,5 +1,7 @@
 //! Identity (RFC 8621 §6). Each address that the account may send as has one, which is stored only once it is changed.
 
+mod signature;
+
 use std::collections::HashSet;
 
 use jmap::{JmapError, JsonObject, MethodArguments, PatchObject, no_other_properties, take_property};
@@ -65,11 +67,18 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
     let aliases = aliases
         .filter(|alias| !alias.local().as_str().contains('*'))
         .take(MAX_ALIASES);
+    let connected = directory.provider_senders(&store.snapshot(), call.account)?;
+    let connected = connected.into_iter().map(|source| source.address);
 
     // Each with the account whose name it has. A group comes first, in case its address is also an identity.
     let groups = directory.group_senders(call.account).into_iter();
     let groups = groups.map(|(group, address)| (group, address.clone()));
-    let others = groups.chain(identities.chain(aliases).map(|address| (call.account, address)));
+    let others = groups.chain(
+        identities
+            .chain(aliases)
+            .chain(connected)
+            .map(|address| (call.account, address)),
+    );
     let mut known = HashSet::from([account.address.lookup_key()]);
     let others = others
         .filter(|(_, address)| known.insert(address.lookup_key()))
@@ -95,6 +104,7 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
             .into_iter()
             .filter(|it| it["mayDelete"] == true && is_permitted(call, text(it, "email"))),
     );
+    signature::fill_in(call, store, &mut all)?;
     Ok(all)
 }
 
@@ -112,8 +122,10 @@ fn read_stored(call: &JmapCall, store: &Store) -> Result<(Option<SenderIdentitie
 }
 
 fn is_permitted(call: &JmapCall, address: &str) -> bool {
-    EmailAddress::parse_utf8(address)
-        .is_ok_and(|address| call.directory().may_send_as(call.account, &address))
+    EmailAddress::parse_utf8(address).is_ok_and(|address| {
+        call.directory().may_send_as(call.account, &address)
+            || call.directory().tenant_of_mask(&address).is_some()
+    })
 }
 
 /// An identity with the properties that a user may change.
@@ -166,7 +178,7 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
 async fn create(call: &JmapCall, mut object: JsonObject) -> Result<Value> {
     let email: Option<String> = take_property(&mut object, "email")?;
     let email = email.ok_or_else(|| JmapError::invalid_property("email", "the address is missing"))?;
-    if !is_permitted(call, &email) {
+    if !is_permitted(call, &email) || crate::masked_email::is_foreign(call, &email).await? {
         let why = format!("this account may not send as {email:?}");
         return Err(JmapError::new("forbiddenFrom").because(why).into());
     }
@@ -174,8 +186,11 @@ async fn create(call: &JmapCall, mut object: JsonObject) -> Result<Value> {
     let mut identity = checked(&id, object)?;
     put(&mut identity, "email", email);
     put(&mut identity, "mayDelete", true);
-    save(call, &id, Some(identity.clone())).await?;
-    Ok(identity)
+    let identity = call
+        .read(move |call, store| signature::take_out(call, store, identity))
+        .await?;
+    save(call, &id, Some(identity)).await?;
+    IDENTITY.find(call, &id).await
 }
 
 async fn update(call: &JmapCall, id: &str, patch: &PatchObject) -> Result<Value> {
@@ -185,6 +200,9 @@ async fn update(call: &JmapCall, id: &str, patch: &PatchObject) -> Result<Value>
     MUTABLE
         .iter()
         .for_each(|name| put(&mut new, name, property(&valid, name).clone()));
+    let new = call
+        .read(move |call, store| signature::take_out(call, store, new))
+        .await?;
     save(call, id, Some(new)).await.map(|()| Value::Null)
 }
 

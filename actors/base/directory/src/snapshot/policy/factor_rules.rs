@@ -1,0 +1,62 @@
+//! Whether a tenant requires a second factor of an account. Logins and sessions ask at every use, so no timer has to act when
+//! a period of grace ends.
+
+use message::{AccountId, TenantId, Timestamp};
+use store::{key::Key, read, record::organisation::FactorRule, view::View};
+
+use super::{DirectorySnapshot, PolicyIndex};
+
+impl PolicyIndex {
+    /// Reads the rule of a tenant again. Blocks.
+    pub(super) fn update_factor_rule(&mut self, view: &View, tenant: TenantId, key: &Key) {
+        match read::record(view, key) {
+            Ok(Some(rule)) => self.factor_rules.insert_mut(tenant, rule),
+            Ok(None) => {
+                self.factor_rules.remove_mut(&tenant);
+            }
+            Err(error) => {
+                tracing::error!(target: "angarium::directory", %tenant, %error, "cannot read the rule about second factors, so everybody in the tenant needs one");
+                let strictest = FactorRule {
+                    since: Some(Timestamp::EPOCH),
+                    ..FactorRule::default()
+                };
+                self.factor_rules.insert_mut(tenant, strictest);
+            }
+        }
+    }
+}
+
+impl DirectorySnapshot {
+    /// The rule of a tenant about second factors, if it ever had one.
+    pub fn factor_rule(&self, tenant: TenantId) -> Option<&FactorRule> {
+        self.policy.factor_rules.get(&tenant)
+    }
+
+    /// From when the tenant requires a second factor of an account, whether or not the account has one.
+    pub fn factor_deadline(&self, account: AccountId) -> Option<Timestamp> {
+        self.factor_rule(self.tenant(account)?)?.deadline(account)
+    }
+
+    /// Whether that deadline has come.
+    pub fn is_factor_enforced(&self, account: AccountId, now: Timestamp) -> bool {
+        self.factor_deadline(account)
+            .is_some_and(|deadline| deadline <= now)
+    }
+
+    /// Whether an account has a password, here or in an LDAP directory, and no second factor that protects the password.
+    pub fn lacks_second_factor(&self, account: AccountId) -> bool {
+        let Some(found) = self.accounts.get(&account) else {
+            return false;
+        };
+        let origin = found.profile.origin.as_ref();
+        let is_in_ldap = origin.is_some_and(|origin| origin.distinguished_name.is_some());
+        let has_password = found.credentials.password.is_some() || is_in_ldap;
+
+        has_password && found.profile.group.is_none() && !self.access.second_factors.contains(&account)
+    }
+
+    /// Whether mail programs, which cannot ask for a second factor, are refused the password of an account.
+    pub fn needs_app_password(&self, account: AccountId, now: Timestamp) -> bool {
+        self.access.second_factors.contains(&account) || self.is_factor_enforced(account, now)
+    }
+}

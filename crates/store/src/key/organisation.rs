@@ -1,0 +1,13 @@
+//! Where the rules of an organisation, and the details of its people, are stored.
+
+use super::{Table, tables};
+use crate::record::organisation::{FactorRule, ProfileDetails, SignatureTemplate};
+
+tables! {
+    /// A tenant's rule about second factors, under [`ONLY`](super::tenant::ONLY).
+    FACTOR_RULES: Table<String, FactorRule> = (Directory, b'Z');
+    /// A tenant's signature template, under [`ONLY`](super::tenant::ONLY).
+    SIGNATURE_TEMPLATES: Table<String, SignatureTemplate> = (Directory, b'z');
+    /// Job titles, phone numbers and the like, by the id of the account.
+    PROFILE_DETAILS: Table<String, ProfileDetails> = (Directory, b'y');
+}

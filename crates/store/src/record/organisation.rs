@@ -1,0 +1,112 @@
+//! The rules of an organisation: a required second factor, and a signature that is filled from each person's profile.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use message::{id::AccountId, time::Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::{Record, records};
+
+records! {
+    FactorRule: "rule about second factors",
+    SignatureTemplate: "signature template",
+    ProfileDetails: "details of a profile",
+}
+
+/// The longest value of a [`ProfileField`].
+pub const MAX_DETAIL_BYTES: usize = 200;
+
+/// Who in a tenant must have a second factor, and from when.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FactorRule {
+    /// When the requirement was made. `None` while a second factor is optional.
+    pub since: Option<Timestamp>,
+    /// Counted from `since`, or from the creation of a newer account.
+    pub grace: Duration,
+    /// The exempt accounts, each with the end of its exemption if that has one.
+    pub exemptions: BTreeMap<AccountId, Option<Timestamp>>,
+}
+
+impl FactorRule {
+    /// From when the password of an account is not enough. `None` if that never happens.
+    #[must_use]
+    pub fn deadline(&self, account: AccountId) -> Option<Timestamp> {
+        let end_of_grace = self.since?.max(account.id().timestamp()) + self.grace;
+        match self.exemptions.get(&account) {
+            None => Some(end_of_grace),
+            Some(Some(end)) => Some(end_of_grace.max(*end)),
+            Some(None) => None,
+        }
+    }
+
+    /// Whether an account has an exemption that has not ended.
+    #[must_use]
+    pub fn exempts(&self, account: AccountId, now: Timestamp) -> bool {
+        let exemption = self.exemptions.get(&account);
+        exemption.is_some_and(|end| end.is_none_or(|end| now < end))
+    }
+}
+
+/// The signature of all people of a tenant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignatureTemplate {
+    /// As the administrator wrote it, with placeholders such as `{name}`. Empty if the template was removed.
+    pub source: String,
+    /// Whether the source is HTML, not plain text.
+    pub is_html: bool,
+    /// Whether a person's own signature takes the place of the template.
+    pub allows_own: bool,
+}
+
+/// What a profile has besides the name. No value is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProfileDetails(pub BTreeMap<ProfileField, String>);
+
+impl ProfileDetails {
+    /// The value of a field; empty if there is none.
+    #[must_use]
+    pub fn get(&self, field: ProfileField) -> &str {
+        self.0.get(&field).map_or("", String::as_str)
+    }
+}
+
+/// A field of [`ProfileDetails`]. Variants are stored by their position, so new ones go to the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the names are those on a business card")]
+pub enum ProfileField {
+    Title,
+    Department,
+    Company,
+    Office,
+    Phone,
+    Mobile,
+    Pronouns,
+}
+
+impl ProfileField {
+    /// All fields.
+    pub const ALL: &[Self] = &[
+        Self::Title,
+        Self::Department,
+        Self::Company,
+        Self::Office,
+        Self::Phone,
+        Self::Mobile,
+        Self::Pronouns,
+    ];
+
+    /// The name of the field in options and placeholders.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Title => "title",
+            Self::Department => "department",
+            Self::Company => "company",
+            Self::Office => "office",
+            Self::Phone => "phone",
+            Self::Mobile => "mobile",
+            Self::Pronouns => "pronouns",
+        }
+    }
+}
