@@ -1,8 +1,8 @@
 // The app for mail, calendar, contacts and files: its login, and the events of the window.
 import { render } from 'preact';
-import { useLayoutEffect } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { connection, readSession, reconnect } from '../jmap/client';
-import { statusOf } from '../shared/api';
+import { request, statusOf } from '../shared/api';
 import { APP_PAGES } from '../shared/app-pages';
 import { readBranding } from '../shared/brand';
 import { sentence } from '../shared/format';
@@ -11,6 +11,7 @@ import { lazy } from '../shared/lazy';
 import { Failure } from '../shared/parts';
 import { redraw, useRedraw } from '../shared/redraw';
 import { go, handleLinks } from '../shared/route';
+import type { User } from '../shared/session';
 import { keepSlotInAddress, slot } from '../shared/slot';
 import { Toast } from '../shared/toast';
 import { onKey } from './keys';
@@ -20,18 +21,31 @@ import { failure, isStarted, restart, start } from './start';
 import { store, stored } from './storage';
 
 const Login = lazy(() => import('./login'));
+const FactorSetup = lazy(() => import('../shared/factor-setup'));
+
+const resume = (): Promise<unknown> => (isStarted ? readSession() : start());
 
 /** Whoever is shown the login must not get past it by going offline. The name stays, to tell the next user from this one. */
-function Locked() {
+function Locked({ onOverdue }: { onOverdue: (user: User) => void }) {
   useLayoutEffect(() => {
     void stored<{ username: string }>('session').then((kept) => kept && store('session', { username: kept.username }));
+  }, []);
+
+  // The server refuses a session that is overdue with a required second factor like one that has ended.
+  useLayoutEffect(() => {
+    request<User | null>('GET', '/session?optional=true').then(
+      (user) => user?.totp_overdue && onOverdue(user),
+      () => {
+        // The answer to the login says the same.
+      },
+    );
   }, []);
 
   const refusal = failure && statusOf(failure) === 403 ? sentence(failure.message) : undefined;
   return (
     <Login
       notice={isStarted ? t('Your session has ended. Log in to continue.') : refusal}
-      onLogIn={() => (isStarted ? readSession() : start())}
+      onLogIn={(user) => (user.totp_overdue ? onOverdue(user) : resume())}
     />
   );
 }
@@ -51,11 +65,16 @@ function Root() {
   useRedraw();
   useLayoutEffect(keepSlotInAddress);
 
+  // The setup stays until the user has kept the recovery codes, although the connection may be back earlier.
+  const [overdue, setOverdue] = useState<User | null>(null);
+  const endSetup = (): void => setOverdue(null);
+
   const isLocked = connection === 'ended' || statusOf(failure) === 403;
   return (
     <>
       {isStarted && <Shell />}
-      {isLocked ? <Locked /> : failure && <CannotStart />}
+      {overdue && <FactorSetup address={overdue.name} onDone={() => resume().then(endSetup)} onLogOut={endSetup} />}
+      {!overdue && (isLocked ? <Locked onOverdue={setOverdue} /> : failure && <CannotStart />)}
       <Toast />
     </>
   );

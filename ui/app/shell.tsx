@@ -6,6 +6,7 @@ import { chooseAccount, own } from '../mail/state';
 import { DraftWindows } from '../mail/write';
 import { brandName } from '../shared/brand';
 import { Dialog } from '../shared/dialog';
+import { FactorReminder } from '../shared/factor-reminder';
 import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
 import type { Maybe } from '../shared/lists';
@@ -168,6 +169,7 @@ export function Shell() {
         <Rail current={page} openPalette={() => setPalette(true)} />
         {page.id === 'mail' ? <page.View /> : <OtherPage page={page} />}
         <Connection />
+        <FactorReminder href="/settings/security" />
         <DraftWindows />
       </div>
       {isShown && hasPalette && <Palette onClose={() => setPalette(false)} />}

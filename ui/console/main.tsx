@@ -22,6 +22,7 @@ import { Sidebar } from './sidebar';
 const OTHER_PAGES = /^\/(account|api)(?=[/?#]|$)/;
 
 const Login = lazy(() => import('./login'));
+const FactorSetup = lazy(() => import('../shared/factor-setup'));
 
 function Content({ view: View }: { view: LazyComponent<object> }) {
   const isLoaded = Boolean(View.load().data);
@@ -91,11 +92,16 @@ function Console() {
   );
 }
 
+function Screen() {
+  if (user.totp_overdue) return <FactorSetup address={user.name} onDone={readUser} onLogOut={readUser} />;
+  return isLoggedIn() ? <Console /> : <Content view={Login} />;
+}
+
 function Root() {
   useRedraw();
   return (
     <>
-      {isLoggedIn() ? <Console /> : <Content view={Login} />}
+      <Screen />
       <Toast />
     </>
   );

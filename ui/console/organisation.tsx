@@ -1,4 +1,5 @@
-// What applies to everybody: directories, public folders, rules about senders and recipients, and the Sieve scripts of the server.
+// What applies to everybody: the second factor, the signature, directories, public folders, rules about senders and recipients,
+// and the Sieve scripts of the server.
 import { Senders } from '../account/mail';
 import { Action, change } from '../shared/action';
 import { get, path, type Row, withQuery } from '../shared/api';
@@ -13,6 +14,8 @@ import { InboundPolicy } from './inbound-policy';
 import { addressField, DURATION, tenantField } from './list';
 import { Page } from './page';
 import { isOperator } from './roles';
+import { SecondFactorRule } from './second-factor';
+import { SignatureTemplate } from './signature';
 
 const STAGES = {
   before: 'Before the scripts of each account',
@@ -198,11 +201,14 @@ function Scripts() {
 }
 
 export default function Organisation() {
+  const tenant = user.tenant ?? 'default';
   return (
     <Page title="Organisation" summary="What applies to all accounts." line="sender list">
       <div class="content narrow">
+        <SecondFactorRule tenant={tenant} />
+        <SignatureTemplate tenant={tenant} />
         <Senders at="/senders" scope="domains:write" />
-        <InboundPolicy tenant={user.tenant ?? 'default'} />
+        <InboundPolicy tenant={tenant} />
         <Suppressions />
         <PublicFolders />
         {isOperator() && (

@@ -1,6 +1,7 @@
 // The frame of a page.
 import type { ComponentChildren } from 'preact';
 import { classes } from '../shared/classes';
+import { FactorReminder } from '../shared/factor-reminder';
 import { connection } from '../shared/live';
 import { Copyable, Notice, type Parent } from '../shared/parts';
 
@@ -32,6 +33,7 @@ export const Page = ({ title, summary, tools, line, kind, children }: PageProps 
       {tools && <div class="tools">{tools}</div>}
     </header>
     <div role="status">{OUTDATED[connection] && <Notice level="warning">{OUTDATED[connection]}</Notice>}</div>
+    <FactorReminder href="/security" />
     {children}
     <footer class="shell">
       <Copyable text={`angarium ${line}`} what="command" />

@@ -10,6 +10,8 @@ import { can } from '../shared/session';
 import { type Bar, Chart } from './chart';
 import { InboundPolicy } from './inbound-policy';
 import { deleteSelected } from './list';
+import { SecondFactorRule } from './second-factor';
+import { SignatureTemplate } from './signature';
 
 type Tenant = Answer<'tenant_show'>;
 type Day = Row<'tenant_usage'>;
@@ -219,7 +221,13 @@ export function TenantOverview({ name }: { name: string }) {
           <Actions tenant={tenant} />
         </div>
       )}
-      {tenant.status !== 'deleted' && <InboundPolicy tenant={name} />}
+      {tenant.status !== 'deleted' && (
+        <>
+          <InboundPolicy tenant={name} />
+          <SecondFactorRule tenant={name} />
+          <SignatureTemplate tenant={name} />
+        </>
+      )}
       <Usage name={name} />
     </>
   );

@@ -6,12 +6,15 @@ import { isValid, parseAddresses, written } from '../mail/address';
 import { escape, fromText, toText } from '../mail/compose/markup';
 import { IMAGE_TYPE } from '../mail/compose/uploads';
 import { Editor, Formats, useEditing } from '../mail/editor/editor';
-import { asError, invalid } from '../shared/api';
+import { asError, invalid, withQuery } from '../shared/api';
 import { AskButton } from '../shared/dialog';
 import { type Field, Form, type Texts } from '../shared/form';
 import { size } from '../shared/format';
 import { t } from '../shared/language';
+import { useData } from '../shared/live';
 import { Failure, Item, items, Section } from '../shared/parts';
+import { ofUser } from '../shared/session';
+import { OrganisationSignature } from './organisation-signature';
 import { save } from './save';
 
 /** The logo is stored with the identity, and sent with every message. */
@@ -53,9 +56,19 @@ function IdentityForm({
   onClose: () => void;
 }) {
   const editing = useEditing();
-  const [signature, setSignature] = useState(identity.htmlSignature || fromText(identity.textSignature ?? ''));
+  const [initial, setInitial] = useState(identity.htmlSignature || fromText(identity.textSignature ?? ''));
+  const [signature, setSignature] = useState(initial);
   const [refusal, setRefusal] = useState<Error | null>(null);
   useLayoutEffect(() => document.getElementById('field-name')?.focus(), []);
+
+  const [from, setFrom] = useState(identity.email);
+  const prescribed = useData<'account_signature'>(withQuery(ofUser('/signature'), { from })).data;
+  const isLocked = prescribed?.allow_own === false;
+
+  function onAddressChange({ target }: Event): void {
+    const email = (target as HTMLInputElement).value.trim();
+    if (isValid({ name: null, email })) setFrom(email);
+  }
 
   const listField = (name: 'replyTo' | 'bcc', label: string, hint: string): Field => ({
     name,
@@ -79,7 +92,7 @@ function IdentityForm({
       label: t('Address'),
       isHalf: true,
       value: identity.email,
-      attributes: { readonly: Boolean(identity.id) },
+      attributes: { readonly: Boolean(identity.id), onChange: onAddressChange },
     },
     listField('replyTo', t('Reply to'), t('If answers should go elsewhere.')),
     listField('bcc', t('Always Bcc'), t('Gets a copy of each message.')),
@@ -96,34 +109,45 @@ function IdentityForm({
   async function submit({ name = '', email, replyTo, bcc }: Texts): Promise<void> {
     const textSignature = toText(signature).trimEnd();
     const htmlSignature = textSignature || signature.includes('<img') ? signature : '';
+
+    // Saving the organisation's signature unchanged would make it the user's own, which no longer follows the template.
+    const isEdited = !isLocked && signature !== initial;
     await onSave({
       name,
       ...(!identity.id && { email }),
       replyTo: addressesOf('replyTo', replyTo),
       bcc: addressesOf('bcc', bcc),
-      textSignature,
-      htmlSignature,
+      ...(isEdited && { textSignature, htmlSignature }),
     });
     onClose();
   }
 
   return (
     <Form fields={fields} action={t('Save')} submit={submit}>
-      <div class="signature-field">
-        <div class="heading">
-          <span>{t('Signature')}</span>
-          <Formats editing={editing} />
+      {isLocked ? (
+        <p class="signature-field secondary">{t('Your organisation sets the signature of this address.')}</p>
+      ) : (
+        <div class="signature-field">
+          <div class="heading">
+            <span>{t('Signature')}</span>
+            <Formats editing={editing} />
+          </div>
+          <Editor
+            editing={editing}
+            label={t('Signature')}
+            html={signature}
+            quote={null}
+            onChange={({ html }) => setSignature(html)}
+            onLoad={({ html }) => {
+              setInitial(html);
+              setSignature(html);
+            }}
+            onFiles={addLogos}
+          />
+          <Failure error={refusal} />
+          {prescribed?.signature && <p class="muted">{t('Leave it empty to use your organisation’s signature.')}</p>}
         </div>
-        <Editor
-          editing={editing}
-          label={t('Signature')}
-          html={signature}
-          quote={null}
-          onChange={({ html }) => setSignature(html)}
-          onFiles={addLogos}
-        />
-        <Failure error={refusal} />
-      </div>
+      )}
       <button type="button" onClick={onClose}>
         {t('Cancel')}
       </button>
@@ -171,12 +195,15 @@ export function Identities() {
     </button>
   );
   return (
-    <Section title={t('Identities and signatures')} action={add}>
-      {open ? (
-        <IdentityForm identity={open} onSave={onSave} onClose={() => setOpen(null)} />
-      ) : (
-        items(identities, t('None.'), line)
-      )}
-    </Section>
+    <>
+      <Section title={t('Identities and signatures')} action={add}>
+        {open ? (
+          <IdentityForm identity={open} onSave={onSave} onClose={() => setOpen(null)} />
+        ) : (
+          items(identities, t('None.'), line)
+        )}
+      </Section>
+      <OrganisationSignature />
+    </>
   );
 }

@@ -32,6 +32,7 @@ const STATES: [RegExp, string][] = [
   [/^add or resume members of /, 'added the members to '],
   [/^save and activate /, 'saved and activated '],
   [/^set the (\w+(?: \w+)?) of (\S+)$/, 'saved the $1 of $2'],
+  [/^fetch the mail /, 'the server now fetches the mail '],
   // The server has only begun these when it answers.
   [/^(renew|rebuild) /, 'the server will now $1 '],
   [/^(retry |send \d+ |send a test to )/, 'the server will $1'],
@@ -46,9 +47,9 @@ const IRREGULAR = new Map(Object.entries({
 }));
 
 const REGULAR =
-  `activate add allow approve back block bounce change check compact complete create deactivate delete disable
-  drain enable end erase export hand import move publish reclaim refresh reject release reload remove rename replace
-  reroute restart restore restrict resume return save secure share silence subscribe suspend train`.split(/\s+/);
+  `activate add allow approve back block bounce change check compact complete create deactivate delete disable disconnect
+  drain enable end erase export hand import move pause publish reclaim refresh reject release reload remove rename replace
+  reroute restart restore restrict resume return save secure share silence subscribe suspend train unblock`.split(/\s+/);
 
 function inThePast(order: string): string {
   const [verb] = order.split(' ');

@@ -14,6 +14,12 @@ export interface User {
   domains: string[];
   hostname: string;
   totp: boolean;
+  /** Whether the organisation forbids turning the second factor off. */
+  totp_required?: boolean;
+  /** By when the user must set one up. */
+  totp_deadline?: string | null;
+  /** Whether that time has come, so that the session can do nothing else. */
+  totp_overdue?: boolean;
 }
 
 const LEVELS = ['account', 'domain', 'tenant', 'server'] as const;
