@@ -41,12 +41,13 @@
 //! ├── dns                               keeps records right at DNS providers; in a cluster only on the leader
 //! ├── tenants/<name>                    rest for one; started on demand, ends when it is idle
 //! │   ├── mailboxes/<account>.<mailbox> started on demand: publishes the view, wakes its watchers, grants the lock of POP3
-//! │   └── queues                        one for one; in a cluster only on the leader
-//! │       ├── local                     one for all
-//! │       │   ├── deliveries/<n>        started by the queue: append messages to mailboxes
-//! │       │   └── queue                 assigns due recipients to deliveries
-//! │       ├── remote/<domain>           started by the scheduler: sends the mail for a domain to other servers
-//! │       └── scheduler                 finds domains with due mail
+//! │   ├── queues                        one for one; in a cluster only on the leader
+//! │   │   ├── local                     one for all
+//! │   │   │   ├── deliveries/<n>        started by the queue: append messages to mailboxes
+//! │   │   │   └── queue                 assigns due recipients to deliveries
+//! │   │   ├── remote/<domain>           started by the scheduler: sends the mail for a domain to other servers
+//! │   │   └── scheduler                 finds domains with due mail
+//! │   └── sources/<id>                  started by the fetcher: fetches the mail of a connected account
 //! ├── feed                              notifies actors of committed changes
 //! ├── web                               one for one
 //! │   ├── events                        passes events to the streams that they concern
@@ -61,6 +62,7 @@
 //! ├── tenancy                           applies tiers, records usage, sends notices, erases deleted tenants
 //! ├── checks                            checks DNS records, mailboxes and the queue for `today`; sends alerts
 //! ├── scanners/<name>                   has messages checked by another program
+//! ├── fetcher                           starts the actors of connected accounts; in a cluster only on the leader
 //! ├── shell                             the socket of administrators
 //! ├── listeners/<name>                  one for one
 //! │   ├── connections/<id>              a session actor beside the I/O task of its connection
@@ -218,7 +220,10 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
     let (authenticator, authenticator_address) = authenticator(parts, &directory);
     let pool = ConnectionPool::new(parts.node.clone());
     let limits = Limits::new(&parts.config, parts.node.clock);
-    let tenants = TenantBranches::new(&parts.node, &directory, &pool, &limits);
+    let fetch = fetching::FetchService::default();
+    let sources = fetch.clone();
+    let tenants = TenantBranches::new(&parts.node, &directory, &pool, &limits)
+        .with_child(move |tenant| sources.supervisor(tenant));
     let dmarc = DmarcCounter::default();
     let (sweeper, sweeper_address) = permanent::<Sweeper>("sweeper", parts.node.clone());
     let (indexer, index) = SearchIndex::new(&parts.node.store, &parts.config.server.data);
@@ -263,6 +268,8 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
     let services = protocols
         .add_to(RunningServices::default())
         .with(event_streams)
+        .with(fetch)
+        .with(shared.scanners.clone())
         .with(shared.watchers.clone())
         .with(shared.refusals.clone())
         .with(shared.limits.audit_quota())
@@ -378,6 +385,10 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         )))
         .child(permanent::<RoutineChecks>("checks", (checks, admin.clone())))
         .child(shared.scanners.supervisor())
+        .child(parts.node.on_leader(permanent::<fetching::Fetcher>(
+            "fetcher",
+            (admin.clone(), tenants),
+        )))
         // Before the listeners, so that administrators can watch the server start and drain.
         .child(shell(parts))
         .child(listeners::listeners(parts, &shared, protocols.router()));

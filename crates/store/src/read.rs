@@ -11,6 +11,7 @@ pub mod collection;
 pub mod condition;
 pub mod directory;
 pub mod expunged;
+pub mod fetching;
 pub mod filter;
 pub mod job;
 pub mod mailbox;

@@ -9,6 +9,7 @@
 
 pub mod key_file;
 mod old_data;
+mod password;
 mod sealer;
 
 use std::ops::ControlFlow;

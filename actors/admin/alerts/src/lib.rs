@@ -5,6 +5,7 @@
 
 mod actor;
 mod blocked;
+mod connected;
 mod domains;
 pub mod notify;
 mod people;

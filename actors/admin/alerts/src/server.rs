@@ -40,6 +40,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_certificates(report, context).await?;
     add_secrets(report, context);
     crate::people::add_to(report, context)?;
+    crate::connected::add_to(report, context).await?;
     add_dns_lists(report, context)?;
     add_dns_providers(report, context).await?;
     crate::blocked::add_to(report, context).await?;

@@ -3,7 +3,8 @@
 //! The last 64 bits of the id of an imported message are a hash of its place in the source. So the write that adds a message also
 //! records that it was imported, and a repeated import need not fetch it. What has come by another way is known by its `digest`.
 
-mod digest;
+pub(crate) mod digest;
+pub(crate) mod existing;
 mod folders;
 mod importer;
 mod stored;

@@ -7,6 +7,7 @@
 //! `exporter`.
 //! `archive` is the export that users download, with the `items` of their collections. `audit` reads the archive of a tenant.
 //! `restore` imports one account from a backup. [`mirror`] keeps an account as it is on another server, with its UIDs.
+//! [`provider`] lends the IMAP client and the digests to connected accounts.
 
 mod archive;
 mod audit;
@@ -22,6 +23,7 @@ mod mbox;
 pub mod mirror;
 mod owner_import;
 mod progress;
+pub mod provider;
 mod remote;
 mod report;
 mod restore;

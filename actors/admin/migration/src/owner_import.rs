@@ -121,7 +121,16 @@ const fn target<'t>(url: &'t WebhookUrl, config: &'t Config) -> WebhookTarget<'t
 
 async fn resolve(url: &WebhookUrl, config: &Config) -> Result<CheckedServer, Problem> {
     let web = WebClient::new(&DnsSettings::of(config)).map_err(|why| Problem::failed(why.to_string()))?;
+    resolve_with(web, url, config).await
+}
+
+pub(crate) async fn resolve_with(
+    web: WebClient,
+    url: &WebhookUrl,
+    config: &Config,
+) -> Result<CheckedServer, Problem> {
     let target = target(url, config);
+    target.check().map_err(wrong_host)?;
     let addresses = target.resolve(&web).await.map_err(wrong_host)?;
     let own_tls = target.own_authorities().map_err(Problem::failed)?;
 

@@ -1,5 +1,6 @@
 //! Restores one account or folder of a backup into a running server. It is an import, so nothing is doubled or overwritten.
 
+mod connected;
 mod extract;
 
 use std::sync::Arc;
@@ -25,7 +26,10 @@ use store::{
         AddAppPassword, AddIdentity, ChangeScripts, Command, Save, ScriptChange, SetMailRules, SetProfile,
         SuspendAccount,
     },
-    key::{access::SECOND_FACTORS, mailbox::MailboxKey, retention::ACCOUNT_ERASURES},
+    key::{
+        access::SECOND_FACTORS, mailbox::MailboxKey, organisation::PROFILE_DETAILS, recovery::RECOVERIES,
+        retention::ACCOUNT_ERASURES,
+    },
     read::{
         collection,
         mailbox::{self, ALL_UIDS},
@@ -184,6 +188,8 @@ async fn create_again(
     let read = context.read(move |_| {
         let view = extract.store.snapshot();
         let mut commands = vec![Command::CreateAccount(create)];
+        commands.extend(recovery_address(&view, &old, tenant, account)?);
+        commands.extend(connected::commands(&view, &old, tenant, account)?);
         let record = old.record;
         commands.extend(record.app_passwords.into_iter().map(|app_password| {
             Command::AddAppPassword(AddAppPassword {
@@ -209,6 +215,12 @@ async fn create_again(
                 &account.to_string(),
                 &factor,
             )?));
+        }
+        if let Some(details) =
+            store::read::record(&view, &PROFILE_DETAILS.named(old.tenant, &old.id.to_string()))?
+        {
+            let save = Save::new(&PROFILE_DETAILS, tenant, &account.to_string(), &details)?;
+            commands.push(Command::Save(save));
         }
         let after = Profile {
             invitation: None,
@@ -375,4 +387,26 @@ async fn add_items(
         report.omit("calendars and contacts", serde_json::to_string(&items)?);
     }
     Ok(())
+}
+
+/// The command that gives a new account the confirmed recovery address from the backup, without any link. Blocks.
+fn recovery_address(
+    backup: &store::view::View,
+    old: &FoundAccount,
+    tenant: message::TenantId,
+    account: AccountId,
+) -> Result<Option<Command>, Problem> {
+    let Some(mut recovery) =
+        store::read::outbound::saved(backup, &RECOVERIES, old.tenant, &old.id.to_string())?
+    else {
+        return Ok(None);
+    };
+    recovery.pending = None;
+    recovery.reset_links.clear();
+    Ok(Some(Command::Save(Save::new(
+        &RECOVERIES,
+        tenant,
+        &account.to_string(),
+        &recovery,
+    )?)))
 }

@@ -17,13 +17,17 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 /// The operations whose answers are in settings.json.
-static SETTINGS: [Registered; 9] = [
+static SETTINGS: [Registered; 13] = [
     Registered::of::<AccountShow>(),
+    Registered::of::<tenancy::organisation::profile::ProfileShow>(),
     Registered::of::<IdentityList>(),
     Registered::of::<AppPasswordList>(),
+    Registered::of::<access::recovery::address::RecoveryShow>(),
+    Registered::of::<fetching::operations::FetchList>(),
     Registered::of::<RuleList>(),
     Registered::of::<VacationShow>(),
     Registered::of::<ForwardingShow>(),
+    Registered::of::<directory::masks::operations::MaskList>(),
     Registered::of::<spam::FilterShow>(),
     Registered::of::<calendar_api::ListCollections>(),
     Registered::of::<calendar_api::DeviceList>(),

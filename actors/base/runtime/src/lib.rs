@@ -22,6 +22,7 @@ pub mod memo;
 pub mod memory;
 pub mod node;
 pub mod program;
+pub mod provider_password;
 pub mod reload;
 pub mod sampler;
 pub mod secret;

@@ -69,6 +69,8 @@ pub const CLASSES: &[&str] = &[
     "dns_publisher",
     "event_hub",
     "event_stream",
+    "fetch_source",
+    "fetcher",
     "imap_session",
     "indexer",
     "jmap_push",

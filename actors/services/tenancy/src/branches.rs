@@ -56,6 +56,18 @@ pub struct TenantBranches {
     mailbox_reads: BlockingPool,
     /// Those that were used since the start.
     known: Arc<Mutex<HashMap<TenantId, Arc<TenantActors>>>>,
+    make_extra: Option<Arc<dyn Fn(TenantId) -> ExtraChild + Send + Sync>>,
+}
+
+/// Tells whether a part of a branch has work, so that the branch must not end.
+type IsUsed = Arc<dyn Fn() -> bool + Send + Sync>;
+
+/// A part of each branch that comes from a crate above this one.
+pub struct ExtraChild {
+    /// Runs only on the leader.
+    pub child: Child,
+    /// Keeps the branch from ending.
+    pub is_used: IsUsed,
 }
 
 /// The actors of a tenant. They need not be running.
@@ -83,7 +95,15 @@ impl TenantBranches {
             open_mailboxes: OpenMailboxes::default(),
             mailbox_reads: BlockingPool::new(1).sharing_cpu_with(&node.reads),
             known: Arc::default(),
+            make_extra: None,
         }
+    }
+
+    /// The same with one more child in each branch. Call this before a copy is made.
+    #[must_use]
+    pub fn with_child(mut self, make: impl Fn(TenantId) -> ExtraChild + Send + Sync + 'static) -> Self {
+        self.make_extra = Some(Arc::new(make));
+        self
     }
 
     /// The actors of a tenant.
@@ -144,15 +164,20 @@ impl TenantBranches {
     fn branch(&self, id: TenantId, name: String) -> (Supervisor, Arc<TenantActors>) {
         let mailboxes = self.mailboxes(id);
         let has_remote_mail = Arc::default();
-        let (local, queue) = self.local_queue(id, &mailboxes, &has_remote_mail);
+        let extra = self.make_extra.as_ref().map(|make| make(id));
+        let is_extra_used = extra.as_ref().map(|extra| Arc::clone(&extra.is_used));
+        let (local, queue) = self.local_queue(id, &mailboxes, &has_remote_mail, is_extra_used);
         let (remote, scheduler, address) = self.remote_queues(id, has_remote_mail);
         let queues = Supervisor::new("queues", Strategy::OneForOne)
             .child(local)
             .child(&remote)
             .child(scheduler);
-        let branch = Supervisor::new(&name, Strategy::RestForOne)
+        let mut branch = Supervisor::new(&name, Strategy::RestForOne)
             .child(&mailboxes)
             .child(self.node.on_leader(queues));
+        if let Some(extra) = extra {
+            branch = branch.child(self.node.on_leader(extra.child));
+        }
         let tenant = TenantActors {
             name,
             queue,
@@ -184,6 +209,7 @@ impl TenantBranches {
         tenant: TenantId,
         mailboxes: &Dynamic<MailboxActor>,
         has_remote_mail: &Arc<AtomicBool>,
+        is_extra_used: Option<IsUsed>,
     ) -> (Supervisor, Address<local::Msg>) {
         let deliveries: Dynamic<LocalDelivery> =
             Dynamic::new("deliveries", usize::MAX, Restart::Transient, DELIVERY_INTENSITY);
@@ -195,7 +221,11 @@ impl TenantBranches {
             limits: self.limits.clone(),
             spam_filter: self.spam_filter.clone(),
             deliveries: deliveries.clone(),
-            is_branch_used: Arc::new(move || mailboxes.count() > 0 || has_remote_mail.load(Relaxed)),
+            is_branch_used: Arc::new(move || {
+                mailboxes.count() > 0
+                    || has_remote_mail.load(Relaxed)
+                    || is_extra_used.as_ref().is_some_and(|is_used| is_used())
+            }),
         };
         // Large messages and expensive scripts must not delay sessions or other tenants.
         let args = move |settings: &Settings| {

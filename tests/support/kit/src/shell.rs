@@ -116,10 +116,10 @@ impl Shell {
     }
 }
 
-/// What a client sends for a command line. A new account gets [`PASSWORD`].
+/// What a client sends for a command line. A new or connected account gets [`PASSWORD`].
 pub fn request(line: &str) -> anyhow::Result<String> {
     let mut request = angarium::cli::parse_line(line).map_err(anyhow::Error::msg)?;
-    if line.starts_with("account add ") {
+    if line.starts_with("account add ") || line.starts_with("fetch add ") {
         request.request.insert("password".to_owned(), PASSWORD.into());
     }
     Ok(to_line(&request))

@@ -7,7 +7,7 @@ use imap::{Summary, SummaryScanner};
 use message::structure::MAX_HEADER;
 
 /// Fields of servers on the way and of files, in lower case. An entry that ends with a dash is the beginning of a name.
-const ADDED_FIELDS: [&str; 30] = [
+const ADDED_FIELDS: [&str; 31] = [
     "arc-",
     "authentication-results",
     "content-length",
@@ -20,6 +20,7 @@ const ADDED_FIELDS: [&str; 30] = [
     "return-path",
     "status",
     "x-account-key",
+    "x-angarium-",
     "x-apple-",
     "x-evolution",
     "x-evolution-",
@@ -40,15 +41,24 @@ const ADDED_FIELDS: [&str; 30] = [
     "x-uidl",
 ];
 
+/// Begins a comment in the Received field that this server adds to the mail of a connected account.
+pub const FETCHED_COMMENT: &str = "(fetched-for=";
+
 /// What is compared of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Digest {
+pub struct Digest {
     /// A hash of its Message-ID, as [`id_of`] makes it. Only messages with the same one are read and compared.
     pub(super) id: u64,
     pub(super) text: u64,
 }
 
 impl Digest {
+    /// Connected accounts store this number. If the digest changes, a rebuilt mailbox is fetched a second time.
+    #[must_use]
+    pub fn to_number(self) -> u128 {
+        (u128::from(self.id) << 64) | u128::from(self.text)
+    }
+
     /// That of a message whose lines end with CRLF.
     pub(super) fn of(text: &[u8]) -> Self {
         let mut digester = Digester::default();
@@ -65,7 +75,7 @@ pub(super) fn id_of(summary: &[u8]) -> Option<u64> {
 
 /// Makes a [`Digest`] of a message that comes in pieces.
 #[derive(Default)]
-pub(crate) struct Digester {
+pub struct Digester {
     /// The beginning of a line whose end has not come.
     line: Vec<u8>,
     header: Vec<u8>,
@@ -80,7 +90,8 @@ pub(crate) struct Digester {
 const HASHED_AT_ONCE: usize = 64 << 10;
 
 impl Digester {
-    pub(crate) fn feed(&mut self, mut piece: &[u8]) {
+    /// Takes the next bytes of the message.
+    pub fn feed(&mut self, mut piece: &[u8]) {
         while let Some(end) = memchr::memchr(b'\n', piece) {
             let (line, rest) = piece.split_at(end + 1);
             piece = rest;
@@ -139,7 +150,9 @@ impl Digester {
         }
     }
 
-    pub(crate) fn finish(mut self) -> Digest {
+    /// Ends the message.
+    #[must_use]
+    pub fn finish(mut self) -> Digest {
         self.end_line();
         let body = self.hasher.update(&self.body).finalize();
 
@@ -148,7 +161,10 @@ impl Digester {
         scanner.feed(b"\r\n");
         let id = id_of(&scanner.finish().summary).unwrap_or(0);
 
-        let fields = fields(&self.header);
+        let mut fields = fields(&self.header);
+        fields.retain(|(name, value)| {
+            name != "received" || memchr::memmem::find(value, FETCHED_COMMENT.as_bytes()).is_none()
+        });
         let has_date = fields.iter().any(|(name, _)| name == "date");
         let mut hasher = blake3::Hasher::new();
         hasher.update(body.as_bytes());

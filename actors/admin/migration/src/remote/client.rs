@@ -88,11 +88,22 @@ pub(crate) struct ImapClient {
 impl ImapClient {
     /// Connects and logs in.
     pub(crate) async fn connect(source: &Source) -> Result<Self> {
+        let mut client = Self::greeted(source, BUFFER).await?;
+        client
+            .log_in(source)
+            .await
+            .map_err(|error| refusal_of("the log-in", error))?;
+        client.ask_capabilities().await?;
+        Ok(client)
+    }
+
+    /// Connects and begins TLS, with a read buffer of so many bytes.
+    pub(crate) async fn greeted(source: &Source, buffer: usize) -> Result<Self> {
         let mut socket = open(source).await?;
         if source.tls == ImportTls::Implicit {
             socket = secure(socket, source).await?;
         }
-        let mut client = Self::over(socket);
+        let mut client = Self::over(socket, buffer);
         if !matches!(client.receive().await?, Received::Response(greeting) if greeting.at(1).is("OK")) {
             return Err(fatal(
                 "the server does not greet as an IMAP server that wants a log-in",
@@ -104,20 +115,16 @@ impl ImapClient {
                 .await
                 .map_err(|why| refusal_of("STARTTLS", why))?;
             // What was read ahead is dropped: an attacker may have sent it.
-            client = Self::over(secure(client.stream.into_inner(), source).await?);
+            client = Self::over(secure(client.stream.into_inner(), source).await?, buffer);
         }
         client.ask_capabilities().await?;
-        client
-            .log_in(source)
-            .await
-            .map_err(|why| refusal_of("the log-in", why))?;
-        client.ask_capabilities().await?;
+
         Ok(client)
     }
 
     /// Begins with a server that greets its client as logged in.
     pub(crate) async fn logged_in(socket: Socket) -> Result<Self> {
-        let mut client = Self::over(socket);
+        let mut client = Self::over(socket, BUFFER);
         match client.receive().await? {
             Received::Response(greeting) if greeting.at(1).is("PREAUTH") => {}
             _ => return Err(fatal("the server does not greet as an IMAP server with a user")),
@@ -132,9 +139,14 @@ impl ImapClient {
         self.deadline = Instant::now() + COMMAND_TIME;
     }
 
-    fn over(socket: Socket) -> Self {
+    /// Waits for a response without reading it. A lost connection counts as input, so that the next read reports it.
+    pub(crate) async fn has_input_before(&mut self, deadline: Instant) -> bool {
+        Instant::now() < deadline && timeout_at(deadline, self.stream.fill_buf()).await.is_ok()
+    }
+
+    fn over(socket: Socket, buffer: usize) -> Self {
         Self {
-            stream: BufReader::with_capacity(BUFFER, socket),
+            stream: BufReader::with_capacity(buffer, socket),
             capabilities: ResponseItem::List(Vec::new()),
             line: Vec::new(),
             octets: MAX_RESPONSES,
@@ -143,7 +155,7 @@ impl ImapClient {
         }
     }
 
-    async fn ask_capabilities(&mut self) -> Result<()> {
+    pub(crate) async fn ask_capabilities(&mut self) -> Result<()> {
         self.send(b"CAPABILITY").await?;
         while let Some(response) = self.response().await? {
             if response.at(1).is("CAPABILITY") {
@@ -153,7 +165,7 @@ impl ImapClient {
         Ok(())
     }
 
-    async fn log_in(&mut self, source: &Source) -> Result<()> {
+    pub(crate) async fn log_in(&mut self, source: &Source) -> Result<()> {
         // A file is read each time, so that a token can be renewed.
         let secret = match (&source.password_from, &source.password) {
             (Some(place), _) => {
@@ -215,7 +227,7 @@ impl ImapClient {
         self.write(&[b"a ", command].concat()).await
     }
 
-    async fn write(&mut self, line: &[u8]) -> Result<()> {
+    pub(crate) async fn write(&mut self, line: &[u8]) -> Result<()> {
         timed(self.deadline, self.stream.write_all(&[line, b"\r\n"].concat())).await?;
         timed(self.deadline, self.stream.flush()).await
     }
@@ -324,7 +336,7 @@ fn refusal_of(what: &str, why: RemoteError) -> RemoteError {
     }
 }
 
-async fn open(source: &Source) -> Result<Socket> {
+pub(crate) async fn open(source: &Source) -> Result<Socket> {
     let (host, is_implicit) = (source.host.as_str(), source.tls == ImportTls::Implicit);
     let port = source.port.unwrap_or(if is_implicit { 993 } else { 143 });
     let unreachable = |why| RemoteError::Lost(format!("cannot connect to port {port} of {host}: {why}"));
@@ -352,7 +364,7 @@ async fn open(source: &Source) -> Result<Socket> {
     Err(unreachable(last))
 }
 
-async fn secure(socket: Socket, source: &Source) -> Result<Socket> {
+pub(crate) async fn secure(socket: Socket, source: &Source) -> Result<Socket> {
     let name = ServerName::try_from(source.host.clone()).map_err(fatal)?;
     let pinned = source
         .certificate

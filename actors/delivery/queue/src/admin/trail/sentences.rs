@@ -110,6 +110,19 @@ fn read(view: &View, id: MessageId, caller: &Caller) -> Result<(VisibleMessage, 
 }
 
 fn connection(arrival: &Arrival) -> Option<DescribedStep> {
+    if arrival.peer.is_none()
+        && let Some(source) = arrival.verdicts.first()?.strip_prefix("fetched-from=")
+    {
+        return Some(DescribedStep {
+            at: arrival.at.into(),
+            kind: "connected",
+            what: format!("Fetched from the connected account {source}"),
+            why: Some(format!("By {}. The sender was not verified.", arrival.protocol)),
+            recipient: None,
+            actor: None,
+        });
+    }
+
     let (peer, connection) = arrival.peer.zip(arrival.connection)?;
     Some(DescribedStep {
         at: connection.id().timestamp().min(arrival.at).into(),

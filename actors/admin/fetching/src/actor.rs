@@ -1,0 +1,201 @@
+//! The actor of a source: runs one session after the other, and decides how long to wait between them.
+//!
+//! Supervised by `/tenants/<tenant>/sources` (transient), only on the leader. If the actor dies, its connection is closed, and a
+//! message that was not committed is fetched again.
+
+use std::{future::pending, time::Duration};
+
+use operation_schema::Problem;
+use runtime::{admin::AdminContext, provider_password};
+use store::record::fetching::ConnectedAccount;
+use supervision::{Actor, ActorError, Context, Inspection, Timer, boxed, catching};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep},
+};
+
+use crate::{
+    error::FetchError,
+    notices,
+    session::{self, Interruptions},
+    sources::{Owner, Sources},
+};
+
+/// The wait after a failure. It doubles with each further one, up to `fetch.interval`.
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+/// How often a full account is checked for room. The provider is not asked for that.
+const ROOM_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(crate) enum Msg {
+    /// Sent by its timer when the actor can be reached.
+    Start,
+    /// The task has ended because the source is no longer wanted, or with this panic.
+    Ended(Result<(), String>),
+}
+
+#[derive(Clone)]
+pub(crate) struct Args {
+    pub(crate) context: AdminContext,
+    pub(crate) owner: Owner,
+    pub(crate) source: watch::Receiver<ConnectedAccount>,
+}
+
+pub(crate) struct SourceActor;
+
+pub(crate) struct State {
+    args: Args,
+    task: JoinSet<()>,
+    _start: Timer,
+}
+
+impl Actor for SourceActor {
+    const CLASS: &'static str = "fetch_source";
+    type Msg = Msg;
+    type Args = Args;
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
+        Ok(State {
+            args,
+            task: JoinSet::new(),
+            _start: ctx.after(Duration::ZERO, Msg::Start),
+        })
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        match msg {
+            Msg::Start => {
+                let actor = ctx.address();
+                let mut work = Box::pin(follow(state.args.clone(), ctx.path()));
+                state.task.spawn(boxed(async move {
+                    let ended = catching(work.as_mut()).await;
+                    let _ = actor.cast(Msg::Ended(ended));
+                }));
+            }
+            Msg::Ended(Ok(())) => ctx.stop(),
+            Msg::Ended(Err(panic)) => return Err(ActorError::because(panic)),
+        }
+        Ok(())
+    }
+
+    fn inspect(state: &State) -> Inspection {
+        Inspection::default()
+            .with("account", state.args.owner.account.to_string())
+            .with("server", state.args.source.borrow().server.to_string())
+    }
+}
+
+/// Fetches, and begins again whenever the settings of the source change.
+async fn follow(mut args: Args, path: String) {
+    loop {
+        let job = FetchJob {
+            context: args.context.clone(),
+            owner: args.owner,
+            source: args.source.borrow_and_update().clone(),
+            path: path.clone(),
+        };
+        tokio::select! {
+            biased;
+            changed = args.source.changed() => if changed.is_err() { return },
+            () = job.run() => {}
+        }
+    }
+}
+
+/// A source with its present settings.
+pub(crate) struct FetchJob {
+    pub(crate) context: AdminContext,
+    pub(crate) owner: Owner,
+    pub(crate) source: ConnectedAccount,
+    /// The path of the actor, for the trail.
+    pub(crate) path: String,
+}
+
+impl FetchJob {
+    /// Never returns. Large futures are boxed, so that they take no memory while the source is idle.
+    async fn run(&self) {
+        let mut interruptions = Interruptions::default();
+        loop {
+            let result = self.attempt(&mut interruptions).await;
+            let interval = self.context.config().fetch.interval;
+            let Err(error) = result else {
+                sleep(with_jitter(interval)).await;
+                continue;
+            };
+            tracing::info!(target: "angarium::queue", path = self.path, error = error.text(), "cannot fetch mail");
+
+            match &error {
+                FetchError::WrongPassword(reply) => self.stop(reply).await,
+                FetchError::NoRoom(bytes) => {
+                    self.report(&error).await;
+                    self.wait_for_room(*bytes, interval).await;
+                }
+                FetchError::Failed(_) => {
+                    // Providers close connections as a matter of course, so one failure is no trouble.
+                    if interruptions.in_a_row > 0 {
+                        self.report(&error).await;
+                    }
+                    let wait = FIRST_RETRY.saturating_mul(2_u32.saturating_pow(interruptions.in_a_row));
+                    interruptions.in_a_row = interruptions.in_a_row.saturating_add(1);
+                    sleep(with_jitter(wait.min(interval))).await;
+                }
+            }
+        }
+    }
+
+    async fn attempt(&self, interruptions: &mut Interruptions) -> Result<(), FetchError> {
+        if self.context.config().fetch.key.is_some() && !self.source.password.has_configured_key {
+            Box::pin(self.seal_again()).await?;
+        }
+        session::run(self, interruptions).await
+    }
+
+    /// Moves the password under `fetch.key`, which was set after the password was entered.
+    async fn seal_again(&self) -> Result<(), Problem> {
+        let config = self.context.config();
+        let tenant = self.owner.tenant;
+        let mut sources = Sources::read(&self.context, self.owner).await?;
+
+        for source in &mut sources.list {
+            if !source.password.has_configured_key {
+                let password = provider_password::unseal(&self.context, &config, tenant, source).await?;
+                source.password =
+                    provider_password::seal(&self.context, &config, tenant, source.id, &password).await?;
+            }
+        }
+        self.context.propose(sources.save_with(Vec::new())?).await?;
+        Ok(())
+    }
+
+    /// Never logs in again, even while the store cannot record the refusal. The fetcher ends the actor afterwards.
+    async fn stop(&self, reply: &str) {
+        while let Err(error) = Box::pin(notices::record_wrong_password(self, reply)).await {
+            tracing::warn!(target: "angarium::queue", path = self.path, %error, "cannot record a wrong password");
+            sleep(with_jitter(FIRST_RETRY * 5)).await;
+        }
+        pending::<()>().await;
+    }
+
+    async fn report(&self, trouble: &FetchError) {
+        if let Err(error) = Box::pin(notices::record_trouble(self, trouble)).await {
+            tracing::warn!(target: "angarium::queue", path = self.path, %error, "cannot record why no mail is fetched");
+        }
+    }
+
+    /// Waits no longer than `limit`, because smaller messages may have come.
+    async fn wait_for_room(&self, bytes: u64, limit: Duration) {
+        let deadline = Instant::now() + limit;
+        while Instant::now() < deadline {
+            sleep(ROOM_INTERVAL.min(limit)).await;
+            if session::room(self).await.is_ok_and(|room| room >= bytes) {
+                return;
+            }
+        }
+    }
+}
+
+/// Keeps sources that have failed together from returning together.
+fn with_jitter(wait: Duration) -> Duration {
+    wait.mul_f64(rand::random_range(0.75..1.0))
+}

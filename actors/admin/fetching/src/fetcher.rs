@@ -1,0 +1,240 @@
+//! The fetcher: starts an actor for each active source, in the branch of its tenant.
+//!
+//! Supervised by `/` (permanent), only on the leader. If the fetcher dies, the actors of all sources end, and its successor starts
+//! them again from the store. Nothing is lost.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use directory::Directory;
+use message::id::{Id, TenantId};
+use net::WebClients;
+use operation_schema::Problem;
+use parking_lot::Mutex;
+use runtime::admin::AdminContext;
+use store::{
+    apply::Change,
+    feed::{Changes, Feed},
+    read::fetching::all_connected_accounts,
+    record::fetching::{ConnectedAccount, SourceState},
+};
+use supervision::{Actor, ActorError, Context, Dynamic, Intensity, Restart, StartError, boxed, catching};
+use tenancy::branches::{ExtraChild, TenantBranches};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{Instant, sleep, timeout_at},
+};
+
+use crate::{
+    actor::{Args, SourceActor},
+    operations::LoginAttempts,
+    sources::{Owner, Sources},
+};
+
+/// How often the actors are compared with the sources, in memory. That notices suspensions and restarted branches.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after the store could not be read.
+const RETRY: Duration = Duration::from_secs(5);
+/// More restarts than the growing delays between them allow, so that no source waits for an administrator.
+const SOURCE_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
+
+/// What the operations and actors of connected accounts share on one node.
+#[derive(Clone, Default)]
+pub struct FetchService {
+    pub(crate) web: WebClients,
+    pub(crate) attempts: LoginAttempts,
+    supervisors: Arc<Mutex<HashMap<TenantId, Dynamic<SourceActor>>>>,
+}
+
+impl FetchService {
+    /// Makes the supervisor `/tenants/<name>/sources`.
+    #[must_use]
+    pub fn supervisor(&self, tenant: TenantId) -> ExtraChild {
+        let sources = Dynamic::new("sources", usize::MAX, Restart::Transient, SOURCE_INTENSITY);
+        self.supervisors.lock().insert(tenant, sources.clone());
+        ExtraChild {
+            child: (&sources).into(),
+            is_used: Arc::new(move || sources.count() > 0),
+        }
+    }
+}
+
+/// The actor. Its only message tells of a panic of its task.
+pub struct Fetcher;
+
+impl Actor for Fetcher {
+    const CLASS: &'static str = "fetcher";
+    type Msg = String;
+    type Args = (AdminContext, TenantBranches);
+    type State = JoinSet<()>;
+
+    async fn pre_start(
+        ctx: &Context<String>,
+        (context, tenants): Self::Args,
+    ) -> Result<JoinSet<()>, ActorError> {
+        let changes = context.store.changes();
+        let roster = Roster {
+            service: context
+                .service::<FetchService>()
+                .map_err(ActorError::because)?
+                .clone(),
+            directory: context
+                .service::<Directory>()
+                .map_err(ActorError::because)?
+                .clone(),
+            context,
+            tenants,
+            active: HashMap::new(),
+            started: HashMap::new(),
+        };
+
+        let actor = ctx.address();
+        let mut task = JoinSet::new();
+        task.spawn(boxed(async move {
+            if let Err(panic) = catching(Box::pin(roster.run(changes)).as_mut()).await {
+                let _ = actor.cast(panic);
+            }
+        }));
+        Ok(task)
+    }
+
+    async fn handle(_: &Context<String>, panic: String, _: &mut JoinSet<()>) -> Result<(), ActorError> {
+        Err(ActorError::because(panic))
+    }
+}
+
+/// Which sources are to be fetched.
+struct Roster {
+    context: AdminContext,
+    service: FetchService,
+    directory: Directory,
+    tenants: TenantBranches,
+    /// Also has the sources of suspended and deleted accounts, which may come back.
+    active: HashMap<Owner, Vec<ConnectedAccount>>,
+    /// The actor of a source follows its channel, and ends when the sender is dropped.
+    started: HashMap<Id, watch::Sender<ConnectedAccount>>,
+}
+
+impl Roster {
+    async fn run(mut self, mut changes: Changes) {
+        while let Err(error) = self.follow(&mut changes).await {
+            tracing::error!(target: "angarium::queue", %error, "cannot read the connected accounts");
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Returns when the store is closed.
+    async fn follow(&mut self, changes: &mut Changes) -> Result<(), Problem> {
+        self.read_all().await?;
+
+        let mut next_check = Instant::now();
+        loop {
+            if next_check <= Instant::now() {
+                self.start_and_stop();
+                next_check = Instant::now() + CHECK_INTERVAL;
+            }
+
+            let next = if self.active.is_empty() && self.started.is_empty() {
+                Ok(changes.next().await)
+            } else {
+                timeout_at(next_check, changes.next()).await
+            };
+            match next {
+                Ok(Some(Feed::Committed(group))) => {
+                    for committed in group.iter() {
+                        if self.read_changed(&committed.changes).await? {
+                            next_check = Instant::now();
+                        }
+                    }
+                }
+                Ok(Some(Feed::Lagged(_))) => self.read_all().await?,
+                Ok(None) => return Ok(()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    async fn read_all(&mut self) -> Result<(), Problem> {
+        let all = self
+            .context
+            .read_until_available(all_connected_accounts)
+            .await??;
+        self.active.clear();
+        for (tenant, account, sources) in all {
+            self.replace(Owner { tenant, account }, sources.0);
+        }
+        Ok(())
+    }
+
+    /// Returns whether an active source has changed.
+    async fn read_changed(&mut self, changes: &[Change]) -> Result<bool, Problem> {
+        let mut has_changed = false;
+        for change in changes {
+            if let &Change::Outbox { tenant, account } = change {
+                let sources = Sources::read(&self.context, Owner { tenant, account }).await?;
+                has_changed |= self.replace(sources.owner, sources.list);
+            }
+        }
+        Ok(has_changed)
+    }
+
+    /// Returns whether that is a change.
+    fn replace(&mut self, owner: Owner, mut sources: Vec<ConnectedAccount>) -> bool {
+        sources.retain(|source| source.state == SourceState::Active);
+        let has_changed = self.active.remove(&owner).unwrap_or_default() != sources;
+        if !sources.is_empty() {
+            self.active.insert(owner, sources);
+        }
+        has_changed
+    }
+
+    fn start_and_stop(&mut self) {
+        let directory = self.directory.snapshot();
+        let mut wanted = HashSet::new();
+
+        for (owner, sources) in &self.active {
+            if directory.address(owner.account).is_none() || directory.is_suspended(owner.account) {
+                continue;
+            }
+            for source in sources {
+                wanted.insert(source.id);
+                let channel = self
+                    .started
+                    .entry(source.id)
+                    .or_insert_with(|| watch::Sender::new(source.clone()));
+                if *channel.borrow() != *source {
+                    channel.send_replace(source.clone());
+                }
+                // The supervisor keeps a receiver for as long as it would restart the actor.
+                if channel.is_closed() {
+                    let receiver = channel.subscribe();
+                    self.start(*owner, receiver);
+                }
+            }
+        }
+        self.started.retain(|id, _| wanted.contains(id));
+    }
+
+    /// If the actor cannot start now, the next check tries again.
+    fn start(&self, owner: Owner, source: watch::Receiver<ConnectedAccount>) {
+        // This makes the branch and its supervisor of sources, if they do not exist.
+        let branch = self.tenants.tenant(owner.tenant);
+        let Some(supervisor) = self.service.supervisors.lock().get(&owner.tenant).cloned() else {
+            return;
+        };
+
+        let name = source.borrow().id.to_string();
+        let args = Args {
+            context: self.context.clone(),
+            owner,
+            source,
+        };
+        if let Err(StartError::Down | StartError::Draining) = supervisor.start(name, move |_| args.clone()) {
+            branch.queue.start();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Records why a source gets no mail, and tells the user. A notice and its record are one batch, so the notice is sent once.
+
+use std::time::Duration;
+
+use directory::{Directory, Resolution};
+use operation_schema::Problem;
+use store::{
+    command::Command,
+    record::{
+        fetching::{FetchTrouble, SourceState},
+        spool::Route,
+    },
+};
+use tenancy::notices::write_mail;
+
+use crate::{actor::FetchJob, error::FetchError, ledger::Ledger, sources::Sources};
+
+/// The user is told of a failure that has lasted so long.
+const REPORT_AFTER: Duration = Duration::from_hours(24);
+
+/// Stops the source, unless the user has changed it meanwhile.
+pub(crate) async fn record_wrong_password(job: &FetchJob, reply: &str) -> Result<(), Problem> {
+    let mut sources = Sources::read(&job.context, job.owner).await?;
+    let Some(source) = sources.list.iter_mut().find(|source| **source == job.source) else {
+        return Ok(());
+    };
+    source.state = SourceState::WrongPassword(reply.to_owned());
+
+    let body = format!(
+        "{} has refused the password of {}, so that mail is no longer fetched.\r\n\
+         Nothing is lost: your mail waits there.\r\n\r\n\
+         Enter the password again in the app, under Settings, Connected accounts.\r\n",
+        source.server.host, source.address
+    );
+    let notice = write_notice(job, "A connected account needs its password", &body).await?;
+    job.context.propose(sources.save_with(notice)?).await?;
+    Ok(())
+}
+
+pub(crate) async fn record_trouble(job: &FetchJob, error: &FetchError) -> Result<(), Problem> {
+    let now = job.context.clock.timestamp();
+    let mut ledger = Ledger::read(job).await?;
+    let is_over_quota = matches!(error, FetchError::NoRoom(_));
+    let earlier = ledger
+        .progress
+        .trouble
+        .take()
+        .filter(|earlier| earlier.is_over_quota == is_over_quota);
+    let mut trouble = FetchTrouble {
+        since: earlier.as_ref().map_or(now, |earlier| earlier.since),
+        is_over_quota,
+        text: format!("{:.300}", error.text()),
+        is_reported: earlier.is_some_and(|earlier| earlier.is_reported),
+    };
+
+    // A full account has its own warnings, and no room for another.
+    let mut notice = Vec::new();
+    if !is_over_quota && !trouble.is_reported && now.since(trouble.since) >= REPORT_AFTER {
+        let body = format!(
+            "Fetching the mail of {} has failed for a day. This server keeps trying.\r\n\r\n\
+             The app shows the reason under Settings, Connected accounts.\r\n",
+            job.source.address
+        );
+        notice = write_notice(job, "A connected account does not work", &body).await?;
+        trouble.is_reported = true;
+    }
+
+    ledger.progress.trouble = Some(trouble);
+    ledger.commit(notice).await
+}
+
+/// A notice never quotes the provider, whose words would look like those of this server.
+async fn write_notice(job: &FetchJob, subject: &str, body: &str) -> Result<Vec<Command>, Problem> {
+    let account = job.owner.account;
+    let Some(address) = job
+        .context
+        .service::<Directory>()?
+        .snapshot()
+        .address(account)
+        .cloned()
+    else {
+        return Ok(Vec::new());
+    };
+
+    let to = Resolution::Local(job.owner.tenant, vec![(address, Route::Local(account))]);
+    let text = format!(
+        "Subject: {subject}\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n\
+         Content-Transfer-Encoding: 8bit\r\n\r\n{body}"
+    );
+    Ok(Vec::from_iter(
+        write_mail(&job.context, to, text.as_bytes(), &job.path).await?,
+    ))
+}

@@ -1,0 +1,55 @@
+//! Reads of connected accounts.
+
+use message::id::{AccountId, TenantId};
+
+use super::outbound::saved;
+use crate::{
+    engine::StoreError,
+    key::{
+        KeyRange,
+        fetching::{CONNECTED_ACCOUNTS, FETCH_PROGRESS, FETCHED_MESSAGES},
+    },
+    record::fetching::{ConnectedAccount, ConnectedAccounts, FetchedMessage},
+    view::View,
+};
+
+/// The sources of an account, oldest first.
+pub fn connected_accounts(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+) -> Result<Vec<ConnectedAccount>, StoreError> {
+    let record = saved(view, &CONNECTED_ACCOUNTS, tenant, &account.to_string())?;
+    Ok(record.unwrap_or_default().0)
+}
+
+/// The sources of all accounts of the server.
+pub fn all_connected_accounts(
+    view: &View,
+) -> Result<Vec<(TenantId, AccountId, ConnectedAccounts)>, StoreError> {
+    let mut found = Vec::new();
+    for row in CONNECTED_ACCOUNTS.all(view)? {
+        let (tenant, name, sources) = row?;
+        if let Ok(account) = name.parse() {
+            found.push((tenant, account, sources));
+        }
+    }
+    Ok(found)
+}
+
+/// The fetched messages whose names have a prefix, with these names.
+pub fn fetched_messages<'v>(
+    view: &'v View,
+    tenant: TenantId,
+    prefix: &str,
+) -> impl Iterator<Item = Result<(String, FetchedMessage), StoreError>> + use<'v> {
+    let start = FETCHED_MESSAGES.named(tenant, prefix);
+    FETCHED_MESSAGES.records(view, KeyRange::prefix(start.space, start.bytes))
+}
+
+/// Whether the fetched message with this name belongs to a source that was deleted.
+#[must_use]
+pub fn is_of_deleted_source(view: &View, tenant: TenantId, name: &str) -> bool {
+    let source = Vec::from_iter(name.split('/').take(2)).join("/");
+    matches!(view.has(&FETCH_PROGRESS.named(tenant, &source)), Ok(false))
+}

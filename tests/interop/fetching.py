@@ -1,0 +1,408 @@
+#!/usr/bin/env python3
+"""Connected accounts against Dovecot, and against a server that misbehaves: tests/interop/fetching.py PROGRAM [CHECK...]"""
+
+import contextlib
+import email
+import imaplib
+import pathlib
+import random
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable
+
+from providers import PROVIDER_PASSWORD, Provider, make_certificate
+from server import PASSWORD, Server, run_checks, until
+
+ALICE = "alice@example.org"
+BOB = "bob@example.org"
+BY_IMAP = "imap@provider.test"
+BY_POP3 = "pop3@provider.test"
+BOTH = [BY_IMAP, BY_POP3]
+
+
+def letter(subject: str, body: str = "Hello.\r\n", fields: str = "") -> bytes:
+    header = f"Return-Path: <{BOB}>\r\nFrom: {BOB}\r\nTo: {ALICE}\r\nMessage-ID: <{subject.encode().hex()}@provider.test>\r\n"
+    return f"{fields}{header}Subject: {subject}\r\n\r\n{body}".encode()
+
+
+class Site(Server):
+    def __init__(self, directory: pathlib.Path, stack: contextlib.ExitStack) -> None:
+        self.directory = directory
+        self.provider = Provider(directory / "provider")
+        stack.callback(self.provider.end)
+        for user in BOTH:
+            self.provider.add_user(user)
+
+        # No name is looked up, so the DNS server need not answer.
+        dns = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        dns.bind(("127.0.0.1", 0))
+        settings = [*self.provider.settings, "fetch.interval=1s", f"outbound.dns=127.0.0.1:{dns.getsockname()[1]}"]
+        super().__init__(sys.argv[1], directory, [ALICE, BOB], *settings)
+        stack.callback(self.end)
+
+    def run(self, line: str, text: str = PROVIDER_PASSWORD):
+        return self.shell(*line.split(), input=text + "\n")
+
+    def refusal(self, line: str, password: str = PROVIDER_PASSWORD) -> str:
+        command = [self.program, *line.split(), "--data", self.data]
+        done = subprocess.run(command, input=password + "\n", capture_output=True, text=True, check=False)
+        assert done.returncode, done.stdout
+        return done.stderr
+
+    def connect(self, options: str = "", imap: str = "imaps", pop3: str = "pop3s") -> None:
+        self.run(f"fetch add {ALICE} {self.provider.host(imap)} --user {BY_IMAP} {options}")
+        self.run(f"fetch add {ALICE} {self.provider.host(pop3)} --user {BY_POP3} --pop3 {options}")
+
+    def arrive(self, subject: str, body: str = "Hello.\r\n") -> list[str]:
+        """Delivers a message to both accounts at the provider, and returns their subjects."""
+        for user in BOTH:
+            self.provider.deliver(user, letter(f"{subject} {user}", body))
+        return [f"{subject} {user}" for user in BOTH]
+
+    def restart(self, *settings: str) -> None:
+        self.process.kill()
+        self.process.wait()
+        for setting in settings:
+            start = f"--set={setting.split('=')[0]}="
+            self.serve_command = [word for word in self.serve_command if not str(word).startswith(start)]
+            self.serve_command.append(f"--set={setting}")
+        self.serve()
+
+    def messages(self, folder: str = "INBOX", user: str = ALICE) -> list[tuple[bytes, bytes]]:
+        """The flags and date of each message, and its text."""
+        with imaplib.IMAP4("127.0.0.1", self.ports["imap"]) as client:
+            client.login(user, PASSWORD)
+            client.select(folder)
+            parts = client.uid("FETCH", "1:*", "(FLAGS INTERNALDATE BODY.PEEK[])")[1]
+        return [part for part in parts if isinstance(part, tuple)]
+
+    def subjects(self) -> list[str]:
+        subjects = [email.message_from_bytes(text)["Subject"] for _, text in self.messages()]
+        return sorted(subject for subject in subjects if not subject.startswith("Your mailbox"))
+
+    def expect(self, subjects: list[str]) -> None:
+        until(f"{len(subjects)} messages", lambda: Counter(subjects) <= Counter(self.subjects()), 60)
+        assert self.subjects() == sorted(subjects), self.subjects()
+
+    def rows(self) -> list[dict]:
+        return self.run(f"fetch list {ALICE}")
+
+    def reach(self, state: str) -> None:
+        until(state, lambda: {row["state"] for row in self.rows()} == {state}, 60)
+
+    def left_there(self) -> int:
+        return sum(len(self.provider.files(user)) for user in BOTH)
+
+
+def mail_arrives_unchanged_with_its_date_and_flags(site: Site) -> None:
+    body = ".\r\n..two\r\nGrüße\r\n" + "." * 3000 + "\r\n" + "line\r\n" * 60_000
+    with site.provider.imap(BY_IMAP) as client:
+        client.append("INBOX", r"(\Seen \Flagged)", '"02-Mar-2020 10:00:00 +0000"', letter("imap", body))
+    received = "Received: by provider.test;\r\n Mon,  2 Mar 2020 11:00:00 +0100 (CET)\r\n"
+    site.provider.deliver(BY_POP3, letter("pop3", body, received))
+
+    # With this interval only IDLE can bring new mail in time.
+    site.restart("fetch.interval=1h")
+    site.connect(imap="imap", pop3="pop3")
+    site.expect(["imap", "pop3"])
+    for facts, text in site.messages():
+        subject = email.message_from_bytes(text)["Subject"]
+        assert text.endswith(letter(subject, body))
+        assert b"2-Mar-2020 10:00:00" in facts, facts
+        assert (b"\\Seen" in facts) == (b"\\Flagged" in facts) == (subject == "imap"), facts
+
+    site.reach("working")
+    site.provider.deliver(BY_IMAP, letter("new"))
+    site.expect(["imap", "pop3", "new"])
+    with site.provider.imap(BY_IMAP) as client:
+        assert client.search(None, "UNSEEN")[1] == [b"2"]
+
+
+def kills_lose_nothing_and_double_nothing(site: Site) -> None:
+    site.connect("--delete-after 0s")
+    sent = []
+    for kill in range(5):
+        before = sum(row["fetched"] for row in site.rows())
+        for number in range(30):
+            sent += site.arrive(f"{kill}-{number}", ("x" * 900 + "\r\n") * random.choice([1, 1, 1, 200]))
+        until("more mail", lambda before=before: sum(row["fetched"] for row in site.rows()) > before)
+        time.sleep(random.random() / 5)
+        if kill == 2:
+            site.provider.end()
+            site.provider.start()
+        else:
+            site.restart()
+
+    until("an empty provider", lambda: site.left_there() == 0)
+    site.expect(sent)
+
+
+def a_rebuilt_mailbox_is_not_fetched_again(site: Site) -> None:
+    sent = site.arrive("one") + site.arrive("twin") + site.arrive("twin") + ["from an mbox", "without an id"]
+    site.provider.deliver(BY_POP3, letter("from an mbox", fields="From bob Mon Mar  2 11:00:00 2020\r\n"))
+    site.provider.deliver(BY_IMAP, b"Subject: without an id\r\n\r\nHello.\r\n")
+    site.connect()
+    site.reach("working")
+    sent += site.arrive("twin") + site.arrive("two")
+    site.expect(sent)
+    lists = [site.provider.maildir(user) / "dovecot-uidlist" for user in BOTH]
+    validities = [path.read_text().split()[1] for path in lists]
+
+    site.provider.end()
+    site.reach("failing")
+    for user in BOTH:
+        site.provider.rebuild(user)
+    sent += site.arrive("three")
+    site.provider.start()
+    site.reach("working")
+    site.expect(sent)
+    assert all(path.read_text().split()[1] != old for path, old in zip(lists, validities, strict=True))
+
+    for user in BOTH:
+        site.run(f"fetch delete {ALICE} {user}")
+    site.connect()
+    site.reach("working")
+    site.expect(sent)
+
+
+def mail_waits_at_the_provider_while_the_account_is_full(site: Site) -> None:
+    site.run(f"account limit {ALICE} --size 50kB")
+    large = site.arrive("large", "line\r\n" * 10_000)
+    small = site.arrive("small")
+    site.connect("--delete-after 0s")
+    site.reach("over-quota")
+    site.expect(small)
+    assert site.left_there() == 2
+
+    site.run(f"account limit {ALICE} --size none")
+    site.expect(small + large)
+    site.reach("working")
+    until("an empty provider", lambda: site.left_there() == 0)
+    assert not site.messages(user=BOB)
+
+
+def only_what_is_due_and_here_is_deleted(site: Site) -> None:
+    site.restart("imap.max_message_size=64KiB", "smtp.max_message_size=64KiB")
+    site.arrive("too large", "line\r\n" * 20_000)
+    with site.provider.imap(BY_IMAP) as client:
+        client.append("INBOX", r"(\Deleted)", None, letter("marked by the user"))
+    sent = site.arrive("small")
+    site.connect("--delete-after 14d")
+    site.reach("working")
+    assert site.left_there() == 5
+    assert [row["left_behind"] for row in site.rows()] == [1, 1]
+
+    for user in BOTH:
+        site.run(f"fetch set {ALICE} {user} --delete-after 1s", "")
+    sent += site.arrive("later")
+    site.expect(sent)
+    until("the deletions", lambda: site.left_there() == 3)
+
+
+def a_wrong_password_stops_the_source_and_tells_the_user(site: Site) -> None:
+    assert "refused the login" in site.refusal(f"fetch add {ALICE} {site.provider.host()} --user {BY_IMAP}", "mistyped")
+    assert not site.rows()
+    site.connect()
+    site.reach("working")
+
+    site.provider.end()
+    for user in BOTH:
+        site.provider.add_user(user, "another one")
+    site.provider.start()
+    site.reach("wrong-password")
+    site.restart()
+    sent = site.arrive("waiting")
+    time.sleep(3)
+    assert (site.provider.directory / "log").read_text().count("Password mismatch") == 3
+
+    for user in BOTH:
+        site.run(f"fetch set {ALICE} {user}", "another one")
+    site.expect(sent + 2 * ["A connected account needs its password"])
+
+
+def rules_sort_but_nothing_is_sent_or_believed(site: Site) -> None:
+    site.run(f"vacation set {ALICE} Away")
+    site.run(f"forwarding set {ALICE} {BOB} --no-copy")
+    site.provider.deliver(BY_IMAP, letter("forged", fields="X-Angarium-Author: login\r\n"))
+    site.connect("--delete-after 0s")
+    site.expect(["forged"])
+    text = site.messages()[0][1]
+    assert b"X-Angarium-Author" not in text
+
+    # Something carries the message back to the provider.
+    site.provider.deliver(BY_POP3, text)
+    site.expect(["forged", *site.arrive("next")])
+    until("the deletions", lambda: site.left_there() == 1)
+
+    site.run(f"forwarding off {ALICE}")
+    script = f'require "fileinto"; if header :contains "X-Angarium-Fetched" "{BY_POP3}" {{ fileinto "Trash"; }}'
+    site.run(f"sieve put {ALICE} sort --activate", script)
+    site.arrive("sorted")
+    until("the sorted message", lambda: len(site.messages("Trash")) == 1)
+    assert not site.messages(user=BOB)
+
+
+def passwords_are_sealed_and_outlive_a_restore(site: Site) -> None:
+    sent = site.arrive("one")
+    site.connect()
+    site.expect(sent)
+    assert "set fetch.key" in str(site.run("today"))
+    for path in [site.log_path, *site.data.rglob("*")]:
+        assert not path.is_file() or PROVIDER_PASSWORD.encode() not in path.read_bytes(), path
+
+    key = site.directory / "key"
+    key.write_text("1" * 64)
+    site.restart(f"fetch.key=file:{key}")
+    until("the new key", lambda: "set fetch.key" not in str(site.run("today")))
+    site.run(f"backup {site.directory}/backups")
+    sent += site.arrive("after the backup")
+    site.expect(sent)
+
+    site.end()
+    shutil.rmtree(site.data)
+    site.run(f"restore {site.directory}/backups")
+    key.write_text("2" * 64)
+    site.serve()
+    site.reach("failing")
+    assert "fetch.key" in site.rows()[0]["error"]
+    key.write_text("1" * 64)
+    site.expect(sent)
+
+    (site.directory / "master").write_text("3" * 64)
+    site.restart(f"encryption.master_key=file:{site.directory}/master")
+    site.run("encryption enable")
+    sent += site.arrive("encrypted")
+    site.expect(sent)
+    site.restart()
+    site.expect(sent + site.arrive("last"))
+
+
+def a_certificate_of_another_authority_gets_no_password(site: Site) -> None:
+    make_certificate(site.directory)
+    site.restart(f"webhooks.ca_file={site.directory}/ca.pem")
+    for listener in site.provider.ports:
+        options = "--pop3" if "pop3" in listener else ""
+        assert "certificate" in site.refusal(f"fetch add {ALICE} {site.provider.host(listener)} --user {BY_IMAP} {options}")
+    assert BY_IMAP not in (site.provider.directory / "log").read_text()
+
+
+def serve(talk: Callable[[socket.socket], None]) -> int:
+    """Starts a server that talks to one client after the other, and returns its port."""
+    listener = socket.create_server(("127.0.0.1", 0))
+
+    def accept() -> None:
+        while True:
+            with contextlib.suppress(OSError), listener.accept()[0] as connection:
+                talk(connection)
+
+    threading.Thread(target=accept, daemon=True).start()
+    return listener.getsockname()[1]
+
+
+def broken_messages_do_not_keep_the_others_out(site: Site) -> None:
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(site.provider.directory / "certificate.pem", site.provider.directory / "key.pem")
+    answers = {
+        b"LIST": b"+OK\r\n1 10\r\n2 10\r\n3 10\r\n4 10\r\n.\r\n",
+        b"UIDL": b"+OK\r\n1 a\r\n2 b\r\n3 c\r\n4 d\r\n.\r\n",
+        b"RETR 1": b"+OK\r\n" + letter("endless"),
+        b"RETR 2": b"+OK\r\n" + letter("cut"),
+        b"RETR 3": b"-ERR unreadable\r\n",
+        b"RETR 4": b"+OK\r\n" + letter("good") + b".\r\n",
+    }
+    commands = []
+
+    def talk(plain: socket.socket) -> None:
+        with tls.wrap_socket(plain, server_side=True) as connection, connection.makefile("rb") as lines:
+            connection.sendall(b"+OK\r\n")
+            for command in map(bytes.strip, lines):
+                commands.append(command)
+                connection.sendall(answers.get(command, b"+OK\r\n"))
+                while command == b"RETR 1":
+                    connection.sendall(b"x" * 10_000)
+                if command == b"RETR 2" and b"RETR 4" not in commands:
+                    return
+                if command == b"RETR 2":
+                    connection.sendall(b"The end.\r\n.\r\n")
+
+    site.restart("imap.max_message_size=1MiB", "smtp.max_message_size=1MiB")
+    site.run(f"fetch add {ALICE} 127.0.0.1:{serve(talk)} --user {BY_POP3} --pop3 --delete-after 0s")
+    site.reach("working")
+    site.expect(["good", "cut"])
+    assert site.messages()[1][1].endswith(b"The end.\r\n")
+    assert site.rows()[0]["left_behind"] == 2
+    assert commands.count(b"RETR 1") == 1
+    assert {command for command in commands if b"DELE" in command} == {b"DELE 2", b"DELE 4"}
+
+
+def a_virus_stays_at_the_provider(site: Site) -> None:
+    def clamd(connection: socket.socket) -> None:
+        request = b""
+        while not request.endswith(b"\r\n\0\0\0\0") and (more := connection.recv(65536)):
+            request += more
+        connection.sendall(b"stream: Test FOUND\0" if b"infected" in request else b"stream: OK\0")
+
+    site.restart("scanners.av.protocol=clamd", f"scanners.av.address=127.0.0.1:{serve(clamd)}", "listeners.mx.scanners=av")
+    site.arrive("infected")
+    sent = site.arrive("clean")
+    site.connect("--delete-after 0s")
+    site.reach("working")
+    site.expect(sent)
+    assert site.left_there() == 2
+
+    # Mail in quarantine is not delivered, and never will be if an administrator deletes it.
+    site.restart("scanners.av.action=quarantine")
+    site.arrive("also infected")
+    site.expect(sent + site.arrive("also clean"))
+    for held in site.run("queue list")["items"]:
+        site.run(f"queue delete {held['message']}")
+    site.restart()
+    until("the count", lambda: [row["left_behind"] for row in site.rows()] == [2, 2])
+    until("the deletions", lambda: site.left_there() == 4)
+
+
+def a_connected_account_is_no_recovery_address(site: Site) -> None:
+    site.restart("auth.password_reset=true")
+    site.connect()
+    assert "cannot be a connected account" in site.refusal(f"account recovery set {ALICE} {BY_IMAP}")
+
+
+CHECKS = [
+    mail_arrives_unchanged_with_its_date_and_flags,
+    kills_lose_nothing_and_double_nothing,
+    a_rebuilt_mailbox_is_not_fetched_again,
+    mail_waits_at_the_provider_while_the_account_is_full,
+    only_what_is_due_and_here_is_deleted,
+    a_wrong_password_stops_the_source_and_tells_the_user,
+    rules_sort_but_nothing_is_sent_or_believed,
+    passwords_are_sealed_and_outlive_a_restore,
+    a_certificate_of_another_authority_gets_no_password,
+    broken_messages_do_not_keep_the_others_out,
+    a_virus_stays_at_the_provider,
+    a_connected_account_is_no_recovery_address,
+]
+
+
+def main() -> int:
+    failed = 0
+    for check in CHECKS:
+        if sys.argv[2:] and check.__name__ not in sys.argv[2:]:
+            continue
+        with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
+            site = Site(pathlib.Path(directory), stack)
+            if run_checks([check], site):
+                failed = 1
+                print(site.rows(), site.log_path.read_text()[-1500:])
+            site.run("check store")
+    return failed
+
+
+if __name__ == "__main__":
+    sys.exit(main())
