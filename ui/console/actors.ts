@@ -46,6 +46,8 @@ const CLASSES: Partial<Record<string, [purpose: string, loss?: string]>> = {
   readiness: ['tests whether the store commits'],
   reminders: ['sends the reminders of events', 'A push message that is being sent is sent again.'],
   calendar_feeds: ['refreshes subscribed calendars'],
+  fetcher: ['starts the actors of connected accounts', 'All of them log in at their providers again.'],
+  fetch_source: ['fetches the mail of a connected account', 'It logs in again; no message arrives twice.'],
   reloader: ['reloads the configuration'],
   remote_queue: ['sends to this domain', 'A message that is being sent is sent again, and may arrive twice.'],
   sampler: ['samples gauges'],

@@ -9,27 +9,9 @@ import type { Field, Texts } from '../shared/form';
 import { count, sentence } from '../shared/format';
 import { t } from '../shared/language';
 import { facts, Item, Section } from '../shared/parts';
+import { serverOf } from '../shared/providers';
 import { useRedraw } from '../shared/redraw';
 import { ofUser } from '../shared/session';
-
-/** The IMAP servers of large providers, by the domain of an address. */
-const SERVERS: Record<string, string> = {
-  'gmail.com': 'imap.gmail.com',
-  'googlemail.com': 'imap.gmail.com',
-  'icloud.com': 'imap.mail.me.com',
-  'me.com': 'imap.mail.me.com',
-  'yahoo.com': 'imap.mail.yahoo.com',
-  'fastmail.com': 'imap.fastmail.com',
-  'gmx.de': 'imap.gmx.net',
-  'gmx.net': 'imap.gmx.net',
-  'posteo.de': 'posteo.de',
-};
-
-function serverOf(address: string): string {
-  const domain = address.split('@')[1]?.toLowerCase();
-  if (!domain) return '';
-  return Object.hasOwn(SERVERS, domain) ? SERVERS[domain] : `imap.${domain}`;
-}
 
 const FIELDS: Field[] = [
   {

@@ -1,30 +1,14 @@
 // The settings of the app: preferences, devices, and the import from another provider.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { activate, PHONE, Tab } from '../browser.mjs';
+import { CERTIFICATE, KEY, trustProvider } from '../provider.mjs';
 import { PASSWORD, Server, until } from '../server.mjs';
 import { jmapClient, mailStory, USER, webmail } from '../webmail.mjs';
 
 const { encode } = createRequire(new URL('../../../ui/', import.meta.url))('uqr');
 
-const SECTIONS = ['General', 'Mail', 'Rules', 'Junk', 'Security', 'Devices', 'Import and export'];
-
-const DIRECTORY = `${tmpdir()}/angarium-provider-${process.pid}`;
-const CERTIFICATE = `${DIRECTORY}/certificate.pem`;
-const KEY = `${DIRECTORY}/key.pem`;
-
-/** Makes the certificate of another provider, and returns the settings with which users may import from it. */
-function trustProvider(context) {
-  mkdirSync(DIRECTORY);
-  context.after(() => rmSync(DIRECTORY, { recursive: true }));
-
-  const request = 'req -x509 -newkey rsa:2048 -nodes -subj /CN=provider -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE';
-  execFileSync('openssl', [...request.split(' '), '-out', CERTIFICATE, '-keyout', KEY], { stdio: 'pipe' });
-  return [`webhooks.ca_file=${CERTIFICATE}`, 'webhooks.allowed_networks=127.0.0.1/32'];
-}
+const SECTIONS = ['General', 'Mail', 'Connected accounts', 'Rules', 'Junk', 'Security', 'Devices', 'Import and export'];
 
 for (const [device, options] of [['a desktop', {}], ['a phone', PHONE]]) {
   mailStory(`every section of the settings passes the checks on ${device}`, async (mail, server) => {

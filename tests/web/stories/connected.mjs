@@ -1,0 +1,75 @@
+// Connected accounts, in the app and in the console. The provider is a second server.
+import assert from 'node:assert/strict';
+import { CERTIFICATE, KEY, trustProvider } from '../provider.mjs';
+import { PASSWORD, Server } from '../server.mjs';
+import { story } from '../story.mjs';
+import { USER, webmail } from '../webmail.mjs';
+
+const OLD = 'old@provider.test';
+
+function providerStory(name, run) {
+  story(name, async (tab, server) => {
+    await server.addAccount(USER);
+    const provider = new Server();
+    try {
+      await provider.start([`tls.certificate=${CERTIFICATE}`, `tls.key=${KEY}`]);
+      await provider.post('/domains', { domain: 'provider.test' });
+      await provider.addAccount(OLD);
+      await provider.send({ user: OLD, to: OLD, subject: 'Earlier' });
+      await run(tab, server, provider);
+    } finally {
+      await provider.end();
+    }
+  }, { settings: trustProvider });
+}
+
+providerStory('a user connects an account, gets its mail, and mends its password', async (tab, server, provider) => {
+  const mail = webmail(tab);
+  await mail.start('/settings/connected');
+  mail.expectFailed(/422.*connected-accounts/);
+  await mail.click('Connect an account…');
+  await mail.dialog.getByLabel('Address there').fill(OLD);
+  assert.equal(await mail.dialog.getByLabel('Incoming server').inputValue(), 'imap.provider.test');
+  await mail.submit({
+    Password: 'mistyped', Incoming: `127.0.0.1:${provider.ports.imaps}`, 'Also send': true, Outgoing: `127.0.0.1:${provider.ports.submissions}`,
+  });
+  await mail.see('has refused the login name or the password', mail.dialog);
+  await mail.check();
+  await mail.submit({ Password: PASSWORD });
+  await mail.see('Fetched: 1');
+  await mail.see('Sends through');
+
+  await mail.click('Pause');
+  await mail.see(/^Paused$/);
+  await provider.send({ user: OLD, to: OLD, subject: 'Meanwhile' });
+  await provider.api('PUT', `/accounts/${OLD}/password`, { password: 'another long password' });
+  await mail.click('Resume');
+  await mail.see('Stopped: the provider has refused the password.');
+  await mail.check();
+  await mail.act('Enter password', { Password: 'another long password' });
+  await mail.see('Fetched: 2');
+
+  await mail.act('Disconnect');
+  await mail.see('Read and answer your mail from other providers here.');
+  await mail.page.goto('/mail');
+  await mail.item('Meanwhile').waitFor();
+  assert.deepEqual((await mail.subjects()).sort(), ['A connected account needs its password', 'Earlier', 'Meanwhile']);
+});
+
+providerStory('an operator connects an account for a user', async (tab, server, provider) => {
+  await tab.logIn();
+  await tab.page.goto(`/accounts?id=${USER}`);
+  await tab.click('Show connected accounts');
+  await tab.see('No mail is fetched from other providers.');
+
+  await tab.act('Connect an account', { Address: OLD, Password: PASSWORD, Incoming: `127.0.0.1:${provider.ports.imaps}` });
+  await tab.act('Configure', { 'Delete mail': '14d' });
+  await tab.click('Pause');
+  await tab.see(/^Paused$/);
+  await tab.check();
+  const [{ state, delete_after: delay }] = await server.shell('fetch', 'list', USER);
+  assert.deepEqual([state, delay], ['paused', '14d']);
+
+  await tab.act('Disconnect');
+  await tab.see('No mail is fetched from other providers.');
+});

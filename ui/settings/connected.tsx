@@ -1,0 +1,116 @@
+// Accounts at other providers, whose mail the server fetches. The console shows the same list.
+import { Action, change } from '../shared/action';
+import { path } from '../shared/api';
+import type { Values } from '../shared/form';
+import { sentence, shortTime } from '../shared/format';
+import { t } from '../shared/language';
+import { useList } from '../shared/live';
+import { items, Section } from '../shared/parts';
+import { ofUser } from '../shared/session';
+import { ADD_FIELDS, editFields, requestOf, type Source } from './connected-forms';
+
+/** Makes a change at a path below the connected accounts of a user. */
+type Send = (method: string, below: string, values?: object) => Promise<unknown>;
+
+const STATES: Record<Source['state'], { text: string; tone?: string }> = {
+  'catching-up': { text: t('Fetching earlier mail…') },
+  working: { text: t('Connected') },
+  paused: { text: t('Paused') },
+  suspended: { text: t('Paused') },
+  failing: { text: t('Mail cannot be fetched. The server keeps trying.'), tone: 'warning' },
+  'over-quota': { text: t('This account is full, so mail waits at the provider.'), tone: 'warning' },
+  'wrong-password': { text: t('Stopped: the provider has refused the password.'), tone: 'error' },
+};
+
+export const ConnectButton = ({ send }: { send: Send }) => (
+  <Action<Values>
+    kind="bare"
+    label={t('Connect an account')}
+    title={t('Connect an account')}
+    text={t('Fetches all mail in the inbox there, and then new mail as it arrives.')}
+    fields={ADD_FIELDS}
+    action={t('Connect')}
+    run={(values) => send('POST', '', requestOf(values))}
+  />
+);
+
+function Status({ source }: { source: Source }) {
+  const { text, tone } = STATES[source.state];
+  return (
+    <>
+      <p class={tone ?? 'muted'}>{text}</p>
+      {source.error && source.state !== 'over-quota' && (
+        <p class="muted">
+          <bdi>{sentence(source.error)}</bdi>
+        </p>
+      )}
+      {source.last_message && (
+        <p class="muted">
+          {t('Fetched: {count, number} · latest: {time}', {
+            count: source.fetched,
+            time: shortTime(source.last_message),
+          })}
+        </p>
+      )}
+      {source.left_behind > 0 && (
+        <p class="warning">
+          {t('Left there as too large, unreadable or infected: {count, number}', { count: source.left_behind })}
+        </p>
+      )}
+      {source.send_through && <p class="muted">{t('Sends through {server}', { server: source.send_through })}</p>}
+    </>
+  );
+}
+
+export function SourceItem({ source, send }: { source: Source; send: Send }) {
+  const at = path`/${source.source}`;
+  const isWrong = source.state === 'wrong-password';
+  const isPaused = source.state === 'paused';
+
+  return (
+    <li class="source">
+      <div>
+        <bdi>{source.source}</bdi>
+        <Status source={source} />
+      </div>
+      <div class="buttons">
+        <Action<Values>
+          kind="bare"
+          label={isWrong ? t('Enter password') : t('Configure')}
+          title={source.source}
+          fields={editFields(source)}
+          action={t('Save')}
+          run={(values) => send('PATCH', at, requestOf(values))}
+        />
+        {!isWrong && (
+          <Action
+            kind="bare"
+            label={isPaused ? t('Resume') : t('Pause')}
+            run={() => send('POST', at + (isPaused ? '/resume' : '/pause'))}
+          />
+        )}
+        <Action
+          kind="bare danger"
+          label={t('Disconnect')}
+          title={t('Disconnect {address}?', { address: source.source })}
+          text={t('The stored password is deleted. The mail that was fetched stays here.')}
+          run={(values) => send('DELETE', at, values)}
+        />
+      </div>
+    </li>
+  );
+}
+
+const sendAsOwner: Send = (method, below, values) => change(method, ofUser(`/connected-accounts${below}`), values);
+
+export function ConnectedAccounts() {
+  const list = useList<'fetch_list'>(ofUser('/connected-accounts'), { every: 3000 });
+
+  return (
+    <Section title={t('Connected accounts')} action={<ConnectButton send={sendAsOwner} />}>
+      {items(list, t('Read and answer your mail from other providers here.'), (source) => (
+        <SourceItem key={source.source} source={source} send={sendAsOwner} />
+      ))}
+    </Section>
+  );
+}
