@@ -202,7 +202,13 @@ async fn exemptions_end_and_accounts_without_a_password_need_none() -> Result<()
         assert_eq!(state(&node, address).await?, Value::Null, "{address}");
     }
 
-    node.run(&format!("account password {BOB}")).await?;
+    let desk = node.api("desk --role help-desk").await?;
+    desk.put(
+        &format!("/api/v1/accounts/{BOB}/password"),
+        json!({"password": PASSWORD}),
+    )
+    .await?
+    .expect(200)?;
     assert!(!opens_mail(&browser(&node, BOB).await?).await?);
     node.stop().await
 }
@@ -225,7 +231,7 @@ async fn a_tier_can_forbid_new_rules() -> Result<()> {
             .get("/api/v1/audit")
             .await?
             .text()
-            .contains("second-factor require")
+            .contains("require a second factor")
     );
     assert!(opens_mail(&browser(&node, ALICE).await?).await?);
 

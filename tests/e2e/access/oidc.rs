@@ -227,7 +227,10 @@ async fn the_provider_stands_in_for_a_required_second_factor() -> Result<()> {
     let with_password = browser(&setup.node, ALICE).await?;
     with_password.get("/jmap/session").await?.expect(401)?;
 
-    setup.node.run(&format!("account password {ALICE}")).await?;
+    setup
+        .node
+        .run(&format!("account password {ALICE} --no-password"))
+        .await?;
     assert_eq!(status(&alice).await?, 401);
     setup.node.stop().await
 }
