@@ -21,14 +21,14 @@ use crate::events::{ALICE, CAROL, TEXT, client};
 const SILENT: u16 = 0;
 
 /// A web server for webhooks.
-struct Receiver {
+pub(crate) struct Receiver {
     url: String,
     status: Arc<AtomicU16>,
     events: mpsc::UnboundedReceiver<Value>,
 }
 
 impl Receiver {
-    async fn start(status: u16) -> Result<Self> {
+    pub(crate) async fn start(status: u16) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}/secret-path", listener.local_addr()?);
         let ((sender, events), status) = (mpsc::unbounded_channel(), Arc::new(AtomicU16::new(status)));
@@ -46,14 +46,14 @@ impl Receiver {
     }
 
     /// Adds a webhook for it, and returns the id.
-    async fn add(&self, shell: &mut Shell, options: &str) -> Result<String> {
+    pub(crate) async fn add(&self, shell: &mut Shell, options: &str) -> Result<String> {
         let added = shell
             .run(&format!("webhook add {} --private {options}", self.url))
             .await?;
         Ok(added["id"].as_str().unwrap().to_owned())
     }
 
-    async fn next(&mut self) -> Result<Value> {
+    pub(crate) async fn next(&mut self) -> Result<Value> {
         timeout(DEADLINE, self.events.recv())
             .await?
             .context("it has ended")

@@ -64,7 +64,7 @@ impl Device {
     }
 
     /// The body of the request that logs in, for a new challenge.
-    async fn answer(&self, node: &Node) -> Result<Value> {
+    pub(super) async fn answer(&self, node: &Node) -> Result<Value> {
         let options = visitor(node)?.send("POST", LOGIN, "").await?.expect(200)?;
         let client = client_data("webauthn.get", &options);
         let data = authenticator_data(VERIFIED);
@@ -92,7 +92,7 @@ fn visitor(node: &Node) -> Result<Http> {
         .header("sec-fetch-site", "same-origin"))
 }
 
-async fn owner(node: &Node, address: &str) -> Result<Http> {
+pub(super) async fn owner(node: &Node, address: &str) -> Result<Http> {
     Ok(browser(node, address).await?.header("host", HOST))
 }
 
@@ -109,7 +109,7 @@ async fn propose(owner: &Http) -> Result<Value> {
         .expect(200)
 }
 
-async fn add(owner: &Http) -> Result<Device> {
+pub(super) async fn add(owner: &Http) -> Result<Device> {
     let options = propose(owner).await?;
     let device = Device::new(&options);
     owner.put(PASSKEYS, device.create(&options)).await?.expect(200)?;
