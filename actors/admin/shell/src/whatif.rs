@@ -277,6 +277,10 @@ async fn plan(
             planned.route = "webhook".to_owned();
             return Ok(planned);
         }
+        route if directory::provider_senders::leads_to_provider(route) => {
+            planned.route = queue::remote::provider::PROVIDER.to_owned();
+            return Ok(planned);
+        }
         Route::Archive(copy) => (&copy.domain, ReversePath::Null),
         Route::Remote(domain) => (domain, spooled.reverse_path.clone()),
         Route::Forward { domain, return_path } => {

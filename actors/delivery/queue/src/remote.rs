@@ -16,6 +16,7 @@ mod delivery;
 pub mod direct;
 pub mod pool;
 pub mod probe;
+pub mod provider;
 pub(crate) mod replies;
 pub mod routing;
 mod shaping;

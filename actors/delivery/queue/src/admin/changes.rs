@@ -129,6 +129,8 @@ impl Action {
             Self::Hold => !is_held,
             Self::Release => waits || is_held,
             Self::Retry => waits && scheduled(queued, recipient, context.clock.timestamp()).is_none(),
+            // Only the provider may send mail from the address of a connected account.
+            Self::Reroute(_) if directory::provider_senders::leads_to_provider(&recipient.route) => false,
             Self::Reroute(to) => recipient.route.remote_domain().is_some_and(|domain| domain != to),
             Self::Bounce | Self::Delete => true,
         }

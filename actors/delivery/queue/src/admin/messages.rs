@@ -247,6 +247,9 @@ async fn pending(context: &AdminContext, queued: &QueuedMessage) -> Result<Vec<Q
         address: recipient.address.shown().to_string(),
         others: 0,
         route: match &recipient.route {
+            route if directory::provider_senders::leads_to_provider(route) => {
+                crate::remote::provider::PROVIDER.to_owned()
+            }
             Route::Local(account) => match snapshot.address(*account) {
                 Some(address) => format!("account {}", address.shown()),
                 None => format!("account {account}"),

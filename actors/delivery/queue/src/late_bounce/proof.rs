@@ -24,7 +24,7 @@ use store::{
 };
 
 use super::report::{FailureReport, ReportedFailure, is_mail_system};
-use crate::bounce::original_address;
+use crate::{bounce::original_address, remote::provider::PROVIDER};
 
 /// The newest messages among which a Message-ID is looked for. There is no index of them.
 const MAX_SEARCHED: usize = 1000;
@@ -86,6 +86,8 @@ struct Receipt<'t> {
     host: &'t str,
     address: IpAddr,
     queue_id: Option<&'t str>,
+    /// Whether a user has chosen the server. Its reports must not suppress an address for the whole tenant.
+    is_provider: bool,
 }
 
 impl Bounce {
@@ -197,7 +199,7 @@ impl Bounce {
             reporter: client,
             reply: failure.reply_about(address),
             status: failure.status(),
-            may_suppress: is_trusted && failure.is_final_recipient(address),
+            may_suppress: is_trusted && !receipt.is_provider && failure.is_final_recipient(address),
         })
     }
 
@@ -292,6 +294,7 @@ impl<'t> Receipt<'t> {
         Some(Self {
             host,
             address: address.parse().ok()?,
+            is_provider: reply.starts_with(&format!("({PROVIDER};")),
             queue_id: queue_id.filter(|id| id.len() >= MIN_QUEUE_ID),
         })
     }

@@ -232,10 +232,17 @@ impl Connection {
                         secure(tls, connection.stream, &connection.key.tls).await?;
                     connection.client.tls_established(bindings, clock.tick());
                 }
-                ClientEvent::Failed(phase, why) => return Err(greeting_failed(phase, &why)),
+                ClientEvent::Failed(phase, why) => {
+                    return Err(greeting_failed(connection.target(), phase, &why));
+                }
                 ClientEvent::SendText | ClientEvent::Finished(_) => {}
             }
         }
+    }
+
+    /// How mail is sent over this connection. The target names the MX host instead of the domain.
+    pub(super) const fn target(&self) -> &Target {
+        &self.key.target
     }
 
     /// What the server offers.
@@ -423,7 +430,7 @@ impl Connection {
 }
 
 /// Why a session has ended before it could take mail.
-fn greeting_failed(phase: ClientPhase, why: &ClientError) -> (HostError, ReasonKind) {
+fn greeting_failed(target: &Target, phase: ClientPhase, why: &ClientError) -> (HostError, ReasonKind) {
     let kind = match why {
         ClientError::TlsNotOffered => return insecure(TlsFailure::NotOffered),
         // Some servers offer TLS and close the connection when it begins.
@@ -431,6 +438,9 @@ fn greeting_failed(phase: ClientPhase, why: &ClientError) -> (HostError, ReasonK
             return insecure(TlsFailure::Handshake(why.to_string().into()));
         }
         ClientError::Refused(reply) if is_throttled(phase, reply) => ReasonKind::Throttled,
+        // A failed login at a provider returns the message, which a temporary refusal must not do.
+        ClientError::LoginRefused(reply) if target.is_provider && reply.code < 500 => ReasonKind::Refused,
+        ClientError::LoginNotOffered if target.is_provider => ReasonKind::Unsupported,
         ClientError::LoginNotOffered | ClientError::LoginRefused(_) | ClientError::LoginUnproven => {
             ReasonKind::Login
         }

@@ -1,7 +1,7 @@
 //! Deliveries: tasks of the queue of a domain that send its messages, each to all its recipients of the domain at once.
 //!
-//! [`Delivery::run`] reads each `mail`, sends it (`transaction` for SMTP and LMTP, `maildir`, `webhook`), and has the results stored
-//! (`record`). `signing` makes what depends on the next server: signatures and the ARC seal.
+//! [`Delivery::run`] reads each `mail`, sends it (`transaction` for SMTP and LMTP, `maildir`, `webhook`, `provider`), and has the
+//! results stored (`record`). `signing` makes what depends on the next server: signatures and the ARC seal.
 //! When no server can be reached, `pause` defers the whole domain. `detours` tries another server, or the fallback route.
 //!
 //! They are not actors, because nobody sends them messages. A panic is still reported like the crash of an actor, and
@@ -11,6 +11,7 @@ mod detours;
 mod mail;
 mod maildir;
 mod pause;
+mod provider;
 mod record;
 mod signing;
 mod transaction;
@@ -19,7 +20,7 @@ mod webhook;
 use std::{collections::HashMap, mem, pin::pin, sync::Arc, time::Duration};
 
 use config::Config;
-use directory::Directory;
+use directory::{Directory, provider_senders::is_provider_queue};
 use message::{
     DomainName,
     id::{MessageId, TenantId},
@@ -134,7 +135,8 @@ impl Delivery {
         // A queue that has died may have sent some of them.
         self.pool.uncommitted().wait_for(&messages).await;
 
-        let needs_servers = self.pause.is_none() && webhook_of(&self.domain).is_none();
+        let needs_servers =
+            self.pause.is_none() && webhook_of(&self.domain).is_none() && !is_provider_queue(&self.domain);
         let servers = if needs_servers {
             self.pool.mail_servers(&self.config, &self.domain).await
         } else {
@@ -242,6 +244,8 @@ impl Delivery {
             mail.for_all(hold)
         } else if let Some(pause) = &self.pause {
             self.settle_late(mail, &pause.why)
+        } else if is_provider_queue(&self.domain) {
+            return Box::pin(self.send_through_provider(mail, &mut progress.permit)).await;
         } else {
             if let Some((_, recipient)) = mail.recipients.first()
                 && crashes.is_none()

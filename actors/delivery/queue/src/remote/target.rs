@@ -14,6 +14,7 @@ use net::{ServerName, TlsClient};
 use runtime::secret::read_secret;
 use smtp::client::{ClientLogin, ClientSettings, LoginProof, StartTls};
 use store::record::{
+    fetching::ProviderServer,
     outbound::SiteLimit,
     reason::{Reason, ReasonKind},
 };
@@ -149,6 +150,8 @@ pub(crate) struct Target {
     pub(crate) takes_one_signature: bool,
     /// Whether it stands in for servers that block this one.
     pub(crate) is_fallback: bool,
+    /// Whether a user has named the server for a connected account.
+    pub(crate) is_provider: bool,
     ca_file: Option<PathBuf>,
     ignores_policies: bool,
     login: Option<Login>,
@@ -267,6 +270,7 @@ impl Target {
             is_lmtp: false,
             takes_one_signature: false,
             is_fallback: false,
+            is_provider: false,
             ca_file: None,
             ignores_policies: false,
             login: None,
@@ -307,6 +311,27 @@ impl Target {
             };
         }
         Ok(target)
+    }
+
+    /// The server of a connected account. The login is left out, because the password must not outlive the connection.
+    pub(super) fn of_provider(config: &Config, host: ServerName<'static>, server: &ProviderServer) -> Self {
+        let source = config.outbound.sources.first().cloned();
+        Self {
+            server: ServerChoice::SmartHost {
+                host,
+                port: server.port,
+            },
+            source: source.unwrap_or_else(|| config.usual_source()),
+            tls: TlsRequired::Verified,
+            has_implicit_tls: !server.is_starttls,
+            is_lmtp: false,
+            takes_one_signature: false,
+            is_fallback: false,
+            is_provider: true,
+            ca_file: None,
+            ignores_policies: false,
+            login: None,
+        }
     }
 
     /// How to connect. `is_last` tells that mail is returned if that fails.

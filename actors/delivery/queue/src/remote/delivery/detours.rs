@@ -174,7 +174,7 @@ impl Delivery {
         self.pool
             .learn(&lease, &results, self.config.outbound.warm_up)
             .await;
-        for (position, second) in positions.into_iter().zip(outcomes(&lease, &results)) {
+        for (position, second) in positions.into_iter().zip(outcomes(&lease.connection, &results)) {
             if matches!(second, Some(Ok(_)))
                 && let Some(outcome) = all.get_mut(position)
             {

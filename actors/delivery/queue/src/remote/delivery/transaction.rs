@@ -21,6 +21,7 @@ use crate::{
     remote::{
         connection::{Connection, Envelope, MessageText},
         pool::Lease,
+        provider::PROVIDER,
         replies::judge,
         target::{NextHop, Target, Unreachable},
     },
@@ -130,7 +131,7 @@ impl Delivery {
         }
 
         let mut lost = why_lost(connection, &results);
-        let mut outcomes = outcomes(&lease, &results);
+        let mut outcomes = outcomes(connection, &results);
         if lease.has_other_servers && !progress.has_other_server_failed && needs_other_server(&results) {
             Box::pin(self.try_other_server(mail, lease, &results, &mut outcomes, progress)).await;
             // The domain is not paused while a second server answers, even if that has refused this message.
@@ -166,14 +167,14 @@ impl Delivery {
 
         // The envelope may have been sent already, behind the previous message.
         if !lease.connection.has_begun {
-            match self.envelope(mail, lease).await {
+            match self.envelope(mail, &lease.connection).await {
                 Ok(envelope) => lease.connection.begin(&envelope),
                 Err(why) => return vec![Err(why); count],
             }
         }
 
         let next = match next {
-            Some(next) if has_room => self.envelope(next, lease).await.ok(),
+            Some(next) if has_room => self.envelope(next, &lease.connection).await.ok(),
             _ => None,
         };
         lease
@@ -183,8 +184,11 @@ impl Delivery {
     }
 
     /// The arguments of MAIL and RCPT. Rewrites the message if the server cannot take it as it is.
-    async fn envelope(&self, mail: &DueMail, lease: &Lease) -> Result<Envelope, DeliveryFailure> {
-        let connection = &lease.connection;
+    pub(super) async fn envelope(
+        &self,
+        mail: &DueMail,
+        connection: &Connection,
+    ) -> Result<Envelope, DeliveryFailure> {
         let message = &mail.message;
         if message.options.require_tls && !connection.security.is_proven {
             return Err(DeliveryFailure::RequireTlsNotOffered);
@@ -211,7 +215,7 @@ impl Delivery {
             Box::pin(self.shorten_lines(mail)).await?;
         }
 
-        let fields = self.leading_fields(mail, &lease.target).await?;
+        let fields = self.leading_fields(mail, connection.target()).await?;
         // The size after a conversion is not known.
         if mail.rewritten().is_none() {
             parameters.declared_size = Some(mail.blob.octets + fields.len() as u64);
@@ -223,7 +227,7 @@ impl Delivery {
         Ok((parameters, recipients.collect()))
     }
 
-    fn text<'m>(&'m self, mail: &'m DueMail) -> MessageText<'m> {
+    pub(super) fn text<'m>(&'m self, mail: &'m DueMail) -> MessageText<'m> {
         MessageText {
             conversion: mail.conversion(),
             node: &self.node,
@@ -256,20 +260,26 @@ fn why_lost(connection: &Connection, results: &[RecipientResult]) -> Option<Reas
 }
 
 /// What is recorded for each recipient after the server's replies.
-pub(super) fn outcomes(lease: &Lease, results: &[RecipientResult]) -> Vec<Outcome> {
-    let is_for_one = lease.target.is_lmtp || results.len() == 1;
+pub(super) fn outcomes(connection: &Connection, results: &[RecipientResult]) -> Vec<Outcome> {
+    let is_for_one = connection.target().is_lmtp || results.len() == 1;
     results
         .iter()
-        .map(|result| Some(outcome(lease, result, is_for_one)))
+        .map(|result| Some(outcome(connection, result, is_for_one)))
         .collect()
 }
 
-fn outcome(lease: &Lease, result: &RecipientResult, is_for_one: bool) -> Result<Settlement, Failure> {
-    let connection = &lease.connection;
+fn outcome(
+    connection: &Connection,
+    result: &RecipientResult,
+    is_for_one: bool,
+) -> Result<Settlement, Failure> {
+    let target = connection.target();
     match result {
         Ok(reply) => {
-            let detour = if lease.target.is_fallback {
+            let detour = if target.is_fallback {
                 "the fallback during a block; "
+            } else if target.is_provider {
+                &format!("{PROVIDER}; ")
             } else {
                 ""
             };
@@ -284,7 +294,7 @@ fn outcome(lease: &Lease, result: &RecipientResult, is_for_one: bool) -> Result<
         Err(error) => {
             let mut failure = failure(connection, error.clone(), is_for_one);
             // What the fallback refuses can still go directly when the block ends.
-            let has_other_way = lease.target.is_fallback && !is_for_good(failure.status);
+            let has_other_way = target.is_fallback && !is_for_good(failure.status);
             if has_other_way || (failure.kind == ReasonKind::Unsupported && connection.has_deferred_ehlo()) {
                 failure.status.class = 4;
             }

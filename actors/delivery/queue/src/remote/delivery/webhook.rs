@@ -48,6 +48,18 @@ const MAX_TEXT: usize = 16_000;
 /// The status by which a web server says that it wants no more events.
 const GONE: u16 = 410;
 
+/// Whether the text of a message opens an account, which may have more rights than the owner of a webhook. Blocks.
+fn has_recovery_link(
+    store: &Store,
+    tenant: message::TenantId,
+    id: message::MessageId,
+) -> Result<bool, Problem> {
+    use store::record::{recovery::LINK_PROTOCOL, trail::TrailEvent};
+
+    let event = store::read::trail::accepted(&store.snapshot(), tenant, id)?.map(|step| step.event);
+    Ok(matches!(event, Some(TrailEvent::Accepted { arrival, .. }) if arrival.protocol == LINK_PROTOCOL))
+}
+
 impl Delivery {
     /// Sends the event of the first recipient: the others have other routes.
     pub(super) async fn call_webhook(&self, id: &str, mail: &DueMail) -> Vec<Outcome> {
@@ -186,7 +198,9 @@ impl Delivery {
                 let mut beginning = store.blob_chunk(tenant, blob, 0)?;
                 beginning.truncate(PREVIEW_SOURCE_OCTETS as usize);
                 facts.subject = Some(subject(&beginning));
-                facts.text = has_text.then(|| first_words(&beginning, MAX_TEXT));
+                if has_text && !has_recovery_link(store, tenant, facts.message)? {
+                    facts.text = Some(first_words(&beginning, MAX_TEXT));
+                }
             }
             Ok(event)
         };

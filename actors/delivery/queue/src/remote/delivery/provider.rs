@@ -1,0 +1,109 @@
+//! Sends a message from the address of a connected account through its provider.
+//!
+//! The queue of such an account is never paused, and has one connection at a time.
+
+use std::time::Duration;
+
+use directory::provider_senders::provider_queue;
+use message::{ReversePath, dsn::EnhancedCode};
+use runtime::{node::SendPermit, provider_password::unseal};
+use store::{
+    record::{
+        fetching::{ConnectedAccount, SourceState},
+        reason::ReasonKind,
+    },
+    store::Store,
+};
+
+use super::{Attempted, Delivery, DueMail, transaction::outcomes};
+use crate::{
+    attempt::Failure,
+    remote::{
+        connection::Connection,
+        provider::{ProviderLogin, WRONG_PASSWORD},
+    },
+};
+
+impl Delivery {
+    pub(super) async fn send_through_provider(&self, mail: &DueMail, permit: &mut SendPermit) -> Attempted {
+        let connected = tokio::select! {
+            connected = self.connect_to_provider(mail) => connected,
+            () = self.draining_for(Duration::ZERO) => return Attempted::Stopped,
+        };
+        let mut connection = match connected {
+            Ok(connection) => connection,
+            Err(failure) => {
+                return Attempted::Proposed(self.record(mail, mail.for_all(Err(failure)), false).await);
+            }
+        };
+
+        let count = mail.recipients.len();
+        let results = match self.envelope(mail, &connection).await {
+            Ok(envelope) => {
+                connection.begin(&envelope);
+                connection.complete(count, &self.text(mail), None, permit).await
+            }
+            Err(error) => vec![Err(error); count],
+        };
+        if permit.has_expired() {
+            return Attempted::Stopped;
+        }
+
+        let lacks_dsn = !connection.extensions().dsn;
+        let proposed = self
+            .record(mail, outcomes(&connection, &results), lacks_dsn)
+            .await;
+        if connection.is_open() {
+            connection.quit().await;
+        }
+        Attempted::Proposed(proposed)
+    }
+
+    async fn connect_to_provider(&self, mail: &DueMail) -> Result<Connection, Failure> {
+        let source = self.connected_account(mail).await?;
+        let server = source.send_through.as_ref().ok_or_else(not_connected)?;
+        if let SourceState::WrongPassword(reply) = &source.state {
+            let text = format!(
+                "the provider has refused the password of {}: {reply}",
+                source.address
+            );
+            return Err(Failure::explained(ReasonKind::Login, WRONG_PASSWORD, text));
+        }
+
+        let password = unseal(&self.node, &self.config, self.tenant, &source)
+            .await
+            .map_err(Failure::local_error)?;
+        let network = self.pool.connector(&self.config).map_err(Failure::local_error)?;
+        let login = ProviderLogin {
+            server,
+            user: &source.user,
+            password: &password,
+        };
+        let connected = login.connect(&*network, &self.config, self.node.clock).await;
+        connected.map_err(|error| Failure::explained(error.why.kind, error.status, error.why.text))
+    }
+
+    /// Finds the connected account by the message's submitter. The queue's name would not do: anybody can write to an address
+    /// that has this name as its domain.
+    async fn connected_account(&self, mail: &DueMail) -> Result<ConnectedAccount, Failure> {
+        let account = mail.message.login.ok_or_else(not_connected)?;
+        let ReversePath::Address(sender) = mail.message.reverse_path.clone() else {
+            return Err(not_connected());
+        };
+
+        let directory = self.directory.snapshot();
+        let read = move |store: &Store| directory.provider_sender(&store.snapshot(), account, &sender);
+        let source = self.node.try_read(read).await.map_err(Failure::local_error)?;
+        let source = source.ok_or_else(not_connected)?;
+
+        if provider_queue(&source).map_err(Failure::local_error)? != self.domain {
+            return Err(not_connected());
+        }
+        Ok(source)
+    }
+}
+
+fn not_connected() -> Failure {
+    let text = "the sender has no connected account that can send this message";
+    Failure::explained(ReasonKind::Rejected, EnhancedCode::new(5, 7, 1), text)
+}

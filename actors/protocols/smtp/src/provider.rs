@@ -1,0 +1,61 @@
+//! Mail from the address of a connected account. [`directory::provider_senders`] has the rules.
+
+use std::sync::Arc;
+
+use directory::provider_senders::provider_queue;
+use message::{DomainName, EmailAddress, ReversePath};
+use smtp::{Mail, SmtpReply, reply::table};
+use store::{record::fetching::SourceState, store::Store};
+
+use super::SmtpSession;
+
+/// The connected account that is the sender of a transaction.
+#[derive(Debug)]
+pub(super) struct ProviderSender {
+    address: EmailAddress,
+    /// The queue for all recipients.
+    pub(super) queue: DomainName,
+}
+
+impl SmtpSession {
+    /// Notes at MAIL whether the message goes through a provider. Mail from local addresses costs no read.
+    pub(super) async fn choose_provider(&mut self, mail: &Mail) -> Result<(), SmtpReply> {
+        self.state.provider = None;
+        let Some(account) = self.login().map(|login| login.account) else {
+            return Ok(());
+        };
+        let directory = self.directory();
+        let address = match &mail.reverse_path {
+            ReversePath::Address(address) if directory.is_hosted_elsewhere(address) => address.clone(),
+            _ => return Ok(()),
+        };
+
+        let read = move |store: &Store| directory.provider_sender(&store.snapshot(), account, &address);
+        let source = match Box::pin(self.parts.node.try_read(read)).await {
+            Ok(Some(source)) => source,
+            Ok(None) => return Ok(()),
+            Err(error) => {
+                tracing::error!(target: "angarium::smtp", %account, %error, "cannot read the connected accounts");
+                return Err(table::LOCAL_ERROR);
+            }
+        };
+        if matches!(source.state, SourceState::WrongPassword(_)) {
+            return Err(SmtpReply::new(
+                "550 5.7.8",
+                "The provider of this address has refused the password; enter it again under Connected accounts",
+            ));
+        }
+
+        self.state.provider = Some(Arc::new(ProviderSender {
+            queue: provider_queue(&source).or(Err(table::LOCAL_ERROR))?,
+            address: source.address,
+        }));
+        Ok(())
+    }
+
+    /// Whether the current message goes through the provider of `address`.
+    pub(super) fn is_provider_address(&self, address: &EmailAddress) -> bool {
+        let provider = self.state.provider.as_ref();
+        provider.is_some_and(|provider| provider.address.lookup_key() == address.lookup_key())
+    }
+}
