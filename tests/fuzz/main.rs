@@ -88,6 +88,8 @@ mod sessions;
 #[path = "../../crates/sieve/tests/scripts/account.rs"]
 mod sieve_account;
 #[cfg(test)]
+mod signed_mail;
+#[cfg(test)]
 #[expect(dead_code, reason = "only transcripts wait and use TLS")]
 #[path = "../../crates/smtp/tests/transcripts/peer.rs"]
 mod smtp_peer;

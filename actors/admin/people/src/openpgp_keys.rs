@@ -18,11 +18,12 @@ use store::{
     view::View,
 };
 
-/// Of the text that is given, and of what is kept for one address.
+/// The size limit of the armored key in a request.
 const MAX_TEXT_BYTES: usize = 1 << 20;
+/// The size limit of the key that is stored for one address.
 const MAX_KEY_BYTES: usize = 64 << 10;
 
-/// Publish a public OpenPGP key for those of its addresses that the account has, in place of their earlier keys
+/// Publish a public OpenPGP key for the account's addresses that the key names, replacing their earlier keys
 #[derive(Deserialize, JsonSchema)]
 pub struct OpenPgpPublish {
     /// Address of the account
@@ -101,7 +102,7 @@ fn too_large() -> Problem {
 pub struct OpenPgpRow {
     address: String,
     fingerprint: String,
-    /// Where programs ask for it. Null if the address is no longer that of the account.
+    /// Where mail programs will ask for the key; not checked. Null if the account no longer has the address.
     url: Option<String>,
 }
 
