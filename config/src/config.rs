@@ -15,6 +15,7 @@ use crate::{
         auth::{AuthConfig, OAuthConfig},
         cluster::{ClusterConfig, ShardConfig},
         directory::DirectoryConfig,
+        fetch::FetchConfig,
         inbound::{DnsList, InboundConfig},
         limits::LimitsConfig,
         listener::{CertificateConfig, Listener, TlsConfig, TlsMode},
@@ -135,6 +136,8 @@ sections! {
     queue: QueueConfig,
     /// Events for web servers.
     webhooks: WebhooksConfig,
+    /// Connected accounts.
+    fetch: FetchConfig,
     /// Mail to other servers.
     outbound: OutboundConfig,
     /// Routes of mail to other servers.
@@ -147,6 +150,11 @@ impl Config {
     /// The domain of addresses without one: that of log-ins, or the host name.
     pub fn default_domain(&self) -> &DomainName {
         self.auth.default_domain.as_ref().unwrap_or(&self.server.hostname)
+    }
+
+    /// The tier that a tenant's plan names. `None` for a tenant without a tier.
+    pub fn tier_of(&self, name: Option<&str>) -> Option<&Tier> {
+        self.tiers.get(name?)
     }
 
     /// The route of mail to a domain, from a domain, of a tenant. Without one it is sent to the mail servers of the domain.

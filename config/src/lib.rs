@@ -57,6 +57,7 @@ pub use sections::alerts::{ALERT_RULES, AlertReceiver, AlertsConfig, ReceiverKin
 pub use sections::auth::{AuthConfig, OAuthConfig};
 pub use sections::cluster::{ClusterConfig, ShardConfig};
 pub use sections::directory::{DirectoryConfig, DirectoryPreset, LdapUrl};
+pub use sections::fetch::FetchConfig;
 pub use sections::inbound::{DnsList, InboundAction, InboundConfig};
 pub use sections::limits::LimitsConfig;
 pub use sections::listener::{

@@ -4,6 +4,7 @@ pub(crate) mod alerts;
 pub(crate) mod auth;
 pub(crate) mod cluster;
 pub(crate) mod directory;
+pub(crate) mod fetch;
 pub(crate) mod inbound;
 pub(crate) mod limits;
 pub(crate) mod listener;

@@ -131,6 +131,8 @@ usual_settings! {
             "In characters, for new passwords that users choose.";
         "auth.min_password_strength": Number, "Password strength",
             "From 0 (any) to 4, for new passwords that users choose. A common password is 0 or 1.";
+        "auth.password_reset": Switch, "Users reset forgotten passwords",
+            "With a link that is mailed to their confirmed address at another provider. A second factor is still required.";
         "limits.sent_per_account": Number, "Recipients of an account in a day",
             "On other servers. This limits the harm of a stolen password. 0 means no limit.";
         "limits.new_recipients_per_account": Number, "New recipients of an account in a day",

@@ -48,6 +48,12 @@ section! {
         /// guesses.
         min_password_strength: u32 = 2, 0..=4;
 
+        /// Whether users may reset a forgotten password with a link that is mailed to their confirmed recovery address.
+        password_reset: bool = false;
+
+        /// How long such a link works.
+        reset_link_lifetime: Duration = 30 * MINUTE, SECOND..=2 * HOUR;
+
         /// The domain of users that log in without one. If it is not set, they cannot.
         default_domain: Option<DomainName> = None;
 

@@ -61,6 +61,9 @@ section! {
         /// The period for counting messages and recipients.
         message_window: Duration = HOUR, SECOND..=7 * DAY;
 
+        /// Requests for a link that resets a password, from one IPv4 address or IPv6 network in message_window.
+        reset_requests_per_address: u32 = 10, 1..=1_000_000;
+
         /// Messages from an IP address in message_window. Further ones get 450 4.7.1.
         messages_per_address: u32 = 20_000, 0..=MAX_COUNT;
 

@@ -52,6 +52,18 @@ section! {
         /// Deliveries to mailboxes at the same time, at most queue.workers.
         deliveries: u32 = 0;
 
+        /// Accounts at other providers that each account can connect. With 0, it is 10.
+        connected_accounts: u32 = 0;
+
+        /// Masked addresses of each account. With 0, it is 1000.
+        masks: u32 = 0;
+
+        /// Links for forgotten passwords that all accounts can get in a day. With 0, it is 1000.
+        password_resets: u32 = 0;
+
+        /// Whether the tenant can require a second factor and set a signature template.
+        organisation_rules: bool = true;
+
         /// Any of "api", "webhooks", "own-domains", "virus-filter", "spam-filter", "lists" and "archive".
         features: Vec<Feature> = Vec::new();
     }

@@ -17,10 +17,11 @@ section! {
         /// `webhook rotate config` shows a new one.
         secret: Option<SecretReference> = None;
 
-        /// Private networks in which all webhooks may be, also those of tenants.
+        /// Private networks in which all webhooks may be, also those of tenants, and the servers of connected accounts.
         allowed_networks: Vec<Network> = Vec::new();
 
-        /// A PEM file with authorities of the certificates of webhooks and push services, besides those that browsers trust.
+        /// A PEM file with authorities of the certificates of webhooks, push services and connected accounts, besides those that
+        /// browsers trust.
         ca_file: Option<PathBuf> = None;
 
         /// The waits between attempts. After the last attempt, the event is held in the queue.
