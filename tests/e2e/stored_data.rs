@@ -11,6 +11,7 @@ mod mail;
 mod passkeys;
 mod people;
 mod preferences;
+mod self_service;
 mod users;
 
 use std::{

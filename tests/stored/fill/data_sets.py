@@ -15,6 +15,7 @@ import basics
 import neighbours
 import traffic
 import users
+from providers import make_certificate
 from reports import tls_report
 from server import PASSWORD, until
 from writer import ALICE, BOB, Writer, letter
@@ -43,6 +44,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         has_features = writer.format() > 3
 
     with_features = [adopted, cluster, conversations, encrypted, enforced, interrupted, passkeys, people, plain, preferences, sealed]
+    with_features.append(self_service)
     write(program, target, with_features if has_features else [plain])
 
 
@@ -283,6 +285,39 @@ def conversations(writer: Writer) -> None:
         gpg = ["gpg", "--homedir", home, "--batch", "--passphrase="]
         subprocess.run([*gpg, "--quick-generate-key", ALICE, "future-default"], check=True)
         writer.run(f"account openpgp publish {ALICE}", subprocess.check_output([*gpg, "--export", "--armor"], text=True))
+
+    writer.note_inboxes(ALICE)
+    writer.back_up()
+    writer.stop()
+
+
+def self_service(writer: Writer) -> None:
+    """Alice has a connected account, a mask, a recovery address and a profile. Her tenant has rules."""
+    basics.accounts(writer)
+    make_certificate(pathlib.Path("/srv"))
+    trust = ["webhooks.ca_file=/srv/ca.pem", "webhooks.allowed_networks=127.0.0.1/32"]
+    writer.start(*NETWORK, *trust, "auth.password_reset=true")
+
+    old = "alice@provider.example"
+    with Writer(writer.program, "provider") as provider:
+        provider.run(f"account add {old}")
+        provider.start(*NETWORK, "server.profile=testing", "tls.certificate=/srv/certificate.pem", "tls.key=/srv/key.pem")
+        provider.imap(old).append("INBOX", "", "", letter("Fetched").encode())
+        imap, smtp = (f"127.0.0.1:{provider.ports[name]}/starttls" for name in ("imap", "submission"))
+        writer.run(f"fetch add {ALICE} {imap} --user {old} --send-through {smtp} --delete-after 14d")
+        writer.wait_for(f"fetch list {ALICE}", "working")
+        writer.run(f"fetch pause {ALICE} {old}")
+
+    mask = writer.run(f"mask add {ALICE} --for shop.example")["mask"]
+    writer.facts["mask"] = mask
+    writer.deliver(mask, f"From: news@shop.example\r\nTo: {mask}\r\nMessage-ID: <1@shop.example>\r\nSubject: Sale\r\n\r\nShoes.\r\n")
+    writer.run(f"account recovery set {ALICE} private@remote.example")
+    writer.wait_for_mail(ALICE, 3)
+
+    writer.run(f"second-factor exempt {ALICE}")
+    writer.run("second-factor require --grace 14d")
+    writer.run(f"account profile set {ALICE} --title Chef")
+    writer.run("signature set", "{title}")
 
     writer.note_inboxes(ALICE)
     writer.back_up()
