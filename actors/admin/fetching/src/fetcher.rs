@@ -116,7 +116,8 @@ struct Roster {
     /// Also has the sources of suspended and deleted accounts, which may come back.
     active: HashMap<Owner, Vec<ConnectedAccount>>,
     /// The actor of a source follows its channel, and ends when the sender is dropped.
-    started: HashMap<Id, watch::Sender<ConnectedAccount>>,
+    /// A restored account has a new id, but its sources keep theirs.
+    started: HashMap<(Owner, Id), watch::Sender<ConnectedAccount>>,
 }
 
 impl Roster {
@@ -201,10 +202,10 @@ impl Roster {
                 continue;
             }
             for source in sources {
-                wanted.insert(source.id);
+                wanted.insert((*owner, source.id));
                 let channel = self
                     .started
-                    .entry(source.id)
+                    .entry((*owner, source.id))
                     .or_insert_with(|| watch::Sender::new(source.clone()));
                 if *channel.borrow() != *source {
                     channel.send_replace(source.clone());
@@ -216,7 +217,7 @@ impl Roster {
                 }
             }
         }
-        self.started.retain(|id, _| wanted.contains(id));
+        self.started.retain(|key, _| wanted.contains(key));
     }
 
     /// If the actor cannot start now, the next check tries again.
