@@ -107,6 +107,33 @@ impl Scopes {
     /// The scopes for the mail of an account.
     pub const MAIL: Self = Self::of(&[Scope::MailRead, Scope::MailWrite, Scope::MailSend]);
 
+    /// The scope of a token that only manages the masked addresses of its account. It is no [`Scope`], because that enum is
+    /// exhaustive, and no role has it.
+    pub const MASKS_WRITE: &str = "masks:write";
+    const MASKS_BIT: u64 = 1 << 63;
+
+    /// The set with [`Self::MASKS_WRITE`].
+    #[must_use]
+    pub const fn with_masks(self) -> Self {
+        Self(self.0 | Self::MASKS_BIT)
+    }
+
+    /// Whether the set has [`Self::MASKS_WRITE`], or `mail:write`, which includes that.
+    #[must_use]
+    pub const fn allows_masks(self) -> bool {
+        self.0 & Self::MASKS_BIT != 0 || self.has(Scope::MailWrite)
+    }
+
+    /// The names of its scopes.
+    #[must_use]
+    pub fn names(self) -> Vec<&'static str> {
+        let mut names = Vec::from_iter(self.iter().map(Scope::name));
+        if self.0 & Self::MASKS_BIT != 0 {
+            names.push(Self::MASKS_WRITE);
+        }
+        names
+    }
+
     /// The set of these.
     #[must_use]
     pub const fn of(scopes: &[Scope]) -> Self {

@@ -9,6 +9,7 @@ mod charset;
 pub mod decode;
 mod documents;
 mod html;
+pub mod masking;
 pub mod parts;
 mod preview;
 pub mod signed;

@@ -47,6 +47,10 @@ pub trait AccountAccess {
     fn message(&mut self) -> Vec<u8>;
     /// Whether the account may be the author of mail from this address.
     fn owns(&self, address: &EmailAddress) -> bool;
+    /// What hides the account's addresses in the texts of replies, if the message came to a masked address.
+    fn masking(&self) -> Option<&search::masking::Masking> {
+        None
+    }
     /// Asks for permission to send one message.
     ///
     /// # Errors

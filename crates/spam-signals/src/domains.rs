@@ -31,8 +31,9 @@ pub(crate) fn site(host: &str) -> &str {
     found.unwrap_or(host)
 }
 
-/// The first label of that: `example` of `mail.example.co.uk`.
-pub(crate) fn label(host: &str) -> &str {
+/// The first label of the registered part of a host name: `example` of `mail.example.co.uk`.
+#[must_use]
+pub fn label(host: &str) -> &str {
     site(host).split('.').next().unwrap_or_default()
 }
 

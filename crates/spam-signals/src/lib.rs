@@ -18,7 +18,7 @@ mod text;
 
 pub use self::{
     client::{Arrival, ReverseName, is_public},
-    domains::{is_free_mail, is_same_site, looks_like},
+    domains::{is_free_mail, is_same_site, label as site_label, looks_like},
     file::{letter_of_file, report_of_file},
     letter::{Examiner, Letter, Mailbox},
     preview::Preview,

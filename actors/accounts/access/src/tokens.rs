@@ -48,7 +48,7 @@ pub struct TokenAdd {
     account: Option<Arg<EmailAddress>>,
     /// What it may do; may be repeated. Unless given, all that its role may, except using the mail of other people
     #[serde(default)]
-    #[schemars(extend("items" = {"type": "string", "enum": names(Scopes::ALL)}))]
+    #[schemars(extend("items" = {"type": "string", "enum": names(Scopes::ALL.with_masks())}))]
     scope: Vec<String>,
     /// A network from which it may be used; everywhere unless given, may be repeated
     #[serde(default)]
@@ -67,7 +67,7 @@ pub struct CreatedToken {
 }
 
 fn names(scopes: Scopes) -> Vec<String> {
-    scopes.iter().map(|scope| scope.name().to_owned()).collect()
+    scopes.names().into_iter().map(str::to_owned).collect()
 }
 
 impl Operation for TokenAdd {
@@ -208,7 +208,19 @@ impl TokenAdd {
                 Problem::usage(format!("the role {} has no scope {name:?}", role.word())).in_field("scope"),
             ),
         };
-        self.scope.iter().map(check).collect()
+        let others = self.scope.iter().filter(|name| *name != Scopes::MASKS_WRITE);
+        let scopes: Scopes = others.map(check).collect::<Result<_, _>>()?;
+        if !self.scope.iter().any(|name| name == Scopes::MASKS_WRITE) {
+            return Ok(scopes);
+        }
+
+        if role != RoleName::Owner {
+            return Err(Problem::usage("masks:write is for a token of one account").in_field("scope"));
+        }
+        if !own.allows_masks() && !own.has(Scope::AccountsWrite) {
+            return Err(Problem::not_allowed("you lack the scope masks:write"));
+        }
+        Ok(scopes.with_masks())
     }
 
     /// A token that is limited to networks passes this on.

@@ -5,6 +5,7 @@ mod change;
 mod copies;
 pub(crate) mod groups;
 mod mail;
+mod masks;
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -126,10 +127,12 @@ impl<'a> Scheduling<'a> {
         }
     }
 
-    /// Whether an address is one of the owner's.
+    /// Whether an address is one of the owner's. May block.
     pub(crate) fn owns(&self, address: &str) -> bool {
-        EmailAddress::parse_utf8(address)
-            .is_ok_and(|address| calendar_account(&self.directory, &address) == Some(self.owner))
+        EmailAddress::parse_utf8(address).is_ok_and(|address| {
+            calendar_account(&self.directory, &address) == Some(self.owner)
+                || self.user.is_mask_of(self.owner, &address)
+        })
     }
 
     pub(crate) fn organizes(&self, event: &Component) -> bool {
@@ -200,7 +203,12 @@ impl<'a> Scheduling<'a> {
             let (international, ascii): (Vec<_>, _) =
                 recipients.into_iter().partition(|(to, ..)| to.needs_utf8());
             for recipients in [ascii, international] {
-                if !recipients.is_empty() {
+                if recipients.is_empty() {
+                    continue;
+                }
+                if let Some(mask) = self.mask_of(message) {
+                    drafts.push(self.masked_draft(view, message, &mask, recipients)?);
+                } else {
                     let author = if self.sends_as_owner {
                         self.owner
                     } else {
@@ -227,6 +235,10 @@ impl<'a> Scheduling<'a> {
     /// Names the author, and applies the rule of submission to From. In place of an address that the account may not send as, the account's address sends, as SENT-BY.
     /// A reply keeps the alias, because the organizer takes it only from the address that was invited.
     fn check_author(&self, message: &mut ItipMessage) -> Result<()> {
+        if self.mask_of(message).is_some() {
+            return Ok(());
+        }
+
         let method = Method::of(&message.calendar);
         if let Some(name) = self.directory.name(self.owner) {
             let role = if method == Method::Reply {

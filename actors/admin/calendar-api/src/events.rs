@@ -6,11 +6,11 @@ use std::{
 };
 
 use calendar::{Budget, Component, Property, When, Zones, jiff::Timestamp};
-use directory::Directory;
+
 use groupware::{
     Collection,
     CollectionKind::Calendar,
-    GroupwareError, Item, Sending,
+    GroupwareError, Item, Sending, User,
     invitations::{Participation, Rsvp},
 };
 use message::{AccountId, EmailAddress};
@@ -37,23 +37,36 @@ const MAX_INSTANCES: usize = 20_000;
 const BUDGET_OBJECTS: usize = 32;
 
 /// The addresses of the owners of collections. Finding them takes long on a large server, so it is done once, when needed.
-struct OwnerAddresses(Directory, RefCell<HashMap<AccountId, Vec<String>>>);
+struct OwnerAddresses(User, RefCell<HashMap<AccountId, Vec<String>>>);
 
 impl OwnerAddresses {
     fn of(account: &OpenAccount) -> Self {
-        Self(account.user.groupware.directory.clone(), RefCell::default())
+        Self(account.user.clone(), RefCell::default())
+    }
+
+    /// May block.
+    fn is_mask(&self, collection: &Collection, address: &str) -> bool {
+        EmailAddress::parse_utf8(address).is_ok_and(|address| self.0.is_mask_of(collection.owner(), &address))
     }
 
     /// What the owner of the calendar has answered, if somebody else has invited them.
     fn answer(&self, collection: &Collection, entry: &Component) -> Option<String> {
         let (organizer, mut known) = (entry.get("ORGANIZER")?, self.1.borrow_mut());
         let own = known.entry(collection.owner()).or_insert_with(|| {
-            let all = self.0.snapshot().own_addresses(collection.owner());
+            let all = self
+                .0
+                .groupware
+                .directory
+                .snapshot()
+                .own_addresses(collection.owner());
             all.iter()
                 .map(|address| address.to_string().to_lowercase())
                 .collect()
         });
-        let is_own = |line: &&Property| line.address().is_some_and(|address| own.contains(&address));
+        let is_own = |line: &&Property| {
+            line.address()
+                .is_some_and(|address| own.contains(&address) || self.is_mask(collection, &address))
+        };
         entry
             .all("ATTENDEE")
             .find(is_own)

@@ -272,6 +272,12 @@ async fn check_not_held(
 /// # Errors
 /// When it is used, or the store cannot be read.
 pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> {
+    if message::mask::has_form(address) {
+        return Err(Problem::failed(format!(
+            "{address} is reserved as a masked address"
+        )));
+    }
+
     let Some((tenant, found)) = directory::find_address(view, address)? else {
         return Ok(());
     };

@@ -21,9 +21,11 @@ pub mod ldap;
 mod listing;
 pub mod lists;
 mod login_state;
+pub mod masks;
 pub mod new_password;
 pub mod passwords;
 pub mod profiles;
+pub mod provider_senders;
 pub mod rename;
 pub mod script_failures;
 pub mod snapshot;
@@ -216,6 +218,9 @@ pub async fn require_adoption_level(context: &AdminContext) -> Result<(), Proble
 
 /// The [format level](Node::has_format_level) of preferences, search rules and passkeys.
 pub const APP_FORMAT_LEVEL: u32 = 7;
+
+/// The format level of a cluster whose nodes all know connected accounts, masks, recovery addresses and the rules of a tenant.
+pub const SELF_SERVICE_FORMAT_LEVEL: u32 = 8;
 
 /// Like [`require_format_level`], for any level.
 ///

@@ -5,6 +5,7 @@ mod groups;
 mod load;
 mod local_users;
 mod lookup;
+mod masks;
 mod names;
 mod parts;
 mod policy;
@@ -382,7 +383,7 @@ impl DirectorySnapshot {
         let (Some(account), Domain::Name(domain)) = (self.accounts.get(&id), address.domain()) else {
             return false;
         };
-        if self.own_domain(account.tenant, address).is_none() {
+        if self.own_domain(account.tenant, address).is_none() || self.tenant_of_mask(address).is_some() {
             return false;
         }
 

@@ -16,6 +16,7 @@ use config::Config;
 use directory::{
     Directory, Resolution, Routes,
     dkim_keys::DomainKeys,
+    provider_senders::leads_to_provider,
     suppressions::{is_for_good, suppress},
 };
 use dkim::MessageSigner;
@@ -23,6 +24,7 @@ use message::{
     address::{Domain, EmailAddress, LocalPart, ReversePath},
     dsn::{DeliveryAction, DeliveryReport, EnhancedCode, RecipientReport},
     envelope::{BodyKind, Notify, RecipientOptions},
+    fetched::FetchedMark,
     id::{MessageId, TenantId},
     time::Timestamp,
 };
@@ -149,6 +151,9 @@ impl Settler<'_> {
         if matches!(view.recipient.route, Route::Archive(_)) {
             return deferred(why.and("a copy for the archive is never given up"));
         }
+        if failure.status.class != 5 && FetchedMark::of_fields(&view.message.screening.fields).is_some() {
+            return deferred(why.and("mail from a connected account is never given up"));
+        }
         let begun = view.message.first_due();
         let expires = begun + outbound.expire;
         let action = if failure.status.class == 5 {
@@ -161,7 +166,9 @@ impl Settler<'_> {
         } else {
             return deferred(why);
         };
-        if is_for_good(failure.status) && matches!(failure.cause, Cause::Reply { .. }) {
+        // A server that one user has chosen must not suppress an address for the whole tenant.
+        let is_trusted = !leads_to_provider(&view.recipient.route);
+        if is_trusted && is_for_good(failure.status) && matches!(failure.cause, Cause::Reply { .. }) {
             suppress(self.node, self.tenant, &view.recipient.address, why.clone()).await;
         }
         let report = self.report(recipient.message, &view, action, Some(failure)).await;
@@ -210,7 +217,17 @@ impl Settler<'_> {
         failure: Option<&Failure>,
     ) -> Result<Accept, NoReport> {
         let (original, now) = (&view.message, self.node.clock.timestamp());
-        let sender = self.report_address(view, action)?;
+        let mut sender = self.report_address(view, action)?;
+        let accounts = self.directory.snapshot();
+        // The address of a connected account is unproven, and its mailbox may be just what cannot be reached.
+        if leads_to_provider(&view.recipient.route)
+            && let Some(account) = original.login
+        {
+            sender = accounts
+                .address(account)
+                .ok_or(NoReport::Pointless("the sender's account was deleted"))?;
+        }
+
         let (tenant, routes) = self.find(sender)?;
         let named = original_address(&view.recipient);
         let ours = if original.login.is_some() { sender } else { &named };

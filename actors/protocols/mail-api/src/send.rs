@@ -373,7 +373,7 @@ fn from_field(context: &AdminContext, account: &EmailAddress, from: &EmailAddres
                 .name(snapshot.account(&account.lookup_key())?)
                 .map(message::compose::display_name)
         });
-    match name {
+    match name.filter(|_| !message::mask::has_form(from)) {
         Some(name) => format!("From: {name}<{from}>\r\n"),
         None => format!("From: {from}\r\n"),
     }

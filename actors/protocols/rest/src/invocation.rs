@@ -7,7 +7,7 @@ use http_listener::http::{self, JSON, Response};
 use hyper::{StatusCode, header::ETAG};
 use message::address::{DomainName, EmailAddress};
 use operation_schema::{
-    Exit, Level, Problem, ProblemKind, Scopes,
+    Exit, HttpRoute, Level, Problem, ProblemKind, Scope, Scopes,
     command::TEXT,
     protocol::{Frame, join},
 };
@@ -148,14 +148,14 @@ impl Invocation {
         let route = self.endpoint.route;
         let name = self.endpoint.name();
         let credential = &client.credential;
-        let may = |caller: &Caller| caller.scopes.has(route.scope) && caller.reach.level() >= route.level;
+        let may = |caller: &Caller| has_scope(caller, &route) && caller.reach.level() >= route.level;
 
         // The body may have taken long to arrive.
         let current = credential.current().ok_or_else(revoked)?;
         let owner = account.and_then(|address| credential.as_owner_of(address));
         let caller = owner.filter(may).unwrap_or(current);
 
-        if !caller.scopes.has(route.scope) {
+        if !has_scope(&caller, &route) {
             return Err(Problem::not_allowed(format!(
                 "{name} needs the scope {}",
                 route.scope
@@ -201,7 +201,15 @@ impl Invocation {
     }
 }
 
-fn revoked() -> Problem {
+/// Administrators manage masked addresses as they do aliases. The account itself needs `masks:write` instead.
+fn has_scope(caller: &Caller, route: &HttpRoute) -> bool {
+    let is_own_mask = route.path.starts_with("/accounts/{address}/masks")
+        && route.scope != Scope::MailRead
+        && caller.reach.level() == Level::Account;
+    caller.scopes.has(route.scope) || (is_own_mask && caller.scopes.allows_masks())
+}
+
+pub(crate) fn revoked() -> Problem {
     Problem::unauthorized("the credential is no longer valid")
 }
 

@@ -26,6 +26,7 @@ use supervision::ActorError;
 use super::{
     SmtpSession,
     body::{Body, Writing},
+    masks::mask_envelope,
     new_recipients::{MAX_HELD, hold},
     quota::not_sent,
 };
@@ -166,6 +167,15 @@ impl SmtpSession {
             None => false,
         };
 
+        // A scanner may have added the user's login to the header.
+        let mask = match writing.authorship {
+            Some(authorship) => Box::pin(self.apply_mask(authorship, &mut blob, &mut writing.signer)).await?,
+            None => None,
+        };
+        if let Some(mask) = &mask {
+            writing.author = mask.domain().name().cloned();
+        }
+
         // After the scanners, which may change the message.
         let signed = self.sign(writing.signer, writing.author.as_ref()).await;
         let signatures = signed.map_err(|why| {
@@ -177,7 +187,17 @@ impl SmtpSession {
         self.check_size(sealed.blob.octets).await?;
         let spooled = self.spooled(id, sealed.blob.clone(), signatures, findings);
         let mut spooled = spooled.ok_or(table::LOCAL_ERROR)?;
+        if let Some(mask) = mask {
+            mask_envelope(&mut spooled, mask);
+        }
         sealed.headline.aliases = aliases(&spooled.recipients, &self.directory());
+        // A colleague can read the history of their own message, and must not learn who is behind a mask.
+        if spooled.arrival.login.is_some() {
+            sealed
+                .headline
+                .aliases
+                .retain(|(_, named, _)| !message::mask::has_form(named));
+        }
         if is_discarded {
             for recipient in &mut spooled.recipients {
                 recipient.route = Route::Discard;
@@ -362,6 +382,7 @@ fn aliases(
 ) -> Vec<(u16, EmailAddress, EmailAddress)> {
     let alias = |(number, recipient): (u16, &Addressee)| {
         let named = EmailAddress::parse_utf8(&recipient.original).ok()?;
+
         let own = match recipient.route {
             Route::Local(account) => directory.address(account)?,
             _ => &recipient.address,

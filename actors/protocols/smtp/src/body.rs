@@ -24,6 +24,7 @@ use telemetry::SECURITY_SENDERS_FORGED;
 
 use super::{
     SmtpSession,
+    masks::Authorship,
     text::{Text, forged_author},
 };
 
@@ -51,6 +52,8 @@ pub(super) struct Writing {
     cleaner: Option<HeaderCleaner>,
     /// The domain of From in a submitted message.
     pub(super) author: Option<DomainName>,
+    /// Decides whether a submitted message is sent from a mask.
+    pub(super) authorship: Option<Authorship>,
     /// For a post to a mailing list, and for mail from outside that is passed on.
     pub(super) post_header: Option<PostHeader>,
     /// Recorded in the history of the message.
@@ -124,6 +127,8 @@ impl Writing {
             header.feed(octets);
         }
         if let Some(claims) = &claims {
+            // The claims come together with the whole header.
+            self.authorship = Some(Authorship::new(claims, octets));
             let author = claims.from.first();
             self.author = author.and_then(|author| author.domain().name().cloned());
         }
@@ -172,6 +177,7 @@ impl SmtpSession {
                 .map(Box::new),
             cleaner: self.screener().map(|_| HeaderCleaner::default()),
             author: None,
+            authorship: None,
             post_header: (self.is_post() || (self.screener().is_some() && self.has_remote_recipient()))
                 .then(PostHeader::default),
             verdict: None,
@@ -200,6 +206,7 @@ impl SmtpSession {
     /// Whether the message gets DKIM signatures: it was submitted, and is for another server or a mailing list.
     fn is_to_be_signed(&self) -> bool {
         self.state.server.settings().mode == Mode::Submission
+            && self.state.provider.is_none()
             && (self.has_remote_recipient() || self.is_post())
     }
 

@@ -2,7 +2,7 @@
 //! handles its events.
 //!
 //! To follow a message, read `recipient.rs` (RCPT), `body.rs` (DATA) and `accept.rs` (the 250). They call the checks in
-//! `login.rs`, `new_recipients.rs`, `offences.rs`, `quota.rs`, `relay.rs`, `screening.rs` and `scan.rs`.
+//! `login.rs`, `masks.rs`, `new_recipients.rs`, `offences.rs`, `quota.rs`, `relay.rs`, `screening.rs` and `scan.rs`.
 //! [`direct`] runs a session without a connection.
 //!
 //! If a session crashes, the current command gets 451, and a SASL exchange 454. The rest of a message is discarded; the reply to
@@ -15,8 +15,10 @@ pub mod direct;
 mod list;
 mod log;
 mod login;
+mod masks;
 mod new_recipients;
 mod offences;
+mod provider;
 mod quota;
 mod recipient;
 mod relay;
@@ -67,6 +69,8 @@ struct Checkpoint {
     quota_left: Option<u64>,
     /// Reputation and SPF in this transaction.
     checks: Option<Arc<ClientChecks>>,
+    /// The connected account through which the message of the transaction is sent.
+    provider: Option<Arc<provider::ProviderSender>>,
 }
 
 impl connection::Checkpoint for Checkpoint {
@@ -190,6 +194,7 @@ impl Session for SmtpSession {
                     tenant: None,
                     quota_left: None,
                     checks: None,
+                    provider: None,
                 }
             }
         };
@@ -294,6 +299,10 @@ impl SmtpSession {
             SmtpEvent::Mail(mail) => {
                 (self.state.addressees, self.state.quota_left, self.state.checks) = (0, None, None);
                 self.state.tenant = self.tenant_of_login();
+                if let Err(reply) = self.choose_provider(&mail).await {
+                    return self.state.server.reply(reply);
+                }
+
                 match self.check_sender(settings, &mail).await {
                     Ok(()) => self.state.server.begin_transaction(mail),
                     Err(reply) => self.state.server.reply(reply),
@@ -324,6 +333,11 @@ impl SmtpSession {
     async fn check_sender(&self, settings: impl FnOnce() -> Settings, mail: &Mail) -> Result<(), SmtpReply> {
         self.check_relay(settings)?;
         if !self.may_send_as(&mail.reverse_path) {
+            return Err(table::NOT_YOUR_ADDRESS);
+        }
+        if let message::ReversePath::Address(sender) = &mail.reverse_path
+            && self.is_foreign_mask(sender).await?
+        {
             return Err(table::NOT_YOUR_ADDRESS);
         }
         self.check_sending().await?;

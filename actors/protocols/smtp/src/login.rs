@@ -63,10 +63,15 @@ impl SmtpSession {
         directory.tenant(login.account)
     }
 
-    /// Whether the account of the client was suspended. A deleted account keeps its session, but may not send.
+    /// Whether the account of the client was suspended, or its password is no longer enough.
+    /// A deleted account keeps its session, but may not send.
     pub(super) fn has_lost_login(&self) -> bool {
         let login = self.login();
-        login.is_some_and(|login| self.parts.logins.directory.is_suspended(login.account))
+        let logins = &self.parts.logins;
+        login.is_some_and(|login| {
+            logins.directory.is_suspended(login.account)
+                || logins.is_too_weak(login.account, &self.connection)
+        })
     }
 
     /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. Clients that
@@ -78,6 +83,11 @@ impl SmtpSession {
         let directory = self.directory();
         let is_local_user = self.parts.local_user.is_some();
         match reverse_path {
+            // Only the store knows the owner of a mask: `is_foreign_mask` asks it at MAIL and at the end of the message.
+            ReversePath::Address(address) if directory.tenant_of_mask(address).is_some() => {
+                directory.inbox(login.account).is_some()
+            }
+            ReversePath::Address(address) if self.is_provider_address(address) => true,
             ReversePath::Address(address) if is_local_user => {
                 self.parts.local_users(&directory).sender_right(login, address) == SenderRight::Granted
             }

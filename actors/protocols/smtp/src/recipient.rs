@@ -25,7 +25,8 @@ impl SmtpSession {
     /// Answers RCPT. Only a recipient on another server needs the current `settings`.
     pub(super) async fn add_recipient(&mut self, settings: impl FnOnce() -> Settings, named: RecipientPath) {
         let mut route = self.route(&named).await;
-        if let Ok([(address, Route::Remote(domain))]) = route.as_deref()
+        if let Ok([(address, Route::Remote(_))]) = route.as_deref()
+            && let Some(domain) = address.domain().name()
             && let Err(refusal) = self.check_route(&settings().shared_of(), address, domain).await
         {
             route = Err(refusal);
@@ -156,7 +157,17 @@ impl SmtpSession {
 
     /// A recipient is refused for good only by a node that has caught up with its cluster.
     async fn resolve(&self, address: &EmailAddress, may_relay: bool) -> Result<Resolution, SmtpReply> {
+        // The provider delivers to local recipients too, because only the provider can vouch for the sender.
+        if self.state.provider.is_some() {
+            return Ok(Resolution::Foreign);
+        }
+
         let directory = &self.parts.logins.directory;
+        if let Some(tenant) = self.directory().tenant_of_mask(address) {
+            let found = Box::pin(directory.resolve_mask(&self.parts.node, tenant, address));
+            return found.await.map_err(super::masks::lookup_failed);
+        }
+
         match directory.resolve(address) {
             Resolution::Foreign if may_relay => Ok(Resolution::Foreign),
             Resolution::Unknown | Resolution::Refused | Resolution::Foreign => {
@@ -204,7 +215,10 @@ impl SmtpSession {
         for (address, route) in &mut routes {
             if let Route::Local(account) = *route {
                 *route = Route::Tenant(tenant);
-                if let Some(own) = directory.address(account) {
+                // The sender's tenant must not learn who is behind a mask.
+                if let Some(own) = directory.address(account)
+                    && directory.tenant_of_mask(address).is_none()
+                {
                     address.clone_from(own);
                 }
             } else if *route == Route::List {
@@ -225,7 +239,12 @@ impl SmtpSession {
                 Err(table::NO_SUCH_DOMAIN)
             }
             Some(domain) => {
-                let route = Route::Remote(domain.clone());
+                let queue = self
+                    .state
+                    .provider
+                    .as_ref()
+                    .map_or(domain, |provider| &provider.queue);
+                let route = Route::Remote(queue.clone());
                 Ok((address, route))
             }
         }

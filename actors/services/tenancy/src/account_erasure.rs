@@ -218,7 +218,7 @@ const GONE: [&str; 5] = [
     "mailboxes, messages and their search index (on other nodes of a cluster within an hour)",
     "calendars, contacts, tasks, notes, files and uploads",
     "passwords, passkeys, second factor, role, tokens, sessions, devices and the history of log-ins",
-    "scripts, rules, identities, preferences, memberships in the tenant's mailing lists, and its spam filter training",
+    "scripts, rules, identities, connected accounts, masked addresses, preferences, memberships in the tenant's mailing lists, and its spam filter training",
     "refusals that name its address (on a node that was down, within an hour after its start)",
 ];
 

@@ -257,8 +257,8 @@ impl<'r> Run<'r> {
     fn rejection(&mut self, reason: &str, is_dsn: bool) -> Checked<Outgoing> {
         let (sender, original) = (self.reply_address()?, Header::of(self.delivery));
         let subject = format!("Rejected: {}", original.text("Subject").unwrap_or_default());
-        let rest =
-            compose::reply_fields(&original) + &compose::rejection(self.delivery, &original, reason, is_dsn);
+        let rest = compose::reply_fields(&original)
+            + &compose::rejection(self.delivery, &original, &self.masked(reason), is_dsn);
 
         // The account's own address would tell the sender who is behind an alias. The alias's domain may be another tenant's.
         let mut from = self.delivery.recipient.clone();
@@ -303,16 +303,27 @@ impl<'r> Run<'r> {
             });
         }
         let usual = original.text("Subject").map(|subject| format!("Auto: {subject}"));
-        let subject = arguments
-            .get("subject")
-            .or(usual.as_deref())
-            .unwrap_or("Automated reply");
+        let given = arguments.get("subject").map(|subject| self.masked(subject));
+        let entity = match self.account.masking() {
+            Some(masking) => String::from_utf8_lossy(&masking.message(entity.as_bytes())?).into_owned(),
+            None => entity.clone(),
+        };
+        let subject = given.as_deref().or(usual.as_deref()).unwrap_or("Automated reply");
         Ok(self.compose(
             arguments.text("from"),
             sender,
             subject,
-            &(compose::reply_fields(&original) + entity),
+            &(compose::reply_fields(&original) + &entity),
         ))
+    }
+
+    /// A text of the script without the addresses that a mask hides. What the sender wrote is returned as it is: otherwise the
+    /// sender could list addresses, and see which one is replaced.
+    fn masked(&self, text: &str) -> String {
+        match self.account.masking() {
+            Some(masking) => masking.text(text),
+            None => text.to_owned(),
+        }
     }
 
     /// Checks that another person has written to this account. RFC 5230 §4.5, §4.6
@@ -363,7 +374,13 @@ impl<'r> Run<'r> {
             .filter(|it| self.account.owns(it))
             .unwrap_or(self.delivery.owner);
         let from = from.unwrap_or_else(|| usual.clone());
-        let text = compose::beginning(self.delivery, (&from, wanted), to, subject) + rest;
+        // The name belongs to the address that a mask hides.
+        let written = if self.account.masking().is_some() {
+            ""
+        } else {
+            wanted
+        };
+        let text = compose::beginning(self.delivery, (&from, written), to, subject) + rest;
         Outgoing {
             to: to.clone(),
             content: OutgoingContent::Composed { from, text },

@@ -24,6 +24,7 @@ use crate::{
         directory::{account, address, domain},
         mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
         people::{SENDER_RULES, deleted_account, profile},
+        recovery::RECOVERIES,
     },
     record::{
         directory::{Account, Address, AddressOwner, Domain, MAX_ALIAS_TARGETS, Password},
@@ -195,6 +196,7 @@ impl DeleteAccount {
         for key in [
             profile(self.tenant, self.account),
             PASSKEYS.named(self.tenant, &id),
+            RECOVERIES.named(self.tenant, &id),
         ] {
             if tx.exists(&key)? {
                 tx.delete(key);

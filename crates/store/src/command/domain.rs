@@ -278,6 +278,12 @@ pub(super) fn count_address(
     by: i32,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
+    if by > 0 && message::mask::has_form(address) {
+        return Err(Rejected::NotPermitted(
+            "this address is reserved as a masked address",
+        ));
+    }
+
     let name = address.domain().name().ok_or(Rejected::NoSuchDomain)?;
     let key = domain(tenant, name);
     let mut row: Domain = tx.get(&key, Rejected::NoSuchDomain)?;

@@ -29,6 +29,7 @@ use crate::{
     },
     record::{
         directory::Account,
+        recovery::LINK_PROTOCOL,
         retention::{ArchiveRoute, ArchivedMessage, LegalHolds, RetentionPolicy},
         spool::Route,
     },
@@ -45,6 +46,11 @@ pub(super) fn holds(tenant: TenantId, tx: &Transaction<'_>) -> Result<LegalHolds
 /// Adds a message that was just accepted to the archives of its tenant. The copies of a post to a mailing list, which may be
 /// thousands, enter only the internal archive, and only for accounts: a legal hold must find them.
 pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    // An auditor could take over any account with its link.
+    if spooled.arrival.protocol == LINK_PROTOCOL {
+        return Ok(());
+    }
+
     let (tenant, id) = (spooled.tenant, spooled.message);
     let policy = tx.find::<RetentionPolicy>(&RETENTION_POLICIES.named(tenant, ONLY))?;
     let policy = policy.filter(|policy| policy.is_archiving || policy.copy_to.is_some());

@@ -57,7 +57,10 @@ pub(super) fn find(message: &[u8]) -> Option<Result<CalendarPart, CalendarError>
         let encoded = message.get(part.body_start as usize..part.body_end as usize);
         let encoded = encoded.filter(|_| part.octets() <= MAX_ENCODED_OCTETS);
         let text = decode::text(part, encoded.ok_or(CalendarError::TooLarge)?);
-        let calendar = calendar::mend_message(text.as_bytes())?;
+        let mut calendar = calendar::mend_message(text.as_bytes())?;
+        if let Some(mask) = message::mask::of_header(header) {
+            invite_mask(&mut calendar, &mask);
+        }
         crate::scheduling::check_exceptions(&calendar)?;
         Ok(CalendarPart {
             method: Method::of(&calendar),
@@ -69,6 +72,22 @@ pub(super) fn find(message: &[u8]) -> Option<Result<CalendarPart, CalendarError>
         part.as_ref()
             .map_or(2, |it| u8::from(it.method == Method::Publish))
     })
+}
+
+/// Makes the mask an attendee of an invitation that came to it. Otherwise an answer would add the account's real address.
+fn invite_mask(invitation: &mut Component, mask: &EmailAddress) {
+    if !matches!(Method::of(invitation), Method::Request | Method::Cancel) {
+        return;
+    }
+    let mask = mask.lookup_key();
+    let user = calendar::itip::CalendarUser {
+        owns: &|address| {
+            EmailAddress::parse_utf8(address).is_ok_and(|address| address.base().lookup_key() == mask)
+        },
+        sent_by: None,
+        now: 0,
+    };
+    calendar::itip::join(invitation, &mask, user);
 }
 
 fn is_calendar(part: &MimePart) -> bool {

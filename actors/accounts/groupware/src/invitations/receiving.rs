@@ -4,7 +4,7 @@ use calendar::{
     Component, MAX_ATTENDEES, Property,
     itip::{self, Method},
 };
-use message::EmailAddress;
+use message::{EmailAddress, mask::has_form};
 
 use super::{authors::address_of, stored::StoredEvent};
 use crate::{
@@ -56,7 +56,15 @@ impl User {
                 ));
             }
             if self.is_invited_indirectly(stored, &message) {
-                self.join(&mut message);
+                // An update that leaves out a mask must not bring in the real address.
+                let scheduling = Scheduling::new(self, self.account);
+                let invited = stored.and_then(|stored| scheduling.attendee(&stored.calendar));
+                match invited
+                    .filter(|address| EmailAddress::parse_utf8(address).is_ok_and(|it| has_form(&it)))
+                {
+                    Some(mask) => scheduling.rule(|user| itip::join(&mut message, &mask, user)),
+                    None => self.join(&mut message),
+                }
             }
         }
 

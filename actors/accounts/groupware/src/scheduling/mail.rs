@@ -33,7 +33,7 @@ pub(crate) struct MailDraft {
     /// The delegate, if one has made the change. It gets the bounces.
     sender: EmailAddress,
     recipients: Vec<Routed>,
-    text: Vec<u8>,
+    pub(super) text: Vec<u8>,
     protocol: &'static str,
 }
 

@@ -199,6 +199,11 @@ impl DirectorySnapshot {
                 .extend(self.route(address).map(|route| (address.clone(), route)));
             return None;
         };
+        // Only the store knows the owner of a mask, so the queue looks it up. No pattern or catch-all gets its mail.
+        if self.tenant_of_mask(address).is_some() {
+            found.others.push((address.clone(), Route::Tenant(tenant)));
+            return None;
+        }
         let name = address.domain().name()?;
         let is_split = self.split.contains(name);
 
@@ -240,7 +245,7 @@ impl DirectorySnapshot {
         None
     }
 
-    fn resolution(
+    pub(super) fn resolution(
         &self,
         tenant: TenantId,
         address: &EmailAddress,

@@ -25,10 +25,11 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use config::Config;
-use directory::Directory;
+use directory::{Directory, masks::arrivals::MaskArrival};
 use limits::Limits;
 use message::{
     EmailAddress, MessageId,
+    fetched::FetchedMark,
     id::{AccountId, TenantId},
     received::Received,
 };
@@ -186,6 +187,13 @@ struct DeliveryAttempt {
     calendar_lock: OnceCell<[OwnedSemaphorePermit; 2]>,
 }
 
+impl DeliveryAttempt {
+    /// Set if the message comes from a connected account.
+    fn fetched(&self) -> Option<FetchedMark> {
+        FetchedMark::of_fields(&self.spool.message.screening.fields)
+    }
+}
+
 /// What the filters say about a message for one account.
 #[derive(Clone)]
 struct Findings {
@@ -338,7 +346,10 @@ impl State {
             return Ok(self.settle(attempt, attempt.crashes.hold(), None));
         }
 
-        if late_bounce::is_possible(message) && attempt.deaths < MAX_CRASHES_SCANNING {
+        if late_bounce::is_possible(message)
+            && attempt.fetched().is_none()
+            && attempt.deaths < MAX_CRASHES_SCANNING
+        {
             let SpoolView { recipient, blob, .. } = &attempt.spool;
             Box::pin(late_bounce::follow(
                 &args.node,
@@ -375,6 +386,12 @@ impl State {
         };
 
         let mut findings = self.findings(attempt, account, owner).await?;
+        if directory
+            .tenant_of_mask(&attempt.spool.recipient.address)
+            .is_some()
+        {
+            findings.private_fields += &Box::pin(self.record_masked(attempt, account)).await?;
+        }
         if directory.has_sender_rules() {
             Box::pin(self.apply_sender_rules(attempt, &directory, account, &mut findings)).await?;
         }
@@ -384,8 +401,11 @@ impl State {
         ]
         .concat();
         let has_scripts = directory.has_scripts(account) || directory.runs_global_scripts();
-        let needs_filter =
-            prefix.len() > MAX_PREFIX_OCTETS || findings.junk.is_some() || findings.is_report || has_scripts;
+        let needs_filter = prefix.len() > MAX_PREFIX_OCTETS
+            || findings.junk.is_some()
+            || findings.is_report
+            || has_scripts
+            || attempt.fetched().is_some();
         if needs_filter {
             return Box::pin(self.filter(attempt, account, findings)).await;
         }
@@ -416,6 +436,17 @@ impl State {
             summary: scanned.summary,
             accept,
         }))
+    }
+
+    /// Records mail for a mask before it is stored, so that no reply can come first. Returns fields for the account's copy.
+    async fn record_masked(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult<String> {
+        let SpoolView {
+            message, recipient, ..
+        } = &attempt.spool;
+        let header = self.header(attempt).await?;
+        let arrival = MaskArrival::new(&recipient.address, attempt.recipient.message, message, &header);
+        let recorded = arrival.record(&self.args.node, self.args.tenant, account).await;
+        Ok(recorded.map_err(Failure::local_error)?)
     }
 
     /// The directory has no INBOX for an account that was deleted, or whose records are damaged.

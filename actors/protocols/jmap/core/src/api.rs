@@ -251,7 +251,9 @@ async fn invoke(
         // A capability that is not in the user's session object is not offered.
         .filter(|(capability, _)| !(capability.session)(call).is_null())
         .ok_or(JmapError::new("unknownMethod"))?;
-    call.require(method.scope)?;
+    if !(method.is_for_masks && call.caller().scopes.allows_masks()) {
+        call.require(method.scope)?;
+    }
 
     let mut arguments = arguments?;
     let call = if method.has_account {

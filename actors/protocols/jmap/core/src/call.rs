@@ -86,6 +86,8 @@ pub struct JmapMethod {
     /// Changes are serialised for each account, and run to completion even if the client disconnects.
     pub(crate) is_change: bool,
     pub(crate) has_account: bool,
+    /// Whether `masks:write` suffices in place of the scope.
+    pub(crate) is_for_masks: bool,
     /// What the state in its `ifInState` is made of.
     pub(crate) state_of: Option<AccountPart>,
 }
@@ -116,6 +118,7 @@ impl JmapMethod {
             scope,
             is_change: true,
             has_account: true,
+            is_for_masks: false,
             state_of: None,
         }
     }
@@ -124,6 +127,13 @@ impl JmapMethod {
     #[must_use]
     pub const fn with_state_of(mut self, part: AccountPart) -> Self {
         self.state_of = Some(part);
+        self
+    }
+
+    /// Marks a method for which the scope `masks:write` suffices.
+    #[must_use]
+    pub const fn for_masks(mut self) -> Self {
+        self.is_for_masks = true;
         self
     }
 

@@ -114,7 +114,7 @@ impl JmapLogin {
             .address(account)
             .and_then(|address| credential.as_owner_of(address));
         let caller = owner.unwrap_or_else(|| credential.caller.clone());
-        if caller.scopes.without(Scopes::MAIL) == caller.scopes {
+        if caller.scopes.without(Scopes::MAIL) == caller.scopes && !caller.scopes.allows_masks() {
             return Err(Problem::not_allowed("the token has no scope for mail"));
         }
         Ok(Self {
@@ -206,7 +206,7 @@ fn passwords(
         .or(entry);
     let own = own
         .into_iter()
-        .filter(|_| !snapshot.access.second_factors.contains(&account))
+        .filter(|_| !snapshot.needs_app_password(account, now))
         .map(|id| (None, id));
     let of_apps = known
         .app_passwords

@@ -32,7 +32,7 @@ async fn read(call: &JmapCall, args: &mut MethodArguments) -> Result<(User, Opti
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let (user, part) = read(&call, &mut args).await?;
     match part {
-        Some(part) => respond(call, &user, part).await,
+        Some(part) => respond(&user, part).await,
         None => Ok(json!({"invitation": null})),
     }
 }
@@ -61,7 +61,7 @@ pub(crate) async fn answer(call: JmapCall, mut args: MethodArguments) -> Result<
         .await
         .map_err(GroupwareError::problem)?;
 
-    let mut response = respond(call, &user, part).await?;
+    let mut response = respond(&user, part).await?;
     put(&mut response, "isSent", answered.is_sent);
     Ok(response)
 }
@@ -70,10 +70,10 @@ pub(crate) async fn enter(call: JmapCall, mut args: MethodArguments) -> Result<V
     let (user, part) = read(&call, &mut args).await?;
     let part = part.ok_or_else(|| JmapError::invalid_arguments("the message is not about an event"))?;
     user.enter_mail(&part).await.map_err(GroupwareError::problem)?;
-    respond(call, &user, part).await
+    respond(&user, part).await
 }
 
-async fn respond(call: JmapCall, user: &User, part: CalendarPart) -> Result<Value> {
+async fn respond(user: &User, part: CalendarPart) -> Result<Value> {
     let own = user.clone();
     let describe = user.read(move |reader| {
         let mut stored = own.copy_of(reader, &part.calendar)?;
@@ -81,7 +81,7 @@ async fn respond(call: JmapCall, user: &User, part: CalendarPart) -> Result<Valu
         stored
             .take_if(|stored| part.method == Method::Request && !itip::is_answerable(stored, &part.calendar));
         Ok(describe(
-            &call,
+            &own,
             &part,
             stored.as_ref(),
             &own.standing(reader, &part)?,
@@ -90,8 +90,9 @@ async fn respond(call: JmapCall, user: &User, part: CalendarPart) -> Result<Valu
     Ok(json!({"invitation": describe.await.map_err(GroupwareError::problem)?}))
 }
 
+/// Blocks.
 fn describe(
-    call: &JmapCall,
+    user: &User,
     part: &CalendarPart,
     stored: Option<&Component>,
     standing: &MailStanding,
@@ -125,10 +126,12 @@ fn describe(
             .find(|it| instance(it, &own_zones) == instance(event, &zones));
         same.or(stored.main())
     });
-    let directory = call.directory();
+    let directory = user.groupware.directory.snapshot();
     let is_user = |it: &&Property| {
         let address = it.address().and_then(|it| EmailAddress::parse_utf8(&it).ok());
-        address.is_some_and(|it| calendar_account(&directory, &it) == Some(call.account))
+        address.is_some_and(|it| {
+            calendar_account(&directory, &it) == Some(user.account) || user.is_mask_of(user.account, &it)
+        })
     };
     let (standing, reason) = match standing {
         MailStanding::Entered => ("entered", None),

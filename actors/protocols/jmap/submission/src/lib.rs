@@ -7,6 +7,7 @@
 //! | `snooze`, `timer` | snoozing; the actor that releases held submissions and ends snoozes |
 //! | `rules`, `sieve_script` | `VacationResponse` and `MailRule`; `SieveScript` (RFC 9661) |
 //! | `search_rule`, `preferences` | `SearchRule` and `Preferences` of the webmail's capability |
+//! | `masked_email` | Fastmail's `MaskedEmail` |
 //! | `quota` | RFC 9425 |
 //! | `junk`, `unsubscribe`, `invitation`, `suggest`, `unpack` | the other methods of the webmail's capability |
 //! | `listed` | what the types share whose objects are all read at once |
@@ -16,6 +17,7 @@ mod identity;
 mod invitation;
 mod junk;
 mod listed;
+mod masked_email;
 mod outbox;
 mod preferences;
 mod quota;
@@ -43,7 +45,7 @@ use self::{
     sieve_script::SIEVE_SCRIPT,
     snooze::SNOOZE,
 };
-pub use self::{timer::OutboxTimer, unsubscribe::UnsubscribeLinks};
+pub use self::{masked_email::MASKED_EMAIL, timer::OutboxTimer, unsubscribe::UnsubscribeLinks};
 
 /// The capabilities of this crate.
 pub static CAPABILITIES: [&Capability; 5] = [&SUBMISSION, &VACATION_RESPONSE, &SIEVE, &QUOTAS, &WEBMAIL];

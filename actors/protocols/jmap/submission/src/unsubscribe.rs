@@ -165,7 +165,14 @@ async fn send(
         .into_iter()
         .flatten()
         .find(|it| directory.may_send_as(call.account, it));
-    let from = from.unwrap_or_else(|| address.clone());
+    let mask = header
+        .values("x-angarium-mask")
+        .first()
+        .and_then(|value| EmailAddress::parse(value.trim_ascii()).ok());
+    let from = mask
+        .filter(message::mask::has_form)
+        .or(from)
+        .unwrap_or_else(|| address.clone());
     let fields = format!(
         "From: {from}\r\nTo: {to}\r\n{}MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n",
         text_field("Subject", subject)

@@ -31,6 +31,10 @@ impl State {
         findings: Findings,
     ) -> AttemptResult {
         let mut restrictions = attempt.restrictions.clone();
+        // A reply would come from an address that the sender has not written to, and a redirect could lead back to the provider.
+        if attempt.fetched().is_some() {
+            restrictions.no_sending = Some("the message was fetched from a connected account".to_owned());
+        }
         if attempt.crashes.count >= MAX_CRASHES_SCANNING {
             restrictions.no_scripts = Some("the delivery crashed repeatedly".to_owned());
         }
@@ -151,7 +155,7 @@ impl State {
             }
             None => (None, all),
         };
-        let filing = Filing {
+        let mut filing = Filing {
             edited,
             summary: MessageSummary {
                 prefix,
@@ -169,6 +173,12 @@ impl State {
                 .map(|(id, copy)| (*id, copy.flags.clone()))
                 .collect(),
         };
+        if let Some(fetched) = attempt.fetched() {
+            filing.internal_date = fetched.date;
+            for (_, flags) in &mut filing.mailboxes {
+                flags.system = flags.system.with(fetched.flags);
+            }
+        }
         Ok((filing, scanned.may_have_calendar))
     }
 

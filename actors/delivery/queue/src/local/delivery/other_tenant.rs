@@ -36,7 +36,17 @@ impl State {
             .snapshot_with(|it| matches!(it.resolve(&recipient.address), Resolution::Local(..)))
             .await
             .map_err(Failure::local_error)?;
-        let (tenant, routes) = match directory.resolve(&recipient.address) {
+        let resolution = match directory.tenant_of_mask(&recipient.address) {
+            Some(tenant) => {
+                let found = self
+                    .args
+                    .directory
+                    .resolve_mask(&self.args.node, tenant, &recipient.address);
+                found.await.map_err(Failure::local_error)?
+            }
+            None => directory.resolve(&recipient.address),
+        };
+        let (tenant, routes) = match resolution {
             Resolution::Local(tenant, routes) => (tenant, routes),
             Resolution::Discard => return Ok(self.settle(attempt, discarded(), None)),
             Resolution::Unknown | Resolution::Foreign | Resolution::Relay => {

@@ -155,7 +155,16 @@ impl State {
         spooled.options.require_tls = original.options.require_tls;
         match content {
             OutgoingContent::Redirect { is_edited, .. } => {
-                spooled.reverse_path = original.reverse_path.clone();
+                // A bounce or a vacation reply of the next server would tell the sender who is behind a mask.
+                if self
+                    .args
+                    .directory
+                    .snapshot()
+                    .tenant_of_mask(&decision.owner)
+                    .is_none()
+                {
+                    spooled.reverse_path = original.reverse_path.clone();
+                }
                 spooled.body = original.body;
                 spooled.options.utf8 = original.options.utf8 || decision.owner.needs_utf8();
                 spooled.signatures = original.signatures.clone();

@@ -19,6 +19,7 @@ use message::{
 };
 use operation_schema::Problem;
 use parking_lot::Mutex;
+use search::masking::Masking;
 use sieve::{Circumstances, Delivery, MAX_SCRIPT_OCTETS, Plan, Script, StoredCopy};
 use store::{
     blob::BlobReader,
@@ -97,11 +98,21 @@ impl ScriptJob {
         let (view, tenant) = (store.snapshot(), self.args.tenant);
         let spooled = spool::recipient(&view, tenant, self.recipient.message, self.recipient.number)?;
         let owner = self.args.directory.snapshot().address(self.account).cloned();
-        let Some((spooled, owner)) = spooled.zip(owner) else {
+        let Some((spooled, mut owner)) = spooled.zip(owner) else {
             return Err(Problem::failed("the recipient or the account was deleted"));
         };
         let now = self.args.node.clock.timestamp();
+
+        // For mail to a mask, the scripts do not know the account by any other address.
+        let directory = self.args.directory.snapshot();
+        let mut masking = None;
+        if directory.tenant_of_mask(&spooled.recipient.address).is_some() {
+            owner = spooled.recipient.address.base();
+            masking = Some(directory.masking(&owner, &[self.account]));
+        }
+
         let account = StoredAccount {
+            masking,
             job: &self,
             tenant,
             view: &view,
@@ -159,6 +170,8 @@ impl ScriptJob {
 
 struct StoredAccount<'a> {
     job: &'a ScriptJob,
+    /// Set if the message came to a mask.
+    masking: Option<Masking>,
     tenant: TenantId,
     view: &'a View,
     text: BlobReader,
@@ -408,7 +421,15 @@ impl sieve::AccountAccess for StoredAccount<'_> {
         )
     }
 
+    fn masking(&self) -> Option<&Masking> {
+        self.masking.as_ref()
+    }
+
     fn owns(&self, address: &EmailAddress) -> bool {
+        if let Some(masking) = &self.masking {
+            return address.base().lookup_key() == masking.mask().lookup_key();
+        }
+
         let (directory, account) = (self.job.args.directory.snapshot(), self.job.account);
         directory.may_send_as(account, address) || directory.local_user(address) == Some(account)
     }

@@ -1,0 +1,306 @@
+//! Makes, changes and deletes masks, for the operations and for JMAP. Each change is in the audit log.
+
+use message::{AccountId, DomainName, EmailAddress, TenantId, address::is_unfit};
+use operation_schema::Problem;
+use runtime::{
+    admin::{AdminContext, Call, Changed, Notes},
+    node::Node,
+};
+use store::{
+    apply::Rejected,
+    command::{Batch, Command, Save},
+    key::masks::{MASK_OWNERS, MASKS, MASKS_MADE},
+    propose::ProposeError,
+    read::outbound::saved,
+    record::masks::{Mask, MaskOwner, MaskSettings, MaskState, MasksMade},
+    view::View,
+};
+
+use super::{find, host, id, of_account, record_name};
+use crate::{accounts::FoundAccount, argument, current_snapshot};
+
+/// Masks of an account whose tier has no limit.
+const DEFAULT_LIMIT: u32 = 1000;
+/// Each mask leaves a record for good, so making and deleting masks must end somewhere.
+const MAX_MADE: u32 = 100_000;
+const MAX_PREFIX_BYTES: usize = 32;
+const MAX_TEXT_BYTES: usize = 500;
+/// An attempt fails only because another has succeeded.
+const MAX_ATTEMPTS: usize = 100;
+
+/// The field of the error for an account that has all the masks that it may have.
+pub const OVER_LIMIT: &str = "limit";
+
+/// A change of some of the settings of a mask.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct MaskPatch {
+    /// Whether mail is accepted.
+    pub state: Option<MaskState>,
+    /// Who was given the address.
+    pub site: Option<String>,
+    /// The owner's note.
+    pub description: Option<String>,
+    /// A password manager's link to its entry.
+    pub url: Option<String>,
+}
+
+impl MaskPatch {
+    fn applied_to(&self, old: &MaskSettings) -> Result<MaskSettings, Problem> {
+        Ok(MaskSettings {
+            state: self.state.unwrap_or(old.state),
+            site: checked("for", self.site.as_ref().unwrap_or(&old.site))?,
+            description: checked(
+                "description",
+                self.description.as_ref().unwrap_or(&old.description),
+            )?,
+            url: checked("url", self.url.as_ref().unwrap_or(&old.url))?,
+        })
+    }
+}
+
+fn checked(field: &str, text: &str) -> Result<String, Problem> {
+    if text.len() > MAX_TEXT_BYTES || text.contains(is_unfit) {
+        let error = format!("the text must be one line of at most {MAX_TEXT_BYTES} bytes");
+        return Err(Problem::usage(error).in_field(field));
+    }
+    Ok(text.trim().to_owned())
+}
+
+/// Makes a mask, in the account's domain unless another is given.
+pub async fn add(
+    context: &AdminContext,
+    call: &Call,
+    account: &FoundAccount,
+    patch: &MaskPatch,
+    prefix: Option<&str>,
+    domain: Option<&DomainName>,
+) -> Result<Changed<Mask>, Problem> {
+    let &FoundAccount {
+        tenant, id: owner, ..
+    } = account;
+    // An older node would give the mail of a mask to the catch-all.
+    crate::require_level(context, crate::SELF_SERVICE_FORMAT_LEVEL).await?;
+    let directory = current_snapshot(context).await?;
+    if directory.group(owner).is_some() {
+        return Err(Problem::failed("a group cannot have masked addresses"));
+    }
+    let domain = domain.or(account.record.address.domain().name());
+    let Some(domain) = domain.filter(|domain| directory.tenant_of_domain(domain) == Some(tenant)) else {
+        return Err(Problem::not_found("the account's tenant has no such domain").in_field("domain"));
+    };
+
+    let settings = patch.applied_to(&MaskSettings::default())?;
+    let mask = Mask {
+        address: message::mask::address(&choose_prefix(prefix, &settings.site)?, rand::random(), domain)?,
+        settings,
+        created: context.clock.timestamp(),
+        created_by: call.caller.name.clone(),
+        messages: 0,
+        senders: Vec::new(),
+    };
+
+    let config = context.config();
+    let tier = config.tier_of(directory.plan(tenant).and_then(|plan| plan.tier.as_deref()));
+    let limit = tier
+        .map(|tier| tier.masks)
+        .filter(|limit| *limit > 0)
+        .unwrap_or(DEFAULT_LIMIT);
+    // A dry run must meet the limit, too.
+    context
+        .read(move |store| check_room(&store.snapshot(), tenant, owner, limit))
+        .await?;
+
+    let change = call
+        .change(format!(
+            "add the masked address {} for {}",
+            mask.address, account.record.address
+        ))
+        .undone_by(command("block", account, &mask.address));
+    let node = context.node.clone();
+    let work = async move {
+        let new = mask.clone();
+        save_all(&node, move |view| creation(view, tenant, owner, &new, limit)).await?;
+        Ok(mask)
+    };
+    change.make(context, work).await
+}
+
+/// The given prefix, or else the name of the site.
+fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
+    if let Some(given) = given.filter(|given| !given.is_empty()) {
+        if !is_prefix(given) {
+            let error = format!("a prefix has at most {MAX_PREFIX_BYTES} of the characters a-z, 0-9 and _");
+            return Err(Problem::usage(error).in_field("prefix"));
+        }
+        return Ok(given.to_ascii_lowercase());
+    }
+
+    let name = host(site).map(|host| spam_signals::site_label(host.as_str()).replace('-', ""));
+    Ok(name
+        .filter(|name| is_prefix(name))
+        .unwrap_or_else(|| "mail".to_owned()))
+}
+
+fn is_prefix(text: &str) -> bool {
+    (1..=MAX_PREFIX_BYTES).contains(&text.len())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+fn check_room(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    limit: u32,
+) -> Result<Option<MasksMade>, Problem> {
+    let record = saved(view, &MASKS_MADE, tenant, &account.to_string())?;
+    let made = record.as_ref().map_or(0, |made| made.0);
+    if made >= MAX_MADE {
+        let error = format!("an account can make {MAX_MADE} masked addresses, deleted ones included");
+        return Err(Problem::failed(error).in_field(OVER_LIMIT));
+    }
+    if made >= limit && of_account(view, tenant, account)?.len() >= limit as usize {
+        let error = format!("this account may have {limit} masked addresses: delete one first");
+        return Err(Problem::failed(error).in_field(OVER_LIMIT));
+    }
+    Ok(record)
+}
+
+fn creation(
+    view: &View,
+    tenant: TenantId,
+    account: AccountId,
+    mask: &Mask,
+    limit: u32,
+) -> Result<Vec<Save>, Problem> {
+    let before = check_room(view, tenant, account, limit)?;
+    let made = MasksMade(before.as_ref().map_or(0, |made| made.0) + 1);
+    let id = id(&mask.address);
+    Ok(vec![
+        // Of two requests that have both found room, the counter lets only one through.
+        Save::new(&MASKS_MADE, tenant, &account.to_string(), &made)?.replacing(before.as_ref())?,
+        Save::new(&MASK_OWNERS, tenant, &id, &MaskOwner(account))?.replacing::<MaskOwner>(None)?,
+        Save::new(&MASKS, tenant, &record_name(account, &id), mask)?,
+    ])
+}
+
+/// A mask of an account by its [`id`].
+pub async fn require(context: &AdminContext, account: &FoundAccount, id: &str) -> Result<Mask, Problem> {
+    let &FoundAccount {
+        tenant, id: owner, ..
+    } = account;
+    let id = id.to_owned();
+    let found = context.read(move |store| find(&store.snapshot(), tenant, owner, &id));
+    found.await?.ok_or_else(not_found)
+}
+
+fn not_found() -> Problem {
+    Problem::not_found("the account has no such masked address")
+}
+
+/// Changes the settings of a mask.
+pub async fn update(
+    context: &AdminContext,
+    call: &Call,
+    account: &FoundAccount,
+    id: &str,
+    patch: MaskPatch,
+) -> Result<Changed, Problem> {
+    let &FoundAccount {
+        tenant, id: owner, ..
+    } = account;
+    let Mask {
+        address,
+        settings: old,
+        ..
+    } = require(context, account, id).await?;
+    let new = patch.applied_to(&old)?;
+    if new == old {
+        return Ok(Changed {
+            receipt: None,
+            answer: Some(Notes::default()),
+        });
+    }
+
+    let change = if new.state.is_blocked() == old.state.is_blocked() {
+        let set = command("set", account, &address);
+        let undo = format!(
+            "{set} --for {} --description {}",
+            argument(&old.site),
+            argument(&old.description)
+        );
+        call.change(format!("change the masked address {address}"))
+            .undone_by(undo)
+    } else if new.state.is_blocked() {
+        call.change(format!("block the masked address {address}"))
+            .undone_by(command("unblock", account, &address))
+    } else {
+        call.change(format!("unblock the masked address {address}"))
+            .undone_by(command("block", account, &address))
+    };
+
+    let node = context.node.clone();
+    let id = id.to_owned();
+    let work = async move {
+        save_all(&node, move |view| {
+            let old = find(view, tenant, owner, &id)?.ok_or_else(not_found)?;
+            let new = Mask {
+                settings: patch.applied_to(&old.settings)?,
+                ..old.clone()
+            };
+            Ok(vec![
+                Save::new(&MASKS, tenant, &record_name(owner, &id), &new)?.replacing(Some(&old))?,
+            ])
+        })
+        .await?;
+        Ok(Notes::default())
+    };
+    change.make(context, work).await
+}
+
+/// Deletes a mask for good.
+pub async fn delete(
+    context: &AdminContext,
+    call: &Call,
+    account: &FoundAccount,
+    id: &str,
+) -> Result<Changed, Problem> {
+    let mask = require(context, account, id).await?;
+    let change = call.change(format!("delete the masked address {}", mask.address));
+    let delete = Save::delete(&MASKS, account.tenant, &record_name(account.id, id));
+    crate::make(change, context, Command::Save(delete)).await
+}
+
+fn command(verb: &str, account: &FoundAccount, mask: &EmailAddress) -> String {
+    format!(
+        "mask {verb} {} {}",
+        argument(&account.record.address),
+        argument(mask)
+    )
+}
+
+/// Commits what `prepare` returns, and asks it again if a record was changed meanwhile.
+pub(super) async fn save_all(
+    node: &Node,
+    prepare: impl Fn(&View) -> Result<Vec<Save>, Problem> + Clone + Send + Sync + 'static,
+) -> Result<(), Problem> {
+    for _ in 0..MAX_ATTEMPTS {
+        let prepare = prepare.clone();
+        let saves = node.try_read(move |store| prepare(&store.snapshot())).await?;
+        if saves.is_empty() {
+            return Ok(());
+        }
+
+        let batch = Batch(saves.into_iter().map(Command::Save).collect());
+        match node.propose(Command::Batch(batch)).await {
+            Ok(_) => return Ok(()),
+            Err(ProposeError::Rejected(Rejected::Stale(_))) => node.catch_up().await?,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Err(Problem::unavailable(
+        "the masked address is being changed by others",
+    ))
+}

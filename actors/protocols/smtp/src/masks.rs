@@ -1,0 +1,175 @@
+//! Submitted mail from a masked address. SMTP, JMAP, REST, ActiveSync and `sendmail` all submit through a session, so this is the
+//! one place that keeps the real address out of what users write.
+
+use directory::masks::arrivals::mask_of_reply;
+use dkim::MessageSigner;
+use message::{AccountId, EmailAddress, ReversePath, references::MessageIds, submission::Claims};
+use operation_schema::Problem;
+use scanners::ScanContent;
+use smtp::{SmtpReply, reply::table};
+use store::{
+    blob::PendingBlob,
+    record::spool::{Route, Spooled},
+};
+
+use super::{SmtpSession, body::refusal, scan::unreadable, text::forged_author};
+
+/// What the header of a submitted message says about its authors and its conversation.
+pub(super) struct Authorship {
+    /// From, then Sender.
+    authors: Vec<EmailAddress>,
+    ids: MessageIds,
+}
+
+impl Authorship {
+    pub(super) fn new(claims: &Claims, header: &[u8]) -> Self {
+        Self {
+            authors: claims.from.iter().chain(&claims.sender).cloned().collect(),
+            ids: MessageIds::of(header),
+        }
+    }
+}
+
+impl SmtpSession {
+    /// Whether an address is a mask that the user may not send from.
+    pub(super) async fn is_foreign_mask(&self, address: &EmailAddress) -> Result<bool, SmtpReply> {
+        let Some(login) = self.login() else {
+            return Ok(false);
+        };
+        if self.directory().tenant_of_mask(address).is_none() {
+            return Ok(false);
+        }
+
+        let parts = &self.parts;
+        let owns = Box::pin(
+            parts
+                .logins
+                .directory
+                .owns_mask(&parts.node, login.account, address),
+        );
+        Ok(!owns.await.map_err(lookup_failed)?)
+    }
+
+    /// Hides the real address if the message is from a mask, or answers mail to one. Then `blob` and `signer` are replaced, and the
+    /// mask is returned.
+    pub(super) async fn apply_mask(
+        &self,
+        authorship: Authorship,
+        blob: &mut PendingBlob,
+        signer: &mut Option<MessageSigner>,
+    ) -> Result<Option<EmailAddress>, SmtpReply> {
+        let Some(account) = self.login().map(|login| login.account) else {
+            return Ok(None);
+        };
+        let authors = authorship.authors.clone();
+        let Some(mask) = self.choose_mask(account, authorship).await? else {
+            return Ok(None);
+        };
+
+        if self.state.provider.is_some() {
+            return Err(SmtpReply::new(
+                "554 5.6.0",
+                "Mail from a masked address, or a reply to its mail, cannot be sent through a connected account",
+            ));
+        }
+
+        let node = &self.parts.node;
+        let content = ScanContent::read(node, self.tenant(), &blob.sealed)
+            .await
+            .map_err(unreadable)?;
+        let mut text = Vec::new();
+        for number in 0..content.pieces() {
+            text.extend_from_slice(&content.piece(number).await.map_err(unreadable)?);
+        }
+
+        // The author may be an address that the account has only by a pattern or an alias domain.
+        let masking = self.directory().masking(&mask, &[account]).hiding(&authors);
+        let masked = node.read_for(account, move |_| masking.message(&text)).await;
+        let masked = masked.or(Err(table::LOCAL_ERROR))?.map_err(|reason| {
+            SmtpReply::new(
+                "554 5.6.0",
+                &format!("Cannot send from the masked address: {reason}"),
+            )
+        })?;
+
+        if let Some(signer) = signer {
+            *signer = MessageSigner::new();
+            signer.feed(&masked);
+        }
+        let mut writer = node.store.blob_writer(self.tenant(), node.ids.id());
+        writer.push(&masked).await.map_err(refusal)?;
+        *blob = writer.seal_pending();
+        Ok(Some(mask))
+    }
+
+    async fn choose_mask(
+        &self,
+        account: AccountId,
+        authorship: Authorship,
+    ) -> Result<Option<EmailAddress>, SmtpReply> {
+        let Authorship { mut authors, ids } = authorship;
+        for author in &authors {
+            if self.is_foreign_mask(author).await? {
+                return Err(forged_author());
+            }
+        }
+
+        // The return path was checked at MAIL.
+        if let Some(ReversePath::Address(sender)) = self.mail().map(|mail| &mail.reverse_path) {
+            authors.push(sender.clone());
+        }
+        let directory = self.directory();
+        if let Some(mask) = authors
+            .iter()
+            .find(|author| directory.tenant_of_mask(author).is_some())
+        {
+            return Ok(Some(mask.base()));
+        }
+        if ids.parents.is_empty() && ids.references.is_empty() {
+            return Ok(None);
+        }
+
+        let named = self
+            .state
+            .server
+            .transaction()
+            .into_iter()
+            .flat_map(|it| it.recipients.iter());
+        let recipients = Vec::from_iter(named.filter_map(|recipient| self.address(&recipient.named)));
+        let tenant = self.tenant();
+        let found = self
+            .parts
+            .node
+            .try_read(move |store| mask_of_reply(&store.snapshot(), tenant, account, &ids, &recipients));
+        match found.await.map_err(lookup_failed)? {
+            // The domain's keys may be those of another tenant now.
+            Some(mask) if directory.tenant_of_mask(&mask) != Some(tenant) => Err(SmtpReply::new(
+                "554 5.6.0",
+                "This answers mail to a masked address whose domain was deleted: write a new message",
+            )),
+            mask => Ok(mask),
+        }
+    }
+}
+
+/// Removes the real address from the envelope of a masked message.
+pub(super) fn mask_envelope(spooled: &mut Spooled, mask: EmailAddress) {
+    if spooled.reverse_path != ReversePath::Null {
+        spooled.reverse_path = ReversePath::Address(mask);
+    }
+    spooled.options.submitter = None;
+    spooled.options.envelope_id = None;
+
+    // XVERP has made these return paths from the client's.
+    for recipient in &mut spooled.recipients {
+        if let Route::Forward { domain, .. } = &recipient.route {
+            recipient.route = Route::Remote(domain.clone());
+        }
+    }
+}
+
+pub(super) fn lookup_failed(error: Problem) -> SmtpReply {
+    let Problem { message, .. } = error;
+    tracing::warn!(target: "angarium::smtp", error = message, "cannot look up a masked address");
+    table::LOCAL_ERROR
+}
