@@ -23,6 +23,8 @@ export interface WriteOptions {
   email?: Email;
   accountId?: string;
   mailto?: string;
+  /** The masked address from which a new message is written. */
+  mask?: string;
 }
 
 let composer: typeof import('./compose/start') | undefined;

@@ -15,6 +15,7 @@ import { isPhone } from '../../shared/route';
 import { local } from '../../shared/slot';
 import { showError, toast } from '../../shared/toast';
 import { byRole, ensureMailbox, isIn, TEMPLATES } from '../mailboxes';
+import { submissionIdentity } from '../masks';
 import { own, sync } from '../state';
 import { type Attachment, attachmentsInUse, type Fields, toEmail } from './fields';
 import { Uploads } from './uploads';
@@ -399,7 +400,7 @@ export class Draft {
     const at = this.state.submission?.at;
     const parameters = at && new Date(at) > new Date() ? { HOLDUNTIL: at } : { HOLDFOR: String(UNDO_SECONDS) };
     const message = {
-      identityId: identity.id,
+      identityId: submissionIdentity(identity),
       emailId: this.state.emailId,
       moveDraft: true,
       envelope: { mailFrom: { email: identity.email, parameters } },

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { t } from '../../shared/language';
 import { written } from '../address';
+import { isMask } from '../masks';
 import { AddressField } from './addresses';
 import type { Draft } from './draft';
 import { type Recipient, RECIPIENTS, recipients, withSignature } from './fields';
@@ -12,9 +13,10 @@ const LABELS = { to: t('To'), cc: t('Cc'), bcc: t('Bcc') };
 
 function Sender({ draft }: { draft: Draft }) {
   const { fields } = draft;
-  const senders = identities.some(({ id }) => id === fields.identity.id)
-    ? identities
-    : [fields.identity, ...identities];
+  // The server sends a reply to masked mail from the mask, whichever sender is chosen.
+  const others = isMask(fields.identity) && fields.inReplyTo ? [] : identities;
+  const first = useMemo(() => fields.identity, [draft]);
+  const senders = others.some(({ id }) => id === first.id) ? others : [first, ...others];
 
   function choose(id: string): void {
     const identity = senders.find((sender) => sender.id === id) ?? fields.identity;
@@ -22,7 +24,7 @@ function Sender({ draft }: { draft: Draft }) {
   }
 
   return (
-    senders.length > 1 && (
+    (senders.length > 1 || isMask(fields.identity)) && (
       <div class="line">
         <label for={fieldId(draft, 'from')}>{t('From')}</label>
         <select

@@ -7,6 +7,7 @@ import { randomId } from '../../shared/lists';
 import { distinct, inFull, parseAddresses } from '../address';
 import { listAddress, otherParts, textParts } from '../content';
 import { unflowed } from '../lines';
+import { isMask } from '../masks';
 import { type Account, own } from '../state';
 import type { AnswerMode } from '../write';
 import { type Attachment, blank, EMPTY_LINE, type Fields, QUOTE, RECIPIENTS, withQuoteShown } from './fields';
@@ -131,7 +132,9 @@ function recipientsFor(mode: AnswerMode, email: Whole, of: Account, identities: 
 function senderFor(email: Whole, of: Account, identities: Identity[]): Identity {
   const team = of === own ? [] : [{ name: null, email: of.name }];
   const author = isWrittenByUser(email, of, identities) ? (email.from ?? []) : [];
-  return identityFor(identities, [...team, ...author, ...addressedTo(email)]) ?? identities[0];
+  return (
+    identities.find(isMask) ?? identityFor(identities, [...team, ...author, ...addressedTo(email)]) ?? identities[0]
+  );
 }
 
 export function answering(mode: AnswerMode, email: Whole, of: Account, identities: Identity[]): Fields {

@@ -8,7 +8,8 @@ import { t } from '../../shared/language';
 import { toast } from '../../shared/toast';
 import { distinct } from '../address';
 import { loadContent } from '../bodies';
-import { folders, isIn, TEMPLATES } from '../mailboxes';
+import { byRole, folders, isIn, TEMPLATES } from '../mailboxes';
+import { maskedAuthor, maskIdentity, maskOf } from '../masks';
 import { accounts, type Folder, own } from '../state';
 import type { WriteOptions } from '../write';
 import { cancel, Draft, drafts, newestCopy, shownDrafts, TOO_LATE } from './draft';
@@ -81,8 +82,22 @@ async function copyBlobs({ attachments }: Fields, fromAccountId: string): Promis
   for (const attachment of attachments) attachment.blobId = copied?.[String(attachment.blobId)] ?? attachment.blobId;
 }
 
-export async function draftFor({ mode = 'reply', email, accountId = own.id, mailto }: WriteOptions): Promise<Draft> {
+/** The identities, and the mask that a message came to or was written from. */
+function sendersFor(email: Whole): Identity[] {
+  const isWritten = email.keywords.$draft || ['sent', 'scheduled'].some((role) => isIn(email, byRole(role, own)));
+  const mask = isWritten ? maskedAuthor(email) : maskOf(email);
+  return mask ? [...identities, maskIdentity(mask)] : identities;
+}
+
+export async function draftFor({
+  mode = 'reply',
+  email,
+  accountId = own.id,
+  mailto,
+  mask,
+}: WriteOptions): Promise<Draft> {
   if (!identities.length) await loadIdentities();
+  if (mask) return new Draft(blank(maskIdentity(mask)));
   if (!email) return new Draft(mailto ? fromMailto(mailto, identities[0]) : blank(identities[0]));
 
   const existing = begun(mode, email);
@@ -99,8 +114,8 @@ export async function draftFor({ mode = 'reply', email, accountId = own.id, mail
     throw new Error(t('This message is too long to be edited here. It can be forwarded as an attachment.'));
   }
 
-  const fields =
-    mode === 'edit' || mode === 'copy' ? fromStored(whole, identities) : answering(mode, whole, of, identities);
+  const senders = of === own ? sendersFor(whole) : identities;
+  const fields = mode === 'edit' || mode === 'copy' ? fromStored(whole, senders) : answering(mode, whole, of, senders);
   if (of !== own && fields.attachments.length) await copyBlobs(fields, accountId);
   if (mode !== 'edit' || of !== own) return new Draft(fields);
 

@@ -20,6 +20,7 @@ import { BodyWithFiles } from './attachments';
 import { Delivery } from './delivery';
 import { addressOfPart, isJunk, isTrusted, provenSender, trustSender } from './images';
 import { Invitation } from './invitation';
+import { MaskNotice } from './mask';
 import { JunkReasons, Snoozed, Unsubscribe, Warnings } from './notices';
 import { FirstMessage, type Opened, Proof, Recipients, showPerson } from './origin';
 import { Preview, type ShownFile } from './preview';
@@ -50,6 +51,7 @@ function Content({ isFixedWidth, ...opened }: Opened & { isFixedWidth: boolean }
       <SentBy email={email} />
       <Snoozed email={email} />
       {isJunk(email) ? <JunkReasons email={email} /> : <Warnings content={content} />}
+      {account === own && <MaskNotice content={content} />}
       <ReceiptRequest {...opened} />
       <Invitation {...opened} />
       <BodyWithFiles {...opened} isFixedWidth={isFixedWidth} />

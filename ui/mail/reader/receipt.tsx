@@ -8,6 +8,7 @@ import { attempt, toast } from '../../shared/toast';
 import { setKeyword } from '../actions';
 import { addressKey, isValid, withAsciiDomain } from '../address';
 import { byRole, ensureMailbox, isIn } from '../mailboxes';
+import { maskOf } from '../masks';
 import { account, own } from '../state';
 import { isJunk } from './images';
 import type { Opened } from './origin';
@@ -55,7 +56,11 @@ async function sendReceipt(opened: Opened, to: Address): Promise<void> {
   const recipients = [...(opened.content.to ?? []), ...(opened.content.cc ?? [])].map(({ email }) => addressKey(email));
   const identity = identities.find(({ email }) => recipients.includes(addressKey(email))) ?? identities[0];
 
-  const receipt = receiptFor(opened, withAsciiDomain(identity.email), withAsciiDomain(to.email));
+  const receipt = receiptFor(
+    opened,
+    maskOf(opened.content) ?? withAsciiDomain(identity.email),
+    withAsciiDomain(to.email),
+  );
   const { blobId } = await upload(new Blob([receipt], { type: 'message/rfc822' }));
   const drafts = await ensureMailbox('drafts', 'Drafts', own);
   const { created, notCreated } = await call('Email/import', {
