@@ -62,7 +62,7 @@ impl Operation for FetchAdd {
         let mut source = self.new_source(context)?;
         directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await?;
         check_limit(context, &sources).await?;
-        check_source(context, &sources, &source).await?;
+        check_source(&sources, &source)?;
 
         let change = call
             .change(format!(
@@ -148,7 +148,7 @@ impl Operation for FetchSet {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let mut sources = sources_of(context, &self.address).await?;
         let mut source = self.changed(sources.find(&self.source)?)?;
-        check_source(context, &sources, &source).await?;
+        check_source(&sources, &source)?;
 
         let change = call.change(format!(
             "change the connected account {} of {}",
@@ -334,24 +334,8 @@ async fn check_limit(context: &AdminContext, sources: &Sources) -> Result<(), Pr
     Ok(())
 }
 
-async fn check_source(
-    context: &AdminContext,
-    sources: &Sources,
-    source: &ConnectedAccount,
-) -> Result<(), Problem> {
+fn check_source(sources: &Sources, source: &ConnectedAccount) -> Result<(), Problem> {
     arguments::check_credential("user", source.user.as_bytes())?;
-
-    // Nothing proves that the address is the user's, so it must not be one for which this server vouches.
-    let directory = current_snapshot(context).await?;
-    let is_own = source
-        .address
-        .domain()
-        .name()
-        .is_none_or(|domain| directory.tenant_of_domain(domain).is_some() || directory.sends_for(domain));
-    if is_own {
-        let text = format!("{} is not an address at another provider", source.address);
-        return Err(Problem::usage(text).in_field("source"));
-    }
 
     for other in sources.list.iter().filter(|other| other.id != source.id) {
         let is_same_login = other.server.host == source.server.host && other.user == source.user;

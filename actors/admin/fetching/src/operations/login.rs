@@ -88,6 +88,7 @@ pub(super) async fn test_and_seal(
         Ok(Err(error)) => return Err(Problem::usage(error.text()).in_field("host")),
         Err(_) => return Err(Problem::usage("the server is too slow").in_field("host")),
     }
+    check_address(context, source).await?;
     let mut notes = vec![format!("the login at {} works", source.server)];
 
     if let Some(server) = &source.send_through {
@@ -116,6 +117,20 @@ pub(super) async fn test_and_seal(
         source.state = SourceState::Active;
     }
     Ok(notes.into())
+}
+
+/// Nothing proves that the address is the user's, so it must not be one for which this server vouches.
+///
+/// A refusal can reveal the domain of another tenant. So this is part of the test, which is audited and limited in rate.
+async fn check_address(context: &AdminContext, source: &ConnectedAccount) -> Result<(), Problem> {
+    let directory = directory::current_snapshot(context).await?;
+    let domain = source.address.domain().name();
+    if domain.is_none_or(|domain| directory.tenant_of_domain(domain).is_some() || directory.sends_for(domain))
+    {
+        let text = format!("{} is not an address at another provider", source.address);
+        return Err(Problem::usage(text).in_field("source"));
+    }
+    Ok(())
 }
 
 async fn test_mailbox(
