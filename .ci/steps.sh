@@ -27,7 +27,7 @@ cluster          run      servers  six faults in a cluster of three processes
 irregular        run      servers  irregular mail, sendmail, DNS resolvers and old TLS
 sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix
 installation     run      servers  setup and domain check in a private internet, also behind four proxies; DNS providers; reports
-imap             run      servers  IMAP clients
+imap             run      servers  IMAP clients; connected accounts with Dovecot
 pages            run      servers  types, ESLint, format and catalogues of the pages
 people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
 guards           run      servers  forged authors, the end of access, each credential on each protocol, and budgets
@@ -260,9 +260,9 @@ step_irregular() {
 }
 
 step_sending() {
-    need_clients
+    need_clients jmap
     need_exim
-    interop differential/sending.py interop/{routes.py,outcomes.py,neighbours.py}
+    interop differential/sending.py interop/{routes.py,outcomes.py,neighbours.py,masks.py,send_through.py}
 }
 
 step_installation() {
@@ -276,6 +276,7 @@ step_installation() {
 
 step_imap() {
     need_clients
+    interop interop/fetching.py
     tests/interop/imap_clients.py "$ANGARIUM" angarium
 }
 

@@ -78,6 +78,7 @@ fn the_sample_has_the_defaults() {
     config.outbound.ca_file = None;
     config.oauth.ca_file = None;
     config.web.smime_ca_file = None;
+    config.fetch.key = None;
     config.store.postgres = None;
     config.log.file = None;
     config.webhooks.ca_file = None;

@@ -30,7 +30,7 @@ const TASKS: [(&str, &str); 11] = [
     ),
     (
         "Accounts and addresses",
-        "account group domain alias mailing-list directory",
+        "account group domain alias mask mailing-list directory",
     ),
     (
         "Follow a message",
@@ -38,7 +38,7 @@ const TASKS: [(&str, &str); 11] = [
     ),
     (
         "Mailboxes, rules and spam",
-        "import mirror mailbox public-folder mail rule sieve forwarding vacation sender filter quarantine",
+        "import fetch mirror mailbox public-folder mail rule sieve forwarding vacation sender filter quarantine",
     ),
     (
         "Calendars, contacts and phones",
@@ -51,7 +51,7 @@ const TASKS: [(&str, &str); 11] = [
     ("Access and abuse", "who kick ban role session token secret audit"),
     (
         "Organisations and retention",
-        "tenant tier retention archive hold",
+        "tenant tier second-factor signature retention archive hold",
     ),
     ("Cluster and monitoring", "cluster shard alert webhook log otlp"),
     ("Diagnosis", "top tree actor stuck crash bench"),
@@ -128,6 +128,10 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "account app-password" => "Manage separate passwords for mail programs",
         "account identity" => "Manage the addresses that an account may send as",
         "account openpgp" => "Publish the public OpenPGP keys of an account",
+        "account recovery" => "Manage the address from which a forgotten password is reset",
+        "account profile" => "Manage the job title and phone numbers of a person, for signatures",
+        "second-factor" => "Require a second factor in a tenant, and list who lacks one",
+        "signature" => "Manage the signature template of a tenant",
         "account sender" => "Manage the senders that an account allows or denies",
         "account totp" => "Manage the second factor of an account",
         "alert" => "List, silence and test alerts",
@@ -159,12 +163,14 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "event" => "Manage the events in the calendars of an account",
         "filter" => "Train the spam filter, and explain its verdicts",
         "filter server" => "Manage the spam filter that all accounts use",
+        "fetch" => "Fetch the mail of accounts at other providers",
         "forwarding" => "Forward the mail of an account to another address",
         "group" => "Manage groups: members, with an address, a mailbox or a calendar",
         "group member" => "Manage the members of a group",
         "hold" => "Manage legal holds, which stop expiry and erasure",
         "log" => "Show and change log levels",
         "mail" => "Read, move and send the messages of an account",
+        "mask" => "Manage the masked addresses that an account gives away in place of its own",
         "mailbox" => "List, share, import, export and check the mailboxes of an account",
         "mailbox import" => "Copy mail from an IMAP server, a Maildir or mbox files",
         "otlp" => "Show whether traces reach their collector",

@@ -110,6 +110,7 @@ impl Described {
                 "event",
                 "contact",
                 "task",
+                "mask",
             ]
             .into_iter()
             .find(|kind| *kind == field)?,
@@ -127,7 +128,7 @@ impl Described {
                 .unwrap_or(match name.as_str() {
                     "url" => "https://hooks.example/",
                     "host" => "imap.example",
-                    "targets" | "to" => "somebody@remote.example",
+                    "source" | "targets" | "to" | "recovery_address" => "somebody@remote.example",
                     "keep" => "30d",
                     "role" => "help-desk",
                     "policy" => "junk",
@@ -284,7 +285,9 @@ async fn populate(node: &Node, name: &str) -> Result<(Http, Objects)> {
     import_event(node, &account).await?;
     let add_own =
         async |path: &str, body| text(&add(&format!("accounts/{account}/{path}"), body).await?, "/id");
+    let mask = add(&format!("accounts/{account}/masks"), json!({})).await?;
     let objects = vec![
+        ("mask", text(&mask, "/mask")?),
         (
             "event",
             first(&format!("accounts/{account}/events?start=2001-03-01")).await?,

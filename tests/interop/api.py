@@ -16,7 +16,7 @@ from server import Server
 ALICE = "alice@acme.example"
 # Not tried: a stream without an end; what would stop the server under test, lock the client out or write outside of its
 # directory; and what asks the DNS or another server.
-EXCLUDED = r"^/(events|actors/.*/|bans$|connections/|store/backups|today/checks)|/(dns|zone|verify|test|replay|dav-import|imap-import)$"
+EXCLUDED = r"^/(events|actors/.*/|bans$|connections/|store/backups|today/checks)|/(dns|zone|verify|test|replay|dav-import|imap-import|connected-accounts(/[^/]*)?)$"
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,ignored_auth"
 
 

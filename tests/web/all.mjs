@@ -1,5 +1,6 @@
 // All browser tests; see ui/README.md.
 import './stories/login.mjs';
+import './stories/organisation-rules.mjs';
 import './stories/passkeys.mjs';
 import './stories/directory.mjs';
 import './stories/people.mjs';
@@ -9,6 +10,7 @@ import './stories/mail.mjs';
 import './stories/rules.mjs';
 import './stories/organising.mjs';
 import './stories/settings.mjs';
+import './stories/connected.mjs';
 import './stories/account.mjs';
 import './stories/calendar.mjs';
 import './stories/contacts.mjs';
@@ -26,8 +28,10 @@ import './stories/webmail-list.mjs';
 import './stories/webmail-habits.mjs';
 import './stories/webmail-reading.mjs';
 import './stories/webmail-foreign.mjs';
+import './stories/webmail-masks.mjs';
 import './stories/webmail-signed.mjs';
 import './stories/spam.mjs';
 import './stories/webmail-hostile.mjs';
 import './stories/webmail-writing.mjs';
 import './stories/webmail-editor.mjs';
+import './stories/forgotten-password.mjs';

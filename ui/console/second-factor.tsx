@@ -72,6 +72,15 @@ function Requirement({ tenant, rule }: { tenant: string; rule: Answer<'second_fa
           fields={[grace, REASON]}
           run={save}
         />
+        {rule.required && rule.lacking > 0 && (
+          <Action
+            scope="accounts:write"
+            label="Send a reminder"
+            title="Remind everybody who lacks a second factor?"
+            text="Each person gets a message with their deadline and the steps."
+            run={(values) => change('POST', '/second-factor/reminders', { ...values, tenant }, { done: 'The reminders are queued' })}
+          />
+        )}
         {rule.required && (
           <Action
             scope="accounts:write"

@@ -9,11 +9,13 @@ import { Icon, type IconName } from '../shared/icons';
 import { t } from '../shared/language';
 import { ofUser, user } from '../shared/session';
 import { attempt } from '../shared/toast';
+import { ConnectedAccounts } from './connected';
 import { Devices } from './devices';
 import { General } from './general';
 import { Identities } from './identities';
 import { Import } from './import';
 import { LabelSettings, SavedSearches } from './labels';
+import { MaskSettings } from './masks';
 import { OpenPgpKeys } from './openpgp';
 import { Rules } from './rules';
 import { Scripts } from './scripts';
@@ -37,6 +39,8 @@ const SECTIONS: { id: string; name: string; icon: IconName; View: FunctionCompon
       </>
     ),
   },
+  { id: 'masks', name: t('Masked addresses'), icon: 'shield', View: MaskSettings },
+  { id: 'connected', name: t('Connected accounts'), icon: 'link', View: ConnectedAccounts },
   {
     id: 'rules',
     name: t('Rules'),

@@ -18,16 +18,20 @@ pub mod directory;
 pub mod dmarc;
 pub mod encryption;
 pub mod expunged;
+pub mod fetching;
 pub mod filter;
 pub mod inbound;
 pub mod jmap;
 pub mod mailbox;
+pub mod masks;
 pub mod mirror;
 pub mod once;
 pub mod openpgp;
+pub mod organisation;
 pub mod outbound;
 pub mod outbox;
 pub mod people;
+pub mod recovery;
 pub mod retention;
 pub mod script;
 pub mod spool;
@@ -78,13 +82,17 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
         zone::TABLES,
         encryption::TABLES,
         expunged::TABLES,
+        fetching::TABLES,
         filter::TABLES,
         inbound::TABLES,
         jmap::TABLES,
         mailbox::TABLES,
+        masks::TABLES,
         mirror::TABLES,
         once::TABLES,
         openpgp::TABLES,
+        organisation::TABLES,
+        recovery::TABLES,
         outbound::TABLES,
         outbox::TABLES,
         people::TABLES,

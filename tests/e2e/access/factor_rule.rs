@@ -245,3 +245,20 @@ async fn a_tier_can_forbid_new_rules() -> Result<()> {
         .expect(403)?;
     node.stop().await
 }
+
+#[tokio::test]
+async fn a_reminder_reaches_only_those_with_a_deadline() -> Result<()> {
+    let node = Node::new(&[]).await?;
+    add_acme(&node).await?;
+    assert!(node.run("second-factor remind").await.is_err());
+
+    node.run("account add printer@example.org").await?;
+    node.run("second-factor exempt printer@example.org").await?;
+    node.run("second-factor require").await?;
+    let reminded = node.run("second-factor remind").await?;
+    assert_eq!(reminded["receipt"]["touches"], node.run("second-factor show").await?["lacking"]);
+
+    let inbox = node.messages(ALICE, PASSWORD, 1).await?.concat();
+    assert!(String::from_utf8(inbox)?.contains("Subject: Set up a second factor"));
+    node.stop().await
+}

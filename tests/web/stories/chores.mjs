@@ -106,8 +106,18 @@ async function person(admin, server) {
     await server.shell('mail', 'delete', BOB, message.id);
   }
 
+  await admin.open(`/accounts?id=${ANN}`);
+  await admin.use('Set recovery address…', { Address: 'ann@private.example' });
+  await admin.use('Remove recovery address…');
+
   await admin.open(`/accounts?id=${BOB}`);
   await admin.use('Set name…', { 'Full name': 'Bob Stone' });
+  await admin.use('Make address…', { 'Web site': 'shop.example' });
+  await admin.use('Block');
+  await admin.use('Unblock');
+  await admin.use('Edit…', { Description: 'Shoes' });
+  await admin.tab.page.locator('.mask').getByRole('button', { name: 'Delete…' }).click();
+  await admin.tab.submit();
   await admin.use('Set limits…', { Storage: '5 GB' });
   await admin.use('Make an invitation');
   await admin.use('Set password…', { 'New password': PASSWORD });
@@ -164,6 +174,24 @@ async function queue(admin, server) {
   }
   await admin.open('/queue?show=quarantined');
   await admin.use('Send digests…');
+}
+
+async function rules(admin) {
+  await admin.open(`/accounts?id=${ANN}`);
+  await admin.use('Change profile…', { 'Job title': 'Chef' });
+
+  await admin.open('/organisation');
+  await admin.use('Require a second factor…');
+  await admin.use('Send a reminder…');
+  await admin.tab.page.getByText('Who lacks one').click();
+  await admin.use('Exempt…');
+  await admin.use('End exemption');
+  await admin.use('Stop requiring…');
+
+  await admin.tab.click('Set a template…');
+  await admin.tab.dialog.locator('.signature-preview').waitFor();
+  await admin.tab.submit();
+  await admin.use('Remove template…');
 }
 
 async function organisation(admin, server) {
@@ -249,6 +277,16 @@ async function withOtherMachines(admin, server) {
   await admin.use('Import calendars and contacts…', { URL: 'https://dav.example/', Password: PASSWORD });
   await admin.use('Subscribe to a calendar…', { URL: 'https://feed.example/' });
 
+  const source = { source: 'ann@old.example', state: 'working', host: 'imap.old.example:993', user: 'ann' };
+  const sourcePath = `${at}/connected-accounts/${encodeURIComponent(source.source)}`;
+  await admin.standIn(`${at}/connected-accounts`, done(`fetch the mail of ${source.source} for ${ANN}`, list(source)));
+  await admin.standIn(sourcePath, done(`change the connected account ${source.source} of ${ANN}`));
+  for (const verb of ['pause', 'resume']) await admin.standIn(`${sourcePath}/${verb}`, done(`${verb} fetching the mail of ${source.source}`));
+  await admin.use('Connect an account…', { Address: source.source, Password: PASSWORD });
+  await admin.use('Configure…');
+  source.state = 'paused';
+  for (const label of ['Pause', 'Resume', 'Disconnect…']) await admin.use(label);
+
   await admin.standIn('/domains/example.org/publish', { changes: ['add MX'], kept: [], errors: [] });
   await admin.standIn('/domains/example.org/release', done('stop changing the DNS records of example.org'));
   await admin.open('/domains?id=example.org');
@@ -299,7 +337,7 @@ async function audit({ tab }, server) {
 async function settings() {
   const port = await brokenServer();
   const route = ['host=127.0.0.1', `port=${port}`, 'tls=none'].map((setting) => `routes."other.example".${setting}`);
-  return [`routes."*".port=${port}`, ...route, 'inbound.self_release=true'];
+  return [`routes."*".port=${port}`, ...route, 'inbound.self_release=true', 'auth.password_reset=true'];
 }
 
 story('every chore of the manual has a form, which answers with a sentence', async (tab, server) => {
@@ -309,7 +347,7 @@ story('every chore of the manual has a form, which answers with a sentence', asy
   // A page may read its object once more while that is deleted or renamed.
   tab.expectFailed(/status of 404.*(bob|robert|acme)/);
   await tab.logIn();
-  for (const part of [addresses, person, queue, organisation, operation, withOtherMachines, audit]) await part(admin, server);
+  for (const part of [addresses, person, queue, rules, organisation, operation, withOtherMachines, audit]) await part(admin, server);
 
   const manual = commandsOfManual(routes);
   const reads = routes.filter(({ method }) => method === 'GET').map(({ command }) => command);

@@ -2,6 +2,7 @@
 import { useLayoutEffect } from 'preact/hooks';
 import { AppPasswords, MailAccess } from '../../account/credentials';
 import { DeviceList } from '../../account/devices';
+import { Masks } from '../../account/masks';
 import { History, Sessions } from '../../account/security';
 import { Action, change } from '../../shared/action';
 import { withQuery } from '../../shared/api';
@@ -18,8 +19,11 @@ import { type Account, pathOf } from './account';
 import { Aliases, Groups, Identities, Lists, Shares } from './addresses';
 import { Chores } from './chores';
 import { Login, stateOf } from './login';
+import { Recovery } from './recovery';
 import { NewMail, SpamFilter } from './mail';
+import { ConnectedAccounts } from './connected';
 import { OnTheirBehalf } from './on-behalf';
+import { Profile } from './profile';
 
 export const ADDRESS = addressField('alice@example.org');
 export const NAME: Field = { name: 'name', label: 'Full name', isOptional: true };
@@ -146,13 +150,16 @@ function Sections(account: Account) {
         </div>
         <div>
           <Login {...account} />
+          <Recovery address={account.address} />
         </div>
       </div>
       {can('passwords:write') && <Chores {...account} />}
       <div class="columns">
         <div>
           <NewMail {...account} />
+          <Profile {...account} />
           <Aliases {...account} />
+          <Masks address={address} scope="accounts:write" />
           <Groups {...account} />
           <Lists {...account} />
           <Identities {...account} />
@@ -167,6 +174,7 @@ function Sections(account: Account) {
           <AppPasswords address={address} scope="accounts:write" />
           <Sessions roles={ROLES} account={address} />
           <MailAccess address={address} />
+          {can('accounts:write') && <ConnectedAccounts key={address} address={address} />}
           {can('accounts:write') && <OnTheirBehalf {...account} />}
           <History address={address} />
         </div>

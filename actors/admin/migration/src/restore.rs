@@ -2,6 +2,7 @@
 
 mod connected;
 mod extract;
+mod masks;
 
 use std::sync::Arc;
 
@@ -123,6 +124,11 @@ impl Operation for AccountRestore {
                     "{address} is another account than in the backup, and may be another person's; if its owner is to get that mail, allow restoring into another account (`--into-other-account`)"
                 )));
             }
+        }
+
+        let account = accounts::find(context, &address).await?;
+        if !call.is_dry_run && account.id != old.id && is_same_person(old.id, account.id) {
+            masks::add(context, &extract, old.clone(), &account).await?;
         }
 
         let source = format!("the backup {}", extract.name);

@@ -3,8 +3,11 @@
 //! `account exposure` shows them, `account secure` ends or lists them, and a suspension names those that it does not stop. A feature
 //! that adds a way adds it to [`Way`]. A test fails until each table of the store is assigned to a way, or to none.
 
+mod connected;
 mod folders;
 mod logins;
+mod masks;
+mod organisation;
 mod sending;
 
 use std::sync::Arc;
@@ -54,7 +57,9 @@ ways! {
     AppPasswords: logins::app_passwords, Stops;
     Passkeys: logins::passkeys, Stops;
     SecondFactor: logins::second_factor, Stops;
+    Exemption: organisation::exemption, Stops;
     Invitation: logins::invitation, Stops;
+    Recovery: logins::recovery, Stops;
     OutsideLogins: logins::outside_logins, Stops;
     Devices: logins::devices, Stops;
     Administration: logins::administration, Continues;
@@ -63,8 +68,11 @@ ways! {
     Forwarding: sending::forwarding_and_reply, Stops;
     Scripts: sending::scripts, Stops;
     Identities: sending::identities, Stops;
+    PersonalDetails: organisation::personal_details, Stops;
     Push: sending::push, Stops;
+    ConnectedAccounts: connected::accounts, Stops;
     OpenPgpKeys: sending::openpgp_keys, Continues;
+    Masks: masks::masks, Stops;
     Rules: folders::rules, Continues;
     Shares: folders::shares, Continues;
     Links: folders::own_links, Stops;

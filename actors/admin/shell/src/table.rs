@@ -66,8 +66,16 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use tenancy::{
-    account_erasure::*, branding::*, domains::*, erasure::*, retention::*, status::*, tenants::*,
-    tiers::TierList, usage::*,
+    account_erasure::*,
+    branding::*,
+    domains::*,
+    erasure::*,
+    organisation::{profile::*, reminder::*, second_factor::*, signature::*},
+    retention::*,
+    status::*,
+    tenants::*,
+    tiers::TierList,
+    usage::*,
 };
 use webhooks::{attempts::*, operations::*};
 
@@ -104,6 +112,9 @@ const TABLE: &[Registered] = &[
     of::<IdentityList>().get("/accounts/{address}/identities", AccountsRead, Level::Account),
     of::<IdentityRemove>().delete("/accounts/{address}/identities/{identity}", AccountsWrite, Level::Domain),
     of::<AccountName>().put("/accounts/{address}/name", AccountsWrite, Level::Domain),
+    of::<access::recovery::address::RecoveryShow>().get("/accounts/{address}/recovery", PasswordsWrite, Level::Account),
+    of::<access::recovery::address::RecoverySet>().put("/accounts/{address}/recovery", PasswordsWrite, Level::Domain),
+    of::<access::recovery::address::RecoveryRemove>().delete("/accounts/{address}/recovery", PasswordsWrite, Level::Account),
     of::<AccountInvite>().post("/accounts/{address}/invitation", PasswordsWrite, Level::Domain),
     of::<AccountLeave>().post("/accounts/{address}/leave", AccountsWrite, Level::Domain),
     of::<AccountExposure>().get("/accounts/{address}/exposure", PasswordsWrite, Level::Domain),
@@ -136,6 +147,23 @@ const TABLE: &[Registered] = &[
     of::<DirectorySync>().on_leader().post("/directory-syncs", ServerWrite, Level::Server),
     of::<DirectoryTest>().get("/directory-entries/{user}", ServerWrite, Level::Server),
     of::<DirectoryRelease>().post("/accounts/{address}/release", AccountsWrite, Level::Tenant),
+    // The rules of an organisation
+    of::<FactorShow>().get("/second-factor", AccountsRead, Level::Tenant),
+    of::<FactorList>().get("/second-factor/accounts", AccountsRead, Level::Tenant),
+    of::<FactorRequire>().put("/second-factor", AccountsWrite, Level::Tenant),
+    of::<FactorRemind>().post("/second-factor/reminders", AccountsWrite, Level::Tenant),
+    of::<FactorLift>().delete("/second-factor", AccountsWrite, Level::Tenant),
+    of::<FactorExempt>().put("/accounts/{address}/second-factor-exemption", AccountsWrite, Level::Tenant),
+    of::<FactorInclude>().delete("/accounts/{address}/second-factor-exemption", AccountsWrite, Level::Tenant),
+    of::<SignatureShow>().get("/signature", AccountsRead, Level::Tenant),
+    of::<SignatureSet>().put("/signature", AccountsWrite, Level::Tenant),
+    of::<SignatureRemove>().delete("/signature", AccountsWrite, Level::Tenant),
+    of::<SignaturePreview>().post("/accounts/{address}/signature-preview", AccountsRead, Level::Tenant),
+    of::<AccountSignature>().get("/accounts/{address}/signature", AccountsRead, Level::Account),
+    of::<ProfileShow>().get("/accounts/{address}/profile", AccountsRead, Level::Account),
+    of::<ProfileSet>().patch("/accounts/{address}/profile", AccountsWrite, Level::Domain),
+    of::<ProfilePersonal>().patch("/accounts/{address}/profile/personal", MailWrite, Level::Account),
+
     // Allowed and denied senders
     of::<SenderAllow>().post("/senders/{sender}/allow", DomainsWrite, Level::Tenant),
     of::<SenderDeny>().post("/senders/{sender}/deny", DomainsWrite, Level::Tenant),
@@ -148,6 +176,15 @@ const TABLE: &[Registered] = &[
     of::<people::openpgp_keys::OpenPgpPublish>().post("/accounts/{address}/openpgp-keys", MailWrite, Level::Account),
     of::<people::openpgp_keys::OpenPgpList>().get("/accounts/{address}/openpgp-keys", MailRead, Level::Account),
     of::<people::openpgp_keys::OpenPgpRemove>().delete("/accounts/{address}/openpgp-keys/{fingerprint}", MailWrite, Level::Account),
+    // Masked addresses. For its own, an account needs masks:write in place of the scopes for accounts.
+    of::<directory::masks::operations::MaskAdd>().post("/accounts/{address}/masks", AccountsWrite, Level::Account),
+    of::<directory::masks::operations::MaskList>().get("/accounts/{address}/masks", AccountsRead, Level::Account),
+    of::<directory::masks::operations::MaskShow>().get("/accounts/{address}/masks/{mask}", AccountsRead, Level::Account),
+    of::<directory::masks::operations::MaskSenders>().get("/accounts/{address}/masks/{mask}/senders", MailRead, Level::Account),
+    of::<directory::masks::operations::MaskSet>().patch("/accounts/{address}/masks/{mask}", AccountsWrite, Level::Account),
+    of::<directory::masks::operations::MaskBlock>().post("/accounts/{address}/masks/{mask}/block", AccountsWrite, Level::Account),
+    of::<directory::masks::operations::MaskUnblock>().post("/accounts/{address}/masks/{mask}/unblock", AccountsWrite, Level::Account),
+    of::<directory::masks::operations::MaskDelete>().delete("/accounts/{address}/masks/{mask}", AccountsWrite, Level::Account),
     // Personal data, retention and the archive
     of::<crate::export::AccountExport>(),
     of::<crate::export::AccountDownload>().get("/accounts/{address}/export.zip", MailRead, Level::Account).produces("application/zip"),
@@ -237,6 +274,12 @@ const TABLE: &[Registered] = &[
     of::<mail_api::MailPart>().get("/accounts/{address}/messages/{id}/parts/{part}", MailRead, Level::Account).produces("application/octet-stream"),
     of::<MailArchive>().get("/accounts/{address}/mail.zip", MailRead, Level::Account).produces("application/zip"),
     of::<MailImport>().post("/accounts/{address}/imap-import", MailWrite, Level::Account),
+    of::<fetching::operations::FetchAdd>().post("/accounts/{address}/connected-accounts", MailWrite, Level::Account),
+    of::<fetching::operations::FetchList>().get("/accounts/{address}/connected-accounts", MailRead, Level::Account),
+    of::<fetching::operations::FetchSet>().patch("/accounts/{address}/connected-accounts/{source}", MailWrite, Level::Account),
+    of::<fetching::operations::FetchPause>().post("/accounts/{address}/connected-accounts/{source}/pause", MailWrite, Level::Account),
+    of::<fetching::operations::FetchResume>().post("/accounts/{address}/connected-accounts/{source}/resume", MailWrite, Level::Account),
+    of::<fetching::operations::FetchDelete>().delete("/accounts/{address}/connected-accounts/{source}", MailWrite, Level::Account),
     of::<mail_api::MailFlag>().patch("/accounts/{address}/messages/{id}/flags", MailWrite, Level::Account),
     of::<mail_api::MailMove>().post("/accounts/{address}/messages/{id}/move", MailWrite, Level::Account),
     of::<mail_api::MailDelete>().delete("/accounts/{address}/messages/{id}", MailWrite, Level::Account),

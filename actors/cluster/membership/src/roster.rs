@@ -19,7 +19,7 @@ use store::{
 
 /// The newest format of records, forwarded commands and log entries that this build supports. A build that adds one raises
 /// this, and uses the new format only when [`Roster::format_level`] has followed.
-pub(crate) const FORMAT_LEVEL: u32 = 7;
+pub(crate) const FORMAT_LEVEL: u32 = 8;
 
 /// The name of the record.
 const RECORD: &str = "roster";

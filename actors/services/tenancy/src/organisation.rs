@@ -4,6 +4,7 @@
 //! carry the signature.
 
 pub mod profile;
+pub mod reminder;
 pub mod second_factor;
 pub mod signature;
 mod template;
@@ -16,8 +17,7 @@ use store::{
     read::tenant::plan,
 };
 
-/// The [format level](runtime::node::Node::has_format_level) of these rules. An older node would not enforce them.
-const FORMAT_LEVEL: u32 = 8;
+
 
 /// Checks that a tenant may make a rule. Rules that it has made stay in force in any tier, and can always be removed.
 async fn check_available(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
@@ -31,7 +31,7 @@ async fn check_available(context: &AdminContext, tenant: TenantId) -> Result<(),
             "the tier of the tenant has organisation_rules = false; an operator can change the tier",
         ));
     }
-    directory::require_level(context, FORMAT_LEVEL).await
+    directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await
 }
 
 /// The command that makes the JMAP clients of an account read its identities again.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use message::{AccountId, TenantId, time::Timestamp};
 use store::{
-    command::{ChangeUploads, Command, Save},
+    command::{Batch, ChangeUploads, Command, Save},
     engine::StoreError,
     key::{
         Table,
@@ -13,17 +13,20 @@ use store::{
         collection::{DEVICES, LOCKS, PUSH_SUBSCRIPTIONS, RESOURCES},
         directory::HELD_POSTS,
         dmarc::DMARC_REPORTS,
+        fetching::{CONNECTED_ACCOUNTS, FETCH_PROGRESS, FETCHED_MESSAGES},
         filter::{ModelKey, TRAININGS},
         jmap::{JMAP_SUBSCRIPTIONS, UPLOADED_BLOBS},
+        masks::{MASK_OWNERS, MASKED_MESSAGES, MASKS, MASKS_MADE},
         mirror::{MIRRORS, UNIQUE_IDS},
         openpgp::OPENPGP_KEYS,
+        organisation::PROFILE_DETAILS,
         outbound::SUPPRESSIONS,
         people::OWN_SEEN,
         trail::{TENANT_AUDIT, TRACKED},
         zone::TLS_REPORTS,
     },
-    read::{directory, filter::next_forget, outbound::all_saved, spool},
-    record::{
+    read::{directory, fetching::is_of_deleted_source, filter::next_forget, outbound::all_saved, spool},
+    record::{masks::MaskOwner, 
         Record,
         access::{Grant, Maker, StoredCredential},
         jmap::is_expired_upload,
@@ -89,6 +92,21 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
         })
     },
     |view, search, _| {
+        first(view, search, &MASKS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &MASKS_MADE, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, now| {
+        first(view, search, &MASKED_MESSAGES, |name, it| {
+            it.expires < now || is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
         first(view, search, &MIRRORS, |name, _| {
             is_of_deleted_account(view, search, name)
         })
@@ -103,8 +121,77 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
             is_gone(view, search.tenant, key.account)
         })
     },
+    |view, search, _| {
+        first(view, search, &CONNECTED_ACCOUNTS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    |view, search, _| {
+        first(view, search, &FETCH_PROGRESS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    // After the progress, whose absence tells that a source is gone.
+    fetched_messages,
+    |view, search, _| {
+        first(view, search, &PROFILE_DETAILS, |name, _| {
+            is_of_deleted_account(view, search, name)
+        })
+    },
+    mask_owners,
     uploads,
 ];
+
+/// The address of a mask stays reserved when its account is gone, but its record no longer says whose it was.
+fn mask_owners(view: &View, search: &Search, _: Timestamp) -> Result<SweepStep, StoreError> {
+    const NOBODY: MaskOwner = MaskOwner(AccountId::from_bytes([0; 16]));
+
+    let (found, position) = first(view, search, &MASK_OWNERS, |_, owner| {
+        *owner != NOBODY && is_gone(view, search.tenant, owner.0)
+    })?;
+    let (Some(delete), Some(name)) = (found, &position) else {
+        return Ok((None, position));
+    };
+
+    // The deletion is rejected, and the batch with it, if a restored account has got the mask meanwhile.
+    let reserve = Save::new(&MASK_OWNERS, search.tenant, &String::from_utf8_lossy(name), &NOBODY);
+    let batch = reserve.ok().map(|reserve| Batch(vec![delete, Command::Save(reserve)]));
+    Ok((batch.map(Command::Batch), position))
+}
+
+/// Removes the records of a deleted source in batches, and skips all those of a source that exists.
+fn fetched_messages(view: &View, search: &Search, _: Timestamp) -> Result<SweepStep, StoreError> {
+    const BATCH: usize = 500;
+
+    let after = search
+        .position
+        .as_deref()
+        .and_then(|name| str::from_utf8(name).ok());
+    let page = all_saved(view, &FETCHED_MESSAGES, search.tenant, after, BATCH)?;
+    let Some((first_name, _)) = page.rows.first() else {
+        return Ok((None, None));
+    };
+    let source = Vec::from_iter(first_name.split('/').take(2)).join("/");
+    if !is_of_deleted_source(view, search.tenant, first_name) {
+        return Ok((None, Some(format!("{source}~").into_bytes())));
+    }
+
+    let mut deletions = Vec::new();
+    let mut position = None;
+    for (name, _) in page
+        .rows
+        .into_iter()
+        .take_while(|(name, _)| name.starts_with(&source))
+    {
+        deletions.push(Command::Save(Save::delete(
+            &FETCHED_MESSAGES,
+            search.tenant,
+            &name,
+        )));
+        position = Some(name.into_bytes());
+    }
+    Ok((Some(Command::Batch(Batch(deletions))), position))
+}
 
 /// Uploads are references to blobs, so their record cannot just be deleted.
 fn uploads(view: &View, search: &Search, now: Timestamp) -> Result<SweepStep, StoreError> {

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use store::{key::organisation::FACTOR_RULES, record::organisation::FactorRule};
 
-use super::{FORMAT_LEVEL, check_available};
+use super::check_available;
 use crate::retention::{Edited, TenantChoice};
 
 const DEFAULT_GRACE: Duration = Duration::from_hours(14 * 24);
@@ -126,7 +126,7 @@ impl Operation for FactorExempt {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = accounts::find(context, &self.address).await?;
         let address = &account.record.address;
-        directory::require_level(context, FORMAT_LEVEL).await?;
+        directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await?;
         let snapshot = current_snapshot(context).await?;
         if snapshot.group(account.id).is_some() {
             return Err(Problem::failed(format!(
