@@ -122,8 +122,8 @@ reserve_file = "0B"
 /// The tiers of all profiles.
 const TIERS: &str = r#"
 [tiers]
-free = { accounts = 5, domains = 1, size = "1GiB", sent = 100, deliveries = 4, connected_accounts = 1, masks = 10, password_resets = 10, features = "spam-filter" }
-starter = { accounts = 25, domains = 3, size = "10GiB", sent = 1000, deliveries = 8, connected_accounts = 3, masks = 100, password_resets = 50, features = "api, virus-filter, spam-filter" }
+free = { accounts = 5, domains = 1, size = "1GiB", sent = 100, deliveries = 4, connected_accounts = 1, masks = 10, password_resets = 25, features = "spam-filter" }
+starter = { accounts = 25, domains = 3, size = "10GiB", sent = 1000, deliveries = 8, connected_accounts = 3, masks = 100, password_resets = 100, features = "api, virus-filter, spam-filter" }
 professional = { accounts = 100, domains = 10, size = "100GiB", sent = 10000, deliveries = 16, connected_accounts = 10, masks = 1000, password_resets = 200, features = "api, webhooks, own-domains, virus-filter, spam-filter, lists" }
 enterprise = { features = "api, webhooks, own-domains, virus-filter, spam-filter, lists, archive" }
 "#;

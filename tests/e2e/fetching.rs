@@ -196,6 +196,7 @@ async fn a_tier_limits_sources_and_a_deleted_tenant_stops_them() -> Result<()> {
 
     let mut request = provider.request()?;
     request["source"] = json!("alice@example.org");
+    request["send_through"] = request["host"].clone();
     has(
         owner.post(sources, request).await?.expect(422)?,
         &["not an address at another provider"],

@@ -17,7 +17,8 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-from providers import PROVIDER_PASSWORD, Provider, make_certificate
+from providers import NOBODY, PROVIDER_PASSWORD, Provider, make_certificate
+from scripted_server import ScriptedServer
 from server import PASSWORD, Server, run_checks, until
 
 ALICE = "alice@example.org"
@@ -368,10 +369,30 @@ def a_virus_stays_at_the_provider(site: Site) -> None:
     until("the deletions", lambda: site.left_there() == 4)
 
 
-def a_connected_account_is_no_recovery_address(site: Site) -> None:
-    site.restart("auth.password_reset=true")
-    site.connect()
-    assert "cannot be a connected account" in site.refusal(f"account recovery set {ALICE} {BY_IMAP}")
+def a_link_to_a_recovery_address_stays_at_the_provider(site: Site) -> None:
+    relay = ScriptedServer()
+    site.restart("auth.password_reset=true", *(f'routes."*".{it}' for it in ("host=127.0.0.1", f"port={relay.port}", "tls=none")))
+    site.connect("--delete-after 0s")
+    site.run(f"account recovery set {BOB} {BY_IMAP}")
+    site.provider.deliver(BY_IMAP, until("the link", lambda: relay.taken)[0].text)
+
+    site.expect(site.arrive("later"))
+    until("the deletion", lambda: len(site.provider.files(BY_IMAP)) == 1)
+    assert b"#recovery=" in site.provider.files(BY_IMAP)[0].read_bytes()
+
+
+def another_login_with_the_same_uids_is_fetched(site: Site) -> None:
+    for user in BOTH:
+        uids = site.provider.maildir(user) / "dovecot-uidlist"
+        uids.write_text("3 V1 N1\n")
+        shutil.chown(uids, NOBODY, NOBODY)
+    subjects = site.arrive("equally long")
+
+    # The address may be in a domain of this server.
+    site.run(f"fetch add {ALICE} {site.provider.host()} --user {BY_IMAP} --source {ALICE}")
+    site.expect(subjects[:1])
+    site.run(f"fetch set {ALICE} {ALICE} --user {BY_POP3}")
+    site.expect(subjects)
 
 
 CHECKS = [
@@ -386,7 +407,8 @@ CHECKS = [
     a_certificate_of_another_authority_gets_no_password,
     broken_messages_do_not_keep_the_others_out,
     a_virus_stays_at_the_provider,
-    a_connected_account_is_no_recovery_address,
+    a_link_to_a_recovery_address_stays_at_the_provider,
+    another_login_with_the_same_uids_is_fetched,
 ]
 
 

@@ -59,21 +59,21 @@ class User:
         self.jmap = Jmap(server.ports["web"], self.address)
         self.count = 0
 
-    def offer(self, rest="\nHello\n"):
+    def offer(self, rest="\nHello\n", has_id=True, others=()):
         """The shop writes to the mask."""
         self.count += 1
         self.message_id = f"<{self.count}@example.org>"
         text = f"From: {SHOP}\nTo: {self.mask}\nDate: {email.utils.formatdate()}\n"
-        text += f"Subject: Order {self.count}\nMessage-ID: {self.message_id}\n{rest}"
+        text += f"Subject: Order {self.count}\n" + (f"Message-ID: {self.message_id}\n" if has_id else "") + rest
         with smtplib.SMTP("127.0.0.1", self.server.ports["mx"], "mx.example.org") as smtp:
             # Clients on loopback are not checked.
             smtp.ehlo()
             smtp.docmd("XCLIENT ADDR=192.0.2.1")
             smtp.ehlo()
-            smtp.sendmail(SHOP, self.mask, crlf(text))
+            smtp.sendmail(SHOP, [*others, self.mask], crlf(text))
 
-    def receive(self, rest="\nHello\n"):
-        self.offer(rest)
+    def receive(self, rest="\nHello\n", has_id=True):
+        self.offer(rest, has_id)
         return self.find(subject=f"Order {self.count}")
 
     def find(self, **filter):
@@ -138,6 +138,46 @@ def a_program_that_knows_no_masks_answers_from_the_mask(server):
     # A friend knows the real address. This also shows that the search finds it.
     user.submit(f"{head}\nLook at this\n", FRIEND)
     assert user.address in user.next_at_postfix()
+
+
+def a_sender_cannot_make_a_reply_lose_its_mask(server):
+    user = User(server, "tricked")
+    author = f"From: Alice Liddell <{user.address}>\n"
+    user.receive(has_id=False)
+    user.submit(f"{author}Subject: AW: Order 1\n\nWithout an id\n")
+    user.expect_masked("without an id")
+
+    user.receive(f"List-Post: <mailto:{FRIEND}>\n\nHello\n")
+    user.submit(f"{author}In-Reply-To: {user.message_id}\n\nTo the list\n", FRIEND)
+    user.expect_masked("to the list")
+
+    user.offer(others=[user.alias])
+    until("both copies", lambda: len(user.jmap.call("Email/query", filter={"subject": '"Order 3"'})["ids"]) == 2, 30)
+    user.submit(f"{author}In-Reply-To: {user.message_id}\n\nNot merged\n")
+    user.expect_masked("not merged")
+
+    user.submit(f"From: {user.mask}\nMessage-ID: <own0@laptop>\nSubject: Question\n\nFirst\n")
+    user.expect_masked("first")
+    for number in range(2):
+        user.submit(f"{author}Message-ID: <own{number + 1}@laptop>\nIn-Reply-To: <own{number}@laptop>\nSubject: {number}\n\nAgain\n")
+        user.expect_masked("again")
+
+
+def a_delegate_answers_from_the_mask(server):
+    user, delegate = User(server, "boss"), User(server, "delegate")
+    server.shell("account", "identity", "add", delegate.address, user.address)
+    user.receive()
+    delegate.submit(f"From: {user.address}\nIn-Reply-To: {user.message_id}\n\nFor my boss\n")
+    user.expect_masked("for my boss")
+
+
+def each_mask_sends_its_own_vacation_reply(server):
+    user = User(server, "away")
+    user.script('require "vacation"; vacation "Away";')
+    for _ in range(2):
+        user.mask = server.shell("mask", "add", user.address)["mask"]
+        user.offer()
+        user.expect_masked("away")
 
 
 def what_cannot_be_masked_is_refused(server):
@@ -275,6 +315,9 @@ def a_backup_has_the_masks(server):
 CHECKS = [
     a_reply_is_masked_in_every_field_and_encoding,
     a_program_that_knows_no_masks_answers_from_the_mask,
+    a_sender_cannot_make_a_reply_lose_its_mask,
+    a_delegate_answers_from_the_mask,
+    each_mask_sends_its_own_vacation_reply,
     what_cannot_be_masked_is_refused,
     scripts_answer_from_the_mask,
     reports_name_only_the_mask,

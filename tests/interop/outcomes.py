@@ -126,6 +126,14 @@ def the_bounce_of_forwarded_mail_counts_on_its_way_back(site):
     assert site.run("find forwarded")["items"][0]["state"] == "bounced"
 
 
+def a_link_to_a_recovery_address_cannot_be_rerouted(site):
+    site.configure("auth.password_reset = true")
+    site.mx.rules = [answers("RCPT", "451 4.7.1 greylisted")]
+    site.run(f"account recovery set {at('alice')} {DAVE}")
+    until("the first attempt", lambda: "greylisted" in str(site.run("queue list")))
+    assert "nothing to" in site.fails(f"queue reroute --recipient {DAVE} near.example")
+
+
 def international_domains_need_no_smtputf8(site):
     eva, other = "eva@bücher.example", "max@müller.example"
     site.add(eva)
@@ -217,6 +225,7 @@ CHECKS = [
     only_a_known_server_suppresses_and_only_a_dead_address,
     the_queue_id_stands_in_for_a_removed_received_field,
     the_bounce_of_forwarded_mail_counts_on_its_way_back,
+    a_link_to_a_recovery_address_cannot_be_rerouted,
     international_domains_need_no_smtputf8,
     a_full_account_deletes_mail_by_copying_it_to_trash,
     a_full_account_stops_only_its_own_copy,

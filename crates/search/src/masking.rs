@@ -16,7 +16,8 @@ use crate::decode;
 const AT_SIGNS: [&str; 4] = ["@", "%40", "&#64;", "&#x40;"];
 const MAX_TAG_BYTES: usize = 64;
 
-const AUTHOR_FIELDS: [&str; 4] = ["From", "Sender", "Reply-To", "Disposition-Notification-To"];
+/// Header fields that may name the author, also as the recipient of a copy.
+const AUTHOR_FIELDS: [&str; 5] = ["From", "Cc", "Sender", "Reply-To", "Disposition-Notification-To"];
 /// Header fields with the author's public key, which has the real address.
 const KEY_FIELDS: [&[u8]; 2] = [b"autocrypt", b"openpgp"];
 /// Some mail programs make a Message-ID by putting a number directly before the address.

@@ -19,6 +19,7 @@ pub mod mirror;
 pub mod outbound;
 pub mod outbox;
 pub mod people;
+pub mod recovery;
 pub mod retention;
 pub mod script;
 pub mod spool;

@@ -256,7 +256,10 @@ async fn a_reminder_reaches_only_those_with_a_deadline() -> Result<()> {
     node.run("second-factor exempt printer@example.org").await?;
     node.run("second-factor require").await?;
     let reminded = node.run("second-factor remind").await?;
-    assert_eq!(reminded["receipt"]["touches"], node.run("second-factor show").await?["lacking"]);
+    assert_eq!(
+        reminded["receipt"]["touches"],
+        node.run("second-factor show").await?["lacking"]
+    );
 
     let inbox = node.messages(ALICE, PASSWORD, 1).await?.concat();
     assert!(String::from_utf8(inbox)?.contains("Subject: Set up a second factor"));

@@ -44,6 +44,20 @@ pub(crate) enum Listing {
     New,
 }
 
+impl RemoteMessage {
+    /// Makes the id differ from all ids of other mailboxes. After a change of the server or the login name, an equal UID must not
+    /// pass for a fetched message, which would be deleted unread.
+    pub(crate) fn bind_to(&mut self, source: &ConnectedAccount) {
+        let name = format!(
+            "{} {} {:x}",
+            source.server,
+            source.user,
+            u128::from_be_bytes(self.id)
+        );
+        self.id = remote_id(&name, self.bytes);
+    }
+}
+
 pub(crate) enum Connection {
     Imap(RemoteInbox),
     Pop3(Pop3Client),

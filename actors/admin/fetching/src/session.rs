@@ -111,7 +111,10 @@ impl<'j> Session<'j> {
         } else {
             Listing::New
         };
-        let listed = self.connection.list(listing).await?;
+        let mut listed = self.connection.list(listing).await?;
+        for message in &mut listed {
+            message.bind_to(&self.job.source);
+        }
 
         let mut known = HashSet::new();
         if listing == Listing::All {
@@ -240,7 +243,10 @@ impl<'j> Session<'j> {
         if has_copies && listing == Listing::New {
             return Ok(Fetched::Ambiguous);
         }
-        if download.has_looped || (may_be_imported && self.was_imported(download.digest).await?) {
+        if download.has_looped
+            || download.has_recovery_link
+            || (may_be_imported && self.was_imported(download.digest).await?)
+        {
             self.record(digest, message, FetchOutcome::AlreadyHere).await?;
             return Ok(Fetched::Recorded);
         }

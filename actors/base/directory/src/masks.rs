@@ -6,6 +6,7 @@
 
 pub mod arrivals;
 pub mod changes;
+pub mod conversations;
 pub mod operations;
 
 use message::{AccountId, DomainName, EmailAddress, TenantId};

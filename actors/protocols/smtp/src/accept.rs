@@ -51,6 +51,8 @@ pub(super) struct CheckedMessage {
     blob: PendingBlob,
     /// Recipients that are held, because forwarding would vouch for the author.
     not_forwarded: Vec<RecipientNumber>,
+    /// What is stored about a message from a mask.
+    mask_records: Vec<Command>,
 }
 
 impl SmtpSession {
@@ -64,6 +66,7 @@ impl SmtpSession {
             mut spooled,
             blob,
             not_forwarded,
+            mask_records,
         } = match self.complete().await? {
             Checked::Passed(checked) => *checked,
             Checked::Refused(reply) => return Ok(reply),
@@ -82,9 +85,10 @@ impl SmtpSession {
                 &actor,
             )
         };
-        if !holds.is_empty() {
+        if !holds.is_empty() || !mask_records.is_empty() {
             let (_, commands) = extra.get_or_insert_with(|| (self.parts.node.ids.id(), Vec::new()));
             commands.extend(holds);
+            commands.extend(mask_records);
         }
 
         let message = spooled.message;
@@ -173,7 +177,7 @@ impl SmtpSession {
             None => None,
         };
         if let Some(mask) = &mask {
-            writing.author = mask.domain().name().cloned();
+            writing.author = mask.address.domain().name().cloned();
         }
 
         // After the scanners, which may change the message.
@@ -187,8 +191,10 @@ impl SmtpSession {
         self.check_size(sealed.blob.octets).await?;
         let spooled = self.spooled(id, sealed.blob.clone(), signatures, findings);
         let mut spooled = spooled.ok_or(table::LOCAL_ERROR)?;
+        let mut mask_records = Vec::new();
         if let Some(mask) = mask {
-            mask_envelope(&mut spooled, mask);
+            mask_records = Box::pin(self.remember_masked(&mask, &spooled)).await?;
+            mask_envelope(&mut spooled, mask.address);
         }
         sealed.headline.aliases = aliases(&spooled.recipients, &self.directory());
         // A colleague can read the history of their own message, and must not learn who is behind a mask.
@@ -213,6 +219,7 @@ impl SmtpSession {
             spooled,
             blob,
             not_forwarded,
+            mask_records,
         })
     }
 
@@ -342,6 +349,10 @@ impl SmtpSession {
 
             for (address, route) in &recipient.route {
                 let is_new = match route {
+                    // Merging a mask with another address of its owner would tell the sender whose mask it is.
+                    Route::Local(_) if directory.tenant_of_mask(address).is_some() => {
+                        seen_addresses.insert(address.lookup_key())
+                    }
                     Route::Local(account) => seen_accounts.insert(*account),
                     Route::Tenant(_) | Route::List | Route::Members { .. } => {
                         seen_addresses.insert(address.lookup_key())
@@ -382,7 +393,6 @@ fn aliases(
 ) -> Vec<(u16, EmailAddress, EmailAddress)> {
     let alias = |(number, recipient): (u16, &Addressee)| {
         let named = EmailAddress::parse_utf8(&recipient.original).ok()?;
-
         let own = match recipient.route {
             Route::Local(account) => directory.address(account)?,
             _ => &recipient.address,

@@ -1,15 +1,20 @@
 //! Submitted mail from a masked address. SMTP, JMAP, REST, ActiveSync and `sendmail` all submit through a session, so this is the
 //! one place that keeps the real address out of what users write.
 
-use directory::masks::arrivals::mask_of_reply;
+use std::sync::Arc;
+
+use directory::masks::conversations::Conversation;
 use dkim::MessageSigner;
-use message::{AccountId, EmailAddress, ReversePath, references::MessageIds, submission::Claims};
+use message::{AccountId, EmailAddress, ReversePath, submission::Claims};
 use operation_schema::Problem;
 use scanners::ScanContent;
 use smtp::{SmtpReply, reply::table};
 use store::{
     blob::PendingBlob,
+    command::Command,
+    read::fetching::connected_accounts,
     record::spool::{Route, Spooled},
+    store::Store,
 };
 
 use super::{SmtpSession, body::refusal, scan::unreadable, text::forged_author};
@@ -18,14 +23,22 @@ use super::{SmtpSession, body::refusal, scan::unreadable, text::forged_author};
 pub(super) struct Authorship {
     /// From, then Sender.
     authors: Vec<EmailAddress>,
-    ids: MessageIds,
+    conversation: Arc<Conversation>,
+}
+
+/// The mask from which a message is sent.
+pub(super) struct ChosenMask {
+    pub(super) address: EmailAddress,
+    /// Another account than the sender's if a delegate answers.
+    owner: AccountId,
+    conversation: Arc<Conversation>,
 }
 
 impl Authorship {
     pub(super) fn new(claims: &Claims, header: &[u8]) -> Self {
         Self {
             authors: claims.from.iter().chain(&claims.sender).cloned().collect(),
-            ids: MessageIds::of(header),
+            conversation: Arc::new(Conversation::of(header)),
         }
     }
 }
@@ -57,11 +70,12 @@ impl SmtpSession {
         authorship: Authorship,
         blob: &mut PendingBlob,
         signer: &mut Option<MessageSigner>,
-    ) -> Result<Option<EmailAddress>, SmtpReply> {
+    ) -> Result<Option<ChosenMask>, SmtpReply> {
         let Some(account) = self.login().map(|login| login.account) else {
             return Ok(None);
         };
-        let authors = authorship.authors.clone();
+        // The author may be an address that the account has only by a pattern or an alias domain.
+        let mut hidden = authorship.authors.clone();
         let Some(mask) = self.choose_mask(account, authorship).await? else {
             return Ok(None);
         };
@@ -82,8 +96,21 @@ impl SmtpSession {
             text.extend_from_slice(&content.piece(number).await.map_err(unreadable)?);
         }
 
-        // The author may be an address that the account has only by a pattern or an alias domain.
-        let masking = self.directory().masking(&mask, &[account]).hiding(&authors);
+        let tenant = self.tenant();
+        let owner = mask.owner;
+        let connected = node.try_read(move |store| connected_accounts(&store.snapshot(), tenant, owner));
+        hidden.extend(
+            connected
+                .await
+                .map_err(lookup_failed)?
+                .into_iter()
+                .map(|source| source.address),
+        );
+
+        let masking = self
+            .directory()
+            .masking(&mask.address, &[account, owner])
+            .hiding(&hidden);
         let masked = node.read_for(account, move |_| masking.message(&text)).await;
         let masked = masked.or(Err(table::LOCAL_ERROR))?.map_err(|reason| {
             SmtpReply::new(
@@ -106,8 +133,11 @@ impl SmtpSession {
         &self,
         account: AccountId,
         authorship: Authorship,
-    ) -> Result<Option<EmailAddress>, SmtpReply> {
-        let Authorship { mut authors, ids } = authorship;
+    ) -> Result<Option<ChosenMask>, SmtpReply> {
+        let Authorship {
+            mut authors,
+            conversation,
+        } = authorship;
         for author in &authors {
             if self.is_foreign_mask(author).await? {
                 return Err(forged_author());
@@ -123,32 +153,82 @@ impl SmtpSession {
             .iter()
             .find(|author| directory.tenant_of_mask(author).is_some())
         {
-            return Ok(Some(mask.base()));
+            return Ok(Some(ChosenMask {
+                address: mask.base(),
+                owner: account,
+                conversation,
+            }));
         }
-        if ids.parents.is_empty() && ids.references.is_empty() {
+        if !conversation.may_be_reply() {
             return Ok(None);
         }
 
-        let named = self
-            .state
-            .server
-            .transaction()
-            .into_iter()
-            .flat_map(|it| it.recipients.iter());
-        let recipients = Vec::from_iter(named.filter_map(|recipient| self.address(&recipient.named)));
+        // A delegate answers with the address of the mask's owner.
+        let mut accounts = vec![account];
+        accounts.extend(authors.first().and_then(|author| directory.local_user(author)));
+        accounts.dedup();
+        for owner in accounts {
+            if let Some(address) = self.mask_of_reply(owner, Arc::clone(&conversation)).await? {
+                return Ok(Some(ChosenMask {
+                    address,
+                    owner,
+                    conversation,
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn mask_of_reply(
+        &self,
+        account: AccountId,
+        conversation: Arc<Conversation>,
+    ) -> Result<Option<EmailAddress>, SmtpReply> {
+        let recipients = self.named_recipients();
         let tenant = self.tenant();
-        let found = self
-            .parts
-            .node
-            .try_read(move |store| mask_of_reply(&store.snapshot(), tenant, account, &ids, &recipients));
-        match found.await.map_err(lookup_failed)? {
+        let read = move |store: &Store| conversation.mask(&store.snapshot(), tenant, account, &recipients);
+
+        match self.parts.node.try_read(read).await.map_err(lookup_failed)? {
             // The domain's keys may be those of another tenant now.
-            Some(mask) if directory.tenant_of_mask(&mask) != Some(tenant) => Err(SmtpReply::new(
+            Some(mask) if self.directory().tenant_of_mask(&mask) != Some(tenant) => Err(SmtpReply::new(
                 "554 5.6.0",
                 "This answers mail to a masked address whose domain was deleted: write a new message",
             )),
             mask => Ok(mask),
         }
+    }
+
+    /// The commands that remember a message from a mask, so that a follow-up comes from the mask too.
+    pub(super) async fn remember_masked(
+        &self,
+        mask: &ChosenMask,
+        spooled: &Spooled,
+    ) -> Result<Vec<Command>, SmtpReply> {
+        let records = mask.conversation.records(
+            &mask.address,
+            spooled.message,
+            &self.named_recipients(),
+            spooled.arrival.at,
+        );
+        let tenant = spooled.tenant;
+        let owner = mask.owner;
+
+        let read = move |store: &Store| records.saves(&store.snapshot(), tenant, owner);
+        let saves = self.parts.node.try_read(read).await.map_err(lookup_failed)?;
+        Ok(saves.into_iter().flatten().map(Command::Save).collect())
+    }
+
+    /// The recipients before the expansion of aliases.
+    fn named_recipients(&self) -> Vec<EmailAddress> {
+        let recipients = self
+            .state
+            .server
+            .transaction()
+            .into_iter()
+            .flat_map(|it| it.recipients.iter());
+        recipients
+            .filter_map(|recipient| self.address(&recipient.named))
+            .collect()
     }
 }
 

@@ -17,8 +17,6 @@ use store::{
     read::tenant::plan,
 };
 
-
-
 /// Checks that a tenant may make a rule. Rules that it has made stay in force in any tier, and can always be removed.
 async fn check_available(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
     let plan = context.read(move |store| plan(&store.snapshot(), tenant)).await?;

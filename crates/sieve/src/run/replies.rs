@@ -149,18 +149,19 @@ impl<'r> Run<'r> {
             let subject = arguments
                 .get("message")
                 .or(mailto.subject.as_deref())
-                .unwrap_or(&subject);
+                .map_or(subject, |given| self.masked(given));
+            let body = mailto.body.as_deref().map_or(summary, |given| self.masked(given));
             let importance = match arguments.text("importance") {
                 "1" => "high",
                 "3" => "low",
                 _ => "normal",
             };
             let owner = crate::quote(&self.delivery.owner.to_string());
-            let entity = compose::text_entity("plain", mailto.body.as_deref().unwrap_or(&summary));
+            let entity = compose::text_entity("plain", &body);
             let rest = format!(
                 "Auto-Submitted: auto-notified; owner-email={owner}\r\nImportance: {importance}\r\n{entity}"
             );
-            let notification = self.compose(arguments.text("from"), &to, subject, &rest);
+            let notification = self.compose(arguments.text("from"), &to, &subject, &rest);
             self.requests.notifications.push(notification);
             at_most(
                 self.requests.notifications.len(),
@@ -294,7 +295,12 @@ impl<'r> Run<'r> {
             .unwrap_or(days * DAY_SECONDS)
             .min(MAX_VACATION_DAYS * DAY_SECONDS);
         if seconds > 0 {
-            let digest = compose::digest(&["vacation", handle, &sender.lookup_key()]);
+            // Each mask answers for itself: a missing reply would tell the sender that two addresses have one owner.
+            let kind = match self.account.masking() {
+                Some(masking) => &format!("vacation of {}", masking.mask().lookup_key()),
+                None => "vacation",
+            };
+            let digest = compose::digest(&[kind, handle, &sender.lookup_key()]);
             unless(self.account.remembers(&digest), "the sender has had one")?;
             *remembered = Some(Remembered {
                 digest,

@@ -1,6 +1,6 @@
 //! Recovery addresses, and the links that are mailed to them.
 
-use message::{EmailAddress, time::Timestamp};
+use message::{AccountId, EmailAddress, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Record, access::Grant, records, tenant::Day};
@@ -11,7 +11,8 @@ records! {
 }
 
 /// The protocol in the trail of a message that has a link. Archives and webhooks never get the text of such a message, because
-/// their readers may have fewer rights than the account.
+/// their readers may have fewer rights than the account. Its Message-ID begins with this word, so that no connected
+/// account brings the message back.
 pub const LINK_PROTOCOL: &str = "recovery-link";
 
 /// How the owner of an account gets a new password.
@@ -36,6 +37,8 @@ pub struct RecoveryAddress {
     pub address: EmailAddress,
     /// The account's role when the address was set. Whoever set the address may lack the rights of a later role.
     pub role: Option<Grant>,
+    /// Whose session or token has set the address, so that `account secure` of an administrator finds it.
+    pub set_by: Option<AccountId>,
 }
 
 /// An address whose reader has not confirmed it yet.

@@ -165,3 +165,24 @@ async fn an_address_is_restored_renamed_and_erased_with_its_account() -> Result<
     );
     node.stop().await
 }
+
+#[tokio::test]
+async fn securing_an_administrator_names_the_addresses_that_it_has_set() -> Result<()> {
+    let (node, _provider) = servers(&[]).await?;
+    node.run("account add desk@example.org").await?;
+    node.run("role set desk@example.org help-desk").await?;
+    let path = format!("/api/v1/accounts/{ALICE}/recovery");
+    let planted = json!({"recovery_address": "thief@elsewhere.test"});
+    browser(&node, "desk@example.org")
+        .await?
+        .put(&path, planted)
+        .await?
+        .expect(200)?;
+
+    let found = node.run("account secure desk@example.org").await?.to_string();
+    assert!(
+        found.contains("thief@elsewhere.test") && !found.contains(PRIVATE),
+        "{found}"
+    );
+    node.stop().await
+}

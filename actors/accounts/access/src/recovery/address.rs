@@ -73,6 +73,7 @@ pub async fn propose(
     let to = RecoveryAddress {
         address: to,
         role: state.role(),
+        set_by: call.caller.account.map(|(_, account)| account),
     };
     state
         .check_address(&to)

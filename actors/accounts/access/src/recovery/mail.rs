@@ -152,8 +152,9 @@ impl Mail {
         let id: MessageId = context.ids.id();
         let now = context.clock.timestamp();
 
+        let kind = if self.has_link { LINK_PROTOCOL } else { "notice" };
         let header = format!(
-            "From: <postmaster@{domain}>\r\nTo: <{to}>\r\nSubject: {}\r\nDate: {}\r\nMessage-ID: <{id}@{domain}>\r\n\
+            "From: <postmaster@{domain}>\r\nTo: <{to}>\r\nSubject: {}\r\nDate: {}\r\nMessage-ID: <{kind}.{id}@{domain}>\r\n\
              Auto-Submitted: auto-generated\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n",
             self.subject,
             now.rfc5322()

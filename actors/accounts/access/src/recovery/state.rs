@@ -77,8 +77,7 @@ pub(super) struct RecoveryState {
     /// What a commit writes.
     pub(super) recovery: Recovery,
     snapshot: Arc<DirectorySnapshot>,
-    /// The lookup keys of the account's connected accounts, whose mail is fetched to this server.
-    fetched: Vec<String>,
+
     /// The digest of the [`guarded_keys`] as they were read.
     digest: [u8; 32],
 }
@@ -106,7 +105,7 @@ impl RecoveryState {
             account.record =
                 read::directory::account(&view, account.tenant, account.id)?.ok_or_else(conflict)?;
             let recovery = saved(&view, &RECOVERIES, account.tenant, &account.id.to_string())?;
-            let connected = read::fetching::connected_accounts(&view, account.tenant, account.id)?;
+
             let digest = IfUnchanged::digest_of(&guarded_keys(&account), &|key| Ok(view.get(key)?))
                 .map_err(ProposeError::Rejected)?;
 
@@ -115,10 +114,7 @@ impl RecoveryState {
                 account,
                 recovery: recovery.unwrap_or_default(),
                 snapshot,
-                fetched: connected
-                    .iter()
-                    .map(|source| source.address.lookup_key())
-                    .collect(),
+
                 digest,
             })
         });
@@ -189,13 +185,6 @@ impl RecoveryState {
         if !self.is_on_another_server(&to.address) {
             return Err(Problem::usage(
                 "a recovery address must be at another provider, not on this server",
-            ));
-        }
-
-        // A fetched link would enter archives and webhooks like any incoming mail.
-        if self.fetched.contains(&to.address.lookup_key()) {
-            return Err(Problem::usage(
-                "a recovery address cannot be a connected account, whose mail is fetched to this server",
             ));
         }
 

@@ -11,10 +11,7 @@ use runtime::{
     admin::{AdminContext, Notes},
     provider_password,
 };
-use store::{
-    key::recovery::RECOVERIES,
-    record::fetching::{ConnectedAccount, FetchProtocol, SourceState},
-};
+use store::record::fetching::{ConnectedAccount, FetchProtocol, SourceState};
 use tokio::time::{Instant, timeout};
 
 use super::arguments::check_credential;
@@ -88,27 +85,16 @@ pub(super) async fn test_and_seal(
         Ok(Err(error)) => return Err(Problem::usage(error.text()).in_field("host")),
         Err(_) => return Err(Problem::usage("the server is too slow").in_field("host")),
     }
-    check_address(context, source).await?;
+
     let mut notes = vec![format!("the login at {} works", source.server)];
 
     if let Some(server) = &source.send_through {
+        check_address(context, source).await?;
         let checked = check_login(context, &config, server, &source.user, password).await;
         checked.map_err(|problem| Problem::usage(problem.message).in_field("send_through"))?;
         notes.push(format!("the login at {server} works"));
     }
     attempts.succeeded(owner.account);
-
-    let recovery = context
-        .read_saved(RECOVERIES, owner.tenant, &owner.account.to_string())
-        .await?;
-    if let Some(confirmed) = recovery.and_then(|recovery| recovery.confirmed)
-        && confirmed.address.lookup_key() == source.address.lookup_key()
-    {
-        notes.push(
-            "a connected account gets no links to reset a password, so choose another recovery address"
-                .to_owned(),
-        );
-    }
 
     source.password = provider_password::seal(context, &config, owner.tenant, source.id, password).await?;
     if source.state == SourceState::Paused {
@@ -119,7 +105,8 @@ pub(super) async fn test_and_seal(
     Ok(notes.into())
 }
 
-/// Nothing proves that the address is the user's, so it must not be one for which this server vouches.
+/// Nothing proves that the address is the user's, so no mail may be sent from one for which this server vouches. Fetching is
+/// allowed: many people have a provider receive the mail for their own domain.
 ///
 /// A refusal can reveal the domain of another tenant. So this is part of the test, which is audited and limited in rate.
 async fn check_address(context: &AdminContext, source: &ConnectedAccount) -> Result<(), Problem> {
@@ -127,7 +114,10 @@ async fn check_address(context: &AdminContext, source: &ConnectedAccount) -> Res
     let domain = source.address.domain().name();
     if domain.is_none_or(|domain| directory.tenant_of_domain(domain).is_some() || directory.sends_for(domain))
     {
-        let text = format!("{} is not an address at another provider", source.address);
+        let text = format!(
+            "{} is not an address at another provider, so its mail needs no outgoing server",
+            source.address
+        );
         return Err(Problem::usage(text).in_field("source"));
     }
     Ok(())

@@ -1,10 +1,13 @@
 //! Streams a message from the provider into the store. Only its header is held in memory.
 
+use directory::Directory;
 use imap::LineRepair;
+use message::references::MessageIds;
 use message::{MessageId, field::append_header};
 use migration::provider::{Digest, Digester, FETCHED_COMMENT, ProviderError};
 use sender_checks::HeaderCleaner;
 use store::blob::{BlobError, PendingBlob};
+use store::record::recovery::LINK_PROTOCOL;
 
 use super::delivery::protocol_name;
 use crate::{
@@ -22,6 +25,8 @@ pub(super) struct Download {
     pub(super) header: Vec<u8>,
     /// Whether this account has fetched the message before, and something has carried it back to the provider.
     pub(super) has_looped: bool,
+    /// Whether this server has sent the message to a recovery address. Here archives and webhooks would get its link.
+    pub(super) has_recovery_link: bool,
 }
 
 pub(super) enum DownloadError {
@@ -107,6 +112,7 @@ pub(super) async fn read(
         id,
         blob: writer.seal_pending(),
         digest: digester.finish(),
+        has_recovery_link: has_recovery_link(job, &header),
         has_looped: String::from_utf8_lossy(&header).contains(&loop_mark(job)),
         header,
     })
@@ -137,4 +143,22 @@ fn received_field(job: &FetchJob, id: MessageId) -> String {
 /// A comment in Received, because no server removes that field.
 fn loop_mark(job: &FetchJob) -> String {
     format!("{FETCHED_COMMENT}{})", job.owner.account)
+}
+
+fn has_recovery_link(job: &FetchJob, header: &[u8]) -> bool {
+    let Some(id) = MessageIds::of(header)
+        .own
+        .filter(|id| id.starts_with(LINK_PROTOCOL.as_bytes()))
+    else {
+        return false;
+    };
+
+    // The Message-ID has the form of an address in the domain of the account.
+    match (
+        message::EmailAddress::parse(&id),
+        job.context.service::<Directory>(),
+    ) {
+        (Ok(id), Ok(directory)) => !directory.snapshot().is_hosted_elsewhere(&id),
+        _ => false,
+    }
 }

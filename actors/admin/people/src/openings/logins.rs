@@ -168,6 +168,35 @@ pub(super) fn administration(search: &mut Search<'_>) -> Result<(), Problem> {
             "such as accounts, passwords, aliases and webhooks",
             "audit list",
         );
+        recovery_addresses_of_others(search)?;
+    }
+    Ok(())
+}
+
+/// Recovery addresses that the account has set as an administrator. Each is a way into another account.
+fn recovery_addresses_of_others(search: &mut Search<'_>) -> Result<(), Problem> {
+    let administrator = search.account.id;
+    for (account, recovery) in store::read::recovery::all_recoveries(search.view)? {
+        let Some(address) = search
+            .snapshot
+            .address(account)
+            .filter(|_| account != administrator)
+        else {
+            continue;
+        };
+        for to in recovery
+            .confirmed
+            .into_iter()
+            .chain(recovery.pending.map(|pending| pending.to))
+        {
+            if to.set_by == Some(administrator) {
+                search.by_hand(
+                    "recovery address of another account",
+                    format!("{} for {address}", to.address),
+                    format!("account recovery remove {}", argument(address)),
+                );
+            }
+        }
     }
     Ok(())
 }

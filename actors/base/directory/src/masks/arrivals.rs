@@ -1,57 +1,56 @@
-//! Remembers who writes to a mask, and which messages came to it, so that replies come from it.
-
-use std::time::Duration;
+//! Records mail that comes to a mask: who has sent it, and where a reply may go.
 
 use message::{
     AccountId, EmailAddress, MessageId, ReversePath, TenantId, Timestamp,
     field::{split_field, split_header},
     mask::MASK_FIELD,
-    references::MessageIds,
     structure::{ImapAddress, field_addresses},
 };
 use operation_schema::Problem;
 use runtime::node::Node;
 use store::{
     command::Save,
-    key::masks::{MASKED_MESSAGES, MASKS},
-    read::outbound::saved,
+    key::masks::MASKS,
     record::{
-        masks::{Mask, MaskSender, MaskState, MaskedMessage},
+        masks::{Mask, MaskSender, MaskState},
         spool::SpoolMessage,
     },
     view::View,
 };
 
-use super::{changes::save_all, digest, find, host, id, is_stranger, record_name};
+use super::{
+    changes::save_all,
+    conversations::{Conversation, ConversationRecords},
+    find, host, id, is_stranger, record_name,
+};
 
 /// Senders that a mask remembers.
 const MAX_SENDERS: usize = 20;
-/// How long a reply is recognised.
-const REPLY_TIME: Duration = Duration::from_secs(2 * 365 * 24 * 60 * 60);
+
 /// The fields from which mail programs take the recipients of a reply or a read receipt.
-const PARTY_FIELDS: [&str; 7] = [
+const PARTY_FIELDS: [&str; 10] = [
     "reply-to",
     "from",
     "disposition-notification-to",
     "mail-reply-to",
     "mail-followup-to",
+    "list-post",
+    "list-unsubscribe",
+    "sender",
     "to",
     "cc",
 ];
 /// Addresses that are remembered of each such field.
 const MAX_PARTIES: usize = 20;
-/// Earlier messages of a conversation that are looked up for a reply.
-const MAX_ANCESTORS: usize = 4;
 
 /// A message that is being delivered to a mask.
 #[derive(Clone)]
 pub struct MaskArrival {
     /// `None` for a report of this server.
     sender: Option<EmailAddress>,
-    /// The hash of the Message-ID.
-    digest: String,
+    mask: EmailAddress,
     at: Timestamp,
-    record: MaskedMessage,
+    conversation: ConversationRecords,
 }
 
 impl MaskArrival {
@@ -67,23 +66,20 @@ impl MaskArrival {
             sender = None;
         }
 
+        let mask = mask.base();
+        parties.retain(|party| party.lookup_key() != mask.lookup_key());
         Self {
             sender,
-            digest: digest(MessageIds::of(header).own.as_deref().unwrap_or(id.as_bytes())),
             at: envelope.arrived,
-            record: MaskedMessage {
-                message: id,
-                mask: mask.base(),
-                parties: parties.iter().map(party).collect(),
-                expires: envelope.arrived + REPLY_TIME,
-            },
+            conversation: Conversation::of(header).records(&mask, id, &parties, envelope.arrived),
+            mask,
         }
     }
 
     /// Records the arrival, once however often this is called. Returns header fields for the account's copy.
     pub async fn record(self, node: &Node, tenant: TenantId, account: AccountId) -> Result<String, Problem> {
-        let mut fields = format!("{MASK_FIELD}: {}\r\n", self.record.mask.lookup_key());
-        let name = record_name(account, &id(&self.record.mask));
+        let mut fields = format!("{MASK_FIELD}: {}\r\n", self.mask.lookup_key());
+        let name = record_name(account, &id(&self.mask));
         if let Some(mask) = node.read_saved(MASKS, tenant, &name).await?
             && let Some(site) = host(&mask.settings.site)
             && self
@@ -99,20 +95,11 @@ impl MaskArrival {
     }
 
     fn saves(&self, view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<Save>, Problem> {
-        let name = record_name(account, &self.digest);
-        let mut record = self.record.clone();
-        if let Some(earlier) = saved(view, &MASKED_MESSAGES, tenant, &name)? {
-            if earlier.message == record.message {
-                return Ok(Vec::new());
-            }
-            // A sender who repeats a Message-ID must not make a reply to the first message lose its mask.
-            record.parties.retain(|party| !earlier.parties.contains(party));
-            record.parties.splice(..0, earlier.parties);
-            record.parties.truncate(2 * MAX_PARTIES * PARTY_FIELDS.len());
-        }
-        let mut saves = vec![Save::new(&MASKED_MESSAGES, tenant, &name, &record)?];
+        let Some(mut saves) = self.conversation.saves(view, tenant, account)? else {
+            return Ok(Vec::new());
+        };
 
-        let id = id(&record.mask);
+        let id = id(&self.mask);
         if let Some(old) = find(view, tenant, account, &id)? {
             let new = self.counted_in(old.clone());
             saves.push(Save::new(&MASKS, tenant, &record_name(account, &id), &new)?.replacing(Some(&old))?);
@@ -144,40 +131,27 @@ impl MaskArrival {
     }
 }
 
-/// The mask that a conversation came to, if one of the recipients took part in it. A message that is forwarded to a friend names
-/// the same conversation, and gets no mask. Blocks.
-pub fn mask_of_reply(
-    view: &View,
-    tenant: TenantId,
-    account: AccountId,
-    ids: &MessageIds,
-    recipients: &[EmailAddress],
-) -> Result<Option<EmailAddress>, Problem> {
-    let mut ancestors = Vec::from_iter(ids.parents.iter().chain(ids.references.iter().rev()));
-    ancestors.dedup();
-    for ancestor in ancestors.into_iter().take(MAX_ANCESTORS) {
-        if let Some(earlier) = saved(
-            view,
-            &MASKED_MESSAGES,
-            tenant,
-            &record_name(account, &digest(ancestor)),
-        )? && recipients.iter().any(|to| earlier.parties.contains(&party(to)))
-        {
-            return Ok(Some(earlier.mask));
-        }
-    }
-    Ok(None)
-}
-
-fn party(address: &EmailAddress) -> [u8; 8] {
-    let hash = blake3::hash(address.lookup_key().as_bytes());
-    hash.as_bytes().first_chunk().copied().unwrap_or_default()
+/// The addresses in the `mailto:` links of a list's header field. RFC 2369
+fn mailto_addresses(value: &[u8]) -> Vec<EmailAddress> {
+    let links = String::from_utf8_lossy(value).to_lowercase();
+    let targets = links
+        .split("mailto:")
+        .skip(1)
+        .filter_map(|rest| rest.split(['>', '?']).next());
+    targets
+        .flat_map(|target| EmailAddress::parse_utf8(target.trim()))
+        .collect()
 }
 
 fn addresses(header: &[u8], wanted: &str) -> Vec<EmailAddress> {
     let mut found = Vec::new();
     for (name, value) in split_header(header).filter_map(split_field) {
-        if name == wanted.as_bytes() {
+        if name != wanted.as_bytes() {
+            continue;
+        }
+        if wanted.starts_with("list-") {
+            found.extend(mailto_addresses(value));
+        } else {
             let named = field_addresses(&name, value.trim_ascii());
             found.extend(
                 named

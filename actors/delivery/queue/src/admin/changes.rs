@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 use directory::Directory;
 use message::{
-    DomainName, Timestamp,
+    DomainName, ReversePath, Timestamp,
     dsn::EnhancedCode,
     id::{AccountId, TenantId},
 };
@@ -22,7 +22,7 @@ use store::{
     propose::ProposeError,
     record::{
         reason::{Reason, ReasonKind},
-        spool::{Pause, RecipientNumber, RecipientState, Route, SpoolRecipient},
+        spool::{Pause, Priority, RecipientNumber, RecipientState, Route, SpoolMessage, SpoolRecipient},
         trail::Settlement,
     },
 };
@@ -108,6 +108,11 @@ impl Operation for QueueReroute {
     }
 }
 
+/// Whether this server has written a message to tell a person something. Bounces and reports have a lower priority.
+fn is_notice(message: &SpoolMessage) -> bool {
+    message.priority == Priority::High && message.login.is_none() && message.reverse_path == ReversePath::Null
+}
+
 impl Action {
     /// The recipients that it can concern.
     fn concerns(&self, context: &AdminContext, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
@@ -131,6 +136,8 @@ impl Action {
             Self::Retry => waits && scheduled(queued, recipient, context.clock.timestamp()).is_none(),
             // Only the provider may send mail from the address of a connected account.
             Self::Reroute(_) if directory::provider_senders::leads_to_provider(&recipient.route) => false,
+            // Whoever chooses the next server can read the message, and a link in it may reset a password.
+            Self::Reroute(_) if is_notice(&queued.message) => false,
             Self::Reroute(to) => recipient.route.remote_domain().is_some_and(|domain| domain != to),
             Self::Bounce | Self::Delete => true,
         }
@@ -153,7 +160,7 @@ impl Action {
             ),
             Self::Reroute(to) => (
                 format!("send {mail} by way of {to}"),
-                "nothing to reroute: it stays on this server, or goes there already",
+                "nothing to reroute: it stays on this server, goes there already, is from a connected account, or is a notice of this server",
             ),
             Self::Bounce => (
                 format!("return {mail} to the sender"),

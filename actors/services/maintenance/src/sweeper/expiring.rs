@@ -26,10 +26,11 @@ use store::{
         zone::TLS_REPORTS,
     },
     read::{directory, fetching::is_of_deleted_source, filter::next_forget, outbound::all_saved, spool},
-    record::{masks::MaskOwner, 
+    record::{
         Record,
         access::{Grant, Maker, StoredCredential},
         jmap::is_expired_upload,
+        masks::MaskOwner,
     },
     view::View,
 };
@@ -154,8 +155,15 @@ fn mask_owners(view: &View, search: &Search, _: Timestamp) -> Result<SweepStep, 
     };
 
     // The deletion is rejected, and the batch with it, if a restored account has got the mask meanwhile.
-    let reserve = Save::new(&MASK_OWNERS, search.tenant, &String::from_utf8_lossy(name), &NOBODY);
-    let batch = reserve.ok().map(|reserve| Batch(vec![delete, Command::Save(reserve)]));
+    let reserve = Save::new(
+        &MASK_OWNERS,
+        search.tenant,
+        &String::from_utf8_lossy(name),
+        &NOBODY,
+    );
+    let batch = reserve
+        .ok()
+        .map(|reserve| Batch(vec![delete, Command::Save(reserve)]));
     Ok((batch.map(Command::Batch), position))
 }
 

@@ -3,7 +3,7 @@
 use directory::{Resolution, current_snapshot};
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use operation_schema::{Problem, Spec};
-use runtime::admin::{AdminContext, Call, Changed, Operation};
+use runtime::admin::{AdminContext, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use store::record::spool::Route;
@@ -36,8 +36,12 @@ impl Operation for FactorRemind {
             count => format!("{count} people"),
         };
 
-        let change = call.change(format!("remind {people} to set up a second factor")).touching(reminders.len());
-        change.make(context, send(context.clone(), tenant, reminders)).await
+        let change = call
+            .change(format!("remind {people} to set up a second factor"))
+            .touching(reminders.len());
+        change
+            .make(context, send(context.clone(), tenant, reminders))
+            .await
     }
 }
 
@@ -53,7 +57,11 @@ async fn due_reminders(context: &AdminContext, tenant: TenantId) -> Result<Vec<R
                 && let Some(deadline) = directory.factor_deadline(account)
                 && let Some(address) = directory.address(account).cloned()
             {
-                reminders.push(Reminder { account, address, deadline });
+                reminders.push(Reminder {
+                    account,
+                    address,
+                    deadline,
+                });
             }
         }
         Ok::<_, Problem>(reminders)
@@ -61,12 +69,12 @@ async fn due_reminders(context: &AdminContext, tenant: TenantId) -> Result<Vec<R
     listing.await
 }
 
-async fn send(context: AdminContext, tenant: TenantId, reminders: Vec<Reminder>) -> Result<(), Problem> {
+async fn send(context: AdminContext, tenant: TenantId, reminders: Vec<Reminder>) -> Result<Notes, Problem> {
     for reminder in reminders {
         let to = Resolution::Local(tenant, vec![(reminder.address, Route::Local(reminder.account))]);
         notices::mail(&context, to, text(reminder.deadline).as_bytes(), "/tenancy").await?;
     }
-    Ok(())
+    Ok(Notes::default())
 }
 
 /// Subject and body. There is no link, so that people do not learn to follow links in mail about their password.
