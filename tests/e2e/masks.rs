@@ -138,6 +138,12 @@ async fn the_scope_opens_the_masks_of_one_account_and_nothing_else() -> Result<(
         .await?
         .expect(201)?;
     api.post(OF_ALICE, json!({"prefix": "a b"})).await?.expect(422)?;
+    api.post(
+        &format!("{OF_ALICE}?dry_run=true"),
+        json!({"prefix": "a".repeat(64)}),
+    )
+    .await?
+    .expect(200)?;
     api.get(OF_ALICE).await?.expect(200)?;
     api.delete(&format!("{OF_ALICE}/{of_bob}")).await?.expect(404)?;
     api.get("/api/v1/accounts/bob@example.org/masks")

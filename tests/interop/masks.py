@@ -152,7 +152,7 @@ def a_sender_cannot_make_a_reply_lose_its_mask(server):
     user.expect_masked("to the list")
 
     user.offer(others=[user.alias])
-    until("both copies", lambda: len(user.jmap.call("Email/query", filter={"subject": '"Order 3"'})["ids"]) == 2, 30)
+    until("both copies", lambda: server.shell("account", "show", user.address)["messages"] == 4, 30)
     user.submit(f"{author}In-Reply-To: {user.message_id}\n\nNot merged\n")
     user.expect_masked("not merged")
 

@@ -130,7 +130,7 @@ function ResetForm({ link, address, totp, passkey }: ResetLink & { link: string 
 function ResetPage({ link }: { link: string }) {
   const found = useLink<ResetLink>('/session/reset', link);
   return (
-    <Card title={t('Choose your password')}>
+    <Card title={t('Password')}>
       {statusOf(found.error) === 401 ? (
         <>
           <Ended />

@@ -78,7 +78,9 @@ function Requirement({ tenant, rule }: { tenant: string; rule: Answer<'second_fa
             label="Send a reminder"
             title="Remind everybody who lacks a second factor?"
             text="Each person gets a message with their deadline and the steps."
-            run={(values) => change('POST', '/second-factor/reminders', { ...values, tenant }, { done: 'The reminders are queued' })}
+            run={(values) =>
+              change('POST', '/second-factor/reminders', { ...values, tenant }, { done: 'The reminders are queued' })
+            }
           />
         )}
         {rule.required && (

@@ -24,6 +24,7 @@ import { nameOf } from './address';
 import { type Command, commandsFor } from './commands';
 import { Labels } from './labels';
 import type { Listing, Row } from './listing';
+import { byRole, isIn } from './mailboxes';
 import { isOwnAddress } from './state';
 import { hasOtherSubject } from './subject';
 
@@ -45,12 +46,16 @@ interface People {
   areRecipients: boolean;
 }
 
+/** Mail in Sent may be from an alias, a mask or a connected account. */
+const isWrittenByUser = (email: Email): boolean =>
+  Boolean(email.keywords.$draft) || isOwnAddress(email.from?.[0]) || isIn(email, byRole('sent'));
+
 /** The senders, latest first; the recipients if the user wrote everything. A list in the order of names shows those names. */
 function peopleOf(emails: Email[], shown: Email, sortedBy: string): People {
   const namesOf = (addresses: (Address | undefined)[]): string[] => [...new Set(addresses.map(nameOf))];
   if (sortedBy === 'to') return { names: namesOf(shown.to ?? []), areRecipients: true };
 
-  const received = emails.filter(({ from, keywords }) => !keywords.$draft && !isOwnAddress(from?.[0])).reverse();
+  const received = emails.filter((email) => !isWrittenByUser(email)).reverse();
   if (sortedBy === 'from') received.unshift(shown);
   if (received.length) return { names: namesOf(received.map(({ from }) => from?.[0])), areRecipients: false };
 

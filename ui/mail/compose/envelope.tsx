@@ -4,6 +4,7 @@ import { t } from '../../shared/language';
 import { written } from '../address';
 import { isMask } from '../masks';
 import { AddressField } from './addresses';
+import { BlockedMask } from './blocked-mask';
 import type { Draft } from './draft';
 import { type Recipient, RECIPIENTS, recipients, withSignature } from './fields';
 import { identities, replyToAll } from './open';
@@ -79,6 +80,7 @@ export function Envelope({ draft }: { draft: Draft }) {
   return (
     <>
       <Sender draft={draft} />
+      {isMask(draft.fields.identity) && <BlockedMask address={draft.fields.identity.email} />}
       {RECIPIENTS.map(
         (name) =>
           shown.has(name) && (

@@ -43,6 +43,9 @@ fn summary(view: &View) -> Result<Option<String>, Problem> {
     }
 
     let mut result = format!("{failing} of {total} failing");
+    if failing > 0 {
+        result += " (their owners see why)";
+    }
     if with_stored_key > 0 && !view.is_encrypted()? {
         let passwords = counted(with_stored_key, "password", "passwords");
         result += &format!("; backups have the key to {passwords}: set fetch.key");

@@ -73,7 +73,7 @@ impl Route for RestContext {
     /// `docs` is a page.
     fn handles(&self, _: &Site, request: &Request) -> bool {
         let path = request.head.uri.path().strip_prefix(PREFIX);
-        path.is_some_and(|path| path != "docs") || request.head.uri.path() == simple_login::PATH
+        path.is_some_and(|path| path != "docs") || simple_login::handles(request)
     }
 
     fn respond<'a>(&'a self, site: &'a Site, request: Request) -> BoxFuture<'a, Result<Response, Problem>> {
@@ -83,7 +83,7 @@ impl Route for RestContext {
 
 /// Each handler is boxed, so that a request takes only the memory of its own.
 async fn route(rest: &RestContext, site: &Site, request: Request) -> Result<Response, Problem> {
-    if request.head.uri.path() == simple_login::PATH {
+    if simple_login::handles(&request) {
         return Ok(Box::pin(simple_login::respond(&rest.api, site, request)).await);
     }
 

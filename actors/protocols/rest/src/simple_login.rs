@@ -16,8 +16,13 @@ use serde_json::{Value, json};
 
 use crate::Api;
 
-pub(crate) const PATH: &str = "/api/alias/random/new";
+const PATH: &str = "api/alias/random/new";
 const MAX_BODY_BYTES: usize = 8 << 10;
+
+/// The path has two slashes at its beginning if the user has entered the server's URL with one at its end.
+pub(crate) fn handles(request: &Request) -> bool {
+    request.head.uri.path().trim_start_matches('/') == PATH
+}
 
 /// Pages of any origin may ask, such as the web vault: the route takes no cookie.
 pub(crate) async fn respond(api: &Api, site: &Site, request: Request) -> Response {

@@ -23,7 +23,10 @@ use crate::{accounts::FoundAccount, argument, current_snapshot};
 const DEFAULT_LIMIT: u32 = 1000;
 /// Each mask leaves a record for good, so making and deleting masks must end somewhere.
 const MAX_MADE: u32 = 100_000;
-const MAX_PREFIX_BYTES: usize = 32;
+/// As at Fastmail.
+const MAX_PREFIX_BYTES: usize = 64;
+/// A longer prefix is cut, so that the local part with its code and a tag stays within 64 bytes.
+const USED_PREFIX_BYTES: usize = 32;
 const MAX_TEXT_BYTES: usize = 500;
 /// An attempt fails only because another has succeeded.
 const MAX_ATTEMPTS: usize = 100;
@@ -49,13 +52,21 @@ impl MaskPatch {
     fn applied_to(&self, old: &MaskSettings) -> Result<MaskSettings, Problem> {
         Ok(MaskSettings {
             state: self.state.unwrap_or(old.state),
-            site: checked("for", self.site.as_ref().unwrap_or(&old.site))?,
+            site: checked("for", without_query(self.site.as_ref().unwrap_or(&old.site)))?,
             description: checked(
                 "description",
                 self.description.as_ref().unwrap_or(&old.description),
             )?,
             url: checked("url", self.url.as_ref().unwrap_or(&old.url))?,
         })
+    }
+}
+
+/// The query of a login page is often long, and may have a token.
+fn without_query(site: &str) -> &str {
+    match site.split_once(['?', '#']) {
+        Some((url, _)) if host(url).is_some() => url,
+        _ => site,
     }
 }
 
@@ -91,8 +102,10 @@ pub async fn add(
     };
 
     let settings = patch.applied_to(&MaskSettings::default())?;
+    let mut prefix = choose_prefix(prefix, &settings.site)?;
+    prefix.truncate(USED_PREFIX_BYTES);
     let mask = Mask {
-        address: message::mask::address(&choose_prefix(prefix, &settings.site)?, rand::random(), domain)?,
+        address: message::mask::address(&prefix, rand::random(), domain)?,
         settings,
         created: context.clock.timestamp(),
         created_by: call.caller.name.clone(),

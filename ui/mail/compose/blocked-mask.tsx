@@ -1,0 +1,21 @@
+// Warns the writer that no answer can reach a blocked or deleted mask.
+import { Action, change } from '../../shared/action';
+import { path, withQuery } from '../../shared/api';
+import { t } from '../../shared/language';
+import { useList } from '../../shared/live';
+import { ofUser } from '../../shared/session';
+
+export function BlockedMask({ address }: { address: string }) {
+  const { data } = useList<'mask_list'>(withQuery(ofUser('/masks'), { mask: address }));
+  const mask = data?.at(0);
+  if (!data || (mask && !mask.blocked)) return null;
+
+  return (
+    <div class="banner warning">
+      <p>{t('Mail to your masked address {address} is now refused.', { address })}</p>
+      {mask && (
+        <Action kind="bare" label={t('Unblock')} run={() => change('POST', ofUser(path`/masks/${address}/unblock`))} />
+      )}
+    </div>
+  );
+}
