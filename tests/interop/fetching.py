@@ -381,6 +381,20 @@ def a_link_to_a_recovery_address_stays_at_the_provider(site: Site) -> None:
     assert b"#recovery=" in site.provider.files(BY_IMAP)[0].read_bytes()
 
 
+def a_server_without_idle_and_uidplus_is_polled_and_its_mail_only_marked(site: Site) -> None:
+    site.provider.end()
+    with (site.provider.directory / "dovecot.conf").open("a") as configuration:
+        configuration.write("imap_capability = IMAP4rev1\n")
+    site.provider.start()
+    site.connect("--delete-after 0s")
+    site.reach("working")
+
+    sent = site.arrive("one")
+    site.expect(sent)
+    until("the mark", lambda: [file.name[-1] for file in site.provider.files(BY_IMAP)] == ["T"])
+    site.expect(sent + site.arrive("two"))
+
+
 def another_login_with_the_same_uids_is_fetched(site: Site) -> None:
     for user in BOTH:
         uids = site.provider.maildir(user) / "dovecot-uidlist"
@@ -408,6 +422,7 @@ CHECKS = [
     broken_messages_do_not_keep_the_others_out,
     a_virus_stays_at_the_provider,
     a_link_to_a_recovery_address_stays_at_the_provider,
+    a_server_without_idle_and_uidplus_is_polled_and_its_mail_only_marked,
     another_login_with_the_same_uids_is_fetched,
 ]
 
