@@ -8,12 +8,13 @@ use anyhow::{Context, Result, ensure};
 use cargo_metadata::{Dependency, DependencyKind, Metadata, MetadataCommand, Package};
 
 /// The directories of `actors/`, from the top. A crate may depend on its own group and on those after it.
-const GROUPS: [&str; 8] = [
+const GROUPS: [&str; 9] = [
     "tree",
     "admin",
     "protocols",
     "services",
     "delivery",
+    "storage",
     "cluster",
     "accounts",
     "base",
