@@ -8,7 +8,7 @@ use std::time::Duration;
 use message::id::BlobId;
 use operation_schema::Problem;
 use runtime::cluster::Cluster as _;
-use shards::{MAIN, Tidier};
+use shards::{MAIN, Recovery};
 use supervision::{Actor, ActorError, Context, Timer};
 use tokio::{task::JoinSet, time::sleep};
 
@@ -33,7 +33,7 @@ pub(crate) struct Keeper;
 pub(crate) struct State {
     node: SharedNode,
     /// Only on the leader.
-    tidier: Option<Tidier>,
+    recovery: Option<Recovery>,
     chores: JoinSet<()>,
     timer: Timer,
 }
@@ -48,7 +48,7 @@ impl Actor for Keeper {
         Ok(State {
             chores: JoinSet::from_iter([do_chores(node.clone())]),
             node,
-            tidier: None,
+            recovery: None,
             timer: ctx.after(INTERVAL, Tick),
         })
     }
@@ -61,12 +61,12 @@ impl Actor for Keeper {
         let shards = &state.node.shards;
         if shards.owned_epoch(MAIN).is_some() {
             state
-                .tidier
-                .get_or_insert_with(|| Tidier::new(shards.clone()))
+                .recovery
+                .get_or_insert_with(|| Recovery::new(shards.clone()))
                 .round()
                 .await;
         } else {
-            state.tidier = None;
+            state.recovery = None;
         }
         state.timer = ctx.after(INTERVAL, Tick);
         Ok(())

@@ -8,7 +8,7 @@ use message::id::NodeId;
 use store::{engine::StoreError, store::Store};
 use tokio::{runtime::Builder, task::JoinSet};
 
-use crate::{OtherNodes, Shards, Tidier};
+use crate::{OtherNodes, Recovery, Shards};
 
 /// Owns all shards of a store on a thread of its own, until the store is closed. Returns when interrupted changes are ended. Blocks.
 ///
@@ -64,7 +64,7 @@ async fn own_all(shards: &Shards) -> Result<JoinSet<()>, StoreError> {
         });
     }
 
-    Tidier::new(shards.clone()).round_after(Duration::ZERO).await;
+    Recovery::new(shards.clone()).round_after(Duration::ZERO).await;
     Ok(owners)
 }
 

@@ -17,7 +17,7 @@
 //! | what is given from outside | `database`, `nodes` |
 //! | reading | `engine`, by the `placement` of tenants |
 //! | writing | `router`, `proposer`, `request`, `owner`, `log`, `follower` |
-//! | changes that span shards | `transaction`, `moving`; `tidy` ends those that a node has left |
+//! | changes that span shards | `transaction` (two-phase commit), `moving`; `recovery` ends those that a node has left |
 //!
 //! `docs/development/shards.md` has the whole design.
 
@@ -35,10 +35,10 @@ mod owner;
 mod placement;
 mod proposer;
 mod records;
+mod recovery;
 mod request;
 mod router;
 mod tenant_rows;
-mod tidy;
 mod transaction;
 
 pub use self::{
@@ -49,8 +49,11 @@ pub use self::{
     moving::{MoveError, Moved},
     nodes::OtherNodes,
     owner::Owner,
-    tidy::Tidier,
+    recovery::Recovery,
 };
+
+/// The earlier name of [`Recovery`].
+pub use self::recovery::Recovery as Tidier;
 
 /// The target of log lines.
 const LOG: &str = "angarium::cluster";

@@ -4,7 +4,7 @@
 //! the tenant's writes while the rest is copied, and decides the move with one commit. Objects in the bucket stay where they are.
 //! The outcomes of commands are copied too, or the target would apply a repeated command again.
 //!
-//! If this node dies, the hold ends by itself, and [`Tidier`](crate::Tidier) cancels the move or completes it.
+//! If this node dies, the hold ends by itself, and [`Recovery`](crate::Recovery) cancels the move or completes it.
 
 use std::{collections::BTreeSet, mem, time::Duration};
 

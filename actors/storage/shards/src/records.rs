@@ -35,11 +35,11 @@ pub(crate) struct ChangedKeys {
     pub(crate) bytes: usize,
 }
 
-/// Keys that a shard lends to a transaction.
+/// The keys that a participant has locked for a prepared transaction.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Lock {
     /// The shard that decides.
-    pub(crate) home: String,
+    pub(crate) coordinator: String,
     pub(crate) keys: Vec<(Key, LockMode)>,
 }
 
@@ -49,7 +49,7 @@ pub(crate) enum LockMode {
     Write,
 }
 
-/// What is left to do of a transaction that its home has committed.
+/// What is left to do of a transaction that its coordinator has committed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Decision {
     /// By the name of each shard that has a lock.

@@ -31,28 +31,28 @@ pub(crate) enum Request {
     Task(Arc<Task>),
     /// One for what each shard has for itself.
     Local(Arc<Task>),
-    /// Lends keys to a transaction, and returns their values.
-    Lock(TransactionId, Lock),
-    /// Commits a task with the keys that other shards have lent. `epoch` was current before they did.
+    /// To a participant: locks keys for a transaction, and returns their values.
+    Prepare(TransactionId, Lock),
+    /// To the coordinator: commits a task with the keys that the participants have locked. `epoch` was current before they did.
     Decide {
         id: TransactionId,
         epoch: u64,
         task: Arc<Task>,
-        loans: Vec<Loan>,
+        prepared: Vec<PreparedKey>,
     },
-    /// Makes the writes of a transaction, and ends its lock.
-    Unlock(TransactionId, Vec<Write>),
-    /// Returns the decision. Without one, there never will be.
-    Abort(TransactionId),
-    /// Deletes the decision, and publishes its changes.
+    /// To a participant: makes the writes of a transaction, which are none after an abort, and unlocks.
+    Finish(TransactionId, Vec<Write>),
+    /// To the coordinator: returns the decision, or aborts a transaction that has none.
+    Resolve(TransactionId),
+    /// To the coordinator: deletes the decision, and publishes its changes.
     Forget(TransactionId),
     /// A step of the move with this number.
     Move(TenantId, u32, MoveStep),
 }
 
-/// A locked key of another shard.
+/// A key that a participant has locked, with its value.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Loan {
+pub(crate) struct PreparedKey {
     pub(crate) shard: String,
     pub(crate) key: Key,
     pub(crate) mode: LockMode,

@@ -1,13 +1,16 @@
-//! Commits a task that needs keys of several shards, such as a new domain with its name, or mail for a tenant of another shard.
+//! Two-phase commit, for a task that needs keys of several shards: a new domain with its name, or mail for a tenant of another shard.
 //!
-//! 1. The node of the caller tries the task on a snapshot, which shows its keys.
-//! 2. The other shards lock theirs, and return the values.
-//! 3. The *home* shard evaluates the task with them. One commit has its own writes, and a *decision* with those of the others.
-//! 4. The others make their writes, and unlock.
-//! 5. The home forgets the decision, and publishes the changes.
+//! The shard of the task's tenant is the *coordinator*, and the others are *participants*. The caller's node sends the requests.
 //!
-//! Every step is durable, so [`Tidier`](crate::Tidier) ends what a dead node has begun: it is done if there is a decision, and
-//! otherwise never.
+//! 1. **Plan.** The node tries the task on a snapshot, to learn which keys it needs.
+//! 2. **Prepare.** Each participant locks its keys durably, and returns their values.
+//! 3. **Decide.** The coordinator evaluates the task with those values. One commit has its own writes and the *decision*, which
+//!    holds the writes of the participants. This is the commit point.
+//! 4. **Finish.** Each participant makes its writes, and unlocks.
+//! 5. **Forget.** The coordinator deletes the decision, and publishes the changes.
+//!
+//! [`Recovery`](crate::Recovery) ends the transactions of a dead node by *presumed abort*: one with a decision is finished, and one
+//! without is aborted. A participant never unlocks by itself, so its keys stay locked while the coordinator's database is down.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -34,7 +37,7 @@ use crate::{
     engine::ShardedSnapshot,
     handle::blocking,
     records::{Decision, Lock, LockMode, TransactionId},
-    request::{Loan, Request, Response},
+    request::{PreparedKey, Request, Response},
 };
 
 /// A task whose keys are still locked by others after this time gets a temporary error.
@@ -44,9 +47,9 @@ const LIMIT: Duration = Duration::from_secs(10);
 const MAX_PAUSE: Duration = Duration::from_millis(40);
 
 struct Plan {
-    home: usize,
+    coordinator: usize,
     /// The keys of each other shard.
-    lenders: BTreeMap<usize, Vec<(Key, LockMode)>>,
+    participants: BTreeMap<usize, Vec<(Key, LockMode)>>,
 }
 
 impl Shards {
@@ -105,25 +108,28 @@ impl Shards {
 
         let snapshot = trial.snapshot.into_inner();
         snapshot.check_available()?;
-        let mut lenders = BTreeMap::<_, Vec<_>>::new();
+        let mut participants = BTreeMap::<_, Vec<_>>::new();
         for (key, (home, mode)) in keys {
             if let KeyHome::Tenant(tenant) = home {
-                lenders
-                    .entry(snapshot.home(tenant)?)
+                participants
+                    .entry(snapshot.shard_of(tenant)?)
                     .or_default()
                     .push((key, mode));
             }
         }
 
-        let home = match task.tenant() {
-            Some(tenant) => snapshot.home(tenant)?,
-            None => lenders
+        let coordinator = match task.tenant() {
+            Some(tenant) => snapshot.shard_of(tenant)?,
+            None => participants
                 .iter()
                 .max_by_key(|(_, keys)| keys.len())
                 .map_or(MAIN, |(shard, _)| *shard),
         };
-        lenders.remove(&home);
-        Ok(Plan { home, lenders })
+        participants.remove(&coordinator);
+        Ok(Plan {
+            coordinator,
+            participants,
+        })
     }
 
     /// `None` if nothing was changed, and another attempt may succeed.
@@ -134,24 +140,24 @@ impl Shards {
         plan: Plan,
     ) -> Result<Option<Reply>, ProposeError> {
         let id = rand::random();
-        let epoch = self.status(plan.home).epoch;
+        let epoch = self.status(plan.coordinator).epoch;
 
         let locking = plan
-            .lenders
+            .participants
             .iter()
-            .map(|(shard, keys)| self.borrow(id, plan.home, *shard, keys));
-        let loans: Result<Option<Vec<_>>, _> = join_all(locking).await.into_iter().collect();
-        let response = match loans {
-            Ok(Some(loans)) => {
-                let loans = loans.into_iter().flatten().collect();
+            .map(|(shard, keys)| self.prepare(id, plan.coordinator, *shard, keys));
+        let prepared: Result<Option<Vec<_>>, _> = join_all(locking).await.into_iter().collect();
+        let response = match prepared {
+            Ok(Some(prepared)) => {
+                let prepared = prepared.into_iter().flatten().collect();
                 let task = Arc::clone(task);
                 self.ask(
-                    plan.home,
+                    plan.coordinator,
                     Request::Decide {
                         id,
                         epoch,
                         task,
-                        loans,
+                        prepared,
                     },
                     bytes,
                 )
@@ -163,7 +169,7 @@ impl Shards {
 
         match response {
             Ok(Response::Decided(reply, decision)) => {
-                if let Err(why) = self.complete(id, plan.home, decision).await {
+                if let Err(why) = self.complete(id, plan.coordinator, decision).await {
                     tracing::warn!(target: LOG, %why, "a change that spans shards is committed, and will be completed later");
                 }
                 Ok(Some(reply))
@@ -172,9 +178,9 @@ impl Shards {
             Err(ProposeError::Unknown) => Err(ProposeError::Unknown),
             undecided => {
                 join_all(
-                    plan.lenders
+                    plan.participants
                         .keys()
-                        .map(|shard| self.ask(*shard, Request::Unlock(id, Vec::new()), 0)),
+                        .map(|shard| self.ask(*shard, Request::Finish(id, Vec::new()), 0)),
                 )
                 .await;
                 undecided.map(|_| None)
@@ -182,45 +188,49 @@ impl Shards {
         }
     }
 
-    /// `None` if the shard cannot lend all keys now.
-    async fn borrow(
+    /// `None` if the participant cannot lock all keys now.
+    async fn prepare(
         &self,
         id: TransactionId,
-        home: usize,
+        coordinator: usize,
         shard: usize,
         keys: &[(Key, LockMode)],
-    ) -> Result<Option<Vec<Loan>>, ProposeError> {
+    ) -> Result<Option<Vec<PreparedKey>>, ProposeError> {
         let lock = Lock {
-            home: self.name(home).to_owned(),
+            coordinator: self.name(coordinator).to_owned(),
             keys: keys.to_vec(),
         };
         let bytes = keys.iter().map(|(key, _)| key.bytes.len()).sum();
-        let Response::Values(values) = self.ask(shard, Request::Lock(id, lock), bytes).await? else {
+        let Response::Values(values) = self.ask(shard, Request::Prepare(id, lock), bytes).await? else {
             return Ok(None);
         };
 
-        let loan = |((key, mode), value)| Loan {
-            shard: self.name(shard).to_owned(),
-            key,
-            mode,
-            value,
-        };
-        Ok(Some(keys.iter().cloned().zip(values).map(loan).collect()))
+        let mut prepared = Vec::new();
+        for ((key, mode), value) in keys.iter().cloned().zip(values) {
+            let shard = self.name(shard).to_owned();
+            prepared.push(PreparedKey {
+                shard,
+                key,
+                mode,
+                value,
+            });
+        }
+        Ok(Some(prepared))
     }
 
     /// Takes the steps after a decision. They can be repeated.
     pub(crate) async fn complete(
         &self,
         id: TransactionId,
-        home: usize,
+        coordinator: usize,
         decision: Decision,
     ) -> Result<(), ProposeError> {
         let unlock = async |(shard, writes): (String, _)| {
             let shard = self.set.index_of(&shard).or(Err(ProposeError::Overloaded))?;
-            self.ask(shard, Request::Unlock(id, writes), 0).await
+            self.ask(shard, Request::Finish(id, writes), 0).await
         };
         try_join_all(decision.writes.into_iter().map(unlock)).await?;
-        self.ask(home, Request::Forget(id), 0).await.map(drop)
+        self.ask(coordinator, Request::Forget(id), 0).await.map(drop)
     }
 }
 
@@ -231,7 +241,7 @@ struct Trial {
 }
 
 impl Trial {
-    /// What each shard has for itself is left to the home.
+    /// What each shard has for itself is left to the coordinator.
     fn cached(&self, key: &Key) -> Option<Option<Bytes>> {
         match KeyHome::of(key) {
             KeyHome::AnyShard => Some(None),

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use message::id::{NodeId, TenantId};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
-use shards::{MoveError, NoOtherNodes, ShardedEngine, Shards, Tidier, memory::MemoryDatabase};
+use shards::{MoveError, NoOtherNodes, ShardedEngine, Shards, Recovery, memory::MemoryDatabase};
 use store::store::Store;
 use tokio::{runtime::Runtime, time::sleep};
 
@@ -28,10 +28,10 @@ fn start(runtime: &Runtime) -> (Store, Shards) {
         runtime.spawn(async move { while owner.step().await.is_ok() {} });
     }
 
-    let mut tidier = Tidier::new(shards.clone());
+    let mut recovery = Recovery::new(shards.clone());
     runtime.spawn(async move {
         loop {
-            tidier.round().await;
+            recovery.round().await;
             sleep(Duration::from_millis(20)).await;
         }
     });

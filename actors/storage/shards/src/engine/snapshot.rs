@@ -66,7 +66,7 @@ impl ShardedSnapshot {
     }
 
     /// The shard from which a tenant is read.
-    pub(crate) fn home(&self, tenant: TenantId) -> Result<usize, StoreError> {
+    pub(crate) fn shard_of(&self, tenant: TenantId) -> Result<usize, StoreError> {
         if tenant == SYSTEM_TENANT {
             return Ok(MAIN);
         }
@@ -133,7 +133,7 @@ impl ShardedSnapshot {
 
         let mut strays = Vec::new();
         for tenant in moving {
-            if self.home(tenant)? != shard {
+            if self.shard_of(tenant)? != shard {
                 strays.push(tenant);
             }
         }
@@ -141,7 +141,7 @@ impl ShardedSnapshot {
     }
 
     fn of_tenant(&self, tenant: TenantId) -> Result<&dyn Snapshot, StoreError> {
-        Ok(&*self.part(self.home(tenant)?)?.snapshot)
+        Ok(&*self.part(self.shard_of(tenant)?)?.snapshot)
     }
 
     fn scan<'s, T: Keyed + 's>(&'s self, range: &KeyRange, scan: ScanOf<T>) -> Scan<'s, T> {
@@ -217,7 +217,7 @@ impl Snapshot for ShardedSnapshot {
         let mut by_shard = HashMap::<usize, Vec<Key>>::new();
         for key in keys {
             let shards = match KeyHome::of(&key) {
-                KeyHome::Tenant(tenant) => self.home(tenant).map_or(0..0, |shard| shard..shard + 1),
+                KeyHome::Tenant(tenant) => self.shard_of(tenant).map_or(0..0, |shard| shard..shard + 1),
                 KeyHome::AnyShard => self.set.indexes(),
             };
             shards.for_each(|shard| by_shard.entry(shard).or_default().push(key.clone()));

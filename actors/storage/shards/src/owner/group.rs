@@ -23,7 +23,7 @@ use crate::{
     log::{Entry, encode},
     placement::Stage,
     records::{ChangedKeys, LockMode, changed_key},
-    request::{Batch, Loan, Request, Response},
+    request::{Batch, PreparedKey, Request, Response},
 };
 
 /// A group takes no further request when it has so many bytes.
@@ -65,8 +65,8 @@ pub(super) enum Access {
     Foreign,
 }
 
-/// The loans of a transaction by key; none for other tasks.
-pub(super) type Loans<'l> = HashMap<&'l Key, &'l Loan>;
+/// What the participants of a transaction have locked. Empty for a task within one shard.
+pub(super) type PreparedKeys<'l> = HashMap<&'l Key, &'l PreparedKey>;
 
 impl<'c> Group<'c> {
     pub(super) fn new(shards: &'c Shards, shard: usize, writer: &'c dyn ShardWriter, memory: Memory) -> Self {
@@ -157,22 +157,22 @@ impl<'c> Group<'c> {
                 Ok(response)
             }
             Request::Local(task) => self.run(task, SYSTEM_TENANT),
-            Request::Lock(id, lock) => self.lock(*id, lock),
+            Request::Prepare(id, lock) => self.prepare(*id, lock),
             Request::Decide {
                 id,
                 epoch,
                 task,
-                loans,
-            } => self.decide(*id, *epoch, task, loans),
-            Request::Unlock(id, writes) => Ok(self.unlock(*id, writes)),
-            Request::Abort(id) => self.abort(*id),
+                prepared,
+            } => self.decide(*id, *epoch, task, prepared),
+            Request::Finish(id, writes) => Ok(self.finish_prepared(*id, writes)),
+            Request::Resolve(id) => self.resolve(*id),
             Request::Forget(id) => self.forget(*id),
             Request::Move(tenant, number, step) => self.move_step(*tenant, *number, step),
         }
     }
 
     fn run(&mut self, task: &Task, tenant: TenantId) -> Result<Response, StoreError> {
-        let effect = match self.evaluate(task, &Loans::new()) {
+        let effect = match self.evaluate(task, &PreparedKeys::new()) {
             Ok(effect) => effect,
             Err(response) => return Ok(*response),
         };
@@ -189,11 +189,15 @@ impl<'c> Group<'c> {
     }
 
     /// What a task does, or why it cannot be done here and now.
-    pub(super) fn evaluate(&self, task: &Task, loans: &Loans<'_>) -> Result<TaskEffect, Box<Response>> {
+    pub(super) fn evaluate(
+        &self,
+        task: &Task,
+        prepared: &PreparedKeys<'_>,
+    ) -> Result<TaskEffect, Box<Response>> {
         let obstacle = Mutex::new(None);
         let values = |key: &Key| {
-            if let Some(loan) = loans.get(key) {
-                return Ok(loan.value.clone());
+            if let Some(locked) = prepared.get(key) {
+                return Ok(locked.value.clone());
             }
             match self.obstacle(key, KeyHome::of(key), LockMode::Read) {
                 None if *key == self.usage_key => usage::shown_to_commands(),
@@ -206,8 +210,8 @@ impl<'c> Group<'c> {
         };
         let effect = self.shards.link.evaluate(task, &values);
 
-        let of_write = |write: &Write| match loans.get(&write.0) {
-            Some(loan) => (loan.mode != LockMode::Write).then_some(Response::Spans),
+        let of_write = |write: &Write| match prepared.get(&write.0) {
+            Some(locked) => (locked.mode != LockMode::Write).then_some(Response::Spans),
             None => self.obstacle(&write.0, KeyHome::of_write(write), LockMode::Write),
         };
         match obstacle

@@ -1,4 +1,4 @@
-//! The part of an owner in [transactions](crate::transaction): it lends keys to those of other shards, and decides its own.
+//! An owner's steps in a [two-phase commit](crate::transaction), as a participant and as the coordinator.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,11 +13,11 @@ use store::{
     shard::{KeyHome, Task},
 };
 
-use super::group::{Access, Group, Loans};
+use super::group::{Access, Group, PreparedKeys};
 use crate::{
     log::decode,
     records::{Decision, Lock, LockMode, TransactionId, decision_key, lock_key},
-    request::{Loan, Response},
+    request::{PreparedKey, Response},
 };
 
 /// The stored locks of a shard.
@@ -62,7 +62,7 @@ impl Locks {
 
 impl Group<'_> {
     /// Takes all keys or none, and never waits, so transactions cannot deadlock.
-    pub(super) fn lock(&mut self, id: TransactionId, lock: &Lock) -> Result<Response, StoreError> {
+    pub(super) fn prepare(&mut self, id: TransactionId, lock: &Lock) -> Result<Response, StoreError> {
         let is_free = |(key, mode): &(Key, LockMode)| {
             self.access(KeyHome::of(key)) == Access::Own && self.memory.locks.allow(key, *mode)
         };
@@ -79,7 +79,7 @@ impl Group<'_> {
         Ok(Response::Values(values))
     }
 
-    pub(super) fn unlock(&mut self, id: TransactionId, writes: &[Write]) -> Response {
+    pub(super) fn finish_prepared(&mut self, id: TransactionId, writes: &[Write]) -> Response {
         // Without the lock, the writes were made already.
         if !self.memory.locks.by_transaction.contains_key(&id) {
             return Response::Done;
@@ -99,7 +99,7 @@ impl Group<'_> {
         id: TransactionId,
         epoch: u64,
         task: &Task,
-        loans: &[Loan],
+        prepared: &[PreparedKey],
     ) -> Result<Response, StoreError> {
         // Otherwise its locks may have been ended.
         if epoch != self.entry.epoch || self.memory.aborted.contains(&id) {
@@ -110,16 +110,17 @@ impl Group<'_> {
             return Ok(Response::Busy);
         }
 
-        let by_key = Loans::from_iter(loans.iter().map(|loan| (&loan.key, loan)));
+        let by_key = PreparedKeys::from_iter(prepared.iter().map(|locked| (&locked.key, locked)));
         let effect = match self.evaluate(task, &by_key) {
             Ok(effect) => effect,
             Err(response) => return Ok(*response),
         };
 
-        let mut writes = BTreeMap::from_iter(loans.iter().map(|loan| (loan.shard.clone(), Vec::new())));
+        let mut writes =
+            BTreeMap::from_iter(prepared.iter().map(|locked| (locked.shard.clone(), Vec::new())));
         for write in effect.writes {
             match by_key.get(&write.0) {
-                Some(loan) => writes.entry(loan.shard.clone()).or_default().push(write),
+                Some(locked) => writes.entry(locked.shard.clone()).or_default().push(write),
                 None => self.write_for(tenant.unwrap_or(SYSTEM_TENANT), write)?,
             }
         }
@@ -138,7 +139,7 @@ impl Group<'_> {
         Ok(Response::Decided(effect.reply, decision))
     }
 
-    pub(super) fn abort(&mut self, id: TransactionId) -> Result<Response, StoreError> {
+    pub(super) fn resolve(&mut self, id: TransactionId) -> Result<Response, StoreError> {
         Arc::make_mut(&mut self.memory.aborted).insert(id);
         Ok(Response::Decision(self.decision(id)?))
     }

@@ -16,7 +16,7 @@ use message::{
     time::Timestamp,
 };
 use parking_lot::Mutex;
-use shards::{OtherNodes, ShardDatabase, ShardedEngine, Shards, Tidier, memory::MemoryDatabase};
+use shards::{OtherNodes, Recovery, ShardDatabase, ShardedEngine, Shards, memory::MemoryDatabase};
 use store::{
     command::{Batch, Command, CreateTenant, Proposal, Save},
     engine::StoreError,
@@ -114,7 +114,7 @@ impl Site {
         let shards = Shards::start(&store, number, link, &[]).unwrap();
 
         let mut tasks = JoinSet::from_iter(shards.indexes().map(|shard| own(shards.clone(), shard)));
-        tasks.spawn(tidy(Tidier::new(shards.clone())));
+        tasks.spawn(recover(Recovery::new(shards.clone())));
         let node = Arc::new(Node {
             number,
             store,
@@ -174,9 +174,9 @@ async fn own(shards: Shards, shard: usize) {
     }
 }
 
-async fn tidy(mut tidier: Tidier) {
+async fn recover(mut recovery: Recovery) {
     loop {
-        tidier.round().await;
+        recovery.round().await;
         sleep(Duration::from_millis(100)).await;
     }
 }

@@ -26,8 +26,8 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(2);
 /// How long a round waits for a shard, which must not delay the others for long.
 const ROUND_LIMIT: Duration = Duration::from_secs(2);
 
-/// The state between two rounds.
-pub struct Tidier {
+/// Ends interrupted transactions and moves, in rounds.
+pub struct Recovery {
     shards: Shards,
     /// When each open transaction was first seen.
     seen: HashMap<TransactionId, Instant>,
@@ -38,12 +38,12 @@ pub struct Tidier {
 /// A transaction that has a record in a shard.
 struct Open {
     id: TransactionId,
-    home: usize,
+    coordinator: usize,
     /// That shard.
     shard: usize,
 }
 
-impl Tidier {
+impl Recovery {
     /// One that has seen nothing yet.
     #[must_use]
     pub fn new(shards: Shards) -> Self {
@@ -65,7 +65,7 @@ impl Tidier {
         if self.shards.indexes().len() == 1 {
             return;
         }
-        self.tidy_moves().await;
+        self.recover_moves().await;
 
         let reads = self
             .shards
@@ -83,7 +83,7 @@ impl Tidier {
         join_all(abandoned.map(|it| timeout(ROUND_LIMIT, conclude(&self.shards, it)))).await;
     }
 
-    async fn tidy_moves(&mut self) {
+    async fn recover_moves(&mut self) {
         while self.purges.try_join_next().is_some() {}
         self.purging.retain(|_, purge| !purge.is_finished());
 
@@ -119,14 +119,18 @@ async fn open_in(shards: &Shards, shard: usize) -> Vec<Open> {
         let snapshot = shards.set.shard(shard).database.snapshot();
         let mut open = Vec::new();
         for (id, lock) in records::read_all::<Lock>(&*snapshot, LOCKS)? {
-            let home = shards.set.index_of(&lock.home)?;
-            open.push(Open { id, home, shard });
+            let coordinator = shards.set.index_of(&lock.coordinator)?;
+            open.push(Open {
+                id,
+                coordinator,
+                shard,
+            });
         }
 
         let decided = records::read_all::<Decision>(&*snapshot, DECISIONS)?.into_iter();
         open.extend(decided.map(|(id, _)| Open {
             id,
-            home: shard,
+            coordinator: shard,
             shard,
         }));
         Ok(open)
@@ -136,16 +140,17 @@ async fn open_in(shards: &Shards, shard: usize) -> Vec<Open> {
 }
 
 async fn conclude(shards: &Shards, open: &Open) -> Result<(), ProposeError> {
-    let Response::Decision(decision) = shards.ask(open.home, Request::Abort(open.id), 0).await? else {
+    let Response::Decision(decision) = shards.ask(open.coordinator, Request::Resolve(open.id), 0).await?
+    else {
         return Ok(());
     };
 
     let is_committed = decision.is_some();
     match decision {
-        Some(decision) => shards.complete(open.id, open.home, decision).await?,
+        Some(decision) => shards.complete(open.id, open.coordinator, decision).await?,
         None => drop(
             shards
-                .ask(open.shard, Request::Unlock(open.id, Vec::new()), 0)
+                .ask(open.shard, Request::Finish(open.id, Vec::new()), 0)
                 .await?,
         ),
     }
