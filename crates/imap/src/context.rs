@@ -11,7 +11,7 @@ use crate::{
     flags,
     namespace::Namespace,
     numbers::{NumberSet, SequenceSet},
-    prefetch::{OpenedAhead, Prefetch},
+    read_ahead::ReadAhead,
     session::{AfterTurn, ImapServer, QueuedReply},
     string::{put, untagged},
     view::MailboxView,
@@ -182,8 +182,7 @@ impl CommandContext<'_> {
             items: items.into(),
             done: 0,
             current: None,
-            prefetch: Prefetch::default(),
-            opened: OpenedAhead::default(),
+            read_ahead: ReadAhead::default(),
             failure: None,
         }))
     }

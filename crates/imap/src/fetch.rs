@@ -15,7 +15,7 @@ use crate::{
     failure::{ImapError, Result},
     flags,
     numbers::NumberSet,
-    prefetch::{OpenedAhead, Prefetch},
+    read_ahead::ReadAhead,
     string::{put, string},
     view::{MailboxView, MessageRow},
 };
@@ -42,8 +42,7 @@ pub(crate) struct FetchReplies {
     /// The last UID whose reply was begun.
     pub(crate) done: u32,
     pub(crate) current: Option<PartialReply>,
-    pub(crate) prefetch: Prefetch,
-    pub(crate) opened: OpenedAhead,
+    pub(crate) read_ahead: ReadAhead,
     /// Why a message was left out.
     pub(crate) failure: Option<ImapError>,
 }
@@ -93,8 +92,11 @@ impl FetchReplies {
                 }
                 let mut message = OpenMessage::new(self.mailbox, row, summaries.next().flatten());
                 if is_download {
-                    self.read_ahead(row.uid, backend);
-                    message.content = self.opened.take(row.uid);
+                    let rest = self
+                        .uids
+                        .within(row.uid..=u32::MAX)
+                        .flat_map(|range| view.range(range));
+                    message.content = self.read_ahead.next(self.mailbox, rest, backend);
                 }
 
                 let mut reply = PartialReply {
@@ -112,21 +114,6 @@ impl FetchReplies {
             if batch.len() < BATCH || 2 * out.len() - start > TURN_OCTETS {
                 return Ok(batch.len() < BATCH);
             }
-        }
-    }
-
-    /// Prepares the download of this message and of those after it, unless that was done.
-    fn read_ahead(&mut self, uid: u32, backend: &dyn Backend) {
-        let rest = || {
-            self.uids
-                .within(uid..=u32::MAX)
-                .flat_map(|range| self.view.range(range))
-        };
-        if self.prefetch.has_run_out(uid) {
-            self.prefetch.announce(self.mailbox, rest(), backend);
-        }
-        if self.opened.has_run_out(uid) {
-            self.opened.open(self.mailbox, rest(), backend);
         }
     }
 

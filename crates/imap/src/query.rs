@@ -18,11 +18,11 @@ use self::{
     returned::ReturnOptions,
 };
 use crate::{
-    backend::Backend,
+    backend::{Backend, MessageContent},
     failure::{ImapError, Result},
     fetch::content::OpenMessage,
     numbers::NumberSet,
-    prefetch::Prefetch,
+    read_ahead::ReadAhead,
     selected::SelectedMailbox,
     string::{put, untagged},
     view::{MailboxView, MessageRow},
@@ -44,7 +44,7 @@ pub(crate) struct Query {
     /// The last UID that was examined.
     done: u32,
     turns: u32,
-    prefetch: Prefetch,
+    read_ahead: ReadAhead,
     /// The UIDs that match.
     found: NumberSet,
     results: Results,
@@ -81,7 +81,7 @@ impl Query {
             by_uid,
             done: 0,
             turns: 0,
-            prefetch: Prefetch::default(),
+            read_ahead: ReadAhead::default(),
             found: NumberSet::default(),
             results,
             options,
@@ -106,12 +106,14 @@ impl Query {
                 }
                 return Ok(None);
             }
-            if self.matcher.is_opening_all() && self.prefetch.has_run_out(row.uid) {
-                self.prefetch
-                    .announce(selected.mailbox, view.range(row.uid..=last), backend);
+            let mut content = None;
+            if self.matcher.is_opening_all() {
+                content = self
+                    .read_ahead
+                    .next(selected.mailbox, view.range(row.uid..=last), backend);
             }
 
-            match self.examine(row, selected, backend) {
+            match self.examine(row, content.as_ref(), selected, backend) {
                 Ok(()) | Err(ImapError::Expunged) => self.done = row.uid,
                 Err(why) => return Err(why),
             }
@@ -120,8 +122,14 @@ impl Query {
         Ok(Some(self.reply(tag, selected)))
     }
 
-    fn examine(&mut self, row: &MessageRow, selected: &SelectedMailbox, backend: &dyn Backend) -> Result<()> {
-        if !self.matcher.matches(row, backend)? {
+    fn examine(
+        &mut self,
+        row: &MessageRow,
+        content: Option<&Arc<dyn MessageContent>>,
+        selected: &SelectedMailbox,
+        backend: &dyn Backend,
+    ) -> Result<()> {
+        if !self.matcher.matches_opened(row, content, backend)? {
             return Ok(());
         }
         let number = match self.by_uid {

@@ -26,7 +26,7 @@ pub struct OpenMessage {
     uid: u32,
     size: u64,
     summary: Option<Bytes>,
-    pub(super) content: Option<Arc<dyn MessageContent>>,
+    pub(crate) content: Option<Arc<dyn MessageContent>>,
     /// A measure of the work done.
     pub octets_read: u64,
 }

@@ -1,7 +1,7 @@
 //! Tests messages against search keys. It reads as little as it can: the keys are tested with what is known of a message, and
 //! while that does not decide, the cheapest thing that is missing is read.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use message::mailbox::SystemFlags;
 use search::{BlockMatches, Document, Scope, Text, TextKey};
@@ -11,7 +11,7 @@ use super::{
     criteria::{Criteria, Term},
 };
 use crate::{
-    backend::{MailboxRef, MessageDetails, MessageSource},
+    backend::{MailboxRef, MessageContent, MessageDetails, MessageSource},
     failure::Result,
     fetch::content::OpenMessage,
     summary::{FieldSelection, SectionText},
@@ -60,6 +60,7 @@ enum Missing {
 /// What was read of a message.
 #[derive(Default)]
 struct Known {
+    content: Option<Arc<dyn MessageContent>>,
     details: Option<MessageDetails>,
     header: Option<Text>,
     text: Option<Text>,
@@ -111,10 +112,21 @@ impl Matcher {
 
     /// Whether a message matches.
     pub fn matches(&mut self, row: &MessageRow, backend: &dyn MessageSource) -> Result<bool> {
-        let (mut known, document) = (
-            Known::default(),
-            Document::new(row.document, row.id_check, row.size),
-        );
+        self.matches_opened(row, None, backend)
+    }
+
+    /// Like [`Self::matches`], with the content if that was read ahead.
+    pub(super) fn matches_opened(
+        &mut self,
+        row: &MessageRow,
+        content: Option<&Arc<dyn MessageContent>>,
+        backend: &dyn MessageSource,
+    ) -> Result<bool> {
+        let mut known = Known {
+            content: content.cloned(),
+            ..Known::default()
+        };
+        let document = Document::new(row.document, row.id_check, row.size);
         loop {
             match self.test(row, document, &known) {
                 Ok(is_match) => {
@@ -183,7 +195,9 @@ impl Matcher {
         known: &mut Known,
         backend: &dyn MessageSource,
     ) -> Result<()> {
-        let (mut message, keys) = (OpenMessage::new(self.mailbox, row, None), &self.criteria.texts);
+        let mut message = OpenMessage::new(self.mailbox, row, None);
+        message.content.clone_from(&known.content);
+        let keys = &self.criteria.texts;
         let block = self.blocks.get(&document.block());
         let is_unindexed = block.is_some_and(|block| !block.contents.has(document));
         let mut bytes = 0;

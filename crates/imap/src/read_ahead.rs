@@ -1,0 +1,48 @@
+//! Tells the backend which messages a command will open, so that the disk, the database or the bucket can read them all at once.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use crate::{
+    backend::{MailboxRef, MessageContent, MessageSource},
+    view::MessageRow,
+};
+
+/// Messages that are read ahead together.
+const WINDOW: usize = 64;
+
+/// How far a command has read ahead. Commands open messages by ascending UID.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReadAhead {
+    opened: BTreeMap<u32, Arc<dyn MessageContent>>,
+    last_uid: u32,
+}
+
+impl ReadAhead {
+    /// The first of these messages, if the backend has opened it ahead. At the end of a window, the next one is read.
+    pub(crate) fn next<'v>(
+        &mut self,
+        mailbox: MailboxRef,
+        mut rows: impl Iterator<Item = &'v MessageRow>,
+        backend: &dyn MessageSource,
+    ) -> Option<Arc<dyn MessageContent>> {
+        let uid = rows.next()?.uid;
+        if uid > self.last_uid {
+            let mut uids = vec![uid];
+            uids.extend(rows.take(WINDOW - 1).map(|row| row.uid));
+            // A single message gains nothing.
+            if uids.len() == 1 {
+                return None;
+            }
+
+            // A backend that opens only some of the messages has reached its limit of bytes, so the window ends there.
+            let opened = backend.open_ahead(mailbox, &uids);
+            if !opened.is_empty() {
+                uids.truncate(opened.len());
+            }
+            backend.prefetch(mailbox, &uids);
+            self.last_uid = *uids.last()?;
+            self.opened = uids.into_iter().zip(opened).collect();
+        }
+        self.opened.remove(&uid)
+    }
+}
