@@ -3,8 +3,10 @@
 //! The engine belongs to the process, like the store. The `writer` has the one connection that writes, and with it the lock of the
 //! database. A `snapshot` is a transaction on a connection of the `readers`.
 //!
-//! A [`SharedDatabase`] is the same database as a shard that several nodes use. It is read in the same way.
+//! Both modes write and read with these. They differ in who claims the next writer: with a [`PostgresEngine`] the process `alone`,
+//! and with a [`SharedDatabase`] any of the nodes that use it as a shard.
 
+mod alone;
 mod cache;
 mod connection;
 mod error;
@@ -19,7 +21,12 @@ mod tls;
 mod url;
 mod writer;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use store::{
@@ -31,11 +38,8 @@ use store::{
 };
 
 use self::{
-    cache::RecordCache,
-    connection::Connector,
-    readers::Readers,
-    snapshot::PostgresSnapshot,
-    writer::{Heartbeat, Writer},
+    alone::SoleOwner, connection::Connector, readers::Readers, snapshot::PostgresSnapshot,
+    writer::EpochWriter,
 };
 
 pub use self::{
@@ -61,10 +65,10 @@ pub struct PostgresOptions {
 
 /// A database that this process has locked.
 pub struct PostgresEngine {
-    writer: Arc<Writer>,
+    owner: Arc<SoleOwner>,
     readers: Arc<Readers>,
-    cache: RecordCache,
-    _heartbeat: Heartbeat,
+    /// The thread that watches the writer ends when this is dropped.
+    _stop: mpsc::Sender<()>,
 }
 
 impl PostgresEngine {
@@ -74,12 +78,19 @@ impl PostgresEngine {
     /// Also if another process has the lock, or the database does not sync its commits.
     pub fn open(options: PostgresOptions) -> Result<Self, DatabaseError> {
         let connector = Arc::new(Connector::new(options.url, options.timeout)?);
-        let writer = Arc::new(Writer::claim(Arc::clone(&connector))?);
+        let owner = Arc::new(SoleOwner::take_over(Arc::clone(&connector), options.cache_bytes)?);
+        let readers = Readers::new(connector, Arc::clone(&owner.status), options.readers)?;
+
+        let (stop, stopped) = mpsc::channel();
+        let watched = Arc::clone(&owner);
+        thread::Builder::new()
+            .name("postgres-owner".to_owned())
+            .spawn(move || watched.watch(&stopped))
+            .map_err(DatabaseError::unusable)?;
         Ok(Self {
-            readers: Arc::new(Readers::new(connector, writer.status(), options.readers)?),
-            cache: RecordCache::new(options.cache_bytes)?,
-            _heartbeat: Heartbeat::start(Arc::clone(&writer))?,
-            writer,
+            owner,
+            readers: Arc::new(readers),
+            _stop: stop,
         })
     }
 
@@ -99,7 +110,7 @@ impl PostgresEngine {
 
 impl Engine for PostgresEngine {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        if let Some(value) = self.cache.get(key) {
+        if let Some(value) = self.owner.cached(key) {
             return Ok(value);
         }
         self.readers.query(async |connection| connection.get(key).await)
@@ -107,10 +118,7 @@ impl Engine for PostgresEngine {
 
     /// Every group is synced. Otherwise a failover could lose chunks, and a later command accept their message.
     fn write(&self, group: Group) -> Result<(), StoreError> {
-        let writes = BTreeMap::from_iter(group.writes);
-        self.writer.commit(&writes)?;
-        self.cache.extend(writes);
-        Ok(())
+        self.owner.commit(BTreeMap::from_iter(group.writes))
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
@@ -133,32 +141,26 @@ impl Engine for PostgresEngine {
 
 impl RemoteEngine for PostgresEngine {
     fn attach(&self, store: StoreLink) {
-        self.writer.attach(store);
+        self.owner.store.get_or_init(|| store);
     }
 
     fn cached(&self, key: &Key) -> Option<Option<Bytes>> {
-        self.cache.get(key)
+        self.owner.cached(key)
     }
 
     fn load(&self, keys: &[Key]) -> Result<Vec<Option<Bytes>>, StoreError> {
-        let values = self
-            .writer
-            .query(async |connection| connection.get_many(keys).await)?;
-        self.cache
-            .extend(keys.iter().cloned().zip(values.iter().cloned()));
-        Ok(values)
+        self.owner.query(|writer| writer.read(keys))
     }
 
     fn clear(&self) -> Result<(), StoreError> {
-        self.cache.clear();
-        self.writer.query(async |connection| connection.truncate().await)
+        self.owner.query(EpochWriter::clear)
     }
 
     fn outage(&self) -> Option<String> {
-        self.writer.status().outage.lock().clone()
+        self.owner.status.outage.lock().clone()
     }
 
     fn refusal(&self) -> Option<String> {
-        self.writer.status().refusal.lock().clone()
+        self.owner.status.refusal.lock().clone()
     }
 }

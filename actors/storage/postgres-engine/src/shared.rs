@@ -5,7 +5,6 @@
 
 pub(crate) mod identity;
 mod nodes;
-mod writer;
 
 use std::sync::{Arc, LazyLock, atomic::Ordering::SeqCst};
 
@@ -18,8 +17,8 @@ use store::{
     key::Key,
 };
 
+use self::identity::Identity;
 pub use self::nodes::NodeRow;
-use self::{identity::Identity, writer::EpochWriter};
 use crate::{
     DatabaseError, PostgresOptions,
     connection::{Connection, Connector},
@@ -27,7 +26,7 @@ use crate::{
     readers::Readers,
     schema,
     snapshot::PostgresSnapshot,
-    writer::Status,
+    writer::{EpochWriter, Status},
 };
 
 /// A frozen node must not keep a command out for ever.
@@ -237,8 +236,23 @@ impl ShardDatabase for SharedDatabase {
     }
 
     fn claim(&self, node: NodeId) -> Result<Option<Arc<dyn ShardWriter>>, StoreError> {
-        match EpochWriter::claim(self, node) {
-            Ok(writer) => {
+        let Identity { cluster, name } = &self.identity;
+        let owner = i64::from(node.get());
+        let known = self.status.commits.load(SeqCst);
+        let claimed = EpochWriter::claim(&self.connector, self.cache_bytes, async |connection| {
+            lock_writer(connection).await?;
+            // New commits would hide a loss from the followers.
+            let sql = "UPDATE shard SET epoch = epoch + 1, owner = $1
+                WHERE cluster = $2 AND name = $3 AND commits >= $4 AND loss IS NULL RETURNING epoch, commits";
+            Ok(connection
+                .query(sql, &[&owner, cluster, name, &known])
+                .await?
+                .pop())
+        });
+
+        match claimed {
+            Ok(None) => Err(DatabaseError::unusable("it has lost commits, or is another shard").into()),
+            Ok(Some(writer)) => {
                 self.status.epoch.store(writer.epoch().cast_signed(), SeqCst);
                 Ok(Some(Arc::new(writer)))
             }

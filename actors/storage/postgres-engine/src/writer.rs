@@ -1,76 +1,75 @@
-//! The one connection that writes.
+//! The one connection that commits to a database. A writer has one epoch, and never connects again.
 //!
-//! Its advisory lock keeps other processes waiting. The database ends the connection, and so frees the lock, when the heartbeat
-//! stops. Safety depends on neither: each connection takes a new epoch, and a commit of an earlier epoch changes nothing.
-//!
-//! The database counts the commits. After a lost reply, the writer takes a new epoch, and the count then tells whether that commit
-//! was made. Any other count means that acknowledged commits are lost, and the process ends.
+//! Its advisory lock keeps other writers waiting. The database ends the connection, and so frees the lock, when the heartbeat
+//! stops. Safety depends on neither: each writer takes a new epoch, and a commit of an earlier epoch changes nothing.
 
 use std::{
     sync::{
         Arc, OnceLock,
         atomic::{AtomicI64, Ordering::SeqCst},
-        mpsc::{self, RecvTimeoutError},
     },
-    thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use shards::SortedWrites;
-use store::engine::{StoreError, remote::StoreLink};
+use shards::{CommitError, ShardWriter, SortedWrites};
+use store::{engine::StoreError, key::Key};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_postgres::Row;
 
 use crate::{
     DatabaseError,
+    cache::RecordCache,
     connection::{Connection, Connector},
-    locks::{Sharing, lock_presence, lock_writer},
     schema,
-    shared::identity,
 };
 
-/// Between two heartbeats, and two attempts to connect.
-const INTERVAL: Duration = Duration::from_millis(500);
+/// The database takes the lock from a node that is silent for three seconds.
+const SETTINGS: &str = "SET idle_session_timeout = '3s'; SET tcp_user_timeout = '3s'";
 
-const WRITER_SETTINGS: &str =
-    "SET idle_session_timeout = '4s'; SET tcp_user_timeout = '10s'; SET statement_timeout = 0";
+/// So it still has the lock this long after it has sent something that was answered.
+const LEASE: Duration = Duration::from_secs(2);
 
-const TAKEN_OVER: &str = "another process has taken over the database, or it was restored to an earlier time";
+pub(crate) const HEARTBEAT: Duration = Duration::from_millis(500);
+const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The status of the writer, readable without its mutex.
+/// A node that misses five minutes reads its state again.
+const TRIM: &str = "DELETE FROM log WHERE number < coalesce(
+    (SELECT number FROM log WHERE at > now() - interval '5 minutes' ORDER BY number LIMIT 1),
+    (SELECT max(number) + 1 FROM log))";
+
+/// What this process knows of a database. It outlives the writers, and the readers check it.
 #[derive(Default)]
 pub(crate) struct Status {
     pub(crate) epoch: AtomicI64,
-    /// How many the database has confirmed since it was created.
+    /// How many commits the database has confirmed since it was created.
     pub(crate) commits: AtomicI64,
-    /// Why the writer has no connection.
+    /// Why the database cannot be read.
     pub(crate) outage: Mutex<Option<String>>,
-    /// Why the last commit was refused.
+    /// Why the database refuses changes.
     pub(crate) refusal: Mutex<Option<String>>,
 }
 
-pub(crate) struct Writer {
+pub(crate) struct EpochWriter {
+    /// The ways in which its server could lose commits.
+    pub(crate) risks: Vec<&'static str>,
     connector: Arc<Connector>,
-    /// The random number of this process.
-    owner: i64,
-    session: Mutex<Session>,
-    status: Arc<Status>,
-    store: OnceLock<StoreLink>,
-}
-
-enum Session {
-    Connected(Box<Connection>),
-    Disconnected,
-    /// Disconnected during a commit.
-    InDoubt,
-    /// This process must never write again.
-    Ended(String),
-}
-
-/// A connection with the lock, and what the table `shard` had when it took its epoch.
-struct Claim {
-    connection: Connection,
+    session: Arc<Session>,
     epoch: i64,
-    commits: i64,
+    commits: AtomicI64,
+    cache: RecordCache,
+    _heartbeat: JoinSet<()>,
+}
+
+struct Session {
+    connection: Connection,
+    /// When the last heartbeat was sent that got an answer.
+    confirmed: Mutex<Instant>,
+    failure: OnceLock<String>,
 }
 
 impl Status {
@@ -82,233 +81,133 @@ impl Status {
     }
 }
 
-impl Writer {
-    /// Makes this process the owner of the database.
-    pub(crate) fn claim(connector: Arc<Connector>) -> Result<Self, DatabaseError> {
-        let owner = rand::random();
-        let claim = connector.wait(async {
+impl EpochWriter {
+    /// `begin_epoch` takes the lock and raises the epoch. It returns the epoch and the number of commits, or `None` if this process
+    /// must not write. That commit waits for the synchronous standby, which then has all earlier ones too.
+    pub(crate) fn claim(
+        connector: &Arc<Connector>,
+        cache_bytes: u64,
+        begin_epoch: impl AsyncFnOnce(&Connection) -> Result<Option<Row>, DatabaseError>,
+    ) -> Result<Option<Self>, DatabaseError> {
+        connector.wait(async {
             let connection = connector.connect().await?;
-            lock(&connection).await?;
-            schema::migrate(&connection).await?;
-            identity::require_whole_store(&connection).await?;
-            connection.query("UPDATE shard SET owner = $1", &[&owner]).await?;
-            next_epoch(connection, owner).await?.ok_or(DatabaseError::Locked)
-        })?;
+            // Each time, because a failover leads to another server.
+            let risks = schema::check_durability(&connection).await?;
+            connection.execute(SETTINGS).await?;
 
-        Ok(Self {
-            connector,
-            owner,
-            session: Mutex::new(Session::Connected(Box::new(claim.connection))),
-            status: Arc::new(Status {
-                epoch: claim.epoch.into(),
-                commits: claim.commits.into(),
-                ..Status::default()
-            }),
-            store: OnceLock::new(),
+            let sent = Instant::now();
+            let Some(shard) = begin_epoch(&connection).await? else {
+                return Ok(None);
+            };
+
+            let session = Arc::new(Session {
+                connection,
+                confirmed: Mutex::new(sent),
+                failure: OnceLock::new(),
+            });
+            Ok(Some(Self {
+                risks,
+                epoch: shard.try_get(0)?,
+                commits: shard.try_get::<_, i64>(1)?.into(),
+                connector: Arc::clone(connector),
+                cache: RecordCache::new(cache_bytes)?,
+                _heartbeat: JoinSet::from_iter([beat(Arc::clone(&session), connector.timeout)]),
+                session,
+            }))
         })
     }
 
-    pub(crate) fn status(&self) -> Arc<Status> {
-        Arc::clone(&self.status)
+    pub(crate) fn read(&self, keys: &[Key]) -> Result<Vec<Option<Bytes>>, DatabaseError> {
+        let values = self.wait(self.session.connection.get_many(keys))?;
+        self.cache
+            .extend(keys.iter().cloned().zip(values.iter().cloned()));
+        Ok(values)
     }
 
-    pub(crate) fn attach(&self, store: StoreLink) {
-        self.store.get_or_init(|| store);
-    }
-
-    /// Runs a statement that is safe to repeat. The committer reads here, so that it never waits for the pool.
-    pub(crate) fn query<T>(
-        &self,
-        query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,
-    ) -> Result<T, StoreError> {
-        self.status.check()?;
-        self.query_in(&mut self.session.lock(), query)
-    }
-
-    fn query_in<T>(
-        &self,
-        session: &mut Session,
-        query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,
-    ) -> Result<T, StoreError> {
-        let result = self.connector.wait(query(self.connected(session)?));
-        match &result {
-            Ok(_) => {}
-            Err(DatabaseError::Refused(why)) => self.note_refusal(why),
-            Err(why) => {
-                *session = Session::Disconnected;
-                self.begin_outage(why.to_string());
-            }
-        }
-        Ok(result?)
-    }
-
-    /// Returns only when the result is known, or the store is closed.
-    pub(crate) fn commit(&self, writes: &SortedWrites) -> Result<(), StoreError> {
-        self.status.check()?;
-        let mut session = self.session.lock();
-        let connection = self.connected(&mut session)?;
-        let epoch = self.status.epoch.load(SeqCst);
-        let before = self.status.commits.load(SeqCst);
-
-        match self
-            .connector
-            .wait(connection.commit(epoch, before, writes, None))
-        {
-            Ok(true) => {
-                self.status.commits.store(before + 1, SeqCst);
-                *self.status.refusal.lock() = None;
-                Ok(())
-            }
-            Ok(false) => Err(self.end(&mut session, TAKEN_OVER.to_owned())),
-            Err(DatabaseError::Refused(why)) => {
-                self.note_refusal(&why);
-                Err(StoreError::Unavailable(why))
-            }
-            Err(why) => {
-                *session = Session::InDoubt;
-                self.begin_outage(why.to_string());
-                self.resolve(&mut session)?;
-
-                let is_committed = self.status.commits.load(SeqCst) > before;
-                tracing::warn!(target: "angarium::store", is_committed, "the database has settled a commit whose reply was lost");
-                if is_committed { Ok(()) } else { Err(why.into()) }
-            }
-        }
-    }
-
-    /// Tries to connect until that works. Without a store nobody could stop the wait, so there is one attempt.
-    fn resolve(&self, session: &mut Session) -> Result<(), StoreError> {
-        loop {
-            match self.reconnect(session) {
-                Err(StoreError::Unavailable(why)) if self.store.get().is_none_or(StoreLink::is_closing) => {
-                    return Err(self.end(session, format!("the database has not confirmed a commit: {why}")));
-                }
-                Err(StoreError::Unavailable(_)) => thread::sleep(INTERVAL),
-                result => return result,
-            }
-        }
-    }
-
-    fn connected<'s>(&self, session: &'s mut Session) -> Result<&'s Connection, StoreError> {
-        match session {
-            Session::Connected(connection) if !connection.client.is_closed() => {}
-            Session::Ended(why) => return Err(self.poison(why.clone())),
-            _ => self.reconnect(session)?,
+    /// Only other nodes need an entry in the log.
+    pub(crate) fn write(&self, writes: SortedWrites, entry: Option<&[u8]>) -> Result<(), CommitError> {
+        let before = self.commits.load(SeqCst);
+        match self.wait(self.session.connection.commit(self.epoch, before, &writes, entry)) {
+            Ok(true) => {}
+            Ok(false) => return Err(CommitError::Lost("another node has taken over".to_owned())),
+            Err(DatabaseError::Refused(reason)) => return Err(CommitError::Refused(reason)),
+            Err(error) => return Err(CommitError::Lost(error.to_string())),
         }
 
-        match session {
-            Session::Connected(connection) => Ok(connection),
-            _ => Err(StoreError::Unavailable("not connected".to_owned())),
-        }
-    }
-
-    fn reconnect(&self, session: &mut Session) -> Result<(), StoreError> {
-        let claim = self.connector.wait(async {
-            let connection = self.connector.connect().await?;
-            // A new owner would keep the lock for ever.
-            if connection
-                .query("SELECT FROM shard WHERE owner = $1", &[&self.owner])
-                .await?
-                .is_empty()
-            {
-                return Ok(None);
-            }
-            lock(&connection).await?;
-            next_epoch(connection, self.owner).await
-        });
-        let Some(claim) = claim.inspect_err(|why| self.begin_outage(why.to_string()))? else {
-            return Err(self.end(session, TAKEN_OVER.to_owned()));
-        };
-
-        let confirmed = self.status.commits.load(SeqCst);
-        let sent = confirmed + i64::from(matches!(session, Session::InDoubt));
-        if !(confirmed..=sent).contains(&claim.commits) {
-            let why = format!(
-                "the database has lost data: it had confirmed {confirmed} commits, and now has {}",
-                claim.commits
-            );
-            return Err(self.end(session, why));
-        }
-
-        self.status.epoch.store(claim.epoch, SeqCst);
-        self.status.commits.store(claim.commits, SeqCst);
-        *session = Session::Connected(Box::new(claim.connection));
-        if self.status.outage.lock().take().is_some() {
-            tracing::warn!(target: "angarium::store", epoch = claim.epoch, "the database is available again");
-            self.store.get().into_iter().for_each(StoreLink::resume);
-        }
+        self.commits.store(before + 1, SeqCst);
+        self.cache.extend(writes);
         Ok(())
     }
 
-    fn begin_outage(&self, why: String) {
-        if self.status.outage.lock().replace(why.clone()).as_ref() != Some(&why) {
-            tracing::error!(target: "angarium::store", why, "the database is unavailable; clients get temporary errors");
-        }
-        self.store.get().into_iter().for_each(StoreLink::pause);
+    pub(crate) fn clear(&self) -> Result<(), DatabaseError> {
+        self.cache.clear();
+        self.wait(self.session.connection.truncate())
     }
 
-    fn note_refusal(&self, why: &str) {
-        if self.status.refusal.lock().replace(why.to_owned()).as_deref() != Some(why) {
-            tracing::error!(target: "angarium::store", why, "the database refuses changes; clients get temporary errors");
-        }
+    /// Why a statement got no answer.
+    pub(crate) fn failure(&self) -> Option<String> {
+        self.session.failure.get().cloned()
     }
 
-    fn end(&self, session: &mut Session, why: String) -> StoreError {
-        *session = Session::Ended(why.clone());
-        *self.status.outage.lock() = Some(why.clone());
-        self.poison(why)
-    }
-
-    fn poison(&self, why: String) -> StoreError {
-        if let Some(store) = self.store.get().filter(|store| !store.is_closing()) {
-            store.poison(why.clone());
+    fn wait<T>(&self, work: impl Future<Output = Result<T, DatabaseError>>) -> Result<T, DatabaseError> {
+        let result = self.connector.wait(work);
+        if let Err(error) = &result
+            && !matches!(error, DatabaseError::Refused(_))
+        {
+            self.session.failure.get_or_init(|| error.to_string());
         }
-        StoreError::Poisoned(why)
+        result
     }
 }
 
-/// The settings are checked each time, because a failover leads to another server.
-async fn lock(connection: &Connection) -> Result<(), DatabaseError> {
-    let risks = schema::check_durability(connection).await?;
-    connection.execute(WRITER_SETTINGS).await?;
-    lock_presence(connection, Sharing::Alone).await?;
-    lock_writer(connection).await?;
-    schema::warn_of(&risks);
-    Ok(())
-}
+/// Keeps the lock, also while the committer works on a large command.
+async fn beat(session: Arc<Session>, limit: Duration) {
+    let mut trimmed = Instant::now();
+    let failure = loop {
+        sleep(HEARTBEAT).await;
+        let sent = Instant::now();
+        let mut sql = "SELECT";
+        if trimmed.elapsed() >= TRIM_INTERVAL {
+            trimmed = sent;
+            sql = TRIM;
+        }
 
-/// `None` if the database has another owner. This commit waits for the synchronous standby, which then has all earlier ones too.
-async fn next_epoch(connection: Connection, owner: i64) -> Result<Option<Claim>, DatabaseError> {
-    let sql = "UPDATE shard SET epoch = epoch + 1 WHERE owner = $1 RETURNING epoch, commits";
-    let Some(shard) = connection.query(sql, &[&owner]).await?.pop() else {
-        return Ok(None);
+        match timeout(limit, session.connection.execute(sql)).await {
+            Ok(Ok(()) | Err(DatabaseError::Refused(_))) => *session.confirmed.lock() = sent,
+            Ok(Err(_)) if session.connection.client.is_closed() => return,
+            Ok(Err(error)) => break error.to_string(),
+            Err(_) => break "no answer within store.postgres_timeout".to_owned(),
+        }
     };
-    Ok(Some(Claim {
-        connection,
-        epoch: shard.try_get(0)?,
-        commits: shard.try_get(1)?,
-    }))
+    session.failure.get_or_init(|| failure);
 }
 
-/// A thread that keeps the lock, notices an outage and connects again. It ends when this is dropped.
-pub(crate) struct Heartbeat {
-    _stop: mpsc::Sender<()>,
-}
+impl ShardWriter for EpochWriter {
+    fn epoch(&self) -> u64 {
+        self.epoch.cast_unsigned()
+    }
 
-impl Heartbeat {
-    pub(crate) fn start(writer: Arc<Writer>) -> Result<Self, DatabaseError> {
-        let (stop, stopped) = mpsc::channel();
-        let beat = move || {
-            while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                // The writer reports a failure itself.
-                drop(writer.query_in(&mut writer.session.lock(), async |it| it.execute("SELECT").await));
-            }
-        };
+    fn commits(&self) -> u64 {
+        self.commits.load(SeqCst).cast_unsigned()
+    }
 
-        thread::Builder::new()
-            .name("heartbeat".to_owned())
-            .spawn(beat)
-            .map_err(DatabaseError::unusable)?;
-        Ok(Self { _stop: stop })
+    fn cached(&self, key: &Key) -> Option<Option<Bytes>> {
+        self.cache.get(key)
+    }
+
+    fn load(&self, keys: &[Key]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        Ok(self.read(keys)?)
+    }
+
+    fn commit(&self, writes: SortedWrites, entry: &[u8]) -> Result<(), CommitError> {
+        self.write(writes, Some(entry))
+    }
+
+    fn has_lease(&self) -> bool {
+        self.is_open() && self.session.confirmed.lock().elapsed() < LEASE
+    }
+
+    fn is_open(&self) -> bool {
+        self.session.failure.get().is_none() && !self.session.connection.client.is_closed()
     }
 }
