@@ -54,8 +54,9 @@ impl Destination {
         self.server = None;
         let address = (Ipv4Addr::LOCALHOST, self.port);
         let freed = until(SENDING_LIMIT, async || Ok(TcpListener::bind(address).await.ok()));
-        drop(freed.await?.context("the port is still in use")?);
-        self.server = Some(MailServer::start_at(address.into(), None, answers).await?);
+        // Binding a second time could fail: a child that another test has just forked holds a copy of the socket.
+        let listener = freed.await?.context("the port is still in use")?;
+        self.server = Some(MailServer::start_on(listener, None, answers)?);
         Ok(())
     }
 

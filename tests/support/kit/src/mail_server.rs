@@ -93,7 +93,15 @@ impl MailServer {
         tls: Option<Arc<ServerConfig>>,
         answers: impl FnMut(&str) -> Option<Answer> + Send + 'static,
     ) -> anyhow::Result<Self> {
-        let listener = TcpListener::bind(address).await?;
+        Self::start_on(TcpListener::bind(address).await?, tls, answers)
+    }
+
+    /// Starts a server on a socket that listens already.
+    pub fn start_on(
+        listener: TcpListener,
+        tls: Option<Arc<ServerConfig>>,
+        answers: impl FnMut(&str) -> Option<Answer> + Send + 'static,
+    ) -> anyhow::Result<Self> {
         let port = listener.local_addr()?.port();
         let (sender, received) = mpsc::unbounded_channel();
         let answers: Arc<Mutex<Answers>> = Arc::new(Mutex::new(Box::new(answers)));
