@@ -5,6 +5,7 @@ Usage: bucket.py PROGRAM. $WEED is the program of SeaweedFS.
 """
 
 import base64
+import contextlib
 import http.server
 import imaplib
 import json
@@ -184,6 +185,8 @@ def a_restored_copy_has_objects_of_its_own(site):
     subprocess.run([site.program, "restore", "backups", "--data", "copy/data", *settings], check=True, stdout=subprocess.DEVNULL)
     site.restart("copy")
     assert len(site.objects() - original) == OBJECTS and site.has_all_mail()
+    cleaned = subprocess.run([site.program, "bucket", "clean", "--data", "copy/data"], capture_output=True, text=True)
+    assert cleaned.returncode == 1 and "another store" in cleaned.stderr, cleaned
     site.delete_all_mail()
     assert site.objects() == original
 
@@ -275,17 +278,22 @@ CHECKS = [
 ]
 
 
+@contextlib.contextmanager
+def running(program):
+    """A site with its bucket, whose processes end with the block."""
+    site = Site(program)
+    try:
+        site.create()
+        yield site
+    finally:
+        for process in filter(None, [site.weed, site.server and site.server.process]):
+            process.kill()
+            process.wait()
+
+
 def main(program):
-    with tempfile.TemporaryDirectory() as directory:
-        os.chdir(directory)
-        site = Site(program)
-        try:
-            site.create()
-            return run_checks(CHECKS, site)
-        finally:
-            for process in filter(None, [site.weed, site.server and site.server.process]):
-                process.kill()
-                process.wait()
+    with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), running(program) as site:
+        return run_checks(CHECKS, site)
 
 
 if __name__ == "__main__":

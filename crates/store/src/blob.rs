@@ -7,6 +7,7 @@
 mod bucket;
 pub(crate) mod chunk;
 pub(crate) mod cipher;
+mod direct;
 pub(crate) mod key_changes;
 pub(crate) mod keyring;
 mod pending;
@@ -18,7 +19,7 @@ use message::id::BlobId;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    bucket::{Bucket, BucketError, LoadedObject, OBJECTS_AT_ONCE},
+    bucket::{Bucket, BucketError, DirectUpload, LoadedObject, OBJECTS_AT_ONCE},
     chunk::has_checksum as is_intact_chunk,
     cipher::EncryptionError,
     key_changes::NewRecoveryKey,
@@ -28,6 +29,7 @@ pub use self::{
     writer::BlobWriter,
 };
 pub(crate) use self::{
+    direct::HeldChunks,
     keyring::{Keyring, is_encrypted, key_records},
     reader::locate,
 };

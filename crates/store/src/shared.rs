@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{broadcast, watch};
 
 use crate::{
-    blob::{Bucket, Keyring},
+    blob::{Bucket, HeldChunks, Keyring},
     disk::Lock,
     engine::{Engine, Group, StoreError, remote::StoreLink},
     feed::Committed,
@@ -32,6 +32,7 @@ pub(crate) struct Core {
     pub(crate) feed: broadcast::Sender<Arc<Vec<Committed>>>,
     pub(crate) statistics: Mutex<Statistics>,
     pub(crate) bucket: OnceLock<Arc<dyn Bucket>>,
+    pub(crate) held: HeldChunks,
     pub(crate) keyring: Arc<Keyring>,
     /// Absent for a store in memory.
     pub(crate) gauge: Option<Arc<SpaceGauge>>,
@@ -106,7 +107,7 @@ impl Core {
 
     /// Deletes the first chunks of a blob, unless a command refers to it.
     pub(crate) fn discard(&self, tenant: TenantId, id: BlobId, chunks: u32) {
-        if chunks > 0 {
+        if chunks > 0 && !self.held.release(tenant, id) {
             let upload = blob::upload(tenant, id);
             let chunks = (0..chunks)
                 .map(|number| blob::chunk(tenant, id, number))

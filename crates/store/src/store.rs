@@ -184,6 +184,7 @@ impl Store {
                 ..Statistics::default()
             }),
             bucket: Default::default(),
+            held: Default::default(),
             keyring,
             gauge,
             mark,
@@ -381,6 +382,15 @@ impl Store {
         BlobWriter::new(Arc::clone(&self.inner.core), &self.options(), tenant, id)
     }
 
+    /// Begins to write a blob that may go straight to the bucket. End it with [`BlobWriter::seal_pending`] and
+    /// [`Self::store_direct_blob`]. Until its command is applied, only [`Self::blob_chunk`] reads it.
+    #[must_use]
+    pub fn direct_blob_writer(&self, tenant: TenantId, id: BlobId) -> BlobWriter {
+        let mut writer = self.blob_writer(tenant, id);
+        writer.is_direct = self.bucket().is_some_and(Bucket::takes_direct_uploads);
+        writer
+    }
+
     /// Reads a blob.
     #[must_use]
     pub fn blob_reader(&self, tenant: TenantId, blob: &BlobRef) -> BlobReader {
@@ -389,7 +399,15 @@ impl Store {
 
     /// Reads one chunk of a blob. A caller that knows the size of the message need not look up the blob first. Blocks.
     pub fn blob_chunk(&self, tenant: TenantId, id: BlobId, number: u32) -> Result<bytes::Bytes, BlobError> {
-        self.inner.core.chunk(tenant, id, number)
+        let core = &self.inner.core;
+        if core.bucket.get().is_some()
+            && let Some(stored) = core.held.get(tenant, id, number)
+        {
+            return core
+                .keyring
+                .open(&|key| core.key_record(key), (tenant, id, number), &stored);
+        }
+        core.chunk(tenant, id, number)
     }
 
     /// Reads a chunk that was looked up before. Blocks.

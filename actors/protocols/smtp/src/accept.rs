@@ -25,7 +25,7 @@ use supervision::ActorError;
 
 use super::{
     SmtpSession,
-    body::{Body, Writing},
+    body::{Body, Writing, refusal},
     masks::mask_envelope,
     new_recipients::{MAX_HELD, hold},
     quota::not_sent,
@@ -95,13 +95,20 @@ impl SmtpSession {
         let reply = accepted(message);
         let accept = Accept::new(spooled, blob.sealed.clone(), actor, reply.wire().trim_end());
         let node = &self.parts.node;
-        let (id, command) = match extra {
+        let (id, mut command) = match extra {
             None => (node.ids.id(), Command::Accept(accept)),
             Some((id, mut commands)) => {
                 commands.insert(0, Command::Accept(accept));
                 (id, Command::Batch(Batch(commands)))
             }
         };
+        if let Err(error) = node
+            .store
+            .store_direct_blob(&blob, &mut command, &|| node.ids.id())
+            .await
+        {
+            return Ok(refusal(error));
+        }
         let proposal = Proposal::new(id, node.clock.timestamp(), command);
 
         // Without a time limit: a client must not be told to try again while its message may still be accepted.

@@ -158,7 +158,7 @@ impl SmtpSession {
 
         let declared_size = self.mail().and_then(|mail| mail.declared_size);
         let blob = id.id().into();
-        let mut writer = parts.node.store.blob_writer(self.tenant(), blob);
+        let mut writer = parts.node.store.direct_blob_writer(self.tenant(), blob);
         writer.expect(declared_size.unwrap_or(0)).map_err(refusal)?;
         writer.push(received.as_bytes()).await.map_err(refusal)?;
 
@@ -323,6 +323,9 @@ impl SmtpSession {
         match written {
             Ok(None) => {}
             Ok(Some(claims)) if self.may_claim(&claims) => {}
+            Ok(Some(_)) if !self.is_tenant_loaded() => {
+                self.fail_body(Failure::Text(super::loading::still_loading()));
+            }
             Ok(Some(_)) => {
                 let login = self.login();
                 tracing::warn!(

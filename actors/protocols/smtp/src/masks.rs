@@ -80,6 +80,10 @@ impl SmtpSession {
             return Ok(None);
         };
 
+        // An alias that is not loaded would stay visible in the text.
+        if !self.is_tenant_loaded() {
+            return Err(super::loading::still_loading());
+        }
         if self.state.provider.is_some() {
             return Err(SmtpReply::new(
                 "554 5.6.0",
@@ -123,7 +127,7 @@ impl SmtpSession {
             *signer = MessageSigner::new();
             signer.feed(&masked);
         }
-        let mut writer = node.store.blob_writer(self.tenant(), node.ids.id());
+        let mut writer = node.store.direct_blob_writer(self.tenant(), node.ids.id());
         writer.push(&masked).await.map_err(refusal)?;
         *blob = writer.seal_pending();
         Ok(Some(mask))
@@ -139,6 +143,7 @@ impl SmtpSession {
             conversation,
         } = authorship;
         for author in &authors {
+            self.look_up(author).await?;
             if self.is_foreign_mask(author).await? {
                 return Err(forged_author());
             }

@@ -71,7 +71,7 @@ impl SmtpSession {
         signer: &mut Option<MessageSigner>,
     ) -> Result<PendingBlob, SmtpReply> {
         let node = &self.parts.node;
-        let mut writer = node.store.blob_writer(self.tenant(), node.ids.id());
+        let mut writer = node.store.direct_blob_writer(self.tenant(), node.ids.id());
         for number in 0..content.pieces() {
             let piece = content.piece(number).await.map_err(unreadable)?;
             if let Some(signer) = signer {

@@ -16,10 +16,12 @@ use std::{
 };
 
 use message::time::Timestamp;
+use object_storage::Orphans;
 use operation_schema::text::size;
 use parking_lot::Mutex;
 use store::{
     backup::{self, BackupError},
+    engine::StoreError,
     key::bucket::OBJECTS,
     record::maintenance::{MaintenanceJob, MaintenanceTask},
     store::Store,
@@ -80,8 +82,13 @@ impl JobError {
         Self::Failed(why.to_string())
     }
 
-    fn unreadable(why: impl std::fmt::Display) -> Self {
-        Self::Failed(format!("{why}; {UNREADABLE}"))
+    fn unreadable(error: StoreError) -> Self {
+        match error {
+            StoreError::Unavailable(_) => {
+                Self::Failed(format!("{error}; this is no sign of damage: run the check again"))
+            }
+            error => Self::Failed(format!("{error}; {UNREADABLE}")),
+        }
     }
 }
 
@@ -197,12 +204,11 @@ impl Job<'_> {
         });
         let (mut position, mut locked) = (record.position.clone(), 0);
         while position.as_ref().is_none_or(|key| OBJECTS.parse(key).is_none()) {
-            let step = verify_messages(
-                &self.store.snapshot(),
-                position.as_deref(),
-                MESSAGE_OCTETS,
-                &mut found,
-            );
+            let view = self.store.snapshot();
+            let step = verify_messages(&view, position.as_deref(), MESSAGE_OCTETS, &mut found);
+            // A key that cannot be read during an outage would be reported as lost.
+            view.check_available().map_err(JobError::unreadable)?;
+            drop(view);
             let step = step.map_err(JobError::unreadable)?;
             messages += step.messages;
             locked += step.locked;
@@ -221,7 +227,10 @@ impl Job<'_> {
         }
         self.check_objects(position, &mut found)?;
         let findings = control.progress().found;
-        let result = format!("{records} records and {messages} messages, {findings} findings");
+        let mut result = format!("{records} records and {messages} messages, {findings} findings");
+        if let Some(orphans) = self.describe_orphans()? {
+            result = format!("{result}; {orphans}");
+        }
         if locked == 0 {
             return Ok(result);
         }
@@ -267,6 +276,21 @@ impl Job<'_> {
             });
             self.pause(step.octets)?;
         }
+    }
+
+    /// What is to be said about objects that no record names. They are no findings, because no mail is damaged.
+    fn describe_orphans(&self) -> Result<Option<String>, JobError> {
+        if self.store.bucket().is_none() {
+            return Ok(None);
+        }
+
+        let found = Orphans::find(self.store, &mut || flow(self.control.check()));
+        self.control.check()?;
+        Ok(match found {
+            Ok(orphans) if orphans.is_empty() => None,
+            Ok(orphans) => Some(format!("the bucket has {orphans}: see `bucket clean`")),
+            Err(error) => Some(format!("not checked for objects that no record names: {error}")),
+        })
     }
 
     fn backup(mut self, dir: &Path, keep: Option<u32>, now: Timestamp) -> JobResult {

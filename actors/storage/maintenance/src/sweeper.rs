@@ -218,8 +218,13 @@ impl State {
 
         let (now, tick) = (self.node.clock.timestamp(), self.node.clock.tick());
         let read = self.node.read(move |store| {
+            // The tenants of a shard that is down wait for a later round.
+            let begun = if is_new {
+                round.begin(&store.snapshot().skip_unavailable())
+            } else {
+                Ok(())
+            };
             let snapshot = store.snapshot();
-            let begun = if is_new { round.begin(&snapshot) } else { Ok(()) };
             let command = begun.map(|()| round.next(&snapshot, &config, now, tick));
             (round, command)
         });

@@ -1,12 +1,15 @@
-//! The three requests to S3 that are needed: GET, PUT and DELETE of an object.
+//! The four requests to S3 that are needed: GET, PUT and DELETE of an object, and the list of objects.
 //!
 //! They are little code over the HTTP client that the program has, while `object_store` would add a dozen packages. The keys
 //! of a role come from `secrets`, which needs them itself.
 
+mod list;
+mod retry;
+
 use std::{
     error::Error,
     io,
-    sync::Once,
+    sync::{Arc, Once, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
@@ -14,7 +17,7 @@ use bytes::Bytes;
 use config::{BucketConfig, BucketUrl, Config, SecretReference, WebhookUrl};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
-    Method, Request, StatusCode,
+    Method, Request, Response, StatusCode,
     client::conn::http1::{self, SendRequest},
     header::{CONTENT_LENGTH, HOST, HeaderValue, USER_AGENT},
 };
@@ -25,14 +28,10 @@ use parking_lot::{Mutex, MutexGuard};
 use runtime::{clock::Clock, secret::read_secret};
 use secrets::{AwsKeys, AwsRole};
 use store::blob::BucketError;
-use tokio::{
-    net::lookup_host,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use tokio::{net::lookup_host, task::JoinSet, time::timeout};
 
-/// The waits before a request is repeated. S3 expects clients to repeat after 500, 503 and a timeout.
-const RETRIES: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(400)];
+use crate::throttle::Throttle;
+
 /// How long a connection is used again. A firewall may have dropped an older one without notice.
 const MAX_IDLE: Duration = Duration::from_secs(15);
 /// Octets of a response that are read beyond what is expected, which is enough for an error.
@@ -42,18 +41,25 @@ const MAX_CODE: usize = 64;
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
+/// Copies share their keys, connections and throttle.
+#[derive(Clone)]
 pub(crate) struct S3Client {
     url: WebhookUrl,
     region: String,
     /// `bucket.access_key` and `bucket.secret_key`.
-    keys: Mutex<Option<(String, SecretReference)>>,
+    keys: Arc<Mutex<Option<(String, SecretReference)>>>,
     /// Instead of those, with `bucket.aws_role`.
-    role: Option<AwsRole>,
-    tls: Option<TlsClient>,
-    timeout: Duration,
-    idle: Mutex<Vec<Connection>>,
+    role: Option<Arc<AwsRole>>,
+    tls: Option<Arc<TlsClient>>,
+    pub(crate) timeout: Duration,
+    idle: Arc<Mutex<Vec<Connection>>>,
+    pub(crate) throttle: Arc<Throttle>,
+    /// Whether all failures that may pass are repeated for as long as there is time.
+    is_patient: bool,
+    /// Whether any request of this process has got a response.
+    has_answered: Arc<AtomicBool>,
     /// Has run once the bucket has hidden an object instead of deleting it.
-    versioning_warning: Once,
+    versioning_warning: Arc<Once>,
 }
 
 struct Connection {
@@ -66,7 +72,10 @@ struct Connection {
 impl S3Client {
     /// Reads the authorities, but does not connect.
     pub(crate) fn new(BucketUrl(url): &BucketUrl, config: &Config) -> io::Result<Self> {
-        let role = config.bucket.aws_role.then(|| AwsRole::new(&config.secrets));
+        let role = config
+            .bucket
+            .aws_role
+            .then(|| Arc::new(AwsRole::new(&config.secrets)));
         let config = &config.bucket;
         let roots = match &config.ca_file {
             Some(path) => file_roots("bucket.ca_file", path).map_err(io::Error::other)?,
@@ -75,13 +84,26 @@ impl S3Client {
         Ok(Self {
             url: url.clone(),
             region: config.region.clone(),
-            keys: Mutex::new(config.access_key.clone().zip(config.secret_key.clone())),
+            keys: Arc::new(Mutex::new(
+                config.access_key.clone().zip(config.secret_key.clone()),
+            )),
             role,
-            tls: url.has_tls.then(|| TlsClient::new(roots)),
+            tls: url.has_tls.then(|| Arc::new(TlsClient::new(roots))),
             timeout: config.timeout,
-            idle: Mutex::default(),
-            versioning_warning: Once::new(),
+            idle: Arc::default(),
+            throttle: Arc::default(),
+            is_patient: false,
+            has_answered: Arc::default(),
+            versioning_warning: Arc::new(Once::new()),
         })
+    }
+
+    /// A copy for jobs such as a backup, which would rather wait than fail.
+    pub(crate) fn patient(&self) -> Self {
+        Self {
+            is_patient: true,
+            ..self.clone()
+        }
     }
 
     /// Follows a reload. One that removes the bucket leaves the keys, because the bucket is used until the next start.
@@ -145,7 +167,18 @@ impl S3Client {
         body: Bytes,
         at: Timestamp,
     ) -> Result<Request<Bytes>, BucketError> {
-        let mut request = Request::builder().uri(format!("{}{name}", self.url.path));
+        let target = format!("{}{name}", self.url.path);
+        self.request_to(method, target, body, at).await
+    }
+
+    async fn request_to(
+        &self,
+        method: Method,
+        target: String,
+        body: Bytes,
+        at: Timestamp,
+    ) -> Result<Request<Bytes>, BucketError> {
+        let mut request = Request::builder().uri(target);
         if method == Method::PUT {
             request = request.header(CONTENT_LENGTH, body.len());
         }
@@ -171,27 +204,7 @@ impl S3Client {
         Ok(request)
     }
 
-    async fn send(&self, request: Request<Bytes>, octets: usize) -> Result<(StatusCode, Bytes), BucketError> {
-        let attempts = async {
-            for wait in RETRIES {
-                match self.exchange(request.clone(), octets).await {
-                    Ok((status, body)) if is_temporary(status, &body) => {}
-                    Ok(response) => return Ok(response),
-                    Err(_) => self.idle().clear(),
-                }
-                sleep(wait).await;
-            }
-            self.exchange(request, octets).await.map_err(unavailable)
-        };
-        let result = timeout(self.timeout, attempts).await;
-        result.map_err(|_| unavailable("no answer within bucket.timeout"))?
-    }
-
-    async fn exchange(
-        &self,
-        request: Request<Bytes>,
-        octets: usize,
-    ) -> Result<(StatusCode, Bytes), AnyError> {
+    async fn exchange(&self, request: Request<Bytes>, octets: usize) -> Result<Response<Bytes>, AnyError> {
         let mut connection = self.connection().await?;
         let (head, mut body) = connection
             .sender
@@ -216,7 +229,7 @@ impl S3Client {
         while let Some(frame) = body.frame().await {
             content.extend_from_slice(&frame?.into_data().unwrap_or_default());
             if content.len() > octets + MAX_ERROR_OCTETS {
-                return Ok((head.status, content.into()));
+                return Ok(Response::from_parts(head, content.into()));
             }
         }
         // After an error the server may not have read the whole request.
@@ -224,7 +237,7 @@ impl S3Client {
             connection.used = Instant::now();
             self.idle().push(connection);
         }
-        Ok((head.status, content.into()))
+        Ok(Response::from_parts(head, content.into()))
     }
 
     async fn connection(&self) -> Result<Connection, AnyError> {
@@ -240,7 +253,7 @@ impl S3Client {
             .await?
             .map(|address| address.ip())
             .collect();
-        let stream = connect_http(host, &addresses, *port, self.tls.as_ref()).await?;
+        let stream = connect_http(host, &addresses, *port, self.tls.as_deref()).await?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
         Ok(Connection {
             sender,
@@ -268,21 +281,18 @@ fn secret(setting: &str, reference: &SecretReference) -> Result<String, BucketEr
     read_secret(reference).map_err(|why| unavailable(format!("bucket.{setting}: {why}")))
 }
 
-fn is_temporary(status: StatusCode, body: &[u8]) -> bool {
-    status.is_server_error()
-        || matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT)
-        // Amazon S3 sends this one with 400.
-        || (status == StatusCode::BAD_REQUEST && error_code(body).as_deref() == Some("RequestTimeout"))
-}
-
 fn successful((status, body): (StatusCode, Bytes)) -> Result<Bytes, BucketError> {
     if status.is_success() {
         return Ok(body);
     }
-    Err(match error_code(&body) {
-        Some(code) => unavailable(format!("{status} ({code})")),
-        None => unavailable(status),
-    })
+    Err(unavailable(describe(status, &body)))
+}
+
+fn describe(status: StatusCode, body: &[u8]) -> String {
+    match error_code(body) {
+        Some(code) => format!("{status} ({code})"),
+        None => status.to_string(),
+    }
 }
 
 /// The code in an error of S3, such as `SignatureDoesNotMatch`.

@@ -1,18 +1,23 @@
-//! Old mail in S3-compatible object storage (docs/operate/object-storage.md).
+//! Mail in S3-compatible object storage (docs/operate/object-storage.md).
 //!
 //! The [`Offloader`] moves message data to the bucket and deletes objects. The store reads them through an [`S3Bucket`], which
 //! belongs to the process like the store itself. Below that are the `cache` and the `client`.
 
 mod cache;
+mod claims;
 mod client;
+mod direct;
 mod objects;
 mod offloader;
+mod orphans;
 mod status;
 mod steps;
+mod throttle;
 
 pub use self::{
     objects::S3Bucket,
     offloader::Offloader,
+    orphans::{BucketClean, CleanedBucket, Orphans},
     status::{BucketReport, BucketStatus},
 };
 

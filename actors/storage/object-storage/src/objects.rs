@@ -6,7 +6,11 @@
 use std::{
     any::Any,
     io,
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+        mpsc,
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -14,10 +18,11 @@ use std::{
 use bytes::Bytes;
 use config::Config;
 use futures_util::future::try_join_all;
+use message::id::CommandId;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::blocking_pool::wait_outside;
 use store::{
-    blob::{Bucket, BucketError, LoadedObject, is_intact_chunk},
+    blob::{Bucket, BucketError, DirectUpload, LoadedObject, is_intact_chunk},
     record::bucket::{ObjectName, StoredObject},
     store::Store,
 };
@@ -30,11 +35,13 @@ use tokio::{
 
 use crate::{
     cache::ChunkCache,
+    claims::note_earlier_store,
     client::{S3Client, now, unavailable},
+    direct::DirectUploads,
 };
 
 /// An empty object that is written before all others. Without it the URL is wrong, and "not found" means nothing.
-const MARKER: &str = "angarium";
+pub(crate) const MARKER: &str = "angarium";
 /// An empty object that is written and deleted as a test.
 const PROBE: &str = "angarium-test";
 
@@ -50,6 +57,9 @@ const MAX_PREFETCHES: usize = 4;
 pub struct S3Bucket {
     pub(crate) client: Arc<S3Client>,
     pub(crate) cache: ChunkCache,
+    pub(crate) direct: DirectUploads,
+    /// Whether this process has seen the marker and the store's claim in the bucket.
+    pub(crate) is_claimed: AtomicBool,
     runtime: Handle,
     reads: Semaphore,
     prefetches: Semaphore,
@@ -78,6 +88,8 @@ impl S3Bucket {
         Ok(Some(Self {
             client,
             cache: ChunkCache::new(&config.server.data, config.bucket.cache.as_bytes()),
+            direct: DirectUploads::default(),
+            is_claimed: AtomicBool::new(false),
             runtime: handle,
             reads: Semaphore::new(config.bucket.max_reads as usize),
             prefetches: Semaphore::new(MAX_PREFETCHES),
@@ -126,6 +138,37 @@ impl S3Bucket {
         Arc::clone(&self.client)
     }
 
+    /// The client for backups, restores and checks. They wait for a bucket that fails, unless it is known to be down.
+    fn job_client(&self) -> Arc<S3Client> {
+        if self.outage.borrow().is_some() {
+            return self.client();
+        }
+        Arc::new(self.client.patient())
+    }
+
+    /// Makes requests for such a job. Blocks.
+    pub(crate) fn wait_for<T: Send + 'static, F>(
+        &self,
+        requests: impl FnOnce(Arc<S3Client>) -> F,
+    ) -> Result<T, BucketError>
+    where
+        F: Future<Output = Result<T, BucketError>> + Send + 'static,
+    {
+        self.start(requests(self.job_client()))()
+    }
+
+    fn download_with(
+        &self,
+        client: &Arc<S3Client>,
+        objects: &[StoredObject],
+    ) -> Vec<Result<LoadedObject, BucketError>> {
+        let mut started = Vec::new();
+        for object in objects {
+            started.push(self.start(download(Arc::clone(client), *object)));
+        }
+        started.into_iter().map(|wait| wait()).collect()
+    }
+
     /// Makes reads fail at once until the bucket answers again (a circuit breaker). Otherwise a FETCH of a whole mailbox would
     /// wait for the time limit with each old message.
     fn note_outage(&self, why: &BucketError, waited: Duration) {
@@ -143,7 +186,7 @@ impl S3Bucket {
         }));
     }
 
-    fn keep(&self, object: &StoredObject, chunks: &[(u32, Bytes)]) {
+    pub(crate) fn keep(&self, object: &StoredObject, chunks: &[(u32, Bytes)]) {
         let put = |(number, stored): &(u32, Bytes)| self.cache.put((object.name.upload, *number), stored);
         if let Err(why) = chunks.iter().try_for_each(put) {
             tracing::warn!(target: "angarium::store", %why, "cannot write the cache of the bucket");
@@ -207,7 +250,7 @@ impl Bucket for S3Bucket {
         wait_outside(|| {
             // The first one alone, so that a bucket that is down does not get all these requests.
             if self.fetch(first, first.name.first, true).is_ok() {
-                for loaded in self.download_all(others).into_iter().flatten() {
+                for loaded in self.download_with(&self.client, others).into_iter().flatten() {
                     self.keep(loaded.record(), &loaded.chunks().unwrap_or_default());
                 }
             }
@@ -215,17 +258,32 @@ impl Bucket for S3Bucket {
     }
 
     fn download_all(&self, objects: &[StoredObject]) -> Vec<Result<LoadedObject, BucketError>> {
-        let started: Vec<_> = objects
-            .iter()
-            .map(|object| self.start(download(self.client(), *object)))
-            .collect();
-        started.into_iter().map(|wait| wait()).collect()
+        self.download_with(&self.job_client(), objects)
     }
 
     fn upload_all(&self, objects: &[LoadedObject]) -> Result<(), BucketError> {
-        self.start(check_marker(self.client(), true))()?;
-        let uploads = objects.iter().map(|object| upload(self.client(), object.clone()));
+        self.wait_for(|client| check_marker(client, true))?;
+        let uploads = objects
+            .iter()
+            .map(|object| upload(self.job_client(), object.clone()));
         self.start(try_join_all(uploads))().map(drop)
+    }
+
+    fn begin_restore(&self) -> Result<(), BucketError> {
+        self.wait_for(note_earlier_store)
+    }
+
+    fn takes_direct_uploads(&self) -> bool {
+        self.direct.is_enabled.load(Relaxed)
+    }
+
+    fn upload_directly(&self, store: &Store, id: CommandId, objects: Vec<LoadedObject>) -> DirectUpload<'_> {
+        Box::pin(self.upload_new(store.of_tenant(None), id, objects))
+    }
+
+    fn note_fallback(&self, reason: &str) {
+        telemetry::BUCKET_DIRECT_FALLBACKS.count(1);
+        tracing::debug!(target: "angarium::store", reason, "a large message goes through the database");
     }
 }
 

@@ -1,5 +1,5 @@
-//! The offloader: moves old message data to the bucket, and deletes unused objects. In a cluster only that of the leader does;
-//! the others check that the bucket answers, and trim their cache.
+//! The offloader: moves old message data to the bucket, and deletes unused objects. Nodes that share databases each move
+//! the mail that they have accepted. The leader moves all other mail, and deletes. Every node checks the bucket and trims its cache.
 //!
 //! Supervised by `/store` (permanent), if there is a bucket. Its death loses nothing: what is to be done follows from the store.
 //! Steps run as a task, so that neither a reload nor a shutdown waits for the bucket.
@@ -51,7 +51,7 @@ impl Actor for Offloader {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, node: Node) -> Result<State, ActorError> {
-        set_keys(&node, ctx.settings().of());
+        configure_bucket(&node, ctx.settings().of());
         Ok(State {
             node,
             search: None,
@@ -78,14 +78,15 @@ impl Actor for Offloader {
     }
 
     async fn configure(_: &Context<Msg>, settings: &Settings, state: &mut State) -> Result<(), ActorError> {
-        set_keys(&state.node, settings.of());
+        configure_bucket(&state.node, settings.of());
         Ok(())
     }
 }
 
-fn set_keys(node: &Node, config: &Config) {
+fn configure_bucket(node: &Node, config: &Config) {
     if let Ok(bucket) = S3Bucket::of(&node.store) {
         bucket.client.set_keys(&config.bucket);
+        bucket.direct.configure(&node.store, config);
     }
 }
 

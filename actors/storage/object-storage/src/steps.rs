@@ -1,15 +1,15 @@
 //! The work of the offloader, in bounded steps. The store decides what becomes of each object (see [`Offload`]), so a step may
 //! be cancelled at any `.await`, and may run on two nodes at once.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use config::Config;
 use futures_util::future::{join_all, try_join_all};
-use message::time::Timestamp;
+use message::{id::BlobId, time::Timestamp};
 use operation_schema::Problem;
-use runtime::node::Node;
+use runtime::{node::Node, share::WorkShare};
 use store::{
-    blob::LoadedObject,
+    blob::{BucketError, LoadedObject, OBJECTS_AT_ONCE},
     command::{Command, Offload},
     engine::StoreError,
     read::bucket::{MovableSearch, pending, unused, usage},
@@ -17,7 +17,10 @@ use store::{
     store::Store,
 };
 
-use crate::objects::{self, S3Bucket};
+use crate::{
+    claims::Claim,
+    objects::{self, S3Bucket},
+};
 
 /// After this time an upload cannot arrive any more: its signature has been invalid for long.
 pub(crate) const ABANDON_AFTER: Duration = Duration::from_hours(1);
@@ -35,45 +38,77 @@ pub(crate) async fn step(
     search: &mut Option<MovableSearch>,
 ) -> Result<Option<u64>, Problem> {
     let bucket = S3Bucket::of(&node.store)?;
-    let is_new = node.try_read(measure).await?;
-    match is_new {
-        true => bucket.run(objects::check_writable).await?,
-        false => bucket.run(|client| objects::check_marker(client, false)).await?,
-    }
-    if !node.is_leading() {
+    let claim = node.try_read(measure).await?;
+    let checked = check_bucket(bucket, &claim).await;
+    bucket.direct.is_suspended.store(checked.is_err(), Relaxed);
+    checked?;
+
+    let share = node.share();
+    if share.is_empty() && !node.is_leading() {
         *search = None;
         return Ok(None);
     }
-    let now = node.clock.timestamp();
+
     // A full bucket must not stop deletions, nor the reverse.
-    let deleted = delete_unused(node, now, config.bucket.delete_after).await;
-    let moved = move_old(node, now, config.store.tier_after, is_new, search).await?;
+    let now = node.clock.timestamp();
+    let deleted = if node.is_leading() {
+        delete_unused(node, now, config.bucket.delete_after).await
+    } else {
+        Ok(0)
+    };
+    let moved = move_old(node, now - config.store.tier_after, share, search).await?;
     let is_searching = search.as_ref().is_some_and(|search| !search.is_done());
     Ok((is_searching || deleted? > 0).then_some(moved))
 }
 
-/// Trims the cache and sets the gauges; says whether the store knows of no object in the bucket. Blocks.
-fn measure(store: &Store) -> Result<bool, Problem> {
-    let (cache, view) = (&S3Bucket::of(store)?.cache, store.snapshot());
+/// Trims the cache, sets the gauges, and reads the store's claim. Blocks.
+fn measure(store: &Store) -> Result<Claim, Problem> {
+    let cache = &S3Bucket::of(store)?.cache;
     cache.trim(store.space(0) == Space::Enough);
-    let usage = usage(&view)?;
     telemetry::BUCKET_CACHE_SIZE.set(cache.octets());
-    telemetry::BUCKET_OBJECTS_STORED.set(usage.objects);
-    telemetry::BUCKET_OBJECTS_SIZE.set(usage.octets);
-    Ok(usage.objects == 0 && unused(&view, 1)?.is_empty())
+
+    let claim = Claim::of(store)?;
+    let view = store.snapshot().skip_unavailable();
+    if !view.is_partial() {
+        let usage = usage(&view)?;
+        telemetry::BUCKET_OBJECTS_STORED.set(usage.objects);
+        telemetry::BUCKET_OBJECTS_SIZE.set(usage.octets);
+    }
+    Ok(claim)
+}
+
+async fn check_bucket(bucket: &S3Bucket, claim: &Claim) -> Result<(), BucketError> {
+    if claim.is_new {
+        bucket.is_claimed.store(false, Relaxed);
+        return bucket.run(objects::check_writable).await;
+    }
+    bucket.run(|client| objects::check_marker(client, false)).await?;
+
+    // A full bucket refuses the claim, but still takes deletions. The next upload tries again, and reports the failure.
+    if !bucket.is_claimed.load(Relaxed) {
+        let written = bucket.run(|client| claim.clone().write(client)).await;
+        bucket.is_claimed.store(written.is_ok(), Relaxed);
+    }
+    Ok(())
+}
+
+/// How many objects a step takes. A throttling bucket gets fewer, so that reads do not wait behind them.
+fn step_size(bucket: &S3Bucket, max: usize) -> usize {
+    bucket.client.throttle.limit().clamp(OBJECTS_AT_ONCE, max)
 }
 
 /// Abandons old uploads, and deletes objects that have been unused for long enough. Returns the number of both.
 pub(crate) async fn delete_unused(node: &Node, now: Timestamp, delay: Duration) -> Result<usize, Problem> {
     let bucket = S3Bucket::of(&node.store)?;
     let mut pending = node
-        .try_read(|store| pending(&store.snapshot(), MAX_DELETED))
+        .try_read(|store| pending(&store.snapshot().skip_unavailable(), MAX_DELETED))
         .await?;
     pending.retain(|name| now.since(name.upload.timestamp()) >= ABANDON_AFTER);
     try_join_all(pending.iter().map(|name| propose(node, Offload::Abandon(*name)))).await?;
 
+    let limit = step_size(bucket, MAX_DELETED);
     let mut unused = node
-        .try_read(|store| unused(&store.snapshot(), MAX_DELETED))
+        .try_read(move |store| unused(&store.snapshot().skip_unavailable(), limit))
         .await?;
     unused.retain(|(since, _)| now.since(*since) >= delay);
     let count = pending.len() + unused.len();
@@ -85,25 +120,33 @@ pub(crate) async fn delete_unused(node: &Node, now: Timestamp, delay: Duration) 
     Ok(count)
 }
 
-/// Moves the next data that has reached an age; returns its octets.
+/// Moves the next data of this node's share that was stored before a time; returns its bytes.
 async fn move_old(
     node: &Node,
-    now: Timestamp,
-    age: Duration,
-    is_new: bool,
+    before: Timestamp,
+    share: WorkShare,
     search: &mut Option<MovableSearch>,
 ) -> Result<u64, Problem> {
     let (bucket, copy, begun) = (S3Bucket::of(&node.store)?, node.clone(), search.take());
+    let limit = step_size(bucket, STEP_OBJECTS);
     let read = node.try_read(move |store| {
-        let mut search = begun.map_or_else(|| MovableSearch::begin(&store.snapshot(), now - age), Ok)?;
-        pack(&copy, &mut search).map(|objects| (objects, Some(search)))
+        let mut search = match begun {
+            Some(search) => search,
+            None => MovableSearch::begin(&store.snapshot().skip_unavailable(), before)?,
+        };
+        pack(&copy, &mut search, limit, &|blob| share.has_id(blob.id()))
+            .map(|objects| (objects, Some(search)))
     });
     let objects;
     (objects, *search) = read.await?;
-    // Not earlier, or each node that leads until then would mark its own URL, even a mistyped one.
-    if is_new && !objects.is_empty() {
-        bucket.run(|client| objects::check_marker(client, true)).await?;
+
+    // The bucket is marked only for the first upload. Otherwise each node would mark its own URL, even a mistyped one.
+    if !objects.is_empty() && !bucket.is_claimed.load(Relaxed) {
+        let claim = node.try_read(Claim::of).await?;
+        bucket.run(|client| claim.write(client)).await?;
+        bucket.is_claimed.store(true, Relaxed);
     }
+
     let moves = objects.into_iter().map(|object| async move {
         let record = *object.record();
         propose(node, Offload::Begin(record.name)).await?;
@@ -115,15 +158,20 @@ async fn move_old(
 }
 
 /// The objects for one step. Blocks.
-fn pack(node: &Node, search: &mut MovableSearch) -> Result<Vec<LoadedObject>, StoreError> {
-    let view = node.store.snapshot();
-    search.preload(&view, 2 * STEP_OBJECTS);
+fn pack(
+    node: &Node,
+    search: &mut MovableSearch,
+    limit: usize,
+    is_own: &dyn Fn(BlobId) -> bool,
+) -> Result<Vec<LoadedObject>, StoreError> {
+    let view = node.store.snapshot().skip_unavailable();
+    search.preload_among(&view, 2 * limit, is_own);
 
     let mut names = Vec::new();
     let mut octets = 0;
-    while names.len() < STEP_OBJECTS
+    while names.len() < limit
         && octets < STEP_OCTETS
-        && let Some(name) = search.next(&view, node.ids.id())?
+        && let Some(name) = search.next_among(&view, node.ids.id(), is_own)?
     {
         octets += LoadedObject::estimate(&view, name);
         names.push(name);

@@ -1,6 +1,8 @@
 //! A store with a bucket that has faults. The tests take the steps of the offloader themselves.
 
+mod direct;
 mod maintenance;
+mod orphans;
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +15,7 @@ use fixture::{
 use operation_schema::Problem;
 use runtime::{clock::Clock, node::Node};
 use store::{
-    blob::{BlobError, BlobRef, BucketError, LoadedObject},
+    blob::{BlobError, BlobRef, BucketError, LoadedObject, PendingBlob},
     command::{Command, DEFAULT_TENANT, Expunge, ImportMessages, NewMessage, Offload},
     options::Options,
     read::{
@@ -75,24 +77,25 @@ impl Test {
         let mut writer = self.store().blob_writer(DEFAULT_TENANT, id);
         let text = format!("{id}\r\n").repeat(octets / 28);
         writer.push(text.as_bytes()).await.unwrap();
+        let import = self.import(Arc::new(writer.seal_pending()));
+        self.fixture.propose(import).await.unwrap();
+        read::blob(&self.store().snapshot(), DEFAULT_TENANT, id).unwrap()
+    }
+
+    fn import(&self, blob: Arc<PendingBlob>) -> Command {
         let messages = vec![NewMessage {
-            blob: Arc::new(writer.seal_pending()),
+            blob,
             flags: Default::default(),
             internal_date: self.fixture.clock.timestamp(),
             thread: None,
             parsed: Parsed::Whole,
             summary: None,
         }];
-        let import = ImportMessages {
+        Command::ImportMessages(ImportMessages {
             mailbox: self.fixture.inbox,
             messages,
             replace: None,
-        };
-        self.fixture
-            .propose(Command::ImportMessages(import))
-            .await
-            .unwrap();
-        read::blob(&self.store().snapshot(), DEFAULT_TENANT, id).unwrap()
+        })
     }
 
     async fn expunge(&self, uid: u32) {
@@ -299,4 +302,19 @@ async fn the_next_messages_are_downloaded_before_they_are_read() {
 
     test.s3.set_fault(Some(S3Fault::Away));
     assert!(blobs.iter().all(|blob| text(test.store(), blob).is_ok()));
+}
+
+#[tokio::test]
+async fn reads_wait_for_a_throttling_bucket_and_jobs_also_for_a_failing_one() {
+    let test = Test::new().await;
+    let blob = test.add(100).await;
+    let object = test.begin(&blob).await;
+    test.finish(&object).await;
+
+    test.s3.contents().refusals = vec![503, 429, 503, 429, 503];
+    text(test.store(), &blob).unwrap();
+
+    test.s3.contents().refusals = vec![500, 502, 504, 500, 500];
+    assert!(test.store().bucket().unwrap().download_all(&[*object.record()])[0].is_ok());
+    assert!(test.s3.contents().refusals.is_empty());
 }

@@ -81,6 +81,10 @@ impl<'b> ObjectRestorer<'b> {
             let keys = (first..content.blob.chunks).map(|number| blob::chunk(tenant, id, number));
             return Ok(keys.zip(content.chunks.into_iter().map(Some)).collect());
         };
+        if self.usage.objects == 0 {
+            target.bucket.begin_restore()?;
+        }
+
         let name = ObjectName {
             tenant,
             blob: id,

@@ -1,8 +1,9 @@
 //! Chunks in a bucket of object storage. The store has the records and the format of objects; requests are made by a [`Bucket`].
 
-use std::any::Any;
+use std::{any::Any, pin::Pin};
 
 use bytes::Bytes;
+use message::id::CommandId;
 
 use super::{BlobError, chunk};
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
         blob::BlobRow,
         bucket::{ObjectContent, ObjectName, StoredObject, chunks_from},
     },
+    store::Store,
     view::View,
 };
 
@@ -44,7 +46,10 @@ impl BucketError {
     }
 }
 
-/// Object storage. All methods block, for a limited time.
+/// A running [`Bucket::upload_directly`].
+pub type DirectUpload<'b> = Pin<Box<dyn Future<Output = Result<(), BucketError>> + Send + 'b>>;
+
+/// Object storage. The methods that return a `Result` block, for a limited time, and so does `prefetch`.
 pub trait Bucket: Any + Send + Sync {
     /// The stored form of a chunk, from a cache if possible. The cache grows only if the disk `has_space`.
     fn chunk(&self, object: &StoredObject, number: u32, has_space: bool) -> Result<Bytes, BucketError>;
@@ -57,6 +62,29 @@ pub trait Bucket: Any + Send + Sync {
 
     /// Uploads objects, and checks that they can be downloaded.
     fn upload_all(&self, objects: &[LoadedObject]) -> Result<(), BucketError>;
+
+    /// Is called before the first upload of a restore, while all objects in the bucket still belong to other stores.
+    fn begin_restore(&self) -> Result<(), BucketError> {
+        Ok(())
+    }
+
+    /// Whether large blobs should be held for [`Self::upload_directly`].
+    fn takes_direct_uploads(&self) -> bool {
+        false
+    }
+
+    /// Records the objects of a new blob as pending, with a command of this id, and uploads them. A client waits for that.
+    fn upload_directly(
+        &self,
+        _store: &Store,
+        _id: CommandId,
+        _objects: Vec<LoadedObject>,
+    ) -> DirectUpload<'_> {
+        Box::pin(async { Err(BucketError::NotConfigured) })
+    }
+
+    /// Reports a blob that was held for a direct upload, but is written to the store.
+    fn note_fallback(&self, _reason: &str) {}
 }
 
 /// An object with content that matches its checksum.
@@ -97,11 +125,15 @@ impl LoadedObject {
             chunk::head(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })?;
             chunks.push(stored);
         }
+        Self::of_chunks(name, blob, chunks)
+    }
+
+    pub(super) fn of_chunks(name: ObjectName, blob: BlobRow, chunks: Vec<Bytes>) -> Result<Self, BlobError> {
         let content = record::encode(&ObjectContent { blob, chunks });
-        let content = content.map_err(|why| BlobError::Damaged {
-            id,
-            chunk,
-            why: why.1,
+        let content = content.map_err(|error| BlobError::Damaged {
+            id: name.blob,
+            chunk: name.first,
+            why: error.1,
         })?;
         Ok(Self::new(name, blob, content))
     }

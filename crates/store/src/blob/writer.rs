@@ -40,6 +40,8 @@ pub struct BlobWriter {
     chunks: u32,
     headline: Option<Headline>,
     space: Reservation,
+    /// Whether full chunks stay in memory for a direct upload.
+    pub(crate) is_direct: bool,
 }
 
 impl BlobWriter {
@@ -57,6 +59,7 @@ impl BlobWriter {
             octets: 0,
             chunks: 0,
             headline: None,
+            is_direct: false,
         }
     }
 
@@ -159,18 +162,42 @@ impl BlobWriter {
         self.headline.get_or_insert_with(|| Headline::of(&self.filling));
         let filled = self.filling.len() as u64;
         self.filling.clear();
-        let octets = stored.len();
-        let mut writes = vec![(blob::chunk(self.tenant, self.id, self.chunks), stored)];
-        if self.chunks == 0 {
-            writes.push((blob::upload(self.tenant, self.id), Bytes::new()));
-        }
+        let number = self.chunks;
         self.chunks += 1;
-        let written = self.core.queue.push(Task::Write(writes), octets).await;
+
+        if self.is_direct && !self.core.held.push(self.tenant, self.id, &stored) {
+            self.is_direct = false;
+            let reason = "the memory for direct uploads is used up";
+            Box::pin(self.core.spill(self.tenant, self.id, reason)).await?;
+        }
+        if !self.is_direct {
+            self.core
+                .write_chunk(self.tenant, self.id, number, stored)
+                .await?;
+        }
+        self.space.written(filled);
+        Ok(())
+    }
+}
+
+impl Core {
+    /// Writes a chunk that no command refers to yet. The first chunk brings the mark of the upload.
+    pub(super) async fn write_chunk(
+        &self,
+        tenant: TenantId,
+        id: BlobId,
+        number: u32,
+        stored: Bytes,
+    ) -> Result<(), BlobError> {
+        let bytes = stored.len();
+        let mut writes = vec![(blob::chunk(tenant, id, number), stored)];
+        if number == 0 {
+            writes.push((blob::upload(tenant, id), Bytes::new()));
+        }
+
+        let written = self.queue.push(Task::Write(writes), bytes).await;
         match written.unwrap_or(Err(ProposeError::Unknown)) {
-            Ok(_) => {
-                self.space.written(filled);
-                Ok(())
-            }
+            Ok(_) => Ok(()),
             Err(ProposeError::Overloaded) => Err(BlobError::Overloaded),
             Err(error) => Err(StoreError::Poisoned(error.to_string()).into()),
         }

@@ -30,7 +30,8 @@ pub enum Offload {
     Abandon(ObjectName),
     /// Removes the record of an object that was unused since this time, and has been deleted.
     Forget(Timestamp, ObjectName),
-    /// Replaces an object by an encrypted copy that was uploaded. Only a sealed store uses it.
+    /// Like `Finish`, but also replaces another object, and is rejected if the upload was abandoned. It is for encrypted copies
+    /// and for direct uploads.
     Replace(StoredObject),
 }
 

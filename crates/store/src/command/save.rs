@@ -1,13 +1,13 @@
 //! A command for records that have one owner and depend on no others.
 
 use bytes::Bytes;
-use message::id::TenantId;
+use message::id::{BlobId, TenantId};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded},
     key::{
-        Key, Table, access::is_of_access, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy, tenant_of,
+        Key, Table, access::is_of_access, blob, jmap::JMAP_SUBSCRIPTIONS, people::is_of_policy, tenant_of,
         trail::TrailKey,
     },
     record::{self, Record, RecordError, trail::TrailStep},
@@ -92,6 +92,24 @@ impl Save {
         let mut save = Self::delete(table, tenant, name).replacing(record)?;
         save.value = save.expected.clone().flatten();
         Ok(save)
+    }
+
+    /// Changes nothing, but is rejected with [`Rejected::Stale`] if the key exists.
+    pub(crate) const fn require_absent(key: Key) -> Self {
+        Self {
+            key,
+            value: None,
+            expected: Some(None),
+        }
+    }
+
+    /// Writes the mark without which no command adds a blob of several chunks.
+    pub(crate) fn upload_mark(tenant: TenantId, id: BlobId) -> Self {
+        Self {
+            key: blob::upload(tenant, id),
+            value: Some(Bytes::new()),
+            expected: None,
+        }
     }
 
     pub(super) fn tenant(&self) -> Option<TenantId> {

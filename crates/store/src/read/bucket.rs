@@ -1,13 +1,13 @@
 //! What is in the bucket, and what has to be moved there or deleted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use message::{
     id::{BlobId, Id, TenantId},
     time::Timestamp,
 };
 
-use super::undamaged;
+use super::{ReadError, directory::decoy_key, undamaged};
 use crate::{
     engine::StoreError,
     key::{
@@ -22,6 +22,9 @@ use crate::{
 
 /// Keys that one search for old chunks examines at once.
 const MAX_EXAMINED: usize = 1024;
+
+/// Other tables and partitions that one preload skips. Each of them costs a round trip.
+const MAX_SKIPPED: usize = 32;
 
 /// The objects that are in use.
 pub fn usage(view: &View) -> Result<BucketUsage, StoreError> {
@@ -50,6 +53,48 @@ pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>,
     rows.take(limit)
         .map(|row| row.map(|((since, _), name)| (since, name)))
         .collect()
+}
+
+/// The uploads of all pending and unused objects. Only keys are read, so a damaged record counts too.
+pub fn pending_or_unused(view: &View) -> Result<HashSet<Id>, StoreError> {
+    let mut uploads = HashSet::new();
+    for key in view.keys(PENDING_OBJECTS.of_tenant(SYSTEM_TENANT)) {
+        if let Some((_, upload)) = PENDING_OBJECTS.parse(&key?.bytes) {
+            uploads.insert(upload);
+        }
+    }
+    for key in view.keys(UNUSED_OBJECTS.of_tenant(SYSTEM_TENANT)) {
+        if let Some((_, (_, upload))) = UNUSED_OBJECTS.parse(&key?.bytes) {
+            uploads.insert(upload);
+        }
+    }
+    Ok(uploads)
+}
+
+/// The uploads of those among these objects that are in use, or may be because their record is damaged.
+pub fn in_use(view: &View, names: &[ObjectName]) -> Result<HashSet<Id>, StoreError> {
+    view.preload(names.iter().map(bucket::used));
+
+    let mut uploads = HashSet::new();
+    for name in names {
+        let Some(value) = view.get(&bucket::used(name))? else {
+            continue;
+        };
+        let record = crate::record::decode::<StoredObject>(&value).ok();
+        if record.is_none_or(|object| object.name == *name) {
+            uploads.insert(name.upload);
+        }
+    }
+    Ok(uploads)
+}
+
+/// A public name for this store and its copies, derived from the random key that a store gets when it is first used.
+pub fn fingerprint(view: &View) -> Result<Option<Id>, ReadError> {
+    let Some(secret) = decoy_key(view)? else {
+        return Ok(None);
+    };
+    let hash = blake3::derive_key("angarium fingerprint of a store", &secret.key);
+    Ok(hash.first_chunk().copied().map(Id::from_bytes))
 }
 
 /// A search for local data that was stored before a time and has left the spool. It reads only the keys of local chunks, so
@@ -87,34 +132,66 @@ impl MovableSearch {
 
     /// Announces the reads that decide about the next so many keys.
     pub fn preload(&self, view: &View, limit: usize) {
-        let rest = self
-            .position
-            .iter()
-            .flat_map(|start| view.keys(KeyRange::all(Keyspace::Blob).starting(start.clone())));
-        let chunks = rest
-            .map_while(Result::ok)
-            .take(limit)
-            .filter_map(|key| CHUNKS.parse(&key.bytes));
+        self.preload_among(view, limit, &|_| true);
+    }
+
+    /// The same for [`Self::next_among`].
+    pub fn preload_among(&self, view: &View, limit: usize, is_wanted: &dyn Fn(BlobId) -> bool) {
+        // The keys are read lazily, because only a remote engine asks for them.
+        let blobs = std::iter::once_with(|| self.upcoming(view, limit, is_wanted)).flatten();
         view.preload(
-            chunks.flat_map(|(tenant, (id, _))| {
-                [blob::blob(tenant, id), spool::message(tenant, id.id().into())]
-            }),
+            blobs.flat_map(|(tenant, id)| [blob::blob(tenant, id), spool::message(tenant, id.id().into())]),
         );
+    }
+
+    /// The blobs of the next chunks that the search will examine.
+    fn upcoming(
+        &self,
+        view: &View,
+        limit: usize,
+        is_wanted: &dyn Fn(BlobId) -> bool,
+    ) -> Vec<(TenantId, BlobId)> {
+        let mut blobs = Vec::new();
+        let mut position = self.position.clone();
+        for _ in 0..MAX_SKIPPED {
+            let Some(start) = position.take() else { break };
+            let keys = view.keys(KeyRange::all(Keyspace::Blob).starting(start));
+            for key in keys.map_while(Result::ok).take(limit - blobs.len()) {
+                let Some((tenant, (blob, _))) = self.old_chunk(&key.bytes, is_wanted) else {
+                    position = after_partition(&key.bytes);
+                    break;
+                };
+                blobs.push((tenant, blob));
+            }
+        }
+        blobs
+    }
+
+    /// `None` also holds for the rest of the key's table in its partition, because ids sort by time.
+    fn old_chunk(&self, key: &[u8], is_wanted: &dyn Fn(BlobId) -> bool) -> Option<(TenantId, (BlobId, u32))> {
+        let chunk = CHUNKS.parse(key);
+        chunk.filter(|(_, (blob, _))| blob.id().timestamp() < self.before && is_wanted(*blob))
     }
 
     /// The name for the next object. `None` at the end, or after many keys without a result.
     pub fn next(&mut self, view: &View, upload: Id) -> Result<Option<ObjectName>, StoreError> {
+        self.next_among(view, upload, &|_| true)
+    }
+
+    /// The same for some partitions. `is_wanted` must give one answer for all blobs of a partition.
+    pub fn next_among(
+        &mut self,
+        view: &View,
+        upload: Id,
+        is_wanted: &dyn Fn(BlobId) -> bool,
+    ) -> Result<Option<ObjectName>, StoreError> {
         for _ in 0..MAX_EXAMINED {
             let Some(start) = self.position.take() else { break };
             let Some(key) = view.first_key(KeyRange::all(Keyspace::Blob).starting(start))? else {
                 break;
             };
-            let old = CHUNKS
-                .parse(&key.bytes)
-                .filter(|(_, (blob, _))| blob.id().timestamp() < self.before);
-            let Some((tenant, (blob, first))) = old else {
-                // Another table, or the newer chunks of a partition: ids sort by time.
-                self.position = after_prefix(key.bytes.get(..PREFIX_OCTETS).unwrap_or(&key.bytes));
+            let Some((tenant, (blob, first))) = self.old_chunk(&key.bytes, is_wanted) else {
+                self.position = after_partition(&key.bytes);
                 continue;
             };
             self.position = Some(successor(&key.bytes));
@@ -133,4 +210,9 @@ impl MovableSearch {
         }
         Ok(None)
     }
+}
+
+/// The first key after those with the same tenant, partition and table.
+fn after_partition(key: &[u8]) -> Option<Vec<u8>> {
+    after_prefix(key.get(..PREFIX_OCTETS).unwrap_or(key))
 }

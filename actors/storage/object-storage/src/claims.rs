@@ -1,0 +1,84 @@
+//! Claims: empty objects that tell which stores have used a prefix.
+//!
+//! The name of a message's object does not tell its store. So where there is a second claim, objects that this store's records do
+//! not name may be another store's mail.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use store::{
+    blob::BucketError,
+    read::{
+        ReadError,
+        bucket::{fingerprint, unused, usage},
+    },
+    store::Store,
+};
+
+use crate::{
+    client::{S3Client, now},
+    objects::{MARKER, check_marker},
+};
+
+/// The names of all claims begin with this.
+pub(crate) const CLAIM_PREFIX: &str = "angarium-store-";
+
+/// Stands for an earlier user of the prefix, which may have left no claim, or the same claim as its restored copy.
+const EARLIER_CLAIM: &str = "angarium-store-earlier";
+
+/// What a store knows of its use of the bucket.
+#[derive(Clone)]
+pub(crate) struct Claim {
+    /// `None` until the store is set up.
+    pub(crate) name: Option<String>,
+    /// Whether the store has no object in the bucket.
+    pub(crate) is_new: bool,
+}
+
+impl Claim {
+    /// Blocks.
+    pub(crate) fn of(store: &Store) -> Result<Self, ReadError> {
+        let view = store.snapshot().skip_unavailable();
+        // A damaged key must not stop uploads.
+        let fingerprint = match fingerprint(&view) {
+            Err(ReadError::Damaged(_)) => None,
+            read => read?,
+        };
+        let has_none = !view.is_partial() && usage(&view)?.objects == 0 && unused(&view, 1)?.is_empty();
+        Ok(Self {
+            name: fingerprint.map(|id| format!("{CLAIM_PREFIX}{id}")),
+            is_new: has_none,
+        })
+    }
+
+    /// Makes sure that the bucket has the marker and this claim.
+    pub(crate) async fn write(self, client: Arc<S3Client>) -> Result<(), BucketError> {
+        if !self.is_new {
+            check_marker(Arc::clone(&client), false).await?;
+        }
+
+        // The claim is written before the marker and read after it, so the marker of another node never looks like a stranger's.
+        let was_used = self.is_new && client.get(MARKER, 0).await?.is_some();
+        if let Some(name) = &self.name
+            && client.get(name, 0).await?.is_none()
+        {
+            if was_used {
+                client.put(EARLIER_CLAIM, Bytes::new(), now()).await?;
+            }
+            client.put(name, Bytes::new(), now()).await?;
+        }
+
+        if self.is_new {
+            check_marker(client, true).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Leaves a claim for whoever has used the prefix before a restore.
+pub(crate) async fn note_earlier_store(client: Arc<S3Client>) -> Result<(), BucketError> {
+    if client.get(MARKER, 0).await?.is_some() {
+        client.put(EARLIER_CLAIM, Bytes::new(), now()).await?;
+    }
+    Ok(())
+}
