@@ -48,6 +48,15 @@ impl CredentialSecret {
         blake3::hash(self.0.as_bytes()).into()
     }
 
+    /// Whether so much of the directory is loaded that [`Credential::verify`] can decide.
+    #[must_use]
+    pub fn can_be_verified(&self, snapshot: &DirectorySnapshot) -> bool {
+        match self.find(snapshot) {
+            Some(found) => require_tenants(snapshot, found).is_ok(),
+            None => snapshot.is_complete(),
+        }
+    }
+
     /// Its credential, valid or not.
     #[must_use]
     pub fn find<'s>(&self, snapshot: &'s DirectorySnapshot) -> Option<&'s IndexedCredential> {
@@ -113,7 +122,7 @@ impl Credential {
     /// Verifies a secret in memory, and notes the use. `None` if it is unknown.
     ///
     /// # Errors
-    /// Why a known one is refused.
+    /// Why a known one is refused, or that its tenant may not be loaded yet.
     pub fn verify(context: &AdminContext, presented: &Presented<'_>) -> Result<Option<Self>, Problem> {
         Self::verify_for(Purpose::Any, context, presented)
     }
@@ -144,8 +153,14 @@ impl Credential {
         let directory = context.service::<Directory>()?;
         let (snapshot, now) = (directory.snapshot(), context.clock.timestamp());
         let Some(found) = secret.find(&snapshot) else {
+            // A secret does not name its tenant, so it may belong to any that is not loaded.
+            if !snapshot.is_complete() {
+                return Err(directory::still_loading());
+            }
             return Ok(None);
         };
+        require_tenants(&snapshot, found)?;
+
         match &found.record.kind {
             CredentialKind::Session { .. } if is_cookie => {}
             CredentialKind::Token { networks, .. } if !is_cookie => {
@@ -244,6 +259,25 @@ pub fn is_valid(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool 
 pub fn is_valid_or_idle(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool {
     let found = snapshot.access.credentials.get(id);
     found.is_some_and(|found| Rights::unless_idle(snapshot, found, now).is_ok())
+}
+
+/// The rights of a credential depend on its own tenant, and on the tenants of all who have made it.
+fn require_tenants(snapshot: &DirectorySnapshot, credential: &IndexedCredential) -> Result<(), Problem> {
+    if snapshot.is_complete() {
+        return Ok(());
+    }
+
+    for link in chain(snapshot, credential) {
+        snapshot.require_loaded(link.record.grant.tenant().unwrap_or(link.tenant))?;
+        match &link.record.maker {
+            Maker::Account(tenant, _) => snapshot.require_loaded(*tenant)?,
+            Maker::Credential(id) if !snapshot.access.credentials.contains_key(id) => {
+                return Err(directory::still_loading());
+            }
+            Maker::Credential(_) | Maker::Local => {}
+        }
+    }
+    Ok(())
 }
 
 fn caller(

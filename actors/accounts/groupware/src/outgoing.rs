@@ -25,6 +25,11 @@ pub fn route(directory: &Directory, to: &EmailAddress) -> Option<(Route, u32)> {
         }
         (Resolution::Foreign | Resolution::Relay, Some(domain)) => Some((Route::Remote(domain.clone()), 1)),
         (Resolution::Discard, _) => Some((Route::Discard, 0)),
+        // The queue resolves the address again, and waits until it can. Until then the mail counts as if it left the server.
+        (Resolution::Unreadable, Some(domain)) => {
+            let tenant = directory.snapshot().tenant_of_domain(domain);
+            Some((Route::Tenant(tenant.unwrap_or(store::command::DEFAULT_TENANT)), 1))
+        }
         _ => None,
     }
 }

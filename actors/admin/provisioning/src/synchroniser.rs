@@ -122,6 +122,7 @@ async fn tenant_of(context: &AdminContext, config: &DirectoryConfig) -> Result<T
                 "{domain} is not a local domain; add it first (`domain add`)"
             ))
         })?;
+        snapshot.require_loaded(tenant)?;
         if found.replace(tenant).is_some_and(|other| other != tenant) {
             return Err(Problem::failed("its domains belong to several tenants"));
         }

@@ -82,6 +82,13 @@ impl LocalMail {
         let mut parts = (self.submission)(&self.admin.config());
         let directory = parts.logins.directory.snapshot();
         let users = parts.local_users(&directory);
+        // A user may send from each address that belongs to nobody, which only the whole tenant shows.
+        for domain in [users.domain, users.host] {
+            if let Some(tenant) = directory.tenant_of_domain(domain) {
+                directory.require_loaded(tenant).map_err(|error| error.message)?;
+            }
+        }
+
         let address = |name: &str| users.sender(&LocalPart::from_content(name).ok()?);
         // In containers, users often have no name.
         let address = user

@@ -5,6 +5,7 @@
 
 pub mod client;
 mod export;
+mod loading;
 mod proxy;
 pub mod role;
 pub mod server;

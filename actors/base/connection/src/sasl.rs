@@ -327,6 +327,9 @@ impl Sasl {
             Some(Err(why)) => why.to_string(),
             Some(Ok(name)) => {
                 let name = LoginName::new(&name, self.logins.default_domain.as_ref());
+                if let Err(error) = self.logins.directory.look_up_login(name.key()).await {
+                    return self.defer(&name, mechanism, &error.message);
+                }
                 let is_wanted = wanted.as_ref().is_none_or(|wanted| wanted.key() == name.key());
                 let directory = self.logins.directory.snapshot();
                 match name.address().and_then(|address| directory.login(address)) {
@@ -344,11 +347,15 @@ impl Sasl {
 
     /// EXTERNAL: the client is the account that it names, or the only one in its certificate.
     async fn certified(&self, wanted: Option<LoginName>, mechanism: &'static str) -> LoginStep {
-        let directory = self.logins.directory.snapshot();
         let mut accounts: Vec<(AccountId, LoginName)> = Vec::new();
         let client = self.connection.tls().and_then(|tls| tls.client.as_ref());
-        for name in client.iter().flat_map(|client| &client.mailboxes) {
+        let names = Vec::from_iter(client.iter().flat_map(|client| &client.mailboxes));
+        for name in names {
             let name = LoginName::new(&**name, None);
+            if let Err(error) = self.logins.directory.look_up_login(name.key()).await {
+                return self.defer(&name, mechanism, &error.message);
+            }
+            let directory = self.logins.directory.snapshot();
             let is_wanted = wanted.as_ref().is_none_or(|wanted| wanted.key() == name.key());
             if let Some((account, _)) = name.address().and_then(|address| directory.login(address))
                 && is_wanted

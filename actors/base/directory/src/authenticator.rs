@@ -126,7 +126,7 @@ pub enum PasswordResult {
     Wrong,
     /// There were too many failures from the address.
     Throttled,
-    /// Too many log-ins are in progress, or the LDAP directory of the account cannot be asked.
+    /// Too many log-ins are in progress, the account is not loaded yet, or its LDAP directory cannot be asked.
     Busy,
 }
 
@@ -256,21 +256,30 @@ impl State {
             is_known_address: admission == Admission::KnownAddress,
             request,
         };
-        match admission {
-            Admission::Refused => match admitted.request {
-                LoginRequest::Verify(_, reply) => reply.send(PasswordResult::Throttled),
-                LoginRequest::FindVerifier(reply) => reply.send(VerifierResult::Throttled),
-            },
-            Admission::KnownAddress | Admission::After(Duration::ZERO) => self.proceed(ctx, admitted),
-            Admission::After(wait) => {
-                let me = ctx.address();
-                self.tasks.spawn(boxed(async move {
-                    tokio::time::sleep(wait).await;
-                    // This task ends with the actor, so the actor is there.
-                    let _ = me.cast(Msg::Admitted(admitted));
-                }));
+        let wait = match admission {
+            Admission::Refused => {
+                return match admitted.request {
+                    LoginRequest::Verify(_, reply) => reply.send(PasswordResult::Throttled),
+                    LoginRequest::FindVerifier(reply) => reply.send(VerifierResult::Throttled),
+                };
             }
+            Admission::KnownAddress => Duration::ZERO,
+            Admission::After(wait) => wait,
+        };
+        if wait.is_zero() && self.directory.snapshot().knows_login(admitted.attempt.name.key()) {
+            return self.proceed(ctx, admitted);
         }
+
+        let me = ctx.address();
+        let directory = self.directory.clone();
+        self.tasks.spawn(boxed(async move {
+            tokio::time::sleep(wait).await;
+            // After a failure the name is still unknown, which makes the answer temporary.
+            let name = admitted.attempt.name.clone();
+            drop(directory.look_up_login(name.key()).await);
+            // This task ends with the actor, so the actor is there.
+            let _ = me.cast(Msg::Admitted(admitted));
+        }));
     }
 
     fn proceed(&mut self, ctx: &Context<Msg>, admitted: AdmittedAttempt) {
@@ -292,6 +301,12 @@ impl State {
             return VerifierResult::Busy;
         };
         let snapshot = self.directory.snapshot();
+        // SCRAM may have been offered before an account was loaded for which it cannot work.
+        let name = attempt.name.key();
+        let is_offered_early = !snapshot.allows_scram() && snapshot.require_tenant_of(name).is_err();
+        if is_offered_early || !snapshot.knows_login(name) {
+            return VerifierResult::Busy;
+        }
         let Some(decoys) = snapshot.decoys() else {
             tracing::error!(target: "angarium::authenticator", "the store has no key for decoys, so SCRAM does not work");
             return VerifierResult::Busy;
@@ -339,6 +354,10 @@ impl State {
     ) {
         let config = ctx.settings().shared_of::<Config>();
         let snapshot = self.directory.snapshot();
+        if !snapshot.knows_login(attempt.name.key()) {
+            return reply.send(PasswordResult::Busy);
+        }
+
         let account = attempt.name.address().and_then(|address| snapshot.login(address));
         let reference = account
             .as_ref()

@@ -1,6 +1,6 @@
 //! The actor that keeps the directory up to date with the store.
 //!
-//! Supervised by `/` (permanent). If it dies, the directory stays as it is until its successor has read the store.
+//! Supervised by `/` (permanent). If it dies, the directory keeps its records, and its successor [loads](loader) them again.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,16 +12,17 @@ use store::{
     command::Command,
     feed::{Changes, Feed},
     propose::Answer,
-    view::View,
 };
 use supervision::{Actor, ActorError, Address, Context, Inspection, Reply, Settings, boxed};
-use tokio::{sync::mpsc, task::JoinSet, time::Instant};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
-use crate::{Directory, DirectorySnapshot};
+use crate::{Directory, DirectorySnapshot, loader};
 
-/// How long the first reading may take. Without it the server cannot work, so it is not tried again sooner. 100,000 accounts took 98 s
-/// in an unoptimised build on a busy machine.
+/// How long the start may wait for the main database. Without it the server cannot work, so the start is not tried again sooner.
 const START_LIMIT: Duration = Duration::from_secs(3600);
+
+/// When a read is repeated after the database has failed.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long an operation waits until sessions see its change.
 const PUBLISH_LIMIT: Duration = Duration::from_secs(5);
@@ -53,9 +54,9 @@ pub struct DirectoryKeeper;
 /// Its state.
 pub struct State {
     args: Args,
-    /// The task that follows the store.
-    follower: JoinSet<()>,
-    /// Requests to that task, at most one for each session.
+    /// The task that follows the store, and the one that loads the directory.
+    tasks: JoinSet<()>,
+    /// Requests to the first task, at most one for each session.
     catching_up: mpsc::UnboundedSender<Reply<()>>,
     /// The directory has a weak reference to it.
     _writer: Arc<(Node, Address<Msg>)>,
@@ -71,11 +72,12 @@ impl Actor for DirectoryKeeper {
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
         // Before the directory is read, so that no change is missed.
         let changes = args.node.store.changes();
-        // The listeners start after this actor and need the directory.
+        // The listeners start after this actor and need the domains.
         read(&args, ctx.settings()).await?;
-        let mut follower = JoinSet::new();
+        let mut tasks = JoinSet::new();
         let (catching_up, requests) = mpsc::unbounded_channel();
-        follower.spawn(boxed(follow(changes, requests, ctx.address())));
+        tasks.spawn(boxed(follow(changes, requests, ctx.address())));
+        tasks.spawn(boxed(loader::run(args.clone())));
         if args.node.cluster.is_some() {
             args.directory
                 .member
@@ -86,7 +88,7 @@ impl Actor for DirectoryKeeper {
         Ok(State {
             _writer: writer,
             args,
-            follower,
+            tasks,
             catching_up,
         })
     }
@@ -98,14 +100,15 @@ impl Actor for DirectoryKeeper {
             Msg::Publish(reply) => reply.send(()),
             Msg::CatchUp(reply) => drop(state.catching_up.send(reply)),
         }
-        if state.follower.try_join_next().is_some() {
-            return Err(ActorError::because("the task that follows the store has ended"));
+        if state.tasks.try_join_next().is_some() {
+            return Err(ActorError::because("a task that reads the store has ended"));
         }
         Ok(())
     }
 
     async fn configure(_: &Context<Msg>, settings: &Settings, state: &mut State) -> Result<(), ActorError> {
         let directory = &state.args.directory;
+        let _turn = directory.loader.backlog.lock().await;
         let mut snapshot = DirectorySnapshot::clone(&directory.snapshot());
         snapshot.configure(settings.of::<Config>());
         directory.replace(snapshot);
@@ -119,37 +122,38 @@ impl Actor for DirectoryKeeper {
             .with("domains", snapshot.domains())
             .with("accounts", snapshot.accounts())
             .with("unreadable", snapshot.unreadable())
+            .with("visited", snapshot.visited())
+            .with("incomplete_tenants", snapshot.incomplete_tenants().count())
     }
 }
 
-/// Reads the whole directory.
+/// Begins to read the whole directory. A small one is complete when this returns.
 async fn read(args: &Args, settings: Settings) -> Result<(), ActorError> {
-    let started = Instant::now();
-    let store = args.node.store.clone();
-    let read = move |view: &View| DirectorySnapshot::read_with(view, Some(&store), settings.of::<Config>());
-    let snapshot = args.node.read_until_available(read).await?;
-    tracing::info!(
-        target: "angarium::directory", domains = snapshot.domains(), accounts = snapshot.accounts(), took = ?started.elapsed(),
-        "read the directory",
-    );
-    if !snapshot.has_postmaster() {
-        tracing::warn!(target: "angarium::directory", "mail for postmaster is refused until there is an account");
+    loop {
+        let config = settings.shared_of::<Config>();
+        let restarted = args.directory.edit(&args.node, move |backlog, store, snapshot| {
+            backlog.restart(store, snapshot, &config)
+        });
+        if restarted.await?.is_ok() {
+            return Ok(());
+        }
+        sleep(RETRY_PAUSE).await;
     }
-    args.directory.replace(snapshot);
-    Ok(())
 }
 
 /// Reads changed records.
 async fn update(args: &Args, changes: Vec<Change>) -> Result<(), ActorError> {
-    let before = args.directory.snapshot();
-    let read = move |view: &View| {
-        let mut snapshot = DirectorySnapshot::clone(&before);
-        snapshot.update(view, &changes);
-        snapshot
-    };
-    args.directory
-        .replace(args.node.read_until_available(read).await?);
-    Ok(())
+    let changes = Arc::new(changes);
+    loop {
+        let changes = Arc::clone(&changes);
+        let applied = args.directory.edit(&args.node, move |backlog, store, snapshot| {
+            backlog.apply(store, snapshot, &changes)
+        });
+        if applied.await?.is_ok() {
+            return Ok(());
+        }
+        sleep(RETRY_PAUSE).await;
+    }
 }
 
 /// Tells the actor of all changes. It does not wait for the actor, which may be reading for long, and so misses nothing.

@@ -5,6 +5,10 @@
 //! the current snapshot, which the actor [`DirectoryKeeper`] replaces after each change in the store. The [`authenticator`]
 //! verifies passwords. Most other modules are administration operations; they write with [`commit`], which returns when
 //! sessions see the change.
+//!
+//! A large directory loads while the node serves. **A record that the snapshot lacks does not exist only if its tenant
+//! [is loaded](DirectorySnapshot::is_loaded).** Until then callers [look up](Directory::look_up_address) what they need, or
+//! [wait](Directory::wait_for).
 
 pub mod access;
 pub mod accounts;
@@ -20,6 +24,7 @@ mod keeper;
 pub mod ldap;
 mod listing;
 pub mod lists;
+mod loader;
 mod login_state;
 pub mod masks;
 pub mod new_password;
@@ -35,10 +40,12 @@ pub mod suspects;
 pub mod suspended;
 pub mod tenants;
 mod threads;
+mod while_loading;
 
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock, Weak},
+    time::Duration,
 };
 
 use arc_swap::ArcSwap;
@@ -62,8 +69,12 @@ pub use self::keeper::{Args, DirectoryKeeper, Msg, publish, publish_if};
 pub use self::snapshot::{
     Credentials, DirectorySnapshot, DirectoryTenant, LocalUsers, Resolution, Routes, SenderRight,
     SenderScope, Tenants,
+    incomplete::still_loading,
     vouching::{WOULD_VOUCH, has_unproven_author},
 };
+
+/// How long a request waits for a directory that is loading. Most proxies give up after a minute.
+pub const LOADING_LIMIT: Duration = Duration::from_secs(50);
 
 /// The keeper with its node.
 type Keeper = (Node, Address<Msg>);
@@ -80,6 +91,7 @@ pub struct Directory {
     member: Arc<OnceLock<Keeper>>,
     /// The same on any node, while the keeper runs. It must not keep the store open.
     writer: Arc<Mutex<Weak<Keeper>>>,
+    loader: Arc<loader::Loader>,
 }
 
 impl From<DirectorySnapshot> for Directory {
@@ -164,11 +176,23 @@ impl Directory {
     }
 }
 
-/// The directory of a running server, or else what is in the store.
+/// The directory of a running server, or else what is in the store. The tenant of the context is loaded in it or, without one, each
+/// tenant whose shard is up.
+///
+/// # Errors
+/// When reading panicked, the database is unavailable, or the directory is still loading.
+pub async fn current_snapshot(context: &AdminContext) -> Result<Arc<DirectorySnapshot>, Problem> {
+    if let Ok(directory) = context.service::<Directory>() {
+        directory.wait_for(context.store.tenant(), LOADING_LIMIT).await?;
+    }
+    snapshot_so_far(context).await
+}
+
+/// Like [`current_snapshot`], but any tenant may be incomplete.
 ///
 /// # Errors
 /// When reading panicked, or the database is unavailable.
-pub async fn current_snapshot(context: &AdminContext) -> Result<Arc<DirectorySnapshot>, Problem> {
+pub async fn snapshot_so_far(context: &AdminContext) -> Result<Arc<DirectorySnapshot>, Problem> {
     if let Ok(directory) = context.service::<Directory>() {
         return Ok(directory.snapshot());
     }

@@ -2,11 +2,14 @@
 
 mod account_reader;
 mod groups;
+pub(crate) mod incomplete;
+pub(crate) mod index;
 mod load;
 mod local_users;
 mod lookup;
 mod masks;
 mod names;
+pub(crate) mod pages;
 mod parts;
 mod policy;
 mod resolve;
@@ -15,7 +18,7 @@ pub(crate) mod vouching;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
 use auth::{Decoys, PasswordHash, ScramVerifier};
@@ -33,8 +36,10 @@ use store::record::{
     tenant::{Resource, Status, TenantPlan},
 };
 
+use self::index::{CountedMap, Indexes};
 use self::policy::PolicyIndex;
 pub use self::{
+    index::{AccountSet, FactorCounts},
     local_users::{LocalUsers, SenderRight},
     policy::{SenderScope, sender_patterns},
     resolve::{Resolution, Routes},
@@ -50,8 +55,8 @@ pub struct DirectorySnapshot {
     tenants: Arc<Tenants>,
     domains: HashTrieMapSync<DomainName, DirectoryDomain>,
     /// Accounts and aliases by the lookup key of their address.
-    addresses: HashTrieMapSync<String, AddressOwner>,
-    accounts: HashTrieMapSync<AccountId, DirectoryAccount>,
+    addresses: CountedMap<String, AddressOwner>,
+    accounts: CountedMap<AccountId, DirectoryAccount>,
     /// The direct members of each group.
     members: HashTrieMapSync<AccountId, HashTrieSetSync<AccountId>>,
     /// The group that has the public folders of a tenant.
@@ -61,6 +66,10 @@ pub struct DirectorySnapshot {
     /// The local parts of the aliases with `*` in each domain, the longest first.
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,
+    /// The tenants that are still to be read, with the lookups that were made in each.
+    incomplete: HashTrieMapSync<TenantId, HashTrieSetSync<incomplete::Lookup>>,
+    /// Those of them that were loaded before, and lack only some changes.
+    refreshing: HashTrieSetSync<TenantId>,
     /// Records and parts of the directory that could not be read. An address that is not found may be in one of them.
     unreadable: usize,
     /// Domains whose mail is accepted because of a route of the configuration. `true`: it is discarded.
@@ -78,10 +87,9 @@ pub struct DirectorySnapshot {
     unchecked_senders: Arc<[String]>,
     /// The name of this server, which has a postmaster, too.
     hostname: Option<DomainName>,
-    /// Results of [`postmaster`](Self::postmaster), which looks at all domains and accounts. Every change starts a new cache.
+    /// Results of [`postmaster`](Self::postmaster), which looks at all domains. Every change starts a new cache.
     postmasters: Arc<Mutex<HashMap<TenantId, Resolution>>>,
-    /// The aliases in [`own_addresses`](Self::own_addresses), found at its first call after a change.
-    aliases: Arc<OnceLock<HashMap<AccountId, Vec<EmailAddress>>>>,
+    index: Indexes,
     /// The key for SCRAM verifiers of unknown accounts and for return paths; none before the first start has created it.
     decoy_key: Option<DecoyKey>,
     /// How many accounts have a SCRAM verifier with so many iterations.
@@ -200,26 +208,9 @@ impl DirectorySnapshot {
 
     /// The address of an account, then the aliases that lead to it alone.
     pub fn own_addresses(&self, account: AccountId) -> Vec<EmailAddress> {
-        let aliases = self.aliases.get_or_init(|| {
-            let all = self
-                .addresses
-                .iter()
-                .filter(|(_, it)| matches!(it, AddressOwner::Alias(_)));
-            let sorted: BTreeMap<_, _> = all.collect();
-            let mut by_account: HashMap<_, Vec<_>> = HashMap::new();
-            for alias in sorted.keys().flat_map(|key| EmailAddress::parse(key.as_bytes())) {
-                if let Some(account) = self.local_user(&alias) {
-                    by_account.entry(account).or_default().push(alias);
-                }
-            }
-            by_account
-        });
-        let aliases = aliases.get(&account).into_iter().flatten();
-        self.address(account)
-            .into_iter()
-            .chain(aliases)
-            .cloned()
-            .collect()
+        let mut addresses = Vec::from_iter(self.address(account).cloned());
+        addresses.extend(self.own_aliases(account));
+        addresses
     }
 
     /// The account of a normalised login name, with its passwords; none if it is suspended, or a group.
@@ -334,13 +325,9 @@ impl DirectorySnapshot {
         self.accounts.keys().copied()
     }
 
-    /// The accounts and groups of a tenant, in no order.
+    /// The accounts and groups of a tenant, by address.
     pub fn accounts_of(&self, tenant: TenantId) -> impl Iterator<Item = AccountId> {
-        let accounts = self
-            .accounts
-            .iter()
-            .filter(move |(_, account)| account.tenant == tenant);
-        accounts.map(|(id, _)| *id)
+        self.accounts_from(tenant, 0)
     }
 
     /// SCRAM verifiers for unknown accounts, if there is a key for them.

@@ -46,7 +46,13 @@ pub struct ServerStatus {
     longest_write: Milliseconds,
     free_space: Option<Octets>,
     damaged_records: u64,
+    /// How far the accounts are loaded. Absent when all are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    directory: Option<String>,
 }
+
+/// The service that tells `status` how far the directory has loaded, while it is incomplete.
+pub struct DirectoryProgress(pub Box<dyn Fn() -> Option<String> + Send + Sync>);
 
 impl Operation for Status {
     const SPEC: Spec = Spec::read("status").on(Server::Running);
@@ -78,6 +84,10 @@ impl Operation for Status {
             longest_write: statistics.longest_write.into(),
             free_space: statistics.free_octets.map(Octets),
             damaged_records: statistics.damaged_records,
+            directory: context
+                .service::<DirectoryProgress>()
+                .ok()
+                .and_then(|progress| progress.0()),
         })
     }
 }

@@ -37,12 +37,17 @@ impl Screener {
     }
 
     /// Adds the field with the signals to the result of [`Self::check_message`].
-    pub async fn add_signals(
+    pub async fn add_signals(&self, client: &ClientChecks, mail: ExaminedMail<'_>, findings: &mut Findings) {
+        self.add_known_signals(client, mail, findings).await;
+    }
+
+    /// The same. Returns `false` if a signal may be missing, because the author may have the name of somebody who is not loaded yet.
+    pub async fn add_known_signals(
         &self,
         client: &ClientChecks,
         mut mail: ExaminedMail<'_>,
         findings: &mut Findings,
-    ) {
+    ) -> bool {
         let letter = std::mem::take(&mut mail.examiner).finish();
         mail.recipients.truncate(MAX_RECIPIENTS);
 
@@ -70,6 +75,10 @@ impl Screener {
         findings
             .notes
             .push(format!("signals: {} points", report.points()));
+        letter.is_discussion()
+            || mail
+                .directory
+                .is_certain_of_name(mail.tenant, &letter.author.name)
     }
 
     /// A list that does not answer counts as not listing.

@@ -3,6 +3,7 @@
 mod account;
 mod basic;
 mod browser;
+pub(crate) mod loading;
 mod oidc;
 mod passkeys;
 mod recovery;
@@ -14,7 +15,7 @@ pub use access::Credential;
 use access::{CredentialSecret, Presented, sessions::SessionUser};
 use hyper::StatusCode;
 use limits::Offence;
-use operation_schema::{Level, Problem, Scope, Time};
+use operation_schema::{Level, Problem, ProblemKind, Scope, Time};
 use runtime::admin::AdminContext;
 use serde_json::{Value, json};
 use store::record::directory::Protocol;
@@ -120,6 +121,19 @@ fn session(
         .ok_or_else(|| Problem::unauthorized("the session has ended; log in again"))
 }
 
+/// Whether a session was refused only until the directory has loaded. That must not look like its end.
+fn must_wait(site: &Site, error: &Problem) -> bool {
+    matches!(error.kind, ProblemKind::Unavailable) && site.logins.directory.is_loading()
+}
+
+/// Like [`refuse`], for a secret that does not name its tenant. It may be right while any tenant is not loaded.
+fn refuse_unknown(site: &Site, peer: SocketAddr, mechanism: &str, reason: &str) -> Problem {
+    if !site.logins.directory.snapshot().is_complete() {
+        return directory::still_loading();
+    }
+    refuse(site, peer, mechanism, "", reason)
+}
+
 fn is_console(site: &Site, request: &Request) -> bool {
     config::Network::any_contains(&site.config.web.console, request.peer.ip())
 }
@@ -151,8 +165,21 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
     let (method, uri) = (request.head.method.clone(), request.head.uri.clone());
     let (request, has_oidc) = (&mut request, site.config.oidc.issuer.is_some());
     let has_oidc_for_accounts = has_oidc && site.config.oidc.account_claim.is_some();
-    match (method.as_str(), uri.path().strip_prefix(PATH).unwrap_or_default()) {
+    let path = uri.path().strip_prefix(PATH).unwrap_or_default();
+    // These may concern an account of any tenant.
+    if matches!(
+        path,
+        "/recovery-confirmation" | "/reset-request" | "/reset" | "/oidc/callback"
+    ) {
+        site.logins
+            .directory
+            .wait_for(None, directory::LOADING_LIMIT)
+            .await?;
+    }
+
+    match (method.as_str(), path) {
         ("GET", "") => match authenticate_for_setup(site, request) {
+            Err(error) if must_wait(site, &error) => Err(error),
             Err(_) if parameter(request, "optional") == "true" => Ok(http::json(&Value::Null)),
             credential => Ok(http::json(&describe(site, &credential?))),
         },
@@ -164,6 +191,7 @@ pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Prob
             "password_reset": site.config.auth.password_reset,
             "hostname": site.config.server.hostname.as_str(),
         }))),
+
         ("PUT", "/recovery") => recovery::set_address(site, request).await,
         ("POST" | "PUT", "/recovery-confirmation") => recovery::confirmation(site, request).await,
         ("POST", "/reset-request") => recovery::request_link(site, request).await,
@@ -271,6 +299,11 @@ async fn end_session(site: &Site, request: &Request, slot: Slot) -> Result<(), P
 /// Ends the session of the slot that the request names, or else all sessions of the browser.
 async fn log_out(site: &Site, request: &Request) -> Result<Response, Problem> {
     browser::check_forgery(request)?;
+    if let Err(error) = authenticate_for_setup(site, request)
+        && must_wait(site, &error)
+    {
+        return Err(error);
+    }
     let Some(slot) = Slot::named_by(request)? else {
         return log_out_all(site, request).await;
     };

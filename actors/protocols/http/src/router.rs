@@ -8,6 +8,7 @@ use operation_schema::Problem;
 use crate::{
     Site,
     http::{Request, Response},
+    login::loading::wait_for_credential,
 };
 
 /// A protocol on the web listener, with all that it needs of the running server.
@@ -38,7 +39,11 @@ impl Router {
         request: Request,
     ) -> BoxFuture<'a, Result<Response, Problem>> {
         match self.0.iter().find(|route| route.handles(site, &request)) {
-            Some(route) => route.respond(site, request),
+            Some(route) if site.logins.directory.snapshot().is_complete() => route.respond(site, request),
+            Some(route) => Box::pin(async move {
+                wait_for_credential(site, &request).await?;
+                route.respond(site, request).await
+            }),
             None => Box::pin(ready(Err(Problem::not_found("there is nothing at this path")))),
         }
     }

@@ -67,6 +67,7 @@ async fn follow(site: &Site, path: &str, form: Option<&[u8]>) -> Result<(String,
         .directory
         .snapshot_with(|it| it.list(&address).is_some())
         .await?;
+    directory.require_tenant_of(&address.lookup_key())?;
     let list = directory.list(&address).ok_or_else(invalid)?;
     let purpose = held.map_or(TokenPurpose::Unsubscribe, |held| {
         TokenPurpose::Moderate(held.id())

@@ -13,6 +13,7 @@ mod body;
 pub mod composed;
 pub mod direct;
 mod list;
+mod loading;
 mod log;
 mod login;
 mod masks;
@@ -214,6 +215,7 @@ impl Session for SmtpSession {
         let now = self.parts.node.clock.tick();
         let before = self.state.server.counters();
         let mut consumed = 0;
+        self.look_up_relay().await;
         self.assume_relay_login();
         let asked = match &input {
             Input::Bytes(bytes) => self.note_input(bytes),
@@ -298,6 +300,9 @@ impl SmtpSession {
         match event {
             SmtpEvent::Mail(mail) => {
                 (self.state.addressees, self.state.quota_left, self.state.checks) = (0, None, None);
+                if let Err(reply) = self.look_up_sender(&mail.reverse_path).await {
+                    return self.state.server.reply(reply);
+                }
                 self.state.tenant = self.tenant_of_login();
                 if let Err(reply) = self.choose_provider(&mail).await {
                     return self.state.server.reply(reply);
@@ -325,7 +330,7 @@ impl SmtpSession {
                 self.log_end(&reply, None);
                 self.state.server.answer_message(reply);
             }
-            SmtpEvent::Xclient(client) => self.switch_client(&client),
+            SmtpEvent::Xclient(client) => self.switch_client(&client).await,
             SmtpEvent::Login(request) => self.state.server.answer_login(self.sasl.step(request).await),
         }
     }

@@ -25,7 +25,15 @@ impl Parts {
 
 impl SmtpSession {
     /// Continues for the client of a trusted proxy, logged in with the account that it has used at the proxy.
-    pub(super) fn switch_client(&mut self, client: &Xclient) {
+    pub(super) async fn switch_client(&mut self, client: &Xclient) {
+        if let Some(name) = &client.login {
+            let logins = &self.parts.logins;
+            let name = LoginName::new(name, logins.default_domain.as_ref());
+            if logins.directory.look_up_login(name.key()).await.is_err() {
+                return self.state.server.reply(super::loading::still_loading());
+            }
+        }
+
         let login = client.login.as_ref().map(|name| self.login_at_proxy(name));
         if login == Some(None) {
             return self.state.server.reply(table::AUTH_FAILED);

@@ -162,6 +162,7 @@ impl SmtpSession {
             return Ok(Resolution::Foreign);
         }
 
+        self.look_up(address).await?;
         let directory = &self.parts.logins.directory;
         if let Some(tenant) = self.directory().tenant_of_mask(address) {
             let found = Box::pin(directory.resolve_mask(&self.parts.node, tenant, address));

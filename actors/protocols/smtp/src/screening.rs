@@ -63,7 +63,9 @@ impl SmtpSession {
                 tenant: self.tenant(),
                 directory: &directory,
             };
-            Box::pin(screener.add_signals(checks, mail, &mut findings)).await;
+            if !Box::pin(screener.add_known_signals(checks, mail, &mut findings)).await {
+                return Err(super::loading::still_loading());
+            }
         }
         Ok(findings)
     }

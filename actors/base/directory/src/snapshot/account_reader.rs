@@ -1,4 +1,4 @@
-//! Reads what the directory needs of each account besides its own record. That is most of the time of a start, so a large directory
+//! Reads what the directory needs of each account besides its own record. That is most of the time of loading, so a large directory
 //! uses several threads.
 
 use std::{
@@ -13,7 +13,7 @@ use store::{key::Partition, read::directory, record::directory::Account, store::
 use super::DirectoryAccount;
 
 /// Enough that each partition has many of them.
-const ACCOUNTS_AT_ONCE: usize = if cfg!(test) { 2 } else { 8192 };
+const ACCOUNTS_AT_ONCE: usize = if cfg!(test) { 2 } else { 1024 };
 const MAX_THREADS: usize = 4;
 
 type Unread = Vec<(TenantId, AccountId, Account)>;

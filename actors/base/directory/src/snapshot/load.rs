@@ -21,13 +21,12 @@ use store::{
         state::Limits,
         tenant::{Status, TenantPlan},
     },
-    store::Store,
     view::View,
 };
 
 use super::{
     AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant, KeyCell,
-    account_reader::AccountReader,
+    account_reader::AccountReader, index::Edit,
 };
 
 /// Changes whose records are read together.
@@ -36,16 +35,11 @@ const CHANGES_AT_ONCE: usize = 2048;
 impl DirectorySnapshot {
     /// Reads the whole directory, as far as it can be read. Blocks.
     pub fn read(view: &View, config: &Config) -> Self {
-        Self::read_with(view, None, config)
-    }
-
-    /// The same, and faster with the store. Some records may then be newer than the view, so the caller must follow the changes.
-    pub(crate) fn read_with(view: &View, store: Option<&Store>, config: &Config) -> Self {
         let mut snapshot = Self::default();
         snapshot.configure(config);
 
         thread::scope(|scope| {
-            let mut reader = AccountReader::new(scope, view, store);
+            let mut reader = AccountReader::new(scope, view, None);
             snapshot.unreadable = directory::everything(view, |record| match record {
                 DirectoryRecord::Account(tenant, id, account) => {
                     snapshot.insert_accounts(reader.add(tenant, id, account));
@@ -56,25 +50,24 @@ impl DirectorySnapshot {
         });
 
         snapshot.access = AccessIndex::read(view);
+        snapshot.index_all_access();
         if let Err(why) = snapshot.read_policies(view) {
             tracing::error!(target: "angarium::directory", %why, "cannot read alias domains, sender rules or global scripts");
             snapshot.unreadable += 1;
         }
-        match directory::decoy_key(view) {
-            Ok(key) => snapshot.decoy_key = key,
-            Err(why) => {
-                tracing::error!(target: "angarium::directory", %why, "cannot read the key for decoys, so SCRAM does not work");
-            }
-        }
+        snapshot.read_decoy_key(view);
         snapshot
     }
 
-    fn insert_accounts(&mut self, accounts: impl IntoIterator<Item = (AccountId, DirectoryAccount)>) {
+    pub(super) fn insert_accounts(
+        &mut self,
+        accounts: impl IntoIterator<Item = (AccountId, DirectoryAccount)>,
+    ) {
         for (id, account) in accounts {
             // The record of its address may be unreadable.
             let address = account.address.lookup_key();
             if !self.addresses.contains_key(&address) {
-                self.addresses.insert_mut(address, AddressOwner::Account(id));
+                self.put_address(account.tenant, &account.address, AddressOwner::Account(id));
             }
             self.insert_account(id, account);
         }
@@ -94,7 +87,7 @@ impl DirectorySnapshot {
 
     /// Uses new settings.
     pub fn configure(&mut self, config: &Config) {
-        (self.postmasters, self.aliases) = Default::default();
+        self.postmasters = Arc::default();
         let routed = config.routes.iter().filter_map(|(name, route)| {
             let is_discarded = route.kind == RouteKind::Discard;
             let domain = name.domain().filter(|_| route.relay || is_discarded)?;
@@ -120,7 +113,7 @@ impl DirectorySnapshot {
 
     /// Reads changed records again. What is known of a record that cannot be read stays. Blocks.
     pub fn update(&mut self, view: &View, changes: &[Change]) {
-        (self.postmasters, self.aliases) = Default::default();
+        self.postmasters = Arc::default();
         for changes in changes.chunks(CHANGES_AT_ONCE) {
             directory::preload_changed(view, changes);
             for change in changes {
@@ -139,26 +132,27 @@ impl DirectorySnapshot {
                 let tenant = directory::tenant(view, *id)?;
                 if tenant.is_none() {
                     Arc::make_mut(&mut self.tenants).remove(id);
-                    self.access.remove_tenant(*id);
+                    self.remove_credentials(*id);
                 }
                 tenant.map(|tenant| DirectoryRecord::Tenant(*id, tenant))
             }
             Change::Access(key) => {
-                self.access.update(view, key);
+                self.update_access(view, key);
                 self.policy.update(view, key)?;
                 None
             }
             Change::Domain(_, name) => {
                 let domain = directory::find_domain(view, name)?;
                 if domain.is_none() {
+                    self.index_catch_all(Edit::Remove, name);
                     self.domains.remove_mut(name);
                 }
                 domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
             }
-            Change::Address(_, address) => {
+            Change::Address(tenant, address) => {
                 let found = directory::find_address(view, address)?;
-                if found.is_none() {
-                    self.addresses.remove_mut(&address.lookup_key());
+                if found.as_ref().is_none_or(|(owner, _)| owner != tenant) {
+                    self.remove_address(*tenant, address);
                     self.index_pattern(address, false);
                 }
                 found.map(|(tenant, address)| DirectoryRecord::Address(tenant, address))
@@ -178,7 +172,7 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    fn insert(&mut self, view: &View, record: DirectoryRecord) {
+    pub(super) fn insert(&mut self, view: &View, record: DirectoryRecord) {
         match record {
             DirectoryRecord::Tenant(id, tenant) => {
                 let state = directory::tenant_state(view, id);
@@ -200,10 +194,9 @@ impl DirectorySnapshot {
             DirectoryRecord::Domain(tenant, domain) => {
                 self.insert_domain(tenant, domain.name, domain.catch_all);
             }
-            DirectoryRecord::Address(_, address) => {
+            DirectoryRecord::Address(tenant, address) => {
                 self.index_pattern(&address.address, matches!(address.owner, AddressOwner::Alias(_)));
-                self.addresses
-                    .insert_mut(address.address.lookup_key(), address.owner);
+                self.put_address(tenant, &address.address, address.owner);
             }
             DirectoryRecord::Account(tenant, id, account) => {
                 self.insert_accounts([(id, DirectoryAccount::read(view, tenant, id, account))]);
@@ -211,16 +204,23 @@ impl DirectorySnapshot {
         }
     }
 
-    fn insert_domain(&mut self, tenant: TenantId, name: DomainName, catch_all: Option<EmailAddress>) {
+    pub(crate) fn insert_domain(
+        &mut self,
+        tenant: TenantId,
+        name: DomainName,
+        catch_all: Option<EmailAddress>,
+    ) {
         let domain = DirectoryDomain {
             tenant,
             catch_all,
             keys: KeyCell::default(),
         };
-        self.domains.insert_mut(name, domain);
+        self.index_catch_all(Edit::Remove, &name);
+        self.domains.insert_mut(name.clone(), domain);
+        self.index_catch_all(Edit::Add, &name);
     }
 
-    fn insert_account(&mut self, id: AccountId, account: DirectoryAccount) {
+    pub(super) fn insert_account(&mut self, id: AccountId, account: DirectoryAccount) {
         self.remove_account(id);
         if let Some(verifier) = &account.credentials.scram {
             *self.iterations.entry(verifier.iterations()).or_default() += 1;
@@ -229,6 +229,7 @@ impl DirectorySnapshot {
         self.outside_passwords += usize::from(account.has_outside_password());
         self.index_profile(account.tenant, id, &account.profile);
         self.accounts.insert_mut(id, account);
+        self.index_account(Edit::Add, id);
     }
 
     fn remove_account(&mut self, id: AccountId) {
@@ -243,6 +244,7 @@ impl DirectorySnapshot {
         self.imported_hashes -= usize::from(account.has_imported_hash());
         self.outside_passwords -= usize::from(account.has_outside_password());
         self.unindex_profile(account.tenant, id, &account.profile);
+        self.index_account(Edit::Remove, id);
         self.accounts.remove_mut(&id);
     }
 }

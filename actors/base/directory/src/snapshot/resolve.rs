@@ -12,7 +12,7 @@ use store::{
     },
 };
 
-use super::{DirectorySnapshot, parts::Part};
+use super::{AccountSet, DirectorySnapshot, incomplete::Certainty, parts::Part};
 
 /// The longest chain of aliases.
 const MAX_ALIAS_DEPTH: usize = 8;
@@ -40,7 +40,7 @@ pub enum Resolution {
     Foreign,
     /// The aliases form a loop, or lead to too many addresses.
     AliasLoop,
-    /// There is no such address in what can be read of the directory, but a part of it cannot be read.
+    /// There is no such address in what can be read of the directory, but a part of it cannot be read or is not loaded yet.
     Unreadable,
 }
 
@@ -102,6 +102,12 @@ impl DirectorySnapshot {
         let domain = self.domains.get(name);
         let found = match (self.routed.get(name), domain) {
             (Some(true), _) => Resolution::Discard,
+            (_, Some(domain))
+                if !self.is_loaded(domain.tenant)
+                    && self.certainty_of_address(address) != Certainty::Certain =>
+            {
+                Resolution::Unreadable
+            }
             (_, Some(domain)) => self.expand(domain.tenant, address),
             (Some(false), None) => Resolution::Relay,
             (None, None) => Resolution::Foreign,
@@ -113,6 +119,9 @@ impl DirectorySnapshot {
             {
                 self.postmaster(domain.map_or(DEFAULT_TENANT, |domain| domain.tenant))
             }
+            Resolution::Unknown if domain.is_some_and(|domain| !self.is_current(domain.tenant)) => {
+                Resolution::Unreadable
+            }
             found => found,
         }
     }
@@ -120,6 +129,10 @@ impl DirectorySnapshot {
     /// Who gets mail for a postmaster without an address: the postmaster of another domain of the tenant, else its oldest account,
     /// else those of the default tenant. RFC 5321 §4.5.1
     pub fn postmaster(&self, tenant: TenantId) -> Resolution {
+        if !self.is_loaded(tenant) || !self.is_loaded(DEFAULT_TENANT) {
+            return Resolution::Unreadable;
+        }
+
         let mut known = self.postmasters.lock();
         known
             .entry(tenant)
@@ -134,13 +147,8 @@ impl DirectorySnapshot {
                 |name: &DomainName| EmailAddress::new(LocalPart::postmaster(), name.clone().into()).ok();
             let mut known: Vec<_> = domains.filter_map(|(name, _)| postmaster(name)).collect();
             known.sort_unstable();
-            let accounts = self.accounts.iter();
-            let oldest = accounts
-                .filter(|(id, account)| {
-                    account.tenant == tenant && account.profile.group.is_none() && !self.refuses_mail(**id)
-                })
-                .min_by_key(|(id, _)| **id);
-            known.extend(oldest.map(|(_, account)| account.address.clone()));
+            let oldest = self.accounts_in(tenant, AccountSet::Receivers, 0).next();
+            known.extend(oldest.and_then(|account| self.address(account)).cloned());
             let mut found = known.iter().map(|address| self.expand(tenant, address));
             if let Some(found) = found.find(|found| matches!(found, Resolution::Local(..))) {
                 return found;

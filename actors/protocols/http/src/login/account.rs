@@ -95,11 +95,10 @@ pub(super) async fn accept_invitation(site: &Site, request: &mut Request) -> Res
     let code = CredentialSecret(form.text("invitation")?.to_owned());
     match invitation::accept(&site.admin, &code, form.text("password")?).await? {
         Some(address) => Ok(http::json(&json!({"address": address.shown().to_string()}))),
-        None => Err(refuse(
+        None => Err(super::refuse_unknown(
             site,
             request.peer,
             "invitation",
-            "",
             "the invitation was used or has expired",
         )),
     }
@@ -109,6 +108,7 @@ pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Respons
     let form = read_first_form(site, request).await?;
     let name = LoginName::new(form.text("address")?, site.logins.default_domain.as_ref());
     let password = Secret::new(form.text("password")?);
+    site.logins.directory.wait_for_login(name.key()).await?;
     let mut before = site.logins.directory.snapshot();
     let mut account = check_password(site, request, Protocol::Web, &name, password.clone()).await?;
 
@@ -145,6 +145,8 @@ pub(super) async fn check_password(
     name: &LoginName,
     password: Secret,
 ) -> Result<Option<AccountId>, Problem> {
+    site.logins.directory.wait_for_login(name.key()).await?;
+
     let attempt = LoginAttempt {
         name: name.clone(),
         peer: request.peer.ip(),
@@ -312,11 +314,7 @@ pub(super) async fn enable_totp(site: &Site, request: &mut Request) -> Result<Re
             Ok(old_code) => totp::replace(&at, owner, old_code, secret, code).await?,
             Err(_) => totp::enable(&at, owner, secret, code).await?,
         };
-        for session in directory::current_snapshot(&at)
-            .await?
-            .access
-            .sessions(owner.0, Some(owner.1))
-        {
+        for session in directory::current_snapshot(&at).await?.sessions_of(owner.1) {
             if current.as_ref() != Some(&session.id) {
                 session.delete(&at).await?;
             }

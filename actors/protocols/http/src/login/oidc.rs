@@ -135,6 +135,12 @@ pub(super) async fn finish(site: &Site, request: &Request) -> Response {
     let response = match log_in(site, request, page, slot, &nonce, &verifier).await {
         Ok(response) if slot.number == 0 => redirect(&format!("/{page}"), response),
         Ok(response) => redirect(&format!("/{page}?slot={}", slot.number), response),
+        Err(error)
+            if matches!(error.kind, operation_schema::ProblemKind::Unavailable)
+                && !site.logins.directory.snapshot().is_complete() =>
+        {
+            crate::http::problem(&error)
+        }
         Err(why) => {
             refuse(site, request.peer, "oidc", "", &why.message);
             failed(page, slot)
@@ -205,8 +211,10 @@ async fn log_in_to_account(
         )));
     }
 
+    let name = LoginName::new(address, site.logins.default_domain.as_ref());
+    site.logins.directory.wait_for_login(name.key()).await?;
     let snapshot = site.logins.directory.snapshot();
-    let found = snapshot.login(LoginName::new(address, site.logins.default_domain.as_ref()).key());
+    let found = snapshot.login(name.key());
     let found = found
         .and_then(|(account, _)| Some((account, SessionUser::of_account_at_provider(&snapshot, account)?)));
     let (account, user) =

@@ -7,7 +7,7 @@ use store::record::directory::Protocol;
 
 use super::{
     account::{LoginForm, OwnRequest, check_first_request, read_first_form},
-    authenticate, begin_session, no_content, origin, refuse,
+    authenticate, begin_session, no_content, origin, refuse_unknown,
 };
 use crate::{
     Site,
@@ -81,6 +81,6 @@ pub(super) async fn finish_login(site: &Site, request: &mut Request) -> Result<R
                 .record(account, Protocol::Web, request.peer.ip(), "passkey", None);
             begin_session(site, request, user, "passkey").await
         }
-        PasskeyLogin::Refused(why) => Err(refuse(site, request.peer, "passkey", "", why)),
+        PasskeyLogin::Refused(why) => Err(refuse_unknown(site, request.peer, "passkey", why)),
     }
 }

@@ -131,11 +131,10 @@ fn code_of(form: &LoginForm) -> Result<CredentialSecret, Problem> {
 }
 
 fn ended_link(site: &Site, request: &Request) -> Problem {
-    refuse(
+    super::refuse_unknown(
         site,
         request.peer,
         "recovery link",
-        "",
         "the link was used or has expired",
     )
 }

@@ -1,0 +1,49 @@
+//! Lets commands wait for a directory that is loading, so that a script can run right after a start.
+
+use std::time::Duration;
+
+use directory::Directory;
+use operation_schema::Problem;
+use runtime::admin::AdminContext;
+
+const WAIT_LIMIT: Duration = Duration::from_secs(600);
+
+/// The first words of the commands that are about the server itself. Administrators need them to watch a start.
+const WITHOUT_ACCOUNTS: [&str; 24] = [
+    "actor",
+    "audit",
+    "backup",
+    "ban",
+    "bucket",
+    "cluster",
+    "complete",
+    "crash",
+    "encryption",
+    "kick",
+    "log",
+    "maintenance",
+    "reload",
+    "secret",
+    "setting",
+    "shard",
+    "space",
+    "status",
+    "stuck",
+    "top",
+    "trace",
+    "tree",
+    "web",
+    "who",
+];
+
+pub(crate) async fn wait_for_directory(context: &AdminContext, operation: &str) -> Result<(), Problem> {
+    let subject = operation.split(' ').next().unwrap_or_default();
+    if !WITHOUT_ACCOUNTS.contains(&subject)
+        && let Ok(directory) = context.service::<Directory>()
+        // Nothing loads while the database is down, and commands such as `today` must say so at once.
+        && context.store.outage().is_none()
+    {
+        directory.wait_for(context.store.tenant(), WAIT_LIMIT).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,321 @@
+use fixture::{Fixture, LOGIN, bad_disk::BadDisk};
+use message::Timestamp;
+use store::{
+    command::{Command, DEFAULT_TENANT, DeleteAlias, Save, SetCatchAll, SuspendAccount},
+    key::{self, access::SECOND_FACTORS},
+    options::Options,
+    record::access::SecondFactor,
+};
+
+use super::*;
+use crate::{
+    Resolution,
+    snapshot::incomplete::Certainty,
+    tests::{
+        OTHER, account, address, create_account, create_alias, create_domain, create_tenant, described, name,
+    },
+};
+
+const BOB: &str = "bob@example.org";
+const INFO: &str = "info@example.org";
+
+/// A directory that loads only when a test makes a step.
+struct Loading {
+    fixture: Fixture,
+    disk: BadDisk,
+    backlog: Backlog,
+    snapshot: DirectorySnapshot,
+}
+
+impl Loading {
+    async fn new() -> Self {
+        let disk = BadDisk::default();
+        let mut loading = Self {
+            fixture: Fixture::over(Store::over(disk.clone(), Options::default()).unwrap()).await,
+            disk,
+            backlog: Backlog::default(),
+            snapshot: DirectorySnapshot::default(),
+        };
+        let factor = SecondFactor {
+            secret: [0; 20],
+            last_step: 0,
+            recovery_codes: Vec::new(),
+            failures: 0,
+            last_attempt: Timestamp::EPOCH,
+        };
+
+        for command in [
+            create_account(DEFAULT_TENANT, 3, BOB),
+            Command::Save(
+                Save::new(&SECOND_FACTORS, DEFAULT_TENANT, &account(3).to_string(), &factor).unwrap(),
+            ),
+            create_alias(DEFAULT_TENANT, INFO, BOB),
+            create_alias(DEFAULT_TENANT, "bob+shop@example.org", LOGIN),
+            create_alias(DEFAULT_TENANT, "shop-*@example.org", BOB),
+            Command::SetCatchAll(SetCatchAll {
+                tenant: DEFAULT_TENANT,
+                name: name("example.org"),
+                catch_all: Some(address(LOGIN)),
+            }),
+            create_tenant(OTHER, "other"),
+            create_domain(OTHER, "tenant.example"),
+            create_account(OTHER, 4, "carol@tenant.example"),
+        ] {
+            loading.commit(command).await;
+        }
+        for number in 5..12 {
+            let login = format!("user{number}@example.org");
+            loading
+                .commit(create_account(DEFAULT_TENANT, number, &login))
+                .await;
+        }
+
+        loading.snapshot.configure(&loading.fixture.config);
+        loading.begin();
+        loading
+    }
+
+    /// The directory is not told.
+    async fn commit(&self, command: Command) {
+        self.fixture
+            .store
+            .propose(self.fixture.proposal(command))
+            .await
+            .unwrap();
+    }
+
+    fn begin(&mut self) {
+        self.backlog = Backlog::new(&self.fixture.store, &mut self.snapshot).unwrap();
+    }
+
+    fn step(&mut self) -> bool {
+        self.backlog.step(&self.fixture.store, &mut self.snapshot)
+    }
+
+    fn look_up(&mut self, question: impl Fn(&DirectorySnapshot) -> Certainty) {
+        while let Certainty::Needs(tenant, lookup) = question(&self.snapshot) {
+            self.snapshot
+                .look_up(&self.fixture.store.snapshot(), tenant, lookup)
+                .unwrap();
+        }
+    }
+
+    fn read_at_once(&self) -> DirectorySnapshot {
+        DirectorySnapshot::read(&self.fixture.store.snapshot(), &self.fixture.config)
+    }
+
+    fn finish_and_compare(&mut self) {
+        while self.step() {}
+        assert!(self.snapshot.is_complete());
+
+        let accounts = Vec::from_iter((3..13).map(account));
+        let expected = self.read_at_once();
+        assert_eq!(
+            described(&self.snapshot, &accounts),
+            described(&expected, &accounts)
+        );
+        assert_eq!(
+            self.snapshot.access.second_factors,
+            expected.access.second_factors
+        );
+    }
+}
+
+fn suspend_bob() -> Command {
+    Command::SuspendAccount(SuspendAccount {
+        tenant: DEFAULT_TENANT,
+        account: account(3),
+        refuses_mail: true,
+    })
+}
+
+fn delete_info() -> Command {
+    Command::DeleteAlias(DeleteAlias {
+        tenant: DEFAULT_TENANT,
+        address: address(INFO),
+    })
+}
+
+#[tokio::test]
+async fn after_each_step_an_answer_is_right_or_temporary() {
+    let mut loading = Loading::new().await;
+    let whole = loading.read_at_once();
+
+    while !loading.snapshot.is_complete() {
+        for (local, can_be_looked_up) in [
+            ("bob", true),
+            ("bob+shop", true),
+            ("bob+other", true),
+            ("info", true),
+            ("shop-1", false),
+            ("anyone", false),
+            ("postmaster", false),
+        ] {
+            let to = address(&format!("{local}@example.org"));
+            let before = loading.snapshot.clone();
+            assert_eq!(before.resolve(&to), Resolution::Unreadable, "{to}");
+
+            loading.look_up(|snapshot| snapshot.certainty_of_address(&to));
+            let expected = if can_be_looked_up {
+                whole.resolve(&to)
+            } else {
+                Resolution::Unreadable
+            };
+            assert_eq!(loading.snapshot.resolve(&to), expected, "{to}");
+            loading.snapshot = before;
+        }
+        assert_eq!(
+            loading.snapshot.resolve(&address("a@far.example")),
+            Resolution::Foreign
+        );
+        assert!(loading.step());
+    }
+    loading.finish_and_compare();
+}
+
+#[tokio::test]
+async fn a_small_tenant_does_not_wait_for_a_large_one() {
+    let mut loading = Loading::new().await;
+    while !loading.snapshot.is_loaded(OTHER) {
+        assert!(loading.step());
+    }
+    assert!(!loading.snapshot.is_loaded(DEFAULT_TENANT));
+    assert_eq!(
+        loading.snapshot.resolve(&address("nobody@tenant.example")),
+        Resolution::Unknown
+    );
+}
+
+#[tokio::test]
+async fn a_login_is_known_only_with_its_second_factor() {
+    let mut loading = Loading::new().await;
+    let change = Change::Account(DEFAULT_TENANT, account(3));
+    loading
+        .backlog
+        .apply(&loading.fixture.store, &mut loading.snapshot, &[change])
+        .unwrap();
+    assert!(loading.snapshot.login(BOB).is_some());
+    assert!(!loading.snapshot.knows_login(BOB));
+
+    loading.look_up(|snapshot| snapshot.certainty_of_login(BOB));
+    // Another tenant's queue asks for the sender of a message.
+    loading.look_up(|snapshot| snapshot.certainty_of_account(OTHER, account(3)));
+    assert!(loading.snapshot.knows_login(BOB) && loading.snapshot.login(BOB).is_some());
+    assert!(loading.snapshot.needs_app_password(account(3), Timestamp::EPOCH));
+}
+
+#[tokio::test]
+async fn a_change_between_any_two_steps_is_kept() {
+    for steps in 0..12 {
+        let mut loading = Loading::new().await;
+        for _ in 0..steps {
+            loading.step();
+        }
+
+        loading.commit(delete_info()).await;
+        loading.commit(suspend_bob()).await;
+        let changes = [
+            Change::Address(DEFAULT_TENANT, address(INFO)),
+            Change::Account(DEFAULT_TENANT, account(3)),
+        ];
+        loading
+            .backlog
+            .apply(&loading.fixture.store, &mut loading.snapshot, &changes)
+            .unwrap();
+        loading.finish_and_compare();
+    }
+}
+
+#[tokio::test]
+async fn missed_changes_are_found_and_known_accounts_stay_meanwhile() {
+    for steps in 0..12 {
+        let mut loading = Loading::new().await;
+        for _ in 0..steps {
+            loading.step();
+        }
+        loading.look_up(|snapshot| snapshot.certainty_of_login(LOGIN));
+        for command in [
+            delete_info(),
+            suspend_bob(),
+            Command::Save(Save::delete(
+                &SECOND_FACTORS,
+                DEFAULT_TENANT,
+                &account(3).to_string(),
+            )),
+            create_account(DEFAULT_TENANT, 12, "carol@example.org"),
+        ] {
+            loading.commit(command).await;
+        }
+
+        loading.begin();
+        assert!(!loading.snapshot.knows_login(LOGIN));
+        while loading.step() {
+            assert_eq!(
+                loading.snapshot.tenant(loading.fixture.account),
+                Some(DEFAULT_TENANT)
+            );
+        }
+        loading.finish_and_compare();
+    }
+}
+
+#[tokio::test]
+async fn a_tenant_is_served_while_it_is_read_again() {
+    let mut loading = Loading::new().await;
+    loading.finish_and_compare();
+    let before = loading.snapshot.clone();
+    loading.commit(suspend_bob()).await;
+
+    loading.begin();
+    assert_eq!(
+        loading.snapshot.resolve(&address("new@tenant.example")),
+        Resolution::Unreadable
+    );
+    loading.look_up(|snapshot| snapshot.certainty_of_login(BOB));
+    assert!(loading.snapshot.login(BOB).is_none());
+
+    let caught = address("anyone@example.org");
+    while loading.step() {
+        assert!(loading.snapshot.is_loaded(DEFAULT_TENANT));
+        assert_eq!(loading.snapshot.resolve(&caught), before.resolve(&caught));
+    }
+    loading.finish_and_compare();
+}
+
+#[tokio::test]
+async fn a_postponed_change_makes_only_its_tenant_wait() {
+    let mut loading = Loading::new().await;
+    loading.finish_and_compare();
+
+    loading.commit(suspend_bob()).await;
+    loading
+        .backlog
+        .postpone(&mut loading.snapshot, Change::Account(DEFAULT_TENANT, account(3)));
+    assert!(!loading.snapshot.knows_login(BOB));
+    assert!(loading.snapshot.is_current(OTHER));
+    loading.finish_and_compare();
+}
+
+#[tokio::test]
+async fn an_unreadable_record_hides_no_other() {
+    for key in [
+        key::directory::address(DEFAULT_TENANT, LOGIN),
+        key::directory::address(DEFAULT_TENANT, INFO),
+        key::directory::account(DEFAULT_TENANT, account(5)),
+        key::directory::domain(DEFAULT_TENANT, &name("example.org")),
+        key::directory::tenant_name("other"),
+    ] {
+        let mut loading = Loading::new().await;
+        loading.disk.fail_on(key);
+        loading.begin();
+        while loading.step() {}
+
+        let expected = loading.read_at_once();
+        let accounts = Vec::from_iter((3..12).map(account));
+        assert_eq!(
+            described(&loading.snapshot, &accounts),
+            described(&expected, &accounts)
+        );
+        assert!(loading.snapshot.access.second_factors.contains(&account(3)));
+    }
+}

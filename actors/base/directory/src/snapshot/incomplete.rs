@@ -1,0 +1,294 @@
+//! What a snapshot can say about a tenant that is not loaded yet.
+//!
+//! In such a tenant a missing record may exist, and an account may lack its second factor or be out of date. Only what a
+//! [`Lookup`] has read is certain. Groups, lists, masks, patterns, alias domains and catch-all addresses need the whole tenant.
+//!
+//! A tenant that is read again after missed changes still counts as loaded, and is served from the records that it has. But
+//! logins, sessions and recipients are looked up first, and an unknown address is not refused for good.
+
+use std::collections::BTreeSet;
+
+use message::{AccountId, DomainName, EmailAddress, TenantId};
+use operation_schema::Problem;
+use rpds::HashTrieSetSync;
+use store::{
+    apply::Change,
+    key::{
+        access::{CREDENTIALS, ROLES, SECOND_FACTORS},
+        organisation::FACTOR_RULES,
+        people::SENDER_RULES,
+        tenant::ONLY,
+    },
+    read::{directory, mailbox::shared_with, people::groups_of},
+    record::directory::AddressOwner,
+    view::View,
+};
+
+use super::DirectorySnapshot;
+
+/// An alias that leads through more addresses waits for the whole tenant, as does a loop.
+const MAX_ADDRESSES: usize = 64;
+
+/// Records that are read ahead of the pages.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Lookup {
+    /// The tenant's plan, and its rules about senders and second factors.
+    Tenant,
+    /// The record of an address, by its lookup key.
+    Address(String),
+    /// An account with its role, second factor and rules about senders.
+    Account(AccountId),
+    /// The groups of an account, and the owners of the mailboxes that are shared with it.
+    Sharers(AccountId),
+    /// A token or session, by its id.
+    Credential(String),
+}
+
+/// Whether a question has a certain answer.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Certainty {
+    Certain,
+    /// Ask again after this lookup.
+    Needs(TenantId, Lookup),
+    NeedsWholeTenant,
+}
+
+/// The temporary error of a request that needs more of the directory than is loaded.
+#[must_use]
+pub fn still_loading() -> Problem {
+    Problem::unavailable("the accounts are still being loaded; try again later")
+}
+
+impl DirectorySnapshot {
+    /// Whether all tenants are loaded, and lack no change.
+    pub fn is_complete(&self) -> bool {
+        self.incomplete.is_empty()
+    }
+
+    /// Whether all records of a tenant are here. Only then does a missing record not exist.
+    pub fn is_loaded(&self, tenant: TenantId) -> bool {
+        self.is_current(tenant) || self.refreshing.contains(&tenant)
+    }
+
+    /// Whether a tenant is loaded, and lacks no change.
+    pub fn is_current(&self, tenant: TenantId) -> bool {
+        self.is_complete() || !self.incomplete.contains_key(&tenant)
+    }
+
+    /// The tenants that are not [current](Self::is_current), in no order.
+    pub fn incomplete_tenants(&self) -> impl Iterator<Item = TenantId> {
+        self.incomplete.keys().copied()
+    }
+
+    /// Refuses work that needs a whole tenant.
+    ///
+    /// # Errors
+    /// [`still_loading`]
+    pub fn require_loaded(&self, tenant: TenantId) -> Result<(), Problem> {
+        if !self.is_loaded(tenant) {
+            return Err(still_loading());
+        }
+        Ok(())
+    }
+
+    /// The same for the tenant of a lookup key or a normalised login name, if its domain is local.
+    ///
+    /// # Errors
+    /// [`still_loading`]
+    pub fn require_tenant_of(&self, name: &str) -> Result<(), Problem> {
+        match self.incomplete_tenant_of(name) {
+            Some(tenant) => self.require_loaded(tenant),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn tenant_of_name(&self, name: &str) -> Option<TenantId> {
+        let (_, domain) = name.rsplit_once('@')?;
+        self.tenant_of_domain(&DomainName::parse_utf8(domain).ok()?)
+    }
+
+    pub(crate) fn incomplete_tenant_of(&self, name: &str) -> Option<TenantId> {
+        if self.is_complete() {
+            return None;
+        }
+        self.tenant_of_name(name)
+            .filter(|tenant| !self.is_current(*tenant))
+    }
+
+    /// Earlier lookups no longer count. The records stay, so that open sessions go on.
+    pub(crate) fn mark_incomplete(&mut self, tenant: TenantId) {
+        if self.is_current(tenant) && self.tenants.contains_key(&tenant) {
+            self.refreshing.insert_mut(tenant);
+        }
+        self.incomplete.insert_mut(tenant, HashTrieSetSync::default());
+    }
+
+    /// `None` if the lookup was made, or the tenant is loaded.
+    fn lacks(&self, tenant: TenantId, lookup: Lookup) -> Option<Certainty> {
+        let made = self.incomplete.get(&tenant)?;
+        let lacking = [Lookup::Tenant, lookup]
+            .into_iter()
+            .find(|it| !made.contains(it))?;
+        Some(Certainty::Needs(tenant, lacking))
+    }
+
+    pub(crate) fn certainty_of_account(&self, tenant: TenantId, account: AccountId) -> Certainty {
+        self.lacks(tenant, Lookup::Account(account))
+            .unwrap_or(Certainty::Certain)
+    }
+
+    pub(crate) fn certainty_of_credential(&self, id: &str) -> Certainty {
+        let Some(credential) = self.access.credentials.get(id) else {
+            return Certainty::Certain;
+        };
+        if let Some(lacking) = self.lacks(credential.tenant, Lookup::Credential(id.to_owned())) {
+            return lacking;
+        }
+
+        match credential.record.grant.account() {
+            Some(account) => self.certainty_of_account(credential.tenant, account),
+            None => Certainty::Certain,
+        }
+    }
+
+    /// Whether [`Self::login`] is right about a name, and a mail program would see all its mailboxes.
+    pub fn knows_login(&self, name: &str) -> bool {
+        self.certainty_of_login(name) == Certainty::Certain
+    }
+
+    pub(crate) fn certainty_of_login(&self, name: &str) -> Certainty {
+        let Some(tenant) = self.incomplete_tenant_of(name) else {
+            return Certainty::Certain;
+        };
+
+        let mut needed = vec![Lookup::Address(name.to_owned())];
+        let mut owner = self.addresses.get(name);
+        // A renamed account can log in with its former address.
+        if let Some(AddressOwner::Alias(targets)) = owner
+            && let [target] = targets.as_slice()
+            && self.own_domain(tenant, target).is_some()
+        {
+            needed.push(Lookup::Address(target.lookup_key()));
+            owner = self.addresses.get(&target.lookup_key());
+        }
+        if let Some(AddressOwner::Account(account)) = owner {
+            needed.extend([Lookup::Account(*account), Lookup::Sharers(*account)]);
+        }
+
+        let lacking = needed.into_iter().find_map(|lookup| self.lacks(tenant, lookup));
+        lacking.unwrap_or(Certainty::Certain)
+    }
+
+    /// Whether all that mail for an address leads through is known.
+    pub(crate) fn certainty_of_address(&self, address: &EmailAddress) -> Certainty {
+        if self.is_complete() {
+            return Certainty::Certain;
+        }
+        let Some(tenant) = self.incomplete_tenant_of(&address.lookup_key()) else {
+            return Certainty::Certain;
+        };
+
+        match self.certainty_of_targets(tenant, address) {
+            Certainty::NeedsWholeTenant if self.is_loaded(tenant) => Certainty::Certain,
+            certainty => certainty,
+        }
+    }
+
+    fn certainty_of_targets(&self, tenant: TenantId, address: &EmailAddress) -> Certainty {
+        let mut waiting = vec![address];
+        for _ in 0..MAX_ADDRESSES {
+            let Some(address) = waiting.pop() else {
+                return Certainty::Certain;
+            };
+            if self.own_domain(tenant, address).is_none() {
+                continue;
+            }
+
+            match self.certain_owner(tenant, address) {
+                Ok(AddressOwner::Alias(targets)) => waiting.extend(targets),
+                Ok(AddressOwner::Account(account)) => {
+                    if let Some(lacking) = self.lacks(tenant, Lookup::Account(*account)) {
+                        return lacking;
+                    }
+                    if self.group(*account).is_some() {
+                        return Certainty::NeedsWholeTenant;
+                    }
+                }
+                Ok(AddressOwner::List(_)) => return Certainty::NeedsWholeTenant,
+                Err(lacking) => return lacking,
+            }
+        }
+        Certainty::NeedsWholeTenant
+    }
+
+    /// An address with a tag may have an owner of its own, so each form is looked up before a shorter one counts.
+    fn certain_owner(&self, tenant: TenantId, address: &EmailAddress) -> Result<&AddressOwner, Certainty> {
+        for form in [address.clone()].into_iter().chain(self.without_tags(address)) {
+            let key = form.lookup_key();
+            let owner = self.addresses.get(&key);
+            if let Some(lacking) = self.lacks(tenant, Lookup::Address(key)) {
+                return Err(lacking);
+            }
+            if let Some(owner) = owner {
+                return Ok(owner);
+            }
+        }
+        Err(Certainty::NeedsWholeTenant)
+    }
+
+    /// Makes a lookup. Later changes keep its records up to date. After an error the snapshot must be discarded. Blocks.
+    pub(crate) fn look_up(&mut self, view: &View, tenant: TenantId, lookup: Lookup) -> Result<(), Problem> {
+        let changes = match &lookup {
+            Lookup::Tenant => vec![
+                Change::Tenant(tenant),
+                Change::Access(SENDER_RULES.named(tenant, ONLY)),
+                Change::Access(FACTOR_RULES.named(tenant, ONLY)),
+            ],
+            Lookup::Address(key) => vec![Change::Address(tenant, EmailAddress::parse_utf8(key)?)],
+            Lookup::Account(account) => self.records_of_account(view, tenant, *account)?,
+            Lookup::Credential(id) => vec![Change::Access(CREDENTIALS.named(tenant, id))],
+            Lookup::Sharers(account) => {
+                let mut sharers = BTreeSet::from_iter(groups_of(view, tenant, *account)?.into_keys());
+                for (entry, _) in shared_with(view, tenant, *account)? {
+                    sharers.insert(entry.mailbox.owner);
+                }
+                sharers
+                    .into_iter()
+                    .map(|id| Change::Account(tenant, id))
+                    .collect()
+            }
+        };
+
+        let unreadable = self.unreadable;
+        self.update(view, &changes);
+        view.check_available()?;
+        if self.unreadable > unreadable {
+            return Err(still_loading());
+        }
+
+        if let Some(made) = self.incomplete.get_mut(&tenant) {
+            made.insert_mut(lookup);
+        }
+        Ok(())
+    }
+
+    fn records_of_account(
+        &self,
+        view: &View,
+        tenant: TenantId,
+        id: AccountId,
+    ) -> Result<Vec<Change>, Problem> {
+        // The sender of a message may belong to another tenant, and must not be removed because this one lacks its records.
+        if self.tenant(id) != Some(tenant) && directory::account(view, tenant, id)?.is_none() {
+            return Ok(Vec::new());
+        }
+
+        let name = id.to_string();
+        Ok(vec![
+            Change::Account(tenant, id),
+            Change::Access(ROLES.named(tenant, &name)),
+            Change::Access(SECOND_FACTORS.named(tenant, &name)),
+            Change::Access(SENDER_RULES.named(tenant, &name)),
+        ])
+    }
+}

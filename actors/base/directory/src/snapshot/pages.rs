@@ -1,0 +1,241 @@
+//! Loads a snapshot page by page, over what it already has. A record that the pages no longer have is removed.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    thread,
+};
+
+use message::{EmailAddress, TenantId};
+use store::{
+    apply::Change,
+    key::{
+        Key, SYSTEM_TENANT,
+        access::{CREDENTIALS, ROLES, SECOND_FACTORS},
+        directory::{self as keys, ACCOUNTS, ADDRESSES, DOMAINS, TENANTS},
+        tenant_of,
+    },
+    read::directory::{self, DirectoryRecord, pages::DirectoryPage},
+    record::tenant::{Status, TenantPlan},
+    store::Store,
+    view::View,
+};
+
+use super::{DirectorySnapshot, DirectoryTenant, account_reader::AccountReader};
+
+/// How far one tenant has been read.
+#[derive(Clone)]
+pub(crate) struct TenantCursor {
+    pub(crate) tenant: TenantId,
+    /// The place after which the next page begins. `None` when all pages are read.
+    after: Option<Vec<u8>>,
+    /// The keys of what the snapshot had before the first page, in order.
+    earlier: Arc<[Key]>,
+    /// Changes that could not be read when they were announced.
+    pub(crate) postponed: Vec<Change>,
+}
+
+impl TenantCursor {
+    fn at_start(tenant: TenantId, mut earlier: Vec<Key>) -> Self {
+        earlier.sort_unstable();
+        Self {
+            tenant,
+            after: Some(Vec::new()),
+            earlier: earlier.into(),
+            postponed: Vec::new(),
+        }
+    }
+
+    pub(crate) fn at_end(tenant: TenantId) -> Self {
+        Self {
+            after: None,
+            ..Self::at_start(tenant, Vec::new())
+        }
+    }
+
+    /// The earlier records that would be in this page if they still existed.
+    fn missing_from(&self, page: &DirectoryPage, after: &[u8]) -> Vec<Change> {
+        let first = self.earlier.partition_point(|key| key.bytes.as_slice() <= after);
+        let mut missing = Vec::new();
+        for key in self.earlier.iter().skip(first) {
+            if page.next.as_ref().is_some_and(|last| key.bytes > *last) {
+                break;
+            }
+            if page.keys.binary_search(key).is_err() {
+                missing.extend(change_of(key));
+            }
+        }
+        missing
+    }
+}
+
+impl DirectorySnapshot {
+    /// Reads the server's own records, which name all tenants and domains, and marks each tenant as incomplete.
+    /// This needs no shard but the main one. Blocks.
+    pub(crate) fn begin_loading(&mut self, store: &Store, view: &View) -> Vec<TenantCursor> {
+        self.unreadable = 0;
+        self.forget_access_without_account();
+        let mut earlier = self.keys_by_tenant();
+
+        let of_server = earlier.remove(&SYSTEM_TENANT).unwrap_or_default();
+        self.load_page(
+            store,
+            view,
+            &mut TenantCursor::at_start(SYSTEM_TENANT, of_server),
+            usize::MAX,
+        );
+        self.read_decoy_key(view);
+
+        // The record of a tenant's name may be damaged, so its domains count too.
+        let mut tenants = BTreeSet::from_iter(self.tenants.keys().copied());
+        tenants.extend(self.domains.values().map(|domain| domain.tenant));
+        tenants.extend(self.incomplete_tenants());
+        tenants.extend(earlier.keys());
+
+        let mut cursors = Vec::new();
+        for tenant in tenants {
+            let mut known = earlier.remove(&tenant).unwrap_or_default();
+            known.push(keys::tenant(tenant));
+            cursors.push(TenantCursor::at_start(tenant, known));
+            self.mark_incomplete(tenant);
+        }
+        cursors
+    }
+
+    /// Reads the next page of a tenant, and returns the number of its records. After the last page the tenant is loaded. Blocks.
+    pub(crate) fn load_page(
+        &mut self,
+        store: &Store,
+        view: &View,
+        cursor: &mut TenantCursor,
+        limit: usize,
+    ) -> usize {
+        let mut changes = std::mem::take(&mut cursor.postponed);
+        let mut count = 0;
+
+        if let Some(after) = cursor.after.take() {
+            let page = DirectoryPage::read(view, cursor.tenant, &after, limit);
+            if view.check_available().is_err() {
+                return 0;
+            }
+            changes.extend(cursor.missing_from(&page, &after));
+            changes.extend(page.access_keys.into_iter().map(Change::Access));
+            count = page.keys.len();
+            cursor.after = page.next;
+
+            self.unreadable += page.unreadable;
+            for (tenant, name) in page.tenant_names {
+                self.insert_tenant_name(tenant, name);
+            }
+            self.insert_records(store, view, page.records);
+        }
+
+        self.update(view, &changes);
+        if cursor.after.is_none() {
+            self.incomplete.remove_mut(&cursor.tenant);
+            self.refreshing.remove_mut(&cursor.tenant);
+        }
+        count
+    }
+
+    /// Routes and actors go by the name of a tenant. Until its plan is read, the tenant may not send.
+    fn insert_tenant_name(&mut self, id: TenantId, name: String) {
+        self.mark_incomplete(id);
+
+        let plan = TenantPlan {
+            standing: Status::Restricted,
+            ..TenantPlan::default()
+        };
+        let tenant = DirectoryTenant {
+            name,
+            plan: Arc::new(plan),
+            is_limited: true,
+        };
+        Arc::make_mut(&mut self.tenants).entry(id).or_insert(tenant);
+    }
+
+    fn insert_records(&mut self, store: &Store, view: &View, records: Vec<DirectoryRecord>) {
+        thread::scope(|scope| {
+            let mut reader = AccountReader::new(scope, view, Some(store));
+            for record in records {
+                match record {
+                    DirectoryRecord::Account(tenant, id, account) => {
+                        self.insert_accounts(reader.add(tenant, id, account));
+                    }
+                    // The name alone would replace the domain's catch-all address.
+                    DirectoryRecord::DomainName(tenant, name)
+                        if self.tenant_of_domain(&name) == Some(tenant) => {}
+                    other => self.insert(view, other),
+                }
+            }
+            self.insert_accounts(reader.finish());
+        });
+    }
+
+    /// An interrupted loading leaves roles and second factors whose tenant is unknown, so that no page could remove them.
+    fn forget_access_without_account(&mut self) {
+        let before = self.access.clone();
+        for account in before.roles.keys().chain(before.second_factors.iter()) {
+            if !self.accounts.contains_key(account) {
+                self.access.roles.remove_mut(account);
+                self.access.second_factors.remove_mut(account);
+            }
+        }
+    }
+
+    /// The keys of all records in this snapshot, except those of the tenants themselves.
+    fn keys_by_tenant(&self) -> BTreeMap<TenantId, Vec<Key>> {
+        let mut all = self.policy_keys();
+        for (name, domain) in &self.domains {
+            all.push(keys::domain(domain.tenant, name));
+        }
+        for address in self.addresses.keys() {
+            if let Some(tenant) = self.tenant_of_name(address) {
+                all.push(keys::address(tenant, address));
+            }
+        }
+        for (id, account) in self.accounts.iter() {
+            all.push(keys::account(account.tenant, *id));
+            if self.access.roles.contains_key(id) {
+                all.push(ROLES.named(account.tenant, &id.to_string()));
+            }
+            if self.access.second_factors.contains(id) {
+                all.push(SECOND_FACTORS.named(account.tenant, &id.to_string()));
+            }
+        }
+        for credential in self.access.credentials.values() {
+            all.push(CREDENTIALS.named(credential.tenant, &credential.id));
+        }
+
+        let mut by_tenant = BTreeMap::<TenantId, Vec<Key>>::new();
+        for key in all {
+            let tenant = tenant_of(&key.bytes).unwrap_or(SYSTEM_TENANT);
+            by_tenant.entry(tenant).or_default().push(key);
+        }
+        by_tenant
+    }
+
+    pub(super) fn read_decoy_key(&mut self, view: &View) {
+        match directory::decoy_key(view) {
+            Ok(key) => self.decoy_key = key,
+            Err(error) => {
+                tracing::error!(target: "angarium::directory", %error, "cannot read the key for decoys, so SCRAM does not work");
+            }
+        }
+    }
+}
+
+/// The change that makes a snapshot read this key again.
+fn change_of(key: &Key) -> Option<Change> {
+    if let Some((tenant, ())) = TENANTS.parse(&key.bytes) {
+        Some(Change::Tenant(tenant))
+    } else if let Some((tenant, name)) = DOMAINS.parse(&key.bytes) {
+        Some(Change::Domain(tenant, name))
+    } else if let Some((tenant, id)) = ACCOUNTS.parse(&key.bytes) {
+        Some(Change::Account(tenant, id))
+    } else if let Some((tenant, address)) = ADDRESSES.parse(&key.bytes) {
+        Some(Change::Address(tenant, EmailAddress::parse_utf8(&address).ok()?))
+    } else {
+        Some(Change::Access(key.clone()))
+    }
+}

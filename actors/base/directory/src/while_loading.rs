@@ -1,0 +1,201 @@
+//! What callers do while the directory loads: look up the few records that they need, or wait.
+//! With a complete directory each of these functions returns at once.
+
+use std::time::Duration;
+
+use message::{AccountId, EmailAddress, TenantId};
+use operation_schema::Problem;
+use runtime::status::DirectoryProgress;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    Directory, DirectorySnapshot, LOADING_LIMIT, Resolution, snapshot::incomplete::Certainty, still_loading,
+};
+
+/// How long a client waits for a lookup, before it gets a temporary error.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
+
+/// Waiting polls, because nothing announces that a shard has gone down.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Directory {
+    /// Makes the snapshot certain about where mail for an address goes.
+    ///
+    /// # Errors
+    /// A temporary one, if that needs the whole tenant or the store cannot be read.
+    pub async fn look_up_address(&self, address: &EmailAddress) -> Result<(), Problem> {
+        if self.snapshot.load().is_complete() {
+            return Ok(());
+        }
+        let address = address.clone();
+        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_address(&address))).await
+    }
+
+    /// [`Self::resolve`] after [`Self::look_up_address`].
+    pub async fn look_up_and_resolve(&self, address: &EmailAddress) -> Resolution {
+        match self.look_up_address(address).await {
+            Ok(()) => self.resolve(address),
+            Err(_) => Resolution::Unreadable,
+        }
+    }
+
+    /// Makes the snapshot [know](DirectorySnapshot::knows_login) a normalised login name.
+    ///
+    /// # Errors
+    /// A temporary one, if the store cannot be read.
+    pub async fn look_up_login(&self, name: &str) -> Result<(), Problem> {
+        if self.snapshot.load().is_complete() {
+            return Ok(());
+        }
+        let name = name.to_owned();
+        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_login(&name))).await
+    }
+
+    /// Puts an account into the snapshot, if the tenant has it.
+    ///
+    /// # Errors
+    /// A temporary one, if the store cannot be read.
+    pub async fn look_up_account(&self, tenant: TenantId, account: AccountId) -> Result<(), Problem> {
+        if self.snapshot.load().is_complete() {
+            return Ok(());
+        }
+        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_account(tenant, account))).await
+    }
+
+    /// Reads a token or session again, if its tenant may lack changes.
+    ///
+    /// # Errors
+    /// A temporary one, if the store cannot be read.
+    pub async fn look_up_credential(&self, id: String) -> Result<(), Problem> {
+        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_credential(&id))).await
+    }
+
+    async fn look_up(
+        &self,
+        question: impl Fn(&DirectorySnapshot) -> Certainty + Send + 'static,
+    ) -> Result<(), Problem> {
+        let tenant = match question(&self.snapshot()) {
+            Certainty::Certain => return Ok(()),
+            Certainty::NeedsWholeTenant => return Err(still_loading()),
+            Certainty::Needs(tenant, _) => tenant,
+        };
+        let keeper = self.writer.lock().upgrade().ok_or_else(still_loading)?;
+        let (node, _) = &*keeper;
+        if !node.store.is_available(tenant) {
+            return Err(still_loading());
+        }
+
+        let lookups = async move {
+            let _permit = self.loader.lookups.acquire().await;
+            let edited = self.edit(node, move |_, store, snapshot| {
+                let view = store.snapshot();
+                while let Certainty::Needs(tenant, lookup) = question(snapshot) {
+                    snapshot.look_up(&view, tenant, lookup)?;
+                }
+                Ok::<_, Problem>(question(snapshot))
+            });
+            edited.await
+        };
+        match timeout(LOOKUP_LIMIT, lookups).await {
+            Ok(Ok(Ok(Certainty::Certain))) => Ok(()),
+            _ => Err(still_loading()),
+        }
+    }
+
+    /// Whether a tenant is not loaded although its shard is up. Work for all tenants waits while this is so. It need not wait for
+    /// a shard that is down, whose tenants can be neither read nor changed.
+    pub fn is_loading(&self) -> bool {
+        let snapshot = self.snapshot();
+        if snapshot.is_complete() {
+            return false;
+        }
+        let Some(keeper) = self.writer.lock().upgrade() else {
+            return true;
+        };
+
+        let (node, _) = &*keeper;
+        let is_main_down = node.store.outage().is_some();
+        let mut missing = snapshot
+            .incomplete_tenants()
+            .filter(|tenant| !snapshot.is_loaded(*tenant));
+        missing.any(|tenant| is_main_down || node.store.is_available(tenant))
+    }
+
+    /// Waits until a tenant is loaded or, without one, until the directory is no longer [loading](Self::is_loading).
+    ///
+    /// # Errors
+    /// A temporary one after `limit`, or when the tenant's shard is down.
+    pub async fn wait_for(&self, tenant: Option<TenantId>, limit: Duration) -> Result<(), Problem> {
+        self.wait_until(limit, move |snapshot| {
+            tenant.is_some_and(|tenant| snapshot.is_loaded(tenant))
+        })
+        .await?;
+
+        match tenant {
+            Some(tenant) => self.snapshot().require_loaded(tenant),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until the snapshot has enough, or the directory is no longer [loading](Self::is_loading).
+    ///
+    /// # Errors
+    /// A temporary one after `limit`.
+    pub async fn wait_until(
+        &self,
+        limit: Duration,
+        has_enough: impl Fn(&DirectorySnapshot) -> bool + Send,
+    ) -> Result<(), Problem> {
+        let started = Instant::now();
+        while self.is_loading() && !has_enough(&self.snapshot()) {
+            if started.elapsed() >= limit {
+                return Err(still_loading());
+            }
+            Box::pin(sleep(POLL_INTERVAL)).await;
+        }
+        Ok(())
+    }
+
+    /// Waits for the whole tenant of a normalised login name, and looks the name up.
+    ///
+    /// # Errors
+    /// A temporary one after [`LOADING_LIMIT`], or when the tenant's shard is down.
+    pub async fn wait_for_login(&self, name: &str) -> Result<(), Problem> {
+        let Some(tenant) = self.snapshot().incomplete_tenant_of(name) else {
+            return Ok(());
+        };
+        self.wait_for(Some(tenant), LOADING_LIMIT).await?;
+        self.look_up_login(name).await
+    }
+
+    /// The service that lets `status` show how far the loading is.
+    pub fn progress_service(&self) -> DirectoryProgress {
+        let directory = self.clone();
+        DirectoryProgress(Box::new(move || directory.progress()))
+    }
+
+    fn progress(&self) -> Option<String> {
+        let is_loading = self.is_loading();
+        let snapshot = self.snapshot();
+        if snapshot.is_complete() {
+            return None;
+        }
+
+        let state = if is_loading {
+            "loading"
+        } else if snapshot
+            .incomplete_tenants()
+            .all(|tenant| snapshot.is_loaded(tenant))
+        {
+            "reading again"
+        } else {
+            "waiting for a shard"
+        };
+        Some(format!(
+            "{state}: {} of {} tenants incomplete, {} accounts known",
+            snapshot.incomplete_tenants().count(),
+            snapshot.tenants().len(),
+            snapshot.accounts(),
+        ))
+    }
+}

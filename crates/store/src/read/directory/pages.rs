@@ -1,0 +1,158 @@
+//! Reads one tenant's part of the directory in pages, each of which may come from another view.
+
+use message::id::TenantId;
+
+use super::{COMPARED_OCTETS, DirectoryRecord, end_of_unreadable};
+use crate::{
+    engine::StoreError,
+    key::{
+        Damaged, Key, KeyRange, Keyspace, Partition, TableId,
+        access::{CREDENTIALS, ROLES, SECOND_FACTORS},
+        directory::{ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
+        organisation::FACTOR_RULES,
+        people::{ALIAS_DOMAINS, GLOBAL_SCRIPTS, SENDER_RULES},
+    },
+    view::View,
+};
+
+/// Consecutive records of one tenant.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct DirectoryPage {
+    /// Tenants, domains, addresses and accounts.
+    pub records: Vec<DirectoryRecord>,
+    /// The names of tenants. Only the system tenant has these.
+    pub tenant_names: Vec<(TenantId, String)>,
+    /// The keys of roles, credentials, second factors and rules.
+    pub access_keys: Vec<Key>,
+    /// The keys of all of the above and of damaged records, in order.
+    pub keys: Vec<Key>,
+    /// How many parts are unreadable, as in [`everything`](super::everything).
+    pub unreadable: usize,
+    /// The place after which the next page begins. `None` on the last page.
+    pub next: Option<Vec<u8>>,
+}
+
+impl DirectoryPage {
+    /// Reads at most `limit` records after a place, which is empty for the first page.
+    /// The page is valid only if [`View::check_available`] passes afterwards.
+    #[must_use]
+    pub fn read(view: &View, tenant: TenantId, after: &[u8], limit: usize) -> Self {
+        let mut page = Self::default();
+        let mut after = after.to_vec();
+
+        // Access histories and members of lists lie between the wanted tables, so a new scan skips each such table.
+        while let Some(start) = next_wanted(tenant, &after) {
+            after = start;
+            match page.scan(view, tenant, &mut after, limit) {
+                Ok(ScanEnd::OtherTable) => {}
+                Ok(ScanEnd::PageFull) => {
+                    page.next = Some(after);
+                    break;
+                }
+                Ok(ScanEnd::NoMoreRows) => break,
+                Err(StoreError::Unavailable(_)) => {
+                    page.unreadable += 1;
+                    return page;
+                }
+                Err(error) => {
+                    tracing::error!(%error, "a part of the directory cannot be read: run `check store`");
+                    page.unreadable += 1;
+                    after = end_of_unreadable(view, Keyspace::Directory, &after);
+                }
+            }
+        }
+
+        // A second factor counts even if only its key can be read.
+        if page.unreadable > 0 {
+            for table in access_tables() {
+                let keys = view.keys(table.of_tenant(tenant));
+                page.access_keys.extend(keys.map_while(Result::ok));
+            }
+        }
+        page
+    }
+
+    /// Adds rows, and moves `after` past each of them.
+    fn scan(
+        &mut self,
+        view: &View,
+        tenant: TenantId,
+        after: &mut Vec<u8>,
+        limit: usize,
+    ) -> Result<ScanEnd, StoreError> {
+        let range = KeyRange::prefix(Keyspace::Directory, tenant.get().to_be_bytes());
+        for row in view.rows(range.after(Some(after.as_slice()))) {
+            let (bytes, value) = row?;
+            let key = Key::new(Keyspace::Directory, &*bytes);
+            after.clone_from(&key.bytes);
+            if !wanted_tables().any(|table| table.has(&key)) {
+                return Ok(ScanEnd::OtherTable);
+            }
+
+            if let Err(damaged) = self.add(&key, &value) {
+                view.report(&damaged);
+                self.unreadable += usize::from(ADDRESSES.has(&key));
+            }
+            self.keys.push(key);
+            if self.keys.len() >= limit {
+                return Ok(ScanEnd::PageFull);
+            }
+        }
+        Ok(ScanEnd::NoMoreRows)
+    }
+
+    fn add(&mut self, key: &Key, value: &[u8]) -> Result<(), Damaged> {
+        if TENANT_NAMES.has(key) {
+            let (_, name, claim) = TENANT_NAMES.decode(&key.bytes, value)?;
+            self.tenant_names.push((claim.tenant, name));
+        } else if let Some(record) = DirectoryRecord::decode(key, value)? {
+            self.records.push(record);
+        } else {
+            self.access_keys.push(key.clone());
+        }
+        Ok(())
+    }
+}
+
+enum ScanEnd {
+    PageFull,
+    OtherTable,
+    NoMoreRows,
+}
+
+fn access_tables() -> [TableId; 7] {
+    [
+        *CREDENTIALS,
+        *ROLES,
+        *SECOND_FACTORS,
+        *ALIAS_DOMAINS,
+        *SENDER_RULES,
+        *GLOBAL_SCRIPTS,
+        *FACTOR_RULES,
+    ]
+}
+
+fn wanted_tables() -> impl Iterator<Item = TableId> {
+    let tables = [
+        *ADDRESSES,
+        *ACCOUNTS,
+        *DOMAINS,
+        *DOMAIN_NAMES,
+        *TENANTS,
+        *TENANT_NAMES,
+    ];
+    tables.into_iter().chain(access_tables())
+}
+
+/// `after` itself if that is in a wanted table, or else a place just before the next wanted table.
+fn next_wanted(tenant: TenantId, after: &[u8]) -> Option<Vec<u8>> {
+    let mut before = wanted_tables()
+        .filter(|table| table.of_tenant(tenant).end().is_some_and(|end| after < end))
+        .min()?;
+    before.kind -= 1;
+
+    let mut place = before.prefix(tenant, Partition::OF_TENANT).to_vec();
+    place.resize(COMPARED_OCTETS, u8::MAX);
+    Some(place.max(after.to_vec()))
+}
