@@ -1,5 +1,6 @@
 //! Opening a data directory: lock, format, free space, journals, engine, unfinished uploads.
 
+mod accepted_loss;
 pub mod remote;
 
 use std::{

@@ -3,7 +3,9 @@
 
 use std::{io, path::Path, time::Instant};
 
-use super::{FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, REMOTE_FORMAT, lost};
+use super::{
+    FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, REMOTE_FORMAT, accepted_loss::AcceptedLoss, lost,
+};
 use crate::{
     disk,
     engine::{StoreError, remote::RemoteEngine},
@@ -12,6 +14,7 @@ use crate::{
     rebuild::advance_counters,
     sequence::{self, Mark},
     space::SpaceGauge,
+    view::View,
 };
 
 /// Exists while a backup is restored into the engine.
@@ -59,7 +62,7 @@ pub(crate) fn open<E: RemoteEngine>(
         let why = "a restore into the database was interrupted; repeat it with an empty data directory";
         return Err(refusal(dir, why));
     }
-    let sequence = engine
+    let mut sequence = engine
         .get(&sequence::key())
         .and_then(sequence::decode)
         .map_err(unavailable)?;
@@ -70,9 +73,33 @@ pub(crate) fn open<E: RemoteEngine>(
     disk::create_dir_all(&layout.store, 0o700).map_err(OpenError::io(&layout.store))?;
     let gauge = SpaceGauge::new(dir, options.reserve_octets, options.reserve_file_octets);
     let gauge = gauge.map_err(OpenError::io(dir))?;
-    let (mut mark, promised) = Mark::open(&layout.mark).map_err(OpenError::io(&layout.mark))?;
+    let (mut mark, mut promised) = Mark::open(&layout.mark).map_err(OpenError::io(&layout.mark))?;
 
-    let loss = (sequence < promised).then(|| lost(promised, sequence));
+    let followed = AcceptedLoss::of_directory(dir).map_err(OpenError::io(dir))?;
+    let recorded = AcceptedLoss::of_database(&engine).map_err(unavailable)?;
+    if recorded.at > followed.at {
+        recorded.follow(dir, &mut mark).map_err(OpenError::io(dir))?;
+        if promised > 0 {
+            tracing::warn!("a loss of data was accepted on another node; continuing without the lost data");
+        }
+        promised = recorded.sequence;
+    }
+
+    // The sequence lacks the commands of a shard that is down. Each shard is compared with its own mark before it is used.
+    if View::from(engine.snapshot()).skip_unavailable().is_partial() {
+        if options.accept_truncation {
+            return Err(refusal(
+                dir,
+                "a loss can be accepted only while all shards answer",
+            ));
+        }
+        sequence = sequence.max(promised);
+    }
+
+    let mut loss = (sequence < promised).then(|| lost(promised, sequence));
+    if loss.is_none() && recorded.at < followed.at {
+        loss = Some("it is from before the last loss that was accepted".to_owned());
+    }
     if let Some(loss) = loss.as_ref().filter(|_| !options.accept_truncation) {
         let why = format!(
             "the database has lost data, or is another one: {loss}; check store.postgres, or continue without the lost \
@@ -82,8 +109,12 @@ pub(crate) fn open<E: RemoteEngine>(
     }
 
     // Also without a known loss: a new data directory cannot tell that the database was restored to an earlier time.
-    if options.accept_truncation || options.backup_age.is_some() {
-        advance_counters(&engine, options.backup_age.unwrap_or_default()).map_err(unavailable)?;
+    if options.accept_truncation {
+        let accepted = AcceptedLoss::accept(&engine, followed, sequence).map_err(unavailable)?;
+        accepted.follow(dir, &mut mark).map_err(OpenError::io(dir))?;
+    }
+    if let Some(age) = options.backup_age {
+        advance_counters(&engine, age).map_err(unavailable)?;
     }
     if sequence != promised {
         mark.update(|mark| mark.reset(sequence));
