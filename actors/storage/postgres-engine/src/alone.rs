@@ -26,7 +26,7 @@ use crate::{
     locks::{Sharing, lock_presence, lock_writer},
     schema,
     shared::identity,
-    writer::{EpochWriter, HEARTBEAT, Status},
+    writer::{EpochWriter, HEARTBEAT, Status, require_writable},
 };
 
 /// These are longer than for a shard, because a takeover by a spare ends this process.
@@ -60,6 +60,7 @@ impl SoleOwner {
     pub(crate) fn take_over(connector: Arc<Connector>, cache_bytes: u64) -> Result<Self, DatabaseError> {
         let process: i64 = rand::random();
         let writer = EpochWriter::claim(&connector, cache_bytes, async |connection| {
+            require_writable(connection).await?;
             lock(connection).await?;
             schema::migrate(connection).await?;
             identity::require_whole_store(connection).await?;
@@ -164,12 +165,14 @@ impl SoleOwner {
 
     fn claim_again(&self, state: &mut State) -> Result<Arc<EpochWriter>, StoreError> {
         let confirmed = self.status.commits.load(SeqCst);
+        let mut is_readable = false;
         let claimed = EpochWriter::claim(&self.connector, self.cache_bytes, async |connection| {
             // A new owner would keep the lock for ever.
-            let sql = "SELECT FROM shard WHERE owner = $1";
-            if connection.query(sql, &[&self.process]).await?.is_empty() {
+            let sql = "SELECT commits >= $2 FROM shard WHERE owner = $1";
+            let Some(shard) = connection.query(sql, &[&self.process, &confirmed]).await?.pop() else {
                 return Ok(None);
-            }
+            };
+            is_readable = shard.try_get(0)?;
 
             lock(connection).await?;
             let sql = "UPDATE shard SET epoch = epoch + 1 WHERE owner = $1 RETURNING epoch, commits";
@@ -178,6 +181,7 @@ impl SoleOwner {
         let writer = match claimed {
             Ok(Some(writer)) => writer,
             Ok(None) => return Err(self.end(TAKEN_OVER.to_owned(), state)),
+            Err(DatabaseError::Refused(reason)) if is_readable => return Err(self.begin_read_only(reason)),
             Err(error) => return Err(self.begin_outage(error.to_string())),
         };
 
@@ -200,7 +204,9 @@ impl SoleOwner {
         *self.current.lock() = Arc::downgrade(&writer);
         *state = State::Writing(Arc::clone(&writer));
 
-        if self.status.outage.lock().take().is_some() {
+        let had_outage = self.status.outage.lock().take().is_some();
+        let had_refusal = self.status.refusal.lock().take().is_some();
+        if had_outage || had_refusal {
             tracing::warn!(target: "angarium::store", epoch = writer.epoch(), "the database is available again");
             self.store.get().into_iter().for_each(StoreLink::resume);
         }
@@ -213,6 +219,19 @@ impl SoleOwner {
         }
         self.store.get().into_iter().for_each(StoreLink::pause);
         StoreError::Unavailable(reason)
+    }
+
+    /// Lets clients read a database that grants no epoch, because it is read-only or full.
+    fn begin_read_only(&self, reason: String) -> StoreError {
+        let had_outage = self.status.outage.lock().take().is_some();
+        if let Some(store) = self.store.get() {
+            if had_outage {
+                // This tells subscribers to repeat the reads that have failed.
+                store.resume();
+            }
+            store.pause();
+        }
+        self.note_refusal(reason)
     }
 
     fn note_refusal(&self, reason: String) -> StoreError {

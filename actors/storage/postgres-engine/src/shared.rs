@@ -4,6 +4,7 @@
 //! third connection keeps the table of the `nodes`.
 
 pub(crate) mod identity;
+mod known;
 mod nodes;
 
 use std::sync::{Arc, LazyLock, atomic::Ordering::SeqCst};
@@ -26,7 +27,7 @@ use crate::{
     readers::Readers,
     schema,
     snapshot::PostgresSnapshot,
-    writer::{EpochWriter, Status},
+    writer::{EpochWriter, Status, require_writable},
 };
 
 /// A frozen node must not keep a command out for ever.
@@ -69,6 +70,7 @@ impl SharedDatabase {
         others: &[&str],
     ) -> Result<Self, DatabaseError> {
         Self::open(options, sharing, async |connection| {
+            require_writable(connection).await?;
             identity::of_main(connection, name, others).await
         })
     }
@@ -104,6 +106,7 @@ impl SharedDatabase {
             schema::warn_of(&schema::check_durability(&follower).await?);
             if !schema::is_current(&follower).await? {
                 let migrator = connector.connect().await?;
+                require_writable(&migrator).await?;
                 lock_writer(&migrator).await?;
                 schema::migrate(&migrator).await?;
             }
@@ -194,6 +197,10 @@ impl SharedDatabase {
             is_locked: row.try_get("is_locked")?,
             entries: entries.into_iter().map(Bytes::copy_from_slice).collect(),
         };
+        if after.is_some_and(|after| progress.commits < after) {
+            // A read-only host that is behind may be a former primary, which proves no loss.
+            require_writable(connection).await?;
+        }
         if after.is_none_or(|after| progress.commits > after) {
             connection.execute(CONFIRM).await?;
         }
@@ -240,6 +247,10 @@ impl ShardDatabase for SharedDatabase {
         let owner = i64::from(node.get());
         let known = self.status.commits.load(SeqCst);
         let claimed = EpochWriter::claim(&self.connector, self.cache_bytes, async |connection| {
+            // A read-only database refuses this. Taking its lock first would make the shard seem owned for a moment.
+            connection
+                .execute("UPDATE shard SET epoch = epoch WHERE false")
+                .await?;
             lock_writer(connection).await?;
             // New commits would hide a loss from the followers.
             let sql = "UPDATE shard SET epoch = epoch + 1, owner = $1
@@ -250,6 +261,10 @@ impl ShardDatabase for SharedDatabase {
                 .pop())
         });
 
+        *self.status.refusal.lock() = match &claimed {
+            Err(DatabaseError::Refused(reason)) => Some(reason.clone()),
+            _ => None,
+        };
         match claimed {
             Ok(None) => Err(DatabaseError::unusable("it has lost commits, or is another shard").into()),
             Ok(Some(writer)) => {
@@ -259,6 +274,10 @@ impl ShardDatabase for SharedDatabase {
             Err(DatabaseError::Locked) => Ok(None),
             Err(why) => Err(why.into()),
         }
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.status.refusal.lock().clone()
     }
 
     fn mark_lost(&self, why: &str) -> Result<(), StoreError> {

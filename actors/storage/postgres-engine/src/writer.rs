@@ -160,6 +160,17 @@ impl EpochWriter {
     }
 }
 
+/// Reports a read-only database as unreachable, so that the caller waits for it and connects again.
+pub(crate) async fn require_writable(connection: &Connection) -> Result<(), DatabaseError> {
+    let sql = "SELECT WHERE current_setting('transaction_read_only')::boolean";
+    if connection.query(sql, &[]).await?.is_empty() {
+        return Ok(());
+    }
+    Err(DatabaseError::Unreachable(
+        "it is read-only (default_transaction_read_only)".to_owned(),
+    ))
+}
+
 /// Keeps the lock, also while the committer works on a large command.
 async fn beat(session: Arc<Session>, limit: Duration) {
     let mut trimmed = Instant::now();

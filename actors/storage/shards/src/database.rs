@@ -29,6 +29,11 @@ pub trait ShardDatabase: Any + Send + Sync {
     /// Begins a new epoch, unless another writer has the lock.
     fn claim(&self, node: NodeId) -> Result<Option<Arc<dyn ShardWriter>>, StoreError>;
 
+    /// Why the database has refused the last claim although it answers: it is read-only or full.
+    fn refusal(&self) -> Option<String> {
+        None
+    }
+
     /// Keeps all nodes from using it, until an administrator accepts that it has lost commits.
     fn mark_lost(&self, why: &str) -> Result<(), StoreError>;
 

@@ -67,7 +67,11 @@ impl Shards {
     /// If its database is unavailable.
     pub async fn claim(&self, shard: usize) -> Result<Option<Owner>, StoreError> {
         let this = self.clone();
-        let Some(writer) = blocking(move || this.set.shard(shard).database.claim(this.node)).await? else {
+        let claimed = blocking(move || this.set.shard(shard).database.claim(this.node)).await;
+        if let Some(reason) = self.set.shard(shard).database.refusal() {
+            self.note_refusal(shard, &reason);
+        }
+        let Some(writer) = claimed? else {
             return Ok(None);
         };
         // Commands depend on keys and marks that earlier entries bring.
@@ -98,6 +102,14 @@ impl Shards {
         owner.commit(Vec::new()).await?;
         self.set.shard(shard).health.lock().unowned_since = None;
         Ok(Some(owner))
+    }
+
+    /// Keeps the reason for the status and the alerts, until the next entry is applied.
+    pub(crate) fn note_refusal(&self, shard: usize, reason: &str) {
+        let shard = self.set.shard(shard);
+        if shard.health.lock().refusal.replace(reason.to_owned()).as_deref() != Some(reason) {
+            tracing::error!(target: LOG, shard = shard.name, why = reason, "changes are not committed; clients get temporary errors");
+        }
     }
 
     /// The epoch in which this node owns a shard, if it does.

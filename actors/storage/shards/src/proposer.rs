@@ -116,12 +116,7 @@ impl Proposer<'_> {
 
             may_be_taken.store(true, SeqCst);
             match self.send(batch, owner).await {
-                Verdict::Refused(why) => {
-                    if shard.health.lock().refusal.replace(why.clone()).as_ref() != Some(&why) {
-                        tracing::error!(target: LOG, shard = shard.name, why, "changes are not committed; clients get temporary errors");
-                    }
-                    return;
-                }
+                Verdict::Refused(reason) => return self.shards.note_refusal(self.shard, &reason),
                 Verdict::Committed => {
                     // Its entry comes within this time, unless that is lost.
                     sleep(PAUSE).await;
@@ -134,7 +129,8 @@ impl Proposer<'_> {
 
             self.stalled.take_if(|(_, epoch)| *epoch != batch.epoch);
             let (since, _) = self.stalled.get_or_insert_with(|| (Instant::now(), batch.epoch));
-            if since.elapsed() >= GRACE {
+            // A database that refuses changes gets no new owner, so waiting for one would only delay the clients.
+            if since.elapsed() >= GRACE || shard.health.lock().refusal.is_some() {
                 self.shards.lanes.refuse(self.shard);
                 if !may_be_taken.load(SeqCst) {
                     return;

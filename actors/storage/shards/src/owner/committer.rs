@@ -87,10 +87,12 @@ impl Committer {
         send: &dyn Fn(Bytes),
     ) -> Result<(), StoreError> {
         if batches.is_empty() {
-            return match self.commit(&mut VecDeque::new(), &mut Vec::new(), send) {
-                Ok(()) => Ok(()),
-                Err(why) => Err(StoreError::Unavailable(why.to_string())),
-            };
+            let result = self.commit(&mut VecDeque::new(), &mut Vec::new(), send);
+            // A full database may have room for an epoch, but not for its first entry.
+            if let Err(CommitError::Refused(reason)) = &result {
+                self.shards.note_refusal(self.shard, reason);
+            }
+            return result.map_err(|error| StoreError::Unavailable(error.to_string()));
         }
 
         let mut waiting = VecDeque::from(batches);
