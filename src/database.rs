@@ -56,24 +56,41 @@ fn open_shards(
 
     let mut others = Vec::new();
     for (name, url) in shard_urls(config) {
-        let other = main.open_other(database_options(config, url), name);
+        let other = open_other(config, &main, (name, url), &options, sharing);
         others.push((name.to_owned(), other.with_context(|| shard_failed(name))?));
     }
 
     // If this process is killed before it has advanced the UIDs, the command must be repeated.
     if options.accept_truncation {
-        for database in others.iter().map(|(_, database)| database).chain([&main]) {
-            database.accept_loss().context(FAILED)?;
+        main.accept_loss().context(FAILED)?;
+    }
+
+    let engine = ShardedEngine::open((MAIN_SHARD.to_owned(), Box::new(main)), others);
+    let engine = engine.context("cannot use the databases")?;
+    Ok(Store::open_sharded(&config.server.data, engine, options)?)
+}
+
+/// A node starts without a shard that is down, unless that shard is new. A command needs all shards.
+fn open_other(
+    config: &Config,
+    main: &SharedDatabase,
+    (name, url): (&str, &str),
+    options: &Options,
+    sharing: Sharing,
+) -> Result<Box<dyn ShardDatabase>, DatabaseError> {
+    if sharing == Sharing::WithNodes {
+        let config = config.clone();
+        let url = url.to_owned();
+        if let Some(database) = main.open_other_lazily(move || database_options(&config, &url), name)? {
+            return Ok(Box::new(database));
         }
     }
 
-    let boxed = |(name, database)| (name, Box::new(database) as Box<dyn ShardDatabase>);
-    let engine = ShardedEngine::open(
-        boxed((MAIN_SHARD.to_owned(), main)),
-        others.into_iter().map(boxed).collect(),
-    );
-    let engine = engine.context("cannot use the databases")?;
-    Ok(Store::open_sharded(&config.server.data, engine, options)?)
+    let database = main.open_other(database_options(config, url), name)?;
+    if options.accept_truncation {
+        database.accept_loss()?;
+    }
+    Ok(Box::new(database))
 }
 
 /// Lets a command change a store that has shards, while no node runs. The store must not be locked. Blocks.
@@ -113,6 +130,30 @@ pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
         PostgresEngine::check(database_options(config, url)).with_context(|| shard_failed(name))?;
     }
     Ok(())
+}
+
+/// Refuses a database that answers and is unsuitable. Returns a warning for each that cannot be checked, because a configuration
+/// is often checked by another user than the server's, or on another machine. Blocks.
+pub(crate) fn check_reachable(config: &Config) -> anyhow::Result<Vec<String>> {
+    let mut databases = Vec::new();
+    if let Some(url) = &config.store.postgres {
+        databases.push(("store.postgres".to_owned(), url.as_str()));
+    }
+    for (name, url) in shard_urls(config) {
+        databases.push((format!("shards.{name}.postgres"), url));
+    }
+
+    let mut warnings = Vec::new();
+    for (setting, url) in databases {
+        match PostgresEngine::check(database_options(config, url)) {
+            Ok(()) => {}
+            Err(DatabaseError::Unsuitable(reason)) => {
+                anyhow::bail!("cannot use the database ({setting}): {reason}")
+            }
+            Err(error) => warnings.push(format!("{setting}: the database is not checked: {error}")),
+        }
+    }
+    Ok(warnings)
 }
 
 /// Opens the store when its databases answer, and no process has them to itself.
