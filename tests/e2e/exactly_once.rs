@@ -1,6 +1,6 @@
 //! Requests that need several commits, with a kill after each of them, or another writer between them.
 
-mod bulk;
+pub(crate) mod bulk;
 mod events;
 mod jmap;
 

@@ -68,6 +68,11 @@ pub trait Backend: MessageSource + Send + Sync {
     fn public_owner(&self) -> Option<AccountId> {
         None
     }
+
+    /// Fails temporarily while only the user and the owners of shared mailboxes are known.
+    fn require_all_accounts(&self) -> Result<()> {
+        Ok(())
+    }
     /// The shared entries and the user's private ones, of a mailbox or of the server.
     fn metadata(&self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>>;
     /// Changes the list of mailboxes or their properties.

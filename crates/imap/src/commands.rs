@@ -42,6 +42,9 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     if matches!(name.as_str(), "STATUS" | "LIST" | "NOOP") {
         cx.backend.catch_up().await?;
     }
+    if matches!(name.as_str(), "GETACL" | "SETACL" | "DELETEACL" | "LISTRIGHTS") {
+        cx.backend.require_all_accounts()?;
+    }
     match (name.as_str(), cx.by_uid) {
         // These run again after a crash. A client that is not told of a stored message would store it twice.
         ("APPEND", false) => append::append(cx, args).await,

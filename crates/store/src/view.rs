@@ -109,6 +109,20 @@ impl View {
         self.snapshot.preload(&mut keys.into_iter());
     }
 
+    /// Makes reads over all tenants leave out the shards that are down, instead of failing. The change feed has a gap when such a
+    /// shard returns. Never use this view to conclude that a record does not exist.
+    #[must_use]
+    pub fn skip_unavailable(mut self) -> Self {
+        self.snapshot.skip_unavailable();
+        self
+    }
+
+    /// Whether [`Self::skip_unavailable`] leaves a shard out.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.snapshot.is_partial()
+    }
+
     /// Fails if a read has found the database unavailable. Readers that skip damaged records must ask before they keep a result.
     pub fn check_available(&self) -> Result<(), StoreError> {
         self.snapshot.check_available()

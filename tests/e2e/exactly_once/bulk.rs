@@ -155,7 +155,7 @@ async fn ask(phone: &Http, command: &str, request: &Element) -> Result<Element> 
     Ok(wbxml::decode(&bytes::Bytes::copy_from_slice(&response.body))?)
 }
 
-fn phone(node: &Node, policy_key: &str) -> Result<Http> {
+pub(crate) fn phone(node: &Node, policy_key: &str) -> Result<Http> {
     let alice = node.web()?.basic(ALICE, PASSWORD);
     Ok(alice
         .header("content-type", "application/vnd.ms-sync.wbxml")
@@ -164,7 +164,7 @@ fn phone(node: &Node, policy_key: &str) -> Result<Http> {
 }
 
 /// Asks for the policy, accepts it, and returns the key.
-async fn provision(node: &Node) -> Result<String> {
+pub(crate) async fn provision(node: &Node) -> Result<String> {
     let mut key: Option<String> = None;
     for _ in 0..2 {
         let mut policy = provision::Policy.with([provision::PolicyType.text("MS-EAS-Provisioning-WBXML")]);

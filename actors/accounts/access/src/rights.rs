@@ -221,17 +221,7 @@ pub(crate) fn chain<'s>(
     })
 }
 
-/// Some of the credentials of all tenants.
-pub(crate) fn newest_first<'s>(
-    snapshot: &'s DirectorySnapshot,
-    is_wanted: &dyn Fn(&IndexedCredential) -> bool,
-) -> Vec<&'s IndexedCredential> {
-    let mut found: Vec<_> = snapshot
-        .access
-        .credentials
-        .values()
-        .filter(|it| is_wanted(it))
-        .collect();
+pub(crate) fn newest_first(mut found: Vec<&IndexedCredential>) -> Vec<&IndexedCredential> {
     found.sort_unstable_by(|a, b| (b.record.created, &b.id).cmp(&(a.record.created, &a.id)));
     found
 }
@@ -294,13 +284,39 @@ impl<'c> Principal<'c> {
         self.includes(grant) && is_subset(RoleName::of(grant).scopes().without(ARCHIVE), self.caller.scopes)
     }
 
-    /// The tokens and sessions in the tenant of the context that it may see and delete, the newest first.
-    pub(crate) fn credentials(&self, context: &AdminContext) -> Vec<&IndexedCredential> {
-        let is_of_tenant =
-            |it: &IndexedCredential| context.store.tenant().is_none_or(|tenant| tenant == it.tenant);
-        newest_first(&self.snapshot, &|it| {
-            is_of_tenant(it) && self.includes(&it.record.grant)
-        })
+    /// Those of these tokens and sessions that are in the tenant of the context and that the caller may see and delete, the newest first.
+    pub(crate) fn visible<'s>(
+        &self,
+        context: &AdminContext,
+        mut credentials: Vec<&'s IndexedCredential>,
+    ) -> Vec<&'s IndexedCredential> {
+        credentials.retain(|credential| {
+            context
+                .store
+                .tenant()
+                .is_none_or(|tenant| tenant == credential.tenant)
+                && self.includes(&credential.record.grant)
+        });
+        newest_first(credentials)
+    }
+
+    /// The tokens and sessions among which an owner finds its own. `None` for an administrator, who also sees those of others.
+    pub(crate) fn own_credentials(&self) -> Option<Vec<&IndexedCredential>> {
+        let account = self.grant.account()?;
+        let mut found = self.snapshot.credentials_acting_as(Some(account));
+        if let Some((_, caller)) = self.caller.account
+            && caller != account
+        {
+            found.extend(self.snapshot.credentials_acting_as(Some(caller)));
+        }
+        Some(found)
+    }
+
+    /// The [visible](Self::visible) tokens.
+    pub(crate) fn tokens(&self, context: &AdminContext) -> Vec<&IndexedCredential> {
+        let mut tokens = self.own_credentials().unwrap_or_else(|| self.snapshot.tokens());
+        tokens.retain(|credential| credential.record.is_token());
+        self.visible(context, tokens)
     }
 
     /// The owner of an account. One that is out of reach gets the answer of an unknown one.
@@ -309,6 +325,7 @@ impl<'c> Principal<'c> {
         context: &AdminContext,
         address: &EmailAddress,
     ) -> Result<(TenantId, AccountId), Problem> {
+        self.snapshot.require_tenant_of(&address.lookup_key())?;
         let account = self.snapshot.account(&address.lookup_key());
         let found = account.and_then(|account| Some((self.snapshot.tenant(account)?, account)));
         let tenant = self.caller.reach.tenant().or(context.store.tenant());
@@ -349,6 +366,7 @@ impl<'c> Principal<'c> {
 /// That it is not allowed.
 pub fn check_rank(context: &AdminContext, caller: &Caller, address: &EmailAddress) -> Result<(), Problem> {
     let snapshot = context.service::<Directory>()?.snapshot();
+    snapshot.require_tenant_of(&address.lookup_key())?;
     let principal = Principal::new(snapshot, caller, context.clock.timestamp())?;
     principal
         .owner(context, address)

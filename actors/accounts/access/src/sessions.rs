@@ -3,7 +3,7 @@
 use std::{net::IpAddr, time::Duration};
 
 use config::GroupRole;
-use directory::{DirectorySnapshot, access::IndexedCredential, commit, current_snapshot};
+use directory::{DirectorySnapshot, access::IndexedCredential, commit, snapshot_so_far};
 use message::{
     address::{EmailAddress, is_unfit},
     id::AccountId,
@@ -78,7 +78,7 @@ impl SessionUser {
     /// # Errors
     /// When the store cannot be written.
     pub async fn of_link(context: &AdminContext, code: &CredentialSecret) -> Result<Option<Self>, Problem> {
-        let (snapshot, now) = (current_snapshot(context).await?, context.clock.timestamp());
+        let (snapshot, now) = (snapshot_so_far(context).await?, context.clock.timestamp());
         let link = code
             .find(&snapshot)
             .filter(|it| matches!(it.record.kind, CredentialKind::Link));
@@ -160,11 +160,10 @@ impl SessionUser {
             maker,
             password,
         } = self;
-        let snapshot = current_snapshot(context).await?;
-        let earlier = newest_first(&snapshot, &|it| {
-            it.record.is_session() && it.record.maker == maker
-        });
-        for session in earlier.into_iter().skip(MAX_SESSIONS - 1) {
+        let snapshot = snapshot_so_far(context).await?;
+        let mut earlier = snapshot.credentials_made_by(&maker);
+        earlier.retain(|credential| credential.record.is_session());
+        for session in newest_first(earlier).into_iter().skip(MAX_SESSIONS - 1) {
             session.delete(context).await?;
         }
         let (secret, now) = (CredentialSecret::generate(""), context.clock.timestamp());
@@ -229,11 +228,16 @@ impl Operation for WebSessionList {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let principal = Principal::of(context, &call.caller).await?;
-        let mut sessions = principal.credentials(context);
-        if let Some(address) = &self.account {
+        let candidates = if let Some(address) = &self.account {
             let (_, account) = principal.owner(context, address)?;
-            sessions.retain(|it| it.record.grant.account() == Some(account));
-        }
+            principal.snapshot.sessions_of(account)
+        } else {
+            principal
+                .own_credentials()
+                .unwrap_or_else(|| principal.snapshot.all_credentials())
+        };
+        let sessions = principal.visible(context, candidates);
+
         let row = |session: &IndexedCredential| {
             let record = &session.record;
             let CredentialKind::Session { peer, client, .. } = &record.kind else {
@@ -269,8 +273,13 @@ impl Operation for WebSessionEnd {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let principal = Principal::of(context, &call.caller).await?;
-        let mut all = principal.credentials(context).into_iter();
-        let session = all.find(|it| it.record.is_session() && it.id == self.id).cloned();
+        let found = principal
+            .snapshot
+            .access
+            .credentials
+            .get(&self.id)
+            .filter(|it| it.record.is_session());
+        let session = principal.visible(context, Vec::from_iter(found)).pop().cloned();
         let session = session.ok_or_else(|| Problem::not_found("there is no such session"))?;
         let change = call.change(format!("end a web session of {}", session.record.name));
         let at = context.clone();

@@ -265,7 +265,7 @@ fn check_token_limits(principal: &Principal<'_>, grant: &Grant) -> Result<(), Pr
         )));
     }
     let holder = |grant: &Grant| (grant.tenant(), grant.account());
-    let all = snapshot.access.credentials.values();
+    let all = snapshot.credentials_acting_as(grant.account()).into_iter();
     let tokens = all.filter(|it| it.record.is_token() && holder(&it.record.grant) == holder(grant));
     let limit = grant.account().map_or(MAX_TOKENS, |_| MAX_TOKENS_OF_ACCOUNT);
     if tokens.count() >= limit {
@@ -338,11 +338,7 @@ impl Operation for TokenList {
                 scopes,
             })
         };
-        Ok(principal
-            .credentials(context)
-            .into_iter()
-            .filter_map(row)
-            .collect())
+        Ok(principal.tokens(context).into_iter().filter_map(row).collect())
     }
 }
 
@@ -359,27 +355,25 @@ impl Operation for TokenDelete {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let principal = Principal::of(context, &call.caller).await?;
-        let mut found = principal.credentials(context);
+        let mut found = principal.tokens(context);
         let is_id = found.iter().any(|it| it.id == self.id);
-        found.retain(|it| it.record.is_token() && self.id == *if is_id { &it.id } else { &it.record.name });
+        found.retain(|it| self.id == *if is_id { &it.id } else { &it.record.name });
         let token = match found.as_slice() {
             [token] => token,
             [] => return Err(Problem::not_found("there is no such token")),
             _ => return Err(Problem::failed("several tokens have this name; give the id")),
         };
         let snapshot = &principal.snapshot;
-        let is_descendant =
-            |it: &&IndexedCredential| chain(snapshot, it).skip(1).any(|maker| maker.id == token.id);
         // The token itself comes first: that makes all of them invalid.
         let mut tokens = vec![IndexedCredential::clone(token)];
-        tokens.extend(
-            snapshot
-                .access
-                .credentials
-                .values()
-                .filter(is_descendant)
-                .cloned(),
-        );
+        let mut makers = vec![token.id.clone()];
+        while let Some(maker) = makers.pop() {
+            for made in snapshot.credentials_made_by(&Maker::Credential(maker)) {
+                makers.push(made.id.clone());
+                tokens.push(made.clone());
+            }
+        }
+
         let change = call
             .change(format!("delete the token {}", quoted(&token.record.name)))
             .touching(tokens.len());
@@ -439,7 +433,9 @@ impl Operation for MailAccessList {
                 last_used: token.last_used().map(Into::into),
             })
         };
-        let tokens = newest_first(snapshot, &|it| includes(snapshot, &it.record.grant, &owner));
-        Ok(tokens.into_iter().filter_map(row).collect())
+        let mut tokens = snapshot.credentials_acting_as(Some(account));
+        tokens.extend(snapshot.credentials_acting_as(None));
+        tokens.retain(|token| includes(snapshot, &token.record.grant, &owner));
+        Ok(newest_first(tokens).into_iter().filter_map(row).collect())
     }
 }

@@ -366,7 +366,7 @@ impl GroupRow {
         Some(Self {
             address: snapshot.address(id)?.shown().to_string(),
             name: snapshot.name(id).map(str::to_owned),
-            size: snapshot.members(id).count() + group.guests.len(),
+            size: snapshot.member_count(id) + group.guests.len(),
             mail: MailWord::of(group.mail).0,
             mailbox: group.has_mailbox,
             own_seen: group.has_own_seen,
@@ -403,7 +403,7 @@ impl Operation for GroupList {
         };
 
         let groups = tenants
-            .flat_map(|tenant| snapshot.accounts_of(*tenant))
+            .flat_map(|tenant| snapshot.groups(*tenant))
             .filter(is_shown);
         let mut rows = Vec::from_iter(groups.filter_map(|id| GroupRow::of(&snapshot, id)));
         rows.sort_unstable_by(|one, other| one.address.cmp(&other.address));

@@ -1,5 +1,7 @@
 //! The public OpenPGP keys of an account, which others find by Web Key Directory.
 
+use std::collections::BTreeMap;
+
 use directory::{
     accounts::{self, FoundAccount},
     current_snapshot,
@@ -13,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use store::{
     command::{Batch, Command, Save},
     key::openpgp::OPENPGP_KEYS,
-    read::outbound::saved_after,
+    read::outbound::{saved, saved_after},
     record::openpgp::OpenPgpKey,
     view::View,
 };
@@ -22,6 +24,8 @@ use store::{
 const MAX_TEXT_BYTES: usize = 1 << 20;
 /// The size limit of the key that is stored for one address.
 const MAX_KEY_BYTES: usize = 64 << 10;
+/// The keys of a tenant among which a list looks for those of addresses that the account no longer has.
+const MAX_SCANNED: usize = 200;
 
 /// Publish a public OpenPGP key for the account's addresses that the key names, replacing their earlier keys
 #[derive(Deserialize, JsonSchema)]
@@ -64,11 +68,7 @@ impl Operation for OpenPgpPublish {
         let names = Vec::from_iter(addresses.iter().map(ToString::to_string)).join(", ");
         let mut commands = Vec::new();
         for address in addresses {
-            let name = format!(
-                "{}/{}",
-                address.domain(),
-                directory_hash(address.local().as_str())
-            );
+            let name = record_name(&address);
             let record = OpenPgpKey {
                 account: account.id,
                 fingerprint: key.fingerprint.clone(),
@@ -90,6 +90,14 @@ impl Operation for OpenPgpPublish {
         let change = call.change(format!("save the OpenPGP key {} for {names}", key.fingerprint));
         directory::make(change, context, Command::Batch(Batch(commands))).await
     }
+}
+
+fn record_name(address: &EmailAddress) -> String {
+    format!(
+        "{}/{}",
+        address.domain(),
+        directory_hash(address.local().as_str())
+    )
 }
 
 fn too_large() -> Problem {
@@ -122,9 +130,11 @@ impl Operation for OpenPgpList {
         let account = accounts::find(context, &self.address.0).await?;
         let directory = current_snapshot(context).await?;
 
+        let addresses = directory.own_addresses(account.id);
+
         let mut rows = Vec::new();
-        for (_, key) in context
-            .read(move |store| of_account(&store.snapshot(), &account))
+        for key in context
+            .read(move |store| listed(&store.snapshot(), &account, &addresses))
             .await?
         {
             let domain = key.address.domain();
@@ -178,6 +188,26 @@ impl Operation for OpenPgpRemove {
         ));
         directory::make(change, context, Command::Batch(Batch(commands))).await
     }
+}
+
+/// The keys of an account for its addresses. Keys are stored by address, so only a scan finds those of former addresses, which are
+/// not published any more. Blocks.
+fn listed(
+    view: &View,
+    account: &FoundAccount,
+    addresses: &[EmailAddress],
+) -> Result<Vec<OpenPgpKey>, Problem> {
+    let scanned = saved_after(view, &OPENPGP_KEYS, account.tenant, None).take(MAX_SCANNED);
+    let mut keys = scanned.collect::<Result<BTreeMap<_, _>, _>>()?;
+    for name in addresses.iter().map(record_name) {
+        if let Some(key) = saved(view, &OPENPGP_KEYS, account.tenant, &name)? {
+            keys.insert(name, key);
+        }
+    }
+    Ok(keys
+        .into_values()
+        .filter(|key| key.account == account.id)
+        .collect())
 }
 
 /// The keys of an account, with the names of their records. Blocks.

@@ -173,11 +173,10 @@ impl Planner<'_> {
     fn was_used(&mut self, tenant: TenantId, address: &EmailAddress) -> Result<bool, Problem> {
         let keys = match self.used_addresses.entry(tenant) {
             hash_map::Entry::Occupied(known) => known.into_mut(),
-            hash_map::Entry::Vacant(place) => {
-                place.insert(succession::used_addresses(self.view, self.snapshot, tenant)?)
-            }
+            hash_map::Entry::Vacant(place) => place.insert(succession::deleted_addresses(self.view, tenant)?),
         };
-        Ok(keys.contains(&address.lookup_key()))
+        let key = address.lookup_key();
+        Ok(keys.contains(&key) || self.snapshot.is_identity(&key))
     }
 
     /// A wrong filter or a lost permission looks like many people leaving at once.

@@ -8,6 +8,7 @@ mod discovery;
 mod filter;
 mod patch;
 mod resources;
+mod search;
 
 use std::sync::Arc;
 
@@ -264,20 +265,12 @@ impl Client {
         let (tenant, base, with_members) = (self.tenant, self.base.clone(), wants_members(request));
 
         let read = self.context.read(move |_| {
-            let is_wanted = |id: &AccountId| {
-                let values = |attribute: &str| resources::values(&snapshot, *id, attribute);
-                Kind::of(&snapshot, *id) == Some(kind)
-                    && filter.as_ref().is_none_or(|filter| filter.matches(&values))
-            };
-            let mut found = Vec::from_iter(snapshot.accounts_of(tenant).filter(is_wanted));
-            found.sort_unstable();
-
-            let page = found
+            let page = search::page(&snapshot, tenant, kind, filter.as_ref(), start - 1, count);
+            let shown = page
+                .ids
                 .iter()
-                .skip(start - 1)
-                .take(count)
                 .map(|id| resources::json(&snapshot, &base, *id, with_members));
-            Ok::<_, Problem>(list_response(page.collect(), found.len(), start))
+            Ok::<_, Problem>(list_response(shown.collect(), page.total, start))
         });
         Ok(answer(StatusCode::OK, &read.await?))
     }

@@ -1,4 +1,4 @@
-//! Measures a large directory: how long it takes to read, how long a change takes, and the memory that it needs.
+//! Measures a large directory: how long it takes to read, how long a change and a search take, and the memory that it needs.
 //!
 //! `cargo run -p directory --example reading -- 100000`
 #![expect(clippy::unwrap_used, reason = "not a part of the program")]
@@ -54,6 +54,15 @@ async fn main() {
         snapshot = next;
     }
     println!("a change: {:?}", started.elapsed() / 1000);
+    for text in ["user", "user77@", "9999", "nobody"] {
+        let started = Instant::now();
+        let found = snapshot
+            .search_accounts(DEFAULT_TENANT, &[text.to_owned()], "")
+            .filter(|id| snapshot.address(*id).unwrap().to_string().contains(text))
+            .take(100)
+            .count();
+        println!("the first {found} with {text}: {:?}", started.elapsed());
+    }
     drop(store);
     fs::remove_dir_all(dir).unwrap();
 }

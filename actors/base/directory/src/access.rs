@@ -154,7 +154,12 @@ pub async fn end_sessions(
     tenant: TenantId,
     account: Option<AccountId>,
 ) -> Result<(), Problem> {
-    for session in current_snapshot(context).await?.access.sessions(tenant, account) {
+    let snapshot = current_snapshot(context).await?;
+    let sessions = match account {
+        Some(account) => snapshot.sessions_of(account),
+        None => snapshot.access.sessions(tenant, None),
+    };
+    for session in sessions {
         session.delete(context).await?;
     }
     Ok(())

@@ -33,11 +33,12 @@ use store::{
 
 use super::{
     argument, commit, current_snapshot, deleted, dkim_keys, find_domain, has_format_level,
-    listing::Listing,
+    listing::{AddressSource, Listing},
     login_state::{LoginState, is_shell_reader},
     new_password::NewPassword,
     profiles::{self, FullName},
     require_format_level,
+    snapshot::index::AddressKind,
     succession::Handover,
     suspended,
     tenants::{changed_limits, create, limit_options, limits_in_words, prepare},
@@ -495,10 +496,11 @@ impl Operation for AccountList {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let caller = call.caller.clone();
+        let source = AddressSource::new(context, &[AddressKind::Account]).await;
         let read = move |store: &Store| {
             let view = store.snapshot();
             self.listing
-                .addresses(&view, &caller.reach, |tenant, name, known| {
+                .addresses(&source, &view, &caller.reach, |tenant, name, known| {
                     let AddressOwner::Account(id) = known.owner else {
                         return Ok(None);
                     };

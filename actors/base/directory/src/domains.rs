@@ -25,8 +25,10 @@ use super::{
     accounts::{check_unused, taken},
     aliases::Destination,
     argument, commit, current_snapshot, find_domain,
-    listing::Listing,
-    make, tenants,
+    listing::{AddressSource, Listing},
+    make,
+    snapshot::index::AddressKind,
+    tenants,
 };
 
 /// Addresses of a domain that are listed.
@@ -204,11 +206,20 @@ impl Operation for DomainShow {
         let name = self.domain.0;
         let (tenant, domain) = find_domain(context, &name).await?;
         let groups = current_snapshot(context).await?;
+        let source = AddressSource::new(
+            context,
+            &[AddressKind::Account, AddressKind::Alias, AddressKind::List],
+        )
+        .await;
         let (tenant, addresses) = context
             .read(move |store| {
                 let (snapshot, mut rows) = (store.snapshot(), Vec::new());
-                directory::addresses(&snapshot, tenant, |known| {
-                    if known.address.domain().name() == Some(&name) && rows.len() < MAX_ADDRESSES {
+                for known in source.read(&snapshot, tenant, std::slice::from_ref(&name), "", None) {
+                    let known = known?;
+                    if rows.len() == MAX_ADDRESSES {
+                        break;
+                    }
+                    if known.address.domain().name() == Some(&name) {
                         rows.push(AddressRow {
                             address: known.address.shown().to_string(),
                             kind: match known.owner {
@@ -219,7 +230,7 @@ impl Operation for DomainShow {
                             },
                         });
                     }
-                })?;
+                }
                 let tenant = directory::tenant(&snapshot, tenant)?.map(|tenant| tenant.name);
                 Ok::<_, ReadError>((tenant, rows))
             })
@@ -416,6 +427,9 @@ impl Operation for AliasList {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let reach = call.caller.reach.clone();
         let member = self.member.as_ref().map(|member| member.lookup_key());
+        let mut source = AddressSource::new(context, &[AddressKind::Alias]).await;
+        source.target.clone_from(&member);
+
         let row = move |_, tenant, known: Address| {
             let AddressOwner::Alias(targets) = known.owner else {
                 return Ok(None);
@@ -433,7 +447,7 @@ impl Operation for AliasList {
             }))
         };
         context
-            .read(move |store| self.listing.addresses(&store.snapshot(), &reach, row))
+            .read(move |store| self.listing.addresses(&source, &store.snapshot(), &reach, row))
             .await
     }
 }

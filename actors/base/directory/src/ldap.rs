@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use config::DirectoryConfig;
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings};
+use net::{ServiceVerifier, Verification};
 use runtime::secret::read_secret;
 use rustls::ClientConfig;
 use tokio::task::JoinSet;
@@ -41,17 +42,20 @@ impl LdapConnection {
     /// Connects, with TLS unless the server is on loopback.
     async fn open(config: &DirectoryConfig) -> Result<Self, String> {
         let url = config.url.as_ref().ok_or("the directory has no url")?;
-        let roots = match config.ca_file.clone() {
-            Some(path) => tokio::task::spawn_blocking(move || net::file_roots("ca_file", &path))
-                .await
-                .map_err(|why| why.to_string())??,
-            None => net::public_roots(),
+        let verifier = match config.ca_file.clone() {
+            Some(path) => tokio::task::spawn_blocking(move || {
+                ServiceVerifier::from_file(Verification::Name, "ca_file", &path)
+            })
+            .await
+            .map_err(|error| error.to_string())??,
+            None => ServiceVerifier::new(Verification::Name, Vec::new()),
         };
         let tls =
             ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
                 .with_safe_default_protocol_versions()
                 .map_err(|why| why.to_string())?
-                .with_root_certificates(roots)
+                .dangerous()
+                .with_custom_certificate_verifier(Arc::new(verifier))
                 .with_no_client_auth();
 
         let settings = LdapConnSettings::new()

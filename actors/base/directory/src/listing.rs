@@ -1,5 +1,7 @@
 //! Lists of accounts, aliases and domains: by tenant, then by name, and only what the caller is responsible for.
 
+mod source;
+
 use message::{
     address::{DomainName, EmailAddress},
     id::TenantId,
@@ -9,12 +11,12 @@ use runtime::admin::{Reach, Word};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use store::{
-    key::directory::ADDRESSES,
-    read::{ReadError, directory, outbound::saved_after},
+    read::{ReadError, directory},
     record::directory::{Address, Domain},
     view::View,
 };
 
+pub(crate) use self::source::AddressSource;
 use super::tenants::listed;
 
 /// The options of a list.
@@ -35,6 +37,7 @@ impl Listing {
     /// The rows that `row` makes of addresses. It gets the name of their tenant if the server has several. Blocks.
     pub(super) fn addresses<R>(
         &self,
+        source: &AddressSource,
         view: &View,
         reach: &Reach,
         row: impl Fn(TenantId, Option<String>, Address) -> Result<Option<R>, ReadError>,
@@ -42,9 +45,15 @@ impl Listing {
         let after: Option<EmailAddress> = self.after()?;
         let tenants = self.tenants(view, after.as_ref().and_then(|after| after.domain().name()))?;
         let (mut rows, mut after) = (Vec::new(), after.map(|after| after.lookup_key()));
+        let text = self.search.as_deref().unwrap_or_default();
+        let domains: &[DomainName] = match reach {
+            Reach::Domains(_, domains) => domains,
+            _ => &[],
+        };
+
         for (tenant, name) in tenants {
-            for known in saved_after(view, &ADDRESSES, tenant, after.take().as_deref()) {
-                let (_, known) = known?;
+            for known in source.read(view, tenant, domains, text, after.take().as_deref()) {
+                let known = known?;
                 if Some(rows.len()) == self.limit {
                     return Ok(rows);
                 }

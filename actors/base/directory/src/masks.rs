@@ -86,6 +86,7 @@ impl Directory {
         // Another node may have made or blocked the mask a moment ago.
         self.catch_up().await?;
 
+        self.snapshot().require_loaded(tenant)?;
         let address = mask.clone();
         let receiver = node.try_read(move |store| receiver(&store.snapshot(), tenant, &address));
         Ok(match receiver.await? {

@@ -42,10 +42,18 @@ pub fn used_addresses(
     snapshot: &DirectorySnapshot,
     tenant: TenantId,
 ) -> Result<HashSet<String>, Problem> {
-    let deleted = people::deleted_accounts(view, tenant)?.into_iter();
-    let mut keys = HashSet::from_iter(deleted.map(|(_, it)| it.account.address.lookup_key()));
+    let mut keys = deleted_addresses(view, tenant)?;
     keys.extend(snapshot.identities().map(|(_, key)| key.to_owned()));
     Ok(keys)
+}
+
+/// Like [`used_addresses`], without the identities, which [`DirectorySnapshot::is_identity`] finds faster. Blocks.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn deleted_addresses(view: &View, tenant: TenantId) -> Result<HashSet<String>, Problem> {
+    let deleted = people::deleted_accounts(view, tenant)?.into_iter();
+    Ok(deleted.map(|(_, it)| it.account.address.lookup_key()).collect())
 }
 
 impl Handover {
@@ -299,10 +307,7 @@ impl Handover {
         tenant: TenantId,
         address: &EmailAddress,
     ) -> Result<(), Problem> {
-        let matching = snapshot.identities().filter(|(_, key)| {
-            EmailAddress::parse_utf8(key).is_ok_and(|it| snapshot.stands_for(&it, address))
-        });
-        for account in BTreeSet::from_iter(matching.map(|(account, _)| account)) {
+        for account in snapshot.possibly_sending_as(address) {
             let Some(record) = directory::account(view, tenant, account)? else {
                 continue;
             };

@@ -83,7 +83,14 @@ fn unknown(name: &str) -> Problem {
 /// # Errors
 /// When there is no such tenant, or the store cannot be read.
 pub fn listed(view: &View, only: Option<&str>) -> Result<Vec<(TenantId, Option<String>)>, Problem> {
-    let tenants = directory::tenants(view)?;
+    // A tenant that is named can be listed while the shard of another one is down.
+    let tenants = directory::tenants(view);
+    if let (Err(store::engine::StoreError::Unavailable(_)), Some(name)) = (&tenants, only) {
+        let (id, tenant) = directory::find_tenant(view, name)?.ok_or_else(|| unknown(name))?;
+        return Ok(vec![(id, Some(tenant.name))]);
+    }
+
+    let tenants = tenants?;
     let has_several = tenants.len() > 1;
     let wanted = tenants
         .into_iter()

@@ -29,18 +29,18 @@ use tokio::time::timeout;
 
 use super::*;
 
-const OTHER: TenantId = TenantId::new(2);
+pub(crate) const OTHER: TenantId = TenantId::new(2);
 const LIMIT: Duration = Duration::from_secs(60);
 
-fn address(text: &str) -> EmailAddress {
+pub(crate) fn address(text: &str) -> EmailAddress {
     EmailAddress::parse(text.as_bytes()).unwrap()
 }
 
-fn name(text: &str) -> DomainName {
+pub(crate) fn name(text: &str) -> DomainName {
     DomainName::parse_utf8(text).unwrap()
 }
 
-fn account(number: u8) -> AccountId {
+pub(crate) fn account(number: u8) -> AccountId {
     AccountId::new(Id::from_bytes([number; 16]))
 }
 
@@ -57,7 +57,7 @@ fn start(fixture: &Fixture) -> (Directory, AdminContext) {
     (directory, context.with(RunningServices::default().with(keeper)))
 }
 
-fn create_tenant(tenant: TenantId, name: &str) -> Command {
+pub(crate) fn create_tenant(tenant: TenantId, name: &str) -> Command {
     Command::CreateTenant(CreateTenant {
         tenant,
         name: name.to_owned(),
@@ -66,7 +66,7 @@ fn create_tenant(tenant: TenantId, name: &str) -> Command {
     })
 }
 
-fn create_domain(tenant: TenantId, domain: &str) -> Command {
+pub(crate) fn create_domain(tenant: TenantId, domain: &str) -> Command {
     let (name, catch_all) = (name(domain), None);
     Command::CreateDomain(CreateDomain {
         tenant,
@@ -75,7 +75,7 @@ fn create_domain(tenant: TenantId, domain: &str) -> Command {
     })
 }
 
-fn create_account(tenant: TenantId, number: u8, login: &str) -> Command {
+pub(crate) fn create_account(tenant: TenantId, number: u8, login: &str) -> Command {
     let mailbox = |at: usize| message::id::MailboxId::new(Id::from_bytes([number * 16 + at as u8; 16]));
     Command::CreateAccount(CreateAccount {
         tenant,
@@ -95,7 +95,7 @@ fn password(iterations: u32) -> Password {
     }
 }
 
-fn create_alias(tenant: TenantId, alias: &str, target: &str) -> Command {
+pub(crate) fn create_alias(tenant: TenantId, alias: &str, target: &str) -> Command {
     Command::CreateAlias(CreateAlias {
         tenant,
         address: address(alias),
@@ -104,7 +104,7 @@ fn create_alias(tenant: TenantId, alias: &str, target: &str) -> Command {
 }
 
 /// What sessions can find out.
-fn described(snapshot: &DirectorySnapshot, accounts: &[AccountId]) -> String {
+pub(crate) fn described(snapshot: &DirectorySnapshot, accounts: &[AccountId]) -> String {
     let mut text = format!(
         "{:?} {} {}\n",
         snapshot.tenants(),
@@ -274,23 +274,6 @@ async fn no_change_is_missed_while_the_directory_is_read() {
     }
     let all = tenants.wait_for(|tenants| tenants.len() == TENANTS as usize);
     timeout(LIMIT, all).await.unwrap().unwrap();
-}
-
-#[tokio::test]
-async fn several_threads_read_the_same_as_one() {
-    let fixture = Fixture::new().await;
-    for number in 3..15 {
-        let create = create_account(DEFAULT_TENANT, number, &format!("user{number}@example.org"));
-        fixture.store.propose(fixture.proposal(create)).await.unwrap();
-    }
-
-    let accounts = Vec::from_iter((3..15).map(account));
-    let view = fixture.store.snapshot();
-    let by_one = DirectorySnapshot::read(&view, &fixture.config);
-    let by_several = DirectorySnapshot::read_with(&view, Some(&fixture.store), &fixture.config);
-    assert!(by_one.accounts() > accounts.len());
-    assert_eq!(by_several.accounts(), by_one.accounts());
-    assert_eq!(described(&by_several, &accounts), described(&by_one, &accounts));
 }
 
 #[tokio::test]

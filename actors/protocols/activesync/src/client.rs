@@ -126,9 +126,22 @@ impl Client {
                 u64::from_le_bytes(tail),
             ))
         };
-        let (today, store) = (self.node.clock.timestamp().as_secs() / DAY, &self.node.store);
-        let (first, second) = tokio::try_join!(store.outcome(id(today)), store.outcome(id(today + 1)))?;
+        let today = self.node.clock.timestamp().as_secs() / DAY;
+        let (first, second) = tokio::try_join!(self.outcome(id(today)), self.outcome(id(today + 1)))?;
         Ok((id(today + 1), first.or(second)))
+    }
+
+    /// What became of a command of this user. The store asks all shards, but the outage of another tenant's must not stop the user.
+    pub(crate) async fn outcome(&self, id: CommandId) -> Result<Option<Outcome>, Problem> {
+        let store = &self.node.store;
+        if !store.is_remote() || !store.snapshot().skip_unavailable().is_partial() {
+            return Ok(store.outcome(id).await?);
+        }
+
+        let tenant = self.tenant;
+        self.node
+            .try_read(move |store| store.committed_outcome(tenant, id))
+            .await
     }
 
     pub(crate) async fn propose_as(&self, id: CommandId, command: Command) -> Answer {

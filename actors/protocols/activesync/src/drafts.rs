@@ -160,7 +160,7 @@ async fn follow(client: &Client, memo: &Memo) -> Result<Option<Original>, Proble
     let Some((id, _, names)) = memo.content::<LastEdit>() else {
         return Ok(None);
     };
-    Ok(match client.node.store.outcome(id).await? {
+    Ok(match client.outcome(id).await? {
         Some(Outcome::Appended(it)) => Some(Original {
             uid: it.uid.get(),
             names,

@@ -246,12 +246,12 @@ fn messages(
 }
 
 fn people(
-    (client, reader): (&Client, &Reader),
+    client: &Client,
     text: &str,
     options: &Element,
     result: impl Fn(Vec<Element>) -> Element,
 ) -> Result<Result<ResultPage, u8>, Problem> {
-    let found = recipients::gal(client, reader, text)?;
+    let found = recipients::gal(client, text)?;
     Ok(wanted_range(options).map(|range| ResultPage {
         first: range.start,
         total: found.len(),
@@ -269,7 +269,7 @@ pub(crate) fn search(client: &Client, reader: &Reader, request: &Element) -> Res
     let store = request.child(tags::Store).unwrap_or(&empty);
     let [query, options] = [tags::Query, tags::Options].map(|tag| store.child(tag).unwrap_or(&empty));
     let page = match store.text_of(tags::Name).map(str::to_lowercase).as_deref() {
-        Some("gal") => people((client, reader), query.text(), options, |data| {
+        Some("gal") => people(client, query.text(), options, |data| {
             tags::Result.with([tags::Properties.with(data)])
         })?,
         Some("mailbox") => messages(
@@ -301,7 +301,7 @@ pub(crate) fn find(client: &Client, reader: &Reader, request: &Element) -> Resul
     let criterion = request.inside(find::ExecuteSearch).first().unwrap_or(&empty);
     let [query, options] = [find::Query, find::Options].map(|tag| criterion.child(tag).unwrap_or(&empty));
     let page = match criterion.tag {
-        find::GalSearchCriterion => people((client, reader), query.text(), options, |data| {
+        find::GalSearchCriterion => people(client, query.text(), options, |data| {
             find::Result.with([find::Properties.with(data)])
         })?,
         find::MailBoxSearchCriterion => {

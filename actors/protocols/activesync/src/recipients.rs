@@ -6,10 +6,9 @@ use activesync::{
     tags::{gal, resolve},
 };
 use calendar::{BusyPeriod, BusyType, TimeRange};
-use groupware::{GroupwareError, Reader, scheduling::calendar_account};
+use groupware::{GroupwareError, scheduling::calendar_account};
 use message::EmailAddress;
 use operation_schema::Problem;
-use store::{key::directory::ADDRESSES, read::outbound::saved_after, record::directory::AddressOwner};
 
 use crate::client::Client;
 
@@ -30,39 +29,30 @@ const NO_CERTIFICATE: u8 = 7;
 const NO_AVAILABILITY: u8 = 163;
 const NO_PICTURE: u8 = 173;
 
-/// For each text, the active accounts whose name or address has all its words. Blocks.
-fn colleagues(
-    client: &Client,
-    reader: &Reader<'_>,
-    texts: &[String],
-) -> Result<Vec<Vec<EmailAddress>>, Problem> {
-    let words = |text: &String| Vec::from_iter(text.split_whitespace().take(8).map(str::to_lowercase));
-    let mut searches: Vec<_> = texts.iter().map(|text| (words(text), Vec::new())).collect();
-    let is_open =
-        |(words, found): &(Vec<String>, Vec<EmailAddress>)| !words.is_empty() && found.len() < MAX_RECIPIENTS;
+/// The active accounts whose name or address has all words of a text. Blocks.
+fn colleagues(client: &Client, text: &str) -> Result<Vec<EmailAddress>, Problem> {
+    let words = Vec::from_iter(text.split_whitespace().take(8).map(str::to_lowercase));
+    if words.is_empty() {
+        return Ok(Vec::new());
+    }
     let directory = client.user.groupware.directory.snapshot();
-    for known in saved_after(reader.view, &ADDRESSES, client.tenant, None) {
-        if !searches.iter().any(is_open) {
+    directory.require_loaded(client.tenant)?;
+
+    let mut found = Vec::new();
+    for account in directory.search_accounts(client.tenant, &words, "") {
+        let Some(address) = directory.address(account) else {
+            continue;
+        };
+        let name = directory.name(account).unwrap_or_default();
+        let shown = format!("{name} {}", address.shown()).to_lowercase();
+        if directory.is_in_address_book(account) && words.iter().all(|word| shown.contains(word)) {
+            found.push(address.clone());
+        }
+        if found.len() == MAX_RECIPIENTS {
             break;
         }
-        let (_, known) = known?;
-        let name = match known.owner {
-            AddressOwner::Account(account) if directory.is_in_address_book(account) => {
-                directory.name(account)
-            }
-            _ => continue,
-        };
-        let shown = format!("{} {}", name.unwrap_or_default(), known.address.shown()).to_lowercase();
-        for (words, found) in searches.iter_mut().filter(|search| is_open(search)) {
-            found.extend(
-                words
-                    .iter()
-                    .all(|word| shown.contains(word))
-                    .then(|| known.address.clone()),
-            );
-        }
     }
-    Ok(searches.into_iter().map(|(_, found)| found).collect())
+    Ok(found)
 }
 
 /// The full name of an account of the client's tenant, or else the address.
@@ -75,10 +65,8 @@ fn display_name(client: &Client, address: &EmailAddress) -> String {
 }
 
 /// The children of `Properties` for each account that a text finds. Blocks.
-pub(crate) fn gal(client: &Client, reader: &Reader<'_>, text: &str) -> Result<Vec<Vec<Element>>, Problem> {
-    let found = colleagues(client, reader, &[text.to_owned()])?
-        .into_iter()
-        .flatten();
+pub(crate) fn gal(client: &Client, text: &str) -> Result<Vec<Vec<Element>>, Problem> {
+    let found = colleagues(client, text)?.into_iter();
     let properties = |address: EmailAddress| {
         vec![
             gal::DisplayName.text(display_name(client, &address)),
@@ -107,7 +95,12 @@ pub(crate) async fn resolve_recipients(client: &Client, request: &Element) -> Re
         .map(|(text, address)| if address.is_none() { *text } else { "" });
     let names = Vec::from_iter(names.map(str::to_owned));
     let found = client
-        .read(move |client, reader| colleagues(client, reader, &names))
+        .read(move |client, _| {
+            names
+                .iter()
+                .map(|name| colleagues(client, name))
+                .collect::<Result<Vec<_>, _>>()
+        })
         .await?;
 
     let mut answer = resolve::ResolveRecipients.with([resolve::Status.text(SUCCESS)]);

@@ -94,6 +94,11 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
 
     if let Some(link) = path.strip_prefix("/dav/public/").filter(|_| request.is_read()) {
         http_listener::login::ready(site).await?;
+        // A subscriber would take 404 for the end of the link.
+        groupware
+            .directory
+            .wait_for(None, directory::LOADING_LIMIT)
+            .await?;
         if let Some(link) = link.strip_prefix("files/") {
             return public_file::get(groupware, &request, link).await;
         }

@@ -21,7 +21,9 @@ pub(crate) async fn get(groupware: &Groupware, request: &Request, link: &str) ->
     }
 
     let address = EmailAddress::parse_utf8(address).map_err(|_| DavError::not_found())?;
-    let owner = groupware.directory.snapshot().account(&address.lookup_key());
+    let directory = groupware.directory.snapshot();
+    directory.require_tenant_of(&address.lookup_key())?;
+    let owner = directory.account(&address.lookup_key());
     let owner = owner.ok_or_else(DavError::not_found)?;
 
     let (guest, files, file) = groupware

@@ -360,6 +360,16 @@ impl Backend for StoreBackend {
         self.parts.logins.directory.snapshot().naming()
     }
 
+    fn require_all_accounts(&self) -> Result<()> {
+        let directory = self.parts.logins.directory.snapshot();
+        if self.user.is_some_and(|(tenant, _)| !directory.is_loaded(tenant)) {
+            return Err(ImapError::No(
+                "[UNAVAILABLE] the accounts are still being loaded, try again later".into(),
+            ));
+        }
+        Ok(())
+    }
+
     fn public_owner(&self) -> Option<AccountId> {
         let (tenant, _) = self.user?;
         self.parts.logins.directory.snapshot().public_owner(tenant)

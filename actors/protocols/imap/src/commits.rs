@@ -139,7 +139,12 @@ impl Commits {
         if self.node.space(0) == Space::Low {
             return Err(not_written(BlobError::Full));
         }
-        let mut upload = Upload::new(&self.node, tenant);
+        // A command has at most one direct upload.
+        let mut upload = if self.uploaded.is_empty() {
+            Upload::direct(&self.node, tenant)
+        } else {
+            Upload::new(&self.node, tenant)
+        };
         upload.expect(size).map_err(not_written)?;
         self.upload = Some(Box::new((upload, flags, date)));
         Ok(())
@@ -185,11 +190,20 @@ impl Commits {
         if self.lost.is_none() && messages.len() != count as usize {
             return Err(ImapError::Crashed);
         }
-        let import = Command::ImportMessages(ImportMessages {
+        let first_blob = messages.first().map(|message| Arc::clone(&message.blob));
+        let mut import = Command::ImportMessages(ImportMessages {
             mailbox,
             messages,
             replace,
         });
+        if let Some(blob) = first_blob {
+            let node = &self.node;
+            node.store
+                .store_direct_blob(&blob, &mut import, &|| node.ids.id())
+                .await
+                .map_err(not_written)?;
+        }
+
         let Outcome::Appended(first) = self.commit(import, 0).await? else {
             return Err(ImapError::Crashed);
         };

@@ -140,6 +140,10 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     let threads = admission.threads().sharing_cpu_with(&context.node.reads);
     context.node.reads = threads.of_tenant(credential.caller.reach.tenant());
     let context = narrow(context, resource.tenant.clone()).await?;
+    // An operator may ask about a tenant that is not loaded. Only the state of the server needs no accounts.
+    if path != "status" {
+        directory::current_snapshot(&context).await?;
+    }
     let client = ApiClient {
         api: Arc::clone(api),
         site: site.clone(),

@@ -1,5 +1,7 @@
 //! Reads of tenants, domains, accounts, addresses and bans.
 
+pub mod pages;
+
 use message::{
     address::{DomainName, EmailAddress},
     id::{AccountId, MailboxId, NodeId, TenantId},
@@ -257,6 +259,22 @@ pub fn addresses(view: &View, tenant: TenantId, mut each: impl FnMut(Address)) -
 /// An address, by its [`lookup_key`](message::address::EmailAddress::lookup_key).
 pub fn address(view: &View, tenant: TenantId, lookup_key: &str) -> Result<Option<Address>, ReadError> {
     record(view, &keys::address(tenant, lookup_key))
+}
+
+/// Those addresses with these lookup keys that exist and are not damaged. A database is asked for all of them at once.
+pub fn addresses_by_key(
+    view: &View,
+    tenant: TenantId,
+    lookup_keys: &[&str],
+) -> Result<Vec<Address>, StoreError> {
+    view.preload(lookup_keys.iter().map(|key| keys::address(tenant, key)));
+
+    let mut found = Vec::new();
+    for key in lookup_keys {
+        let address: Option<Address> = undamaged(view, &keys::address(tenant, key))?;
+        found.extend(address);
+    }
+    Ok(found)
 }
 
 /// Every account of a tenant, the oldest first.

@@ -23,9 +23,10 @@ pub(crate) fn credentials<'s>(
     account: &FoundAccount,
 ) -> Vec<&'s IndexedCredential> {
     let maker = Maker::Account(account.tenant, account.id);
-    let all = snapshot.access.credentials.values();
-    all.filter(|it| it.record.grant.account() == Some(account.id) || it.record.maker == maker)
-        .collect()
+    let mut found = snapshot.credentials_acting_as(Some(account.id));
+    found.retain(|credential| credential.record.maker != maker);
+    found.extend(snapshot.credentials_made_by(&maker));
+    found
 }
 
 pub(super) fn tokens(search: &mut Search<'_>) -> Result<(), Problem> {

@@ -106,12 +106,15 @@ impl Client {
             return None;
         }
 
-        snapshot.accounts_of(self.tenant).find(|id| {
-            let origin = snapshot.profile(*id).and_then(|profile| profile.origin.as_ref());
-            origin.is_some_and(|origin| {
-                origin.source == DELETED_BY_SCIM && origin.key == entry.key && origin.has_suspended
+        snapshot
+            .scim_accounts_named(self.tenant, &entry.key)
+            .into_iter()
+            .find(|id| {
+                let origin = snapshot.profile(*id).and_then(|profile| profile.origin.as_ref());
+                origin.is_some_and(|origin| {
+                    origin.source == DELETED_BY_SCIM && origin.key == entry.key && origin.has_suspended
+                })
             })
-        })
     }
 
     /// Suspends a user of any rank: that gives the client nothing, and an administrator who leaves must lose access first of all.
@@ -154,7 +157,8 @@ impl Client {
         };
 
         let mut others = snapshot
-            .accounts_of(self.tenant)
+            .scim_accounts_named(self.tenant, name)
+            .into_iter()
             .filter(|id| Some(*id) != entry.account);
         if !entry.account.is_some_and(has_name)
             && others.any(|id| Kind::of(snapshot, id) == Some(kind) && has_name(id))

@@ -129,7 +129,6 @@ pub(super) fn values(snapshot: &DirectorySnapshot, id: AccountId, attribute: &st
             .chain(&origin.aliases)
             .map(ToString::to_string)
             .collect(),
-        "members" | "members.value" => members(snapshot, id).iter().map(ToString::to_string).collect(),
         _ => Vec::new(),
     }
 }

@@ -24,8 +24,9 @@ use super::{KnownList, propose_all};
 use crate::{
     argument, commit,
     domains::{check_new_alias, check_target, commit_address},
-    listing::Listing,
+    listing::{AddressSource, Listing},
     make,
+    snapshot::index::AddressKind,
 };
 
 /// Who may post, besides the moderators.
@@ -251,10 +252,11 @@ impl Operation for MailingListList {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let reach = call.caller.reach.clone();
         let member = self.member.as_ref().map(|member| member_number(member));
+        let source = AddressSource::new(context, &[AddressKind::List]).await;
         let read = move |store: &Store| {
             let view = store.snapshot();
             self.listing
-                .addresses(&view, &reach, |tenant, name, known: Address| {
+                .addresses(&source, &view, &reach, |tenant, name, known: Address| {
                     let AddressOwner::List(settings) = known.owner else {
                         return Ok(None);
                     };

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use message::{AccountId, EmailAddress, TenantId};
+use rpds::HashTrieSetSync;
 use store::record::people::{Group, GroupMail, Profile};
 
 use super::DirectorySnapshot;
@@ -23,7 +24,13 @@ impl DirectorySnapshot {
 
     /// The accounts and groups that are directly in a group, in no order.
     pub fn members(&self, group: AccountId) -> impl Iterator<Item = AccountId> {
-        self.members.get(&group).into_iter().flatten().copied()
+        let members = self.members.get(&group).into_iter().flatten();
+        self.index.visits.count(members).copied()
+    }
+
+    /// The number of [`Self::members`].
+    pub fn member_count(&self, group: AccountId) -> usize {
+        self.members.get(&group).map_or(0, HashTrieSetSync::size)
     }
 
     /// The groups that an account is in, also through other groups.

@@ -185,11 +185,11 @@ impl LocalUsers<'_> {
             );
         }
 
-        let mut identities = directory.accounts.values().flat_map(|account| &account.addresses);
-
         directory.unreadable > 0
             || directory.is_owned(address)
-            || identities.any(|identity| keys.contains(identity))
+            || keys
+                .iter()
+                .any(|key| directory.is_identity(key) || directory.account(key).is_some())
     }
 }
 

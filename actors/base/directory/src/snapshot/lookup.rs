@@ -85,19 +85,19 @@ impl DirectorySnapshot {
 
     /// The aliases and groups of its own tenant that have a target or a guest which stands for an address.
     pub(crate) fn leading_to(&self, address: &EmailAddress) -> Vec<&str> {
-        let found = self.addresses.iter().filter(|(_, owner)| match owner {
-            AddressOwner::Alias(targets) => targets.iter().any(|it| self.stands_for(it, address)),
-            AddressOwner::Account(id) => self
+        let candidates = self.possibly_leading_to(address).into_iter();
+        let keys = candidates.filter(|key| match self.addresses.get(*key) {
+            Some(AddressOwner::Alias(targets)) => targets.iter().any(|it| self.stands_for(it, address)),
+            Some(AddressOwner::Account(id)) => self
                 .group(*id)
                 .is_some_and(|group| group.guests.iter().any(|it| self.stands_for(it, address))),
-            AddressOwner::List(_) => false,
+            Some(AddressOwner::List(_)) | None => false,
         });
 
         let tenant = address
             .domain()
             .name()
             .and_then(|name| self.tenant_of_domain(name));
-        let keys = found.map(|(key, _)| key.as_str());
         keys.filter(|key| {
             EmailAddress::parse_utf8(key)
                 .is_ok_and(|it| tenant.is_some_and(|tenant| self.own_domain(tenant, &it).is_some()))

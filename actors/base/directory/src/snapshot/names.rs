@@ -30,6 +30,11 @@ impl DirectorySnapshot {
         !self.names.is_empty() && shape(name).is_some_and(|shape| self.names.contains_key(&(tenant, shape)))
     }
 
+    /// Whether [`Self::has_person_named`] will give the same answer when the tenant is loaded.
+    pub fn is_certain_of_name(&self, tenant: TenantId, name: &str) -> bool {
+        self.is_loaded(tenant) || shape(name).is_none() || self.has_person_named(tenant, name)
+    }
+
     pub(super) fn count_name(&mut self, tenant: TenantId, profile: &Profile, change: i32) {
         let Some(shape) = shape(&profile.name).filter(|_| profile.group.is_none()) else {
             return;

@@ -21,7 +21,10 @@ use store::{
     view::View,
 };
 
-use super::DirectorySnapshot;
+use super::{
+    DirectorySnapshot,
+    index::{Edit, SortedSet},
+};
 
 /// Whose mail a rule about senders is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,20 +53,31 @@ impl SenderScope {
 pub(super) struct PolicyIndex {
     /// The domain that each stands for.
     pub(super) alias_domains: HashTrieMapSync<DomainName, DomainName>,
+    pub(super) alias_domains_by_main: SortedSet<(DomainName, DomainName)>,
     senders: HashTrieMapSync<(TenantId, String), SenderRules>,
     scripts: Arc<BTreeMap<String, Arc<GlobalScript>>>,
     factor_rules: HashTrieMapSync<TenantId, FactorRule>,
 }
 
 impl PolicyIndex {
+    pub(super) fn set_main_domain(&mut self, name: DomainName, main: Option<DomainName>) {
+        if let Some(former) = self.alias_domains.get(&name).cloned() {
+            self.alias_domains.remove_mut(&name);
+            self.alias_domains_by_main
+                .edit(Edit::Remove, (former, name.clone()));
+        }
+        if let Some(main) = main {
+            self.alias_domains.insert_mut(name.clone(), main.clone());
+            self.alias_domains_by_main.edit(Edit::Add, (main, name));
+        }
+    }
+
     /// Reads a record again, if it is one of these. Blocks.
     pub(super) fn update(&mut self, view: &View, key: &Key) -> Result<(), ReadError> {
         if let Some((_, name)) = ALIAS_DOMAINS.parse(&key.bytes) {
             let found: Option<AliasDomain> = read::record(view, key)?;
-            match (DomainName::parse(name.as_bytes()), found) {
-                (Ok(name), Some(alias)) => self.alias_domains.insert_mut(name, alias.of),
-                (Ok(name), None) => drop(self.alias_domains.remove_mut(&name)),
-                (Err(_), _) => {}
+            if let Ok(name) = DomainName::parse(name.as_bytes()) {
+                self.set_main_domain(name, found.map(|alias| alias.of));
             }
         } else if let Some(scope) = SENDER_RULES.parse(&key.bytes) {
             match read::record(view, key)? {
@@ -94,6 +108,26 @@ pub fn sender_patterns(sender: &EmailAddress) -> Vec<String> {
 }
 
 impl DirectorySnapshot {
+    /// The keys of all records in the policy index.
+    pub(super) fn policy_keys(&self) -> Vec<Key> {
+        let mut keys = Vec::new();
+        for name in self.policy.alias_domains.keys() {
+            if let Some(tenant) = self.tenant_of_domain(name) {
+                keys.push(ALIAS_DOMAINS.named(tenant, name.as_str()));
+            }
+        }
+        for (tenant, name) in self.policy.senders.keys() {
+            keys.push(SENDER_RULES.named(*tenant, name));
+        }
+        for name in self.policy.scripts.keys() {
+            keys.push(GLOBAL_SCRIPTS.named(SYSTEM_TENANT, name));
+        }
+        for tenant in self.policy.factor_rules.keys() {
+            keys.push(FACTOR_RULES.named(*tenant, ONLY));
+        }
+        keys
+    }
+
     /// Whether anybody has rules about senders.
     pub fn has_sender_rules(&self) -> bool {
         !self.policy.senders.is_empty()

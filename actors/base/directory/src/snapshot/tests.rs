@@ -88,28 +88,26 @@ fn snapshot() -> DirectorySnapshot {
         ("moved.example", TENANT, Some("me@far.test")),
         ("stale.example", TENANT, Some("deleted@stale.example")),
     ];
-    let domains = domains.into_iter().map(|(name, tenant, catch_all)| {
-        let catch_all = catch_all.map(address);
-        (
-            domain(name),
-            DirectoryDomain {
-                tenant,
-                catch_all,
-                keys: KeyCell::default(),
-            },
-        )
-    });
-    DirectorySnapshot {
-        domains: domains.collect(),
+    let mut snapshot = DirectorySnapshot {
         routed: Arc::new([(domain("bench.test"), true), (domain("relayed.test"), false)].into()),
         hostname: Some(domain("mail.test")),
-        addresses: addresses
-            .into_iter()
-            .map(|(text, owner)| (address(text).lookup_key(), owner))
-            .collect(),
-        accounts: [known(1), known(2)].into_iter().collect(),
         ..DirectorySnapshot::default()
+    };
+    for (name, tenant, catch_all) in domains {
+        snapshot.insert_domain(tenant, domain(name), catch_all.map(address));
     }
+    for (text, owner) in addresses {
+        let tenant = if text.ends_with("@tenant.example") {
+            OTHER
+        } else {
+            TENANT
+        };
+        snapshot.put_address(tenant, &address(text), owner);
+    }
+    for (id, account) in [known(1), known(2)] {
+        snapshot.insert_account(id, account);
+    }
+    snapshot
 }
 
 #[test]
@@ -261,8 +259,9 @@ async fn bounces_of_forwarded_messages_find_the_sender() {
 
 fn suspend(snapshot: &mut DirectorySnapshot, number: u8, refuses_mail: bool) {
     let since = Timestamp::from_millis(0);
-    let known = snapshot.accounts.get_mut(&account(number)).unwrap();
+    let mut known = snapshot.accounts.get(&account(number)).unwrap().clone();
     known.suspended = Some(Suspension { since, refuses_mail });
+    snapshot.insert_account(account(number), known);
 }
 
 #[test]
@@ -369,4 +368,77 @@ fn aliases_and_unknown_addresses_cannot_log_in() {
     let (id, credentials) = snapshot.login("alice@example.org").unwrap();
     assert_eq!(id, account(1));
     assert!(credentials.password.is_none() && credentials.app_passwords.is_empty());
+}
+
+#[test]
+fn the_reverse_index_finds_the_aliases_that_resolving_all_of_them_finds() {
+    let mut snapshot = snapshot();
+    let alias_domain = DomainName::parse_utf8("example.net").unwrap();
+    snapshot.insert_domain(TENANT, alias_domain.clone(), None);
+    snapshot
+        .policy
+        .set_main_domain(alias_domain, DomainName::parse_utf8("example.org").ok());
+    snapshot.other_separators = "-".to_owned();
+
+    let names = [
+        "a@example.org",
+        "b@example.org",
+        "c*@example.org",
+        "a+x@example.org",
+        "b@example.net",
+        "d@other.example",
+    ];
+    let others = [
+        "alice@example.org",
+        "Bob+x@example.org",
+        "alice-x@example.net",
+        "cat@example.net",
+        "team@example.org",
+        "x@far.test",
+    ];
+    let targets = [names, others].concat();
+    let mut found = 0;
+
+    for step in 0..500_u32 {
+        let random = blake3::hash(&step.to_be_bytes()).as_bytes().map(usize::from);
+        let alias = address(names[random[0] % names.len()]);
+        let chosen = random[2..].iter().take(random[1] % 3);
+        let chosen = Vec::from_iter(chosen.map(|number| address(targets[number % targets.len()])));
+        snapshot.index_pattern(&alias, !chosen.is_empty());
+        if chosen.is_empty() {
+            snapshot.remove_address(TENANT, &alias);
+        } else {
+            snapshot.put_address(TENANT, &alias, AddressOwner::Alias(chosen));
+        }
+        suspend(&mut snapshot, 2, random[9] < 32);
+
+        for id in [account(1), account(2)] {
+            let mut expected = Vec::new();
+            for (key, owner) in &snapshot.addresses {
+                if matches!(owner, AddressOwner::Alias(_)) && snapshot.local_user(&address(key)) == Some(id) {
+                    expected.push(address(key));
+                }
+            }
+            expected.sort_by_key(EmailAddress::lookup_key);
+            assert_eq!(snapshot.own_aliases(id), expected, "step {step}");
+            found += expected.len();
+        }
+    }
+    assert!(found > 500, "{found}");
+}
+
+#[test]
+fn the_digest_of_accounts_depends_only_on_what_colleagues_see() {
+    let mut snapshot = snapshot();
+    let before = snapshot.accounts_digest(TENANT);
+    suspend(&mut snapshot, 1, true);
+    assert_eq!(snapshot.accounts_digest(TENANT), before);
+
+    let original = snapshot.accounts.get(&account(1)).unwrap().clone();
+    let mut renamed = original.clone();
+    Arc::make_mut(&mut renamed.profile).name = "Alice Adams".to_owned();
+    snapshot.insert_account(account(1), renamed);
+    assert_ne!(snapshot.accounts_digest(TENANT), before);
+    snapshot.insert_account(account(1), original);
+    assert_eq!(snapshot.accounts_digest(TENANT), before);
 }

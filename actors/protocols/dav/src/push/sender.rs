@@ -168,6 +168,10 @@ async fn notify_subscribers(
         sleep(SHORT_PAUSE).await;
         return Ok(());
     };
+    groupware
+        .directory
+        .wait_for(Some(key.tenant), Duration::MAX)
+        .await?;
     let owner = groupware.user(key.account)?;
     let (collection, vapid) = (
         owner.collection(key.mailbox).await?,

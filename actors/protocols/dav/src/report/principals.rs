@@ -1,15 +1,17 @@
 //! The reports with which clients find other users: principal-property-search and expand-property.
 
+mod search;
+
 use dav::{
     multistatus::{self, DavStatus},
     report::PropertyExpansion,
     xml::{CALDAV, CALENDARSERVER, DAV, Xml, XmlNode, element},
 };
-use groupware::{AccessLevel, GroupwareError};
+use groupware::AccessLevel;
 use http_listener::http::Response;
 use hyper::StatusCode;
-use store::read::directory::accounts_page;
 
+use self::search::PrincipalSearch;
 use crate::{
     error::{self, DavError, Result},
     pages::{self, AnswerPage, PageEnd},
@@ -19,7 +21,7 @@ use crate::{
 };
 
 const MAX_MATCHES: usize = 200;
-/// Accounts that are examined for one page.
+/// Accounts that are described on one page.
 const BATCH: usize = 50;
 /// The most octets of properties in the answer to expand-property, whose size grows exponentially with its depth.
 const MAX_EXPANSION: usize = 4 << 20;
@@ -61,46 +63,35 @@ pub(super) async fn search(
     for (names, _) in &mut terms {
         names.retain(|name| SEARCHABLE.iter().any(|it| name.is(it.0, it.1)));
     }
-    let (mut after, mut limit) = (None::<Vec<u8>>, limit.min(MAX_MATCHES));
+    session.directory.require_loaded(session.user.tenant)?;
+    let search = PrincipalSearch::new(session, terms, any_of).await?;
+    let limit = limit.min(MAX_MATCHES);
+
+    let mut found = None;
+    let mut answered = 0;
     let fill = move |reader: DavReader<'_>, page: &mut AnswerPage| {
-        let tenant = reader.session.user.tenant;
-        let accounts = accounts_page(reader.store.view, tenant, after.as_deref(), BATCH);
-        let accounts = accounts.map_err(GroupwareError::from)?;
-        for (account, _) in accounts.rows {
+        let found = found.get_or_insert_with(|| search.first_matches(reader.session, limit));
+        for &account in found.accounts.iter().skip(answered).take(BATCH) {
+            if page.is_overdue() {
+                return Ok(page.truncate("/dav/principals/", None));
+            }
             let principal = DavResource {
                 url: reader.session.principal_url(account),
                 path: String::new(),
                 kind: ResourceKind::Principal(account),
             };
-            let mut holding = 0;
-            for (names, text) in &terms {
-                let values = names
-                    .iter()
-                    .map(|name| requested.property(reader, &principal, name));
-                let values: Vec<_> = values.collect::<Result<_>>()?;
-                holding += usize::from(values.iter().flatten().any(|value| contains(value, text)));
-            }
-            let is_match = holding == terms.len() || (any_of && holding > 0);
-            if page.is_overdue() || (is_match && limit == 0) {
-                return Ok(page.truncate("/dav/principals/", None));
-            }
-            if is_match {
-                limit -= 1;
-                page.add(&requested.answer(reader, &principal)?);
-            }
+            page.add(&requested.answer(reader, &principal)?);
+            answered += 1;
         }
-        after = accounts.next;
-        Ok(if after.is_some() {
+        Ok(if answered < found.accounts.len() {
             PageEnd::More
+        } else if found.is_truncated {
+            page.truncate("/dav/principals/", None)
         } else {
             page.end(None)
         })
     };
     pages::multistatus(session, fill).await
-}
-
-fn contains(value: &Xml, text: &str) -> bool {
-    value.text().to_lowercase().contains(text) || value.children().any(|child| contains(child, text))
 }
 
 pub(super) async fn expand(

@@ -225,22 +225,26 @@ impl JmapCall {
     }
 
     pub(crate) fn begin_upload(&self) -> BlobWriter {
-        self.admin().store.blob_writer(self.tenant, self.admin().ids.id())
+        let node = self.admin();
+        node.store.direct_blob_writer(self.tenant, node.ids.id())
     }
 
     /// Returns the id when the upload is durable.
     pub(crate) async fn finish_upload(&self, writer: BlobWriter) -> Result<String> {
-        let blob = writer.seal_pending();
+        let blob = Arc::new(writer.seal_pending());
         let id = format!("U{}", blob.sealed.blob.id);
-        let change = ChangeUploads {
+        let mut command = Command::ChangeUploads(ChangeUploads {
             tenant: self.tenant,
             account: self.user,
-            add: Some(Arc::new(blob)),
+            add: Some(Arc::clone(&blob)),
             max_octets: UPLOADED_MESSAGES * self.max_upload(),
-        };
-        self.commit(vec![Command::ChangeUploads(change)])
-            .await
-            .map(|_| id)
+        });
+
+        let node = self.admin();
+        node.store
+            .store_direct_blob(&blob, &mut command, &|| node.ids.id())
+            .await?;
+        self.commit(vec![command]).await.map(|_| id)
     }
 }
 

@@ -1,17 +1,14 @@
 //! The types that clients cannot change, and `Principal/getAvailability`.
 
-use std::collections::HashMap;
+mod filter;
+mod search;
 
 use calendar::{BusyType, TimeRange};
-use groupware::invitations::BookableKind;
-use jmap::{
-    ChangesCall, GetCall, JmapError, JsonObject, MethodArguments, QueryCall, QueryChangesCall, QueryFilter,
-    SetCall,
-};
+use jmap::{ChangesCall, GetCall, JmapError, MethodArguments, QueryCall, QueryChangesCall, SetCall};
 use jmap_server::{JmapCall, account_id, parse_account_id};
 use serde_json::{Value, json};
-use store::read::directory;
 
+use self::search::{Principal, Principals};
 use crate::{
     error::Result,
     events::{MAX_DAYS, utc_argument, utc_text},
@@ -31,76 +28,82 @@ pub(crate) enum DerivedType {
     Notification,
 }
 
-/// The id, the address, the type and the name of each object, by address.
-struct DerivedList(Vec<(String, String, &'static str, String)>);
+/// The objects of one such type.
+enum Objects {
+    Principals(Principals),
+    /// The identities, or the empty list of notifications.
+    Listed(Vec<Value>),
+}
 
-impl DerivedList {
-    async fn read(kind: DerivedType, call: &JmapCall) -> Result<(Self, String)> {
-        let mut rooms = HashMap::new();
-        if kind == DerivedType::Principal {
-            rooms.extend(user_of(call)?.groupware.bookables(call.tenant).await?);
+impl Objects {
+    async fn read(kind: DerivedType, call: &JmapCall) -> Result<Self> {
+        Ok(match kind {
+            DerivedType::Principal => Self::Principals(Principals::read(call).await?),
+            DerivedType::Identity => Self::Listed(call.read(|call, _| Ok(identities(call))).await?),
+            DerivedType::Notification => Self::Listed(Vec::new()),
+        })
+    }
+
+    fn state(&self) -> String {
+        match self {
+            Self::Principals(principals) => principals.state(),
+            Self::Listed(all) => digest(json!(all).to_string().as_bytes(), 8),
         }
-        let read = call.read(move |call, store| {
-            let (mut all, people) = (Vec::new(), call.directory());
-            if kind == DerivedType::Identity {
-                let name = people.name(call.account).unwrap_or_default();
-                // Others act for the owner, but need not know its aliases.
-                let addresses = call.directory().own_addresses(call.account).into_iter();
-                let addresses = addresses
-                    .take(if call.is_own() { usize::MAX } else { 1 })
-                    .map(|it| it.to_string());
-                all.extend(
-                    addresses.map(|it| (format!("I{}", digest(it.as_bytes(), 8)), it, "", name.to_owned())),
-                );
-            } else if kind == DerivedType::Principal {
-                directory::accounts(&store.snapshot(), call.tenant, |entry| {
-                    let kind = match rooms.get(&entry.id) {
-                        None if people.group(entry.id).is_some() => "group",
-                        None => "individual",
-                        Some(BookableKind::Room) => "location",
-                        Some(_) => "resource",
-                    };
-                    let address = entry.account.address.to_string();
-                    let name = people.name(entry.id).unwrap_or(&address).to_owned();
-                    all.push((account_id(entry.id), address, kind, name));
-                })?;
-                all.sort_unstable_by(|a, b| a.1.cmp(&b.1));
-            }
-            let state = digest(json!(all).to_string().as_bytes(), 8);
-            Ok((Self(all), state))
-        });
-        Ok(read.await?)
     }
 
-    fn matches(&self, filter: QueryFilter) -> Result<Vec<String>> {
-        let filter = filter.try_map(&mut |condition: JsonObject| {
-            let is_known = |(name, value): (&String, &Value)| match name.as_str() {
-                "accountIds" => value.as_array().is_some_and(|it| it.len() <= 100),
-                "email" | "name" | "text" | "type" | "timeZone" | "calendarAddress" => value.is_string(),
-                _ => self.0.is_empty(),
-            };
-            condition
-                .iter()
-                .all(is_known)
-                .then_some(condition)
-                .ok_or(JmapError::new("unsupportedFilter"))
-        })?;
-        let found = self.0.iter().filter(|(id, address, kind, full_name)| {
-            let has = |known: &str, text: &str| {
-                text.len() <= known.len() && known.to_lowercase().contains(&text.to_lowercase())
-            };
-            let passes = |(name, value): (&String, &Value)| match (name.as_str(), value.as_str()) {
-                ("type", wanted) => wanted == Some(kind),
-                ("timeZone", _) => false,
-                ("calendarAddress", Some(uri)) => uri.eq_ignore_ascii_case(&format!("mailto:{address}")),
-                ("email", Some(text)) => has(address, text),
-                (_, Some(text)) => has(address, text) || has(full_name, text),
-                (_, None) => value.as_array().is_some_and(|ids| ids.iter().any(|it| it == id)),
-            };
-            filter.matches(&mut |condition| condition.iter().all(passes))
-        });
-        Ok(found.map(|it| it.0.clone()).collect())
+    fn has(&self, id: &str) -> bool {
+        match self {
+            Self::Principals(principals) => principals.find(id).is_some(),
+            Self::Listed(all) => all.iter().any(|object| id_of(object) == Some(id)),
+        }
     }
+}
+
+fn id_of(object: &Value) -> Option<&str> {
+    object.get("id")?.as_str()
+}
+
+fn identities(call: &JmapCall) -> Vec<Value> {
+    let directory = call.directory();
+    let name = directory.name(call.account).unwrap_or_default();
+    let mut addresses = directory.own_addresses(call.account);
+    // Others act for the owner, but need not know its aliases.
+    if !call.is_own() {
+        addresses.truncate(1);
+    }
+
+    let mut all = Vec::new();
+    for (index, address) in addresses.iter().enumerate() {
+        all.push(json!({
+            "id": format!("I{}", digest(address.to_string().as_bytes(), 8)),
+            "name": name,
+            "calendarAddress": format!("mailto:{address}"),
+            "isDefault": index == 0,
+        }));
+    }
+    all
+}
+
+/// `account` is the principal's account as the session has it, if the user has access to that account.
+fn principal_object(call: &JmapCall, principal: &Principal, account: Option<Value>) -> Value {
+    let id = account_id(principal.account);
+    let id = id.as_str();
+    let calendars = json!({
+        "accountId": account.as_ref().filter(|it| it["accountCapabilities"].get(CALENDARS).is_some()).map(|_| id),
+        "mayGetAvailability": true,
+        "mayShareWith": principal.account != call.user,
+        "calendarAddress": format!("mailto:{}", principal.address),
+    });
+    json!({
+        "id": id,
+        "type": principal.kind,
+        "name": principal.name,
+        "description": null,
+        "email": principal.address,
+        "timeZone": null,
+        "capabilities": { CALENDARS: calendars },
+        "accounts": account.map(|it| json!({ id: it })),
+    })
 }
 
 pub(crate) async fn get(kind: DerivedType, call: JmapCall, mut args: MethodArguments) -> Result<Value> {
@@ -117,31 +120,31 @@ pub(crate) async fn get(kind: DerivedType, call: JmapCall, mut args: MethodArgum
         _ => &["name", "calendarAddress", "isDefault"],
     };
     let mut get = GetCall::parse(&mut args, properties, &|_| kind == DerivedType::Notification)?;
-    let (DerivedList(all), state) = DerivedList::read(kind, &call).await?;
-    get.or_all(|| all.iter().map(|it| it.0.clone()));
+    let objects = Objects::read(kind, &call).await?;
+    let state = objects.state();
+
+    let principals = match objects {
+        Objects::Principals(principals) => principals,
+        Objects::Listed(all) => {
+            get.or_all(|| all.iter().filter_map(id_of).map(str::to_owned));
+            return get.respond(&state, |id| {
+                Ok(all.iter().find(|object| id_of(object) == Some(id)).cloned())
+            });
+        }
+    };
+    get.or_all(|| principals.ids());
+
     let read = call.read(move |call, store| {
-        let by_id = HashMap::<_, _>::from_iter(all.iter().enumerate().map(|(index, it)| (it.0.as_str(), (index, it))));
-        let accounts = call.accounts(store)?;
+        let accessible = call.accounts(store)?;
         get.respond(&state, |id| {
-            let Some((index, (_, address, kind, name))) = by_id.get(id) else {
+            let Some(principal) = principals.find(id) else {
                 return Ok(None);
             };
-            let uri = format!("mailto:{address}");
-            if kind.is_empty() {
-                return Ok(Some(json!({ "id": id, "name": name, "calendarAddress": uri, "isDefault": *index == 0 })));
-            }
-            let account = accounts.iter().find(|it| account_id(**it) == id);
-            let account = account.map(|it| call.with_account(*it).account_object(store)).transpose()?;
-            let calendars = json!({
-                "accountId": account.as_ref().filter(|it| it["accountCapabilities"].get(CALENDARS).is_some()).map(|_| id),
-                "mayGetAvailability": true,
-                "mayShareWith": id != account_id(call.user),
-                "calendarAddress": uri,
-            });
-            Ok(Some(json!({
-                "id": id, "type": kind, "name": name, "description": null, "email": address, "timeZone": null,
-                "capabilities": { CALENDARS: calendars }, "accounts": account.map(|it| json!({ id: it })),
-            })))
+            let account = accessible.iter().find(|account| **account == principal.account);
+            let account = account
+                .map(|account| call.with_account(*account).account_object(store))
+                .transpose()?;
+            Ok(Some(principal_object(call, &principal, account)))
         })
     });
     Ok(read.await?)
@@ -149,24 +152,16 @@ pub(crate) async fn get(kind: DerivedType, call: JmapCall, mut args: MethodArgum
 
 pub(crate) async fn changes(kind: DerivedType, call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let changes = ChangesCall::parse(&mut args)?;
-    Ok(changes.respond_if_unchanged(&DerivedList::read(kind, &call).await?.1)?)
-}
-
-/// The ids that match, by address, and the state.
-async fn search(kind: DerivedType, call: &JmapCall, filter: QueryFilter) -> Result<(Vec<String>, String)> {
-    let (all, state) = DerivedList::read(kind, call).await?;
-    Ok((call.read(move |_, _| Ok(all.matches(filter))).await??, state))
+    Ok(changes.respond_if_unchanged(&Objects::read(kind, &call).await?.state())?)
 }
 
 pub(crate) async fn query(kind: DerivedType, call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let query = QueryCall::parse(&mut args)?;
-    let (ids, state) = search(kind, &call, query.filter.clone()).await?;
-    let is_ours =
-        |it: &jmap::Comparator| it.is_ascending && ["name", "email"].contains(&it.property.as_str());
-    if kind == DerivedType::Principal && !query.sort.iter().all(is_ours) {
-        return Err(JmapError::new("unsupportedSort").into());
+    match Objects::read(kind, &call).await? {
+        Objects::Principals(principals) => call.read(move |_, _| Ok(principals.query(&query))).await?,
+        // Identities have no queries.
+        notifications @ Objects::Listed(_) => Ok(query.respond(&notifications.state(), false, &[])?),
     }
-    Ok(query.respond(&state, false, &ids)?)
 }
 
 pub(crate) async fn query_changes(
@@ -175,15 +170,21 @@ pub(crate) async fn query_changes(
     mut args: MethodArguments,
 ) -> Result<Value> {
     let query = QueryChangesCall::parse(&mut args)?;
-    let (ids, state) = search(kind, &call, query.filter.clone()).await?;
-    Ok(query.respond_if_unchanged(&state, ids.len())?)
+    match Objects::read(kind, &call).await? {
+        Objects::Principals(principals) => {
+            call.read(move |_, _| Ok(principals.query_changes(&query)))
+                .await?
+        }
+        notifications @ Objects::Listed(_) => Ok(query.respond_if_unchanged(&notifications.state(), 0)?),
+    }
 }
 
 pub(crate) async fn set(kind: DerivedType, call: JmapCall, mut args: MethodArguments) -> Result<Value> {
-    let (DerivedList(all), state) = DerivedList::read(kind, &call).await?;
+    let objects = Objects::read(kind, &call).await?;
+    let state = objects.state();
     let mut set = SetCall::parse(&mut args, &state)?;
     let forbidden = || JmapError::forbidden("clients cannot change objects of this type");
-    let refusal = |id: &str| match all.iter().any(|it| it.0 == id) {
+    let refusal = |id: &str| match objects.has(id) {
         true => forbidden(),
         false => JmapError::not_found(),
     };

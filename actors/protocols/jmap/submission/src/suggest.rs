@@ -11,12 +11,7 @@ use jmap_server::{JmapCall, Result};
 use message::{EmailAddress, Structure, mailbox::SpecialUse, structure::ImapAddress};
 use search::{decode::header_value, fold};
 use serde_json::{Value, json};
-use store::{
-    key::directory::ADDRESSES,
-    read::{mailbox::mailboxes, outbound::saved_after},
-    record::directory::AddressOwner,
-    store::Store,
-};
+use store::{read::mailbox::mailboxes, store::Store};
 
 const MAX_SUGGESTIONS: usize = 200;
 /// Sent messages that are read, and recipients of each.
@@ -24,8 +19,6 @@ const MAX_MESSAGES: usize = 1000;
 const MAX_RECIPIENTS: usize = 20;
 /// Octets of header fields that are read.
 const MAX_OCTETS: u64 = 8 << 20;
-/// Addresses of the tenant in which any word is searched. The others are found by their beginning.
-const MAX_SCANNED: usize = 2000;
 /// The half-life of a message's weight, in seconds.
 const HALF_LIFE: f64 = 30.0 * 24.0 * 3600.0;
 
@@ -34,10 +27,9 @@ pub(crate) async fn suggest(call: JmapCall, mut args: MethodArguments) -> Result
     let limit = args.take("limit")?.unwrap_or(10).min(MAX_SUGGESTIONS);
     let read = move |call: &JmapCall, store: &Store| {
         let (mut all, wanted, mut seen) = (history(call, store)?, fold(&typed), HashSet::new());
-        all.extend(colleagues(call, store, &typed.to_lowercase())?);
+        all.extend(colleagues(call, &typed.to_lowercase(), limit));
         all.retain(|(address, name)| {
-            let known = format!("{} {}", name.as_deref().unwrap_or_default(), address.shown());
-            matches(&fold(&known), &wanted) && seen.insert(address.lookup_key())
+            matches(address, name.as_deref(), &wanted) && seen.insert(address.lookup_key())
         });
         let entry =
             |(address, name): (EmailAddress, _)| json!({"name": name, "email": address.shown().to_string()});
@@ -47,7 +39,8 @@ pub(crate) async fn suggest(call: JmapCall, mut args: MethodArguments) -> Result
 }
 
 /// Whether each search word is a prefix of some word.
-fn matches(known: &str, wanted: &str) -> bool {
+fn matches(address: &EmailAddress, name: Option<&str>, wanted: &str) -> bool {
+    let known = fold(&format!("{} {}", name.unwrap_or_default(), address.shown()));
     let begins_word = |(at, _)| {
         known
             .get(..at)
@@ -108,20 +101,25 @@ fn history(call: &JmapCall, store: &Store) -> Result<Vec<(EmailAddress, Option<S
         .collect())
 }
 
-/// Accounts of the tenant that may match, with their names.
-fn colleagues(call: &JmapCall, store: &Store, typed: &str) -> Result<Vec<(EmailAddress, Option<String>)>> {
-    let (view, directory, mut found) = (store.snapshot(), call.directory(), Vec::new());
-    let after = |name| saved_after(&view, &ADDRESSES, call.tenant, name);
-    for row in after(Some(typed))
-        .take(MAX_SUGGESTIONS)
-        .chain(after(None).take(MAX_SCANNED))
-    {
-        let (_, known) = row?;
-        if let AddressOwner::Account(account) = known.owner
-            && directory.is_in_address_book(account)
-        {
-            found.push((known.address, directory.name(account).map(str::to_owned)));
+/// Matching accounts of the tenant with their names, some of them twice. Addresses that begin with the text come first.
+fn colleagues(call: &JmapCall, typed: &str, limit: usize) -> Vec<(EmailAddress, Option<String>)> {
+    let directory = call.directory();
+    let wanted = fold(typed);
+    let words = Vec::from_iter(typed.split_whitespace().map(str::to_owned));
+
+    let mut found = Vec::new();
+    for after in [typed, ""] {
+        let matching = directory
+            .search_accounts(call.tenant, &words, after)
+            .filter(|account| directory.is_in_address_book(*account))
+            .filter_map(|account| Some((directory.address(account)?, directory.name(account))))
+            .filter(|(address, name)| matches(address, *name, &wanted));
+        for (address, name) in matching.take(limit) {
+            found.push((address.clone(), name.map(str::to_owned)));
+        }
+        if found.len() >= limit {
+            break;
         }
     }
-    Ok(found)
+    found
 }

@@ -109,7 +109,7 @@ impl Agenda {
         loop {
             if has_missed {
                 match node
-                    .try_read(|store| accounts_with_outbox(&store.snapshot()))
+                    .try_read(|store| accounts_with_outbox(&store.snapshot().skip_unavailable()))
                     .await
                 {
                     Ok(all) => self.ready.extend(all),

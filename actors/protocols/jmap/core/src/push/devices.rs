@@ -74,6 +74,9 @@ pub(super) async fn call_of_owner(
 ) -> Result<JmapCall> {
     let nobody = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
     context.directory.catch_up().await?;
-    let login = JmapLogin::of_owner(&context.directory.snapshot(), account, String::new(), nobody)?;
+    let snapshot = context.directory.snapshot();
+    let login = JmapLogin::of_owner(&snapshot, account, String::new(), nobody)?;
+    // A session that is not loaded would count as ended, and lose its subscriptions.
+    snapshot.require_loaded(login.tenant)?;
     Ok(JmapCall::new(context, admin, admin.config(), login))
 }

@@ -90,6 +90,10 @@ async fn follow(context: &JmapContext, admin: &AdminContext) -> Result<()> {
     let mut changed = admin.try_read(all_records).await?;
     loop {
         for record in changed.drain(..) {
+            // The feed has a gap when the shard of this tenant returns.
+            if !admin.store.is_available(record.0) {
+                continue;
+            }
             let exists = admin
                 .read_saved(JMAP_SUBSCRIPTIONS, record.0, &record.1)
                 .await?
@@ -128,7 +132,8 @@ async fn follow(context: &JmapContext, admin: &AdminContext) -> Result<()> {
 }
 
 fn all_records(store: &Store) -> Result<Vec<(TenantId, String)>> {
-    let (view, mut all) = (store.snapshot(), Vec::new());
+    let view = store.snapshot().skip_unavailable();
+    let mut all = Vec::new();
     for (tenant, _) in tenants(&view)? {
         for record in saved_after(&view, &JMAP_SUBSCRIPTIONS, tenant, None) {
             all.push((tenant, record?.0));
@@ -163,6 +168,7 @@ async fn watch_account(context: &JmapContext, admin: &AdminContext, account: Acc
 async fn send_all(call: &JmapCall, changes: &[TypeState]) -> Result<Duration> {
     // A log-in that the directory does not know yet would count as ended.
     call.client.directory.catch_up().await?;
+    call.directory().require_loaded(call.tenant)?;
     let mut subscriptions = UserSubscriptions::read(call).await?;
     let outcomes = join_all(subscriptions.all.iter().map(|it| send_changes(call, it, changes))).await;
     let outcomes = outcomes.into_iter().collect::<Result<Vec<_>>>()?;

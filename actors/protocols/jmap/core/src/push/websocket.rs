@@ -174,6 +174,7 @@ impl JmapSocket {
             return Err(Problem::unavailable(format!("this node is not ready: {why}")));
         }
         call.client.directory.catch_up().await?;
+        call.directory().require_loaded(call.tenant)?;
         match value.get("@type").and_then(Value::as_str) {
             Some("Request") => {
                 let request = JmapRequest::from_json(value).and_then(|it| api::check_capabilities(call, it));

@@ -1,0 +1,125 @@
+//! Reads the addresses for a list. In a large directory, the indexes of the snapshot say which records are worth reading.
+
+use std::{iter, sync::Arc};
+
+use message::{DomainName, TenantId};
+use runtime::admin::AdminContext;
+use store::{
+    engine::StoreError,
+    key::directory::ADDRESSES,
+    read::{directory, outbound::saved_after},
+    record::directory::Address,
+    view::View,
+};
+
+use crate::{Directory, DirectorySnapshot, snapshot::index::AddressKind};
+
+/// Reading so many addresses from the store is quick, and needs no contact with the other nodes.
+const SMALL_DIRECTORY: usize = 1000;
+/// Records that are read together.
+const BATCH: usize = 64;
+
+pub(crate) struct AddressSource {
+    /// `None` if the store is scanned, as it is when no server runs.
+    snapshot: Option<Arc<DirectorySnapshot>>,
+    kinds: &'static [AddressKind],
+    /// Only aliases whose targets have this lookup key are wanted.
+    pub(crate) target: Option<String>,
+}
+
+impl AddressSource {
+    pub(crate) async fn new(context: &AdminContext, kinds: &'static [AddressKind]) -> Self {
+        let mut source = Self {
+            snapshot: None,
+            kinds,
+            target: None,
+        };
+        let Ok(directory) = context.service::<Directory>() else {
+            return source;
+        };
+
+        // A snapshot that is behind the store would hide new addresses.
+        if directory.snapshot().address_count() > SMALL_DIRECTORY && directory.catch_up().await.is_ok() {
+            source.snapshot = Some(directory.snapshot());
+        }
+        source
+    }
+
+    /// The addresses after a lookup key that contain a text and are in one of the domains, if any are given. The caller must filter
+    /// out others, also of other kinds. Blocks.
+    pub(crate) fn read<'a>(
+        &'a self,
+        view: &'a View,
+        tenant: TenantId,
+        domains: &[DomainName],
+        text: &str,
+        after: Option<&'a str>,
+    ) -> Box<dyn Iterator<Item = Result<Address, StoreError>> + 'a> {
+        let Some(snapshot) = self
+            .snapshot
+            .as_ref()
+            .filter(|snapshot| snapshot.is_loaded(tenant))
+        else {
+            let rows = saved_after(view, &ADDRESSES, tenant, after);
+            return Box::new(rows.map(|row| row.map(|(_, address)| address)));
+        };
+        let after = after.unwrap_or_default();
+
+        if let Some(target) = &self.target {
+            let aliases = snapshot.aliases_with_target(target).into_iter();
+            return Box::new(records(view, tenant, aliases.filter(move |key| *key > after)));
+        }
+
+        let mut endings = Vec::from_iter(domains.iter().map(|domain| format!("@{domain}")));
+        if endings.is_empty() {
+            endings.push(String::new());
+        }
+        let mut searches = Vec::new();
+        for ending in endings {
+            for kind in self.kinds {
+                let texts = [text.to_lowercase(), ending.clone()];
+                let keys = snapshot.search_addresses(tenant, *kind, &texts, after);
+                searches.push(keys.filter(move |key| texts.iter().all(|text| may_show(key, text))));
+            }
+        }
+        Box::new(records(view, tenant, merged(searches)))
+    }
+}
+
+/// An international address is not shown as its lookup key is written, so only its record can decide.
+fn may_show(key: &str, text: &str) -> bool {
+    key.contains(text) || key.contains("xn--") || !key.is_ascii()
+}
+
+/// The union of sorted sequences, in order.
+fn merged<'a>(sequences: Vec<impl Iterator<Item = &'a str>>) -> impl Iterator<Item = &'a str> {
+    let mut sequences = Vec::from_iter(sequences.into_iter().map(Iterator::peekable));
+    iter::from_fn(move || {
+        let least = sequences
+            .iter_mut()
+            .filter_map(|keys| keys.peek().copied())
+            .min()?;
+        for keys in &mut sequences {
+            keys.next_if_eq(&least);
+        }
+        Some(least)
+    })
+}
+
+fn records<'a>(
+    view: &'a View,
+    tenant: TenantId,
+    mut keys: impl Iterator<Item = &'a str>,
+) -> impl Iterator<Item = Result<Address, StoreError>> {
+    let batches = iter::from_fn(move || {
+        let batch = Vec::from_iter(keys.by_ref().take(BATCH));
+        if batch.is_empty() {
+            return None;
+        }
+        match directory::addresses_by_key(view, tenant, &batch) {
+            Ok(addresses) => Some(Vec::from_iter(addresses.into_iter().map(Ok))),
+            Err(error) => Some(vec![Err(error)]),
+        }
+    });
+    batches.flatten()
+}

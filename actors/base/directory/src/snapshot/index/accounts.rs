@@ -1,0 +1,226 @@
+//! Finds and counts the accounts of a tenant.
+
+use message::{AccountId, TenantId, Timestamp};
+use store::record::people::Origin;
+
+use super::{Edit, TenantIndex, hash};
+use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
+
+/// The source of accounts that SCIM has added. The source of those that SCIM has deleted begins with this.
+const SCIM: &str = "scim";
+
+/// Accounts of a tenant that can be listed and counted without a look at the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum AccountSet {
+    /// People who do not refuse mail.
+    Receivers,
+    /// People who [lack a second factor](DirectorySnapshot::lacks_second_factor) and are not suspended themselves.
+    WithoutSecondFactor,
+    /// The users that a SCIM client sees.
+    ScimUsers,
+    /// The groups that a SCIM client sees.
+    ScimGroups,
+}
+
+/// How far the active accounts of a tenant are from having second factors.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FactorCounts {
+    /// Accounts that lack a second factor and are not exempt.
+    pub lacking: usize,
+    /// Those of them whose grace has ended.
+    pub overdue: usize,
+    /// Exempt accounts, with or without a second factor.
+    pub exempt: usize,
+}
+
+impl TenantIndex {
+    fn edit_account(&mut self, edit: Edit, id: AccountId, account: &DirectoryAccount) {
+        let name = &account.profile.name;
+        let is_group = account.profile.group.is_some();
+
+        self.accounts.edit(edit, &account.address, Some(id), name);
+        if is_group {
+            self.groups.edit(edit, &account.address, Some(id), name);
+        } else if !account
+            .suspended
+            .is_some_and(|suspension| suspension.refuses_mail)
+        {
+            self.sets.edit(edit, (AccountSet::Receivers, id));
+        }
+        if let Some(origin) = &account.profile.origin
+            && origin.source.starts_with(SCIM)
+        {
+            self.edit_scim_resource(edit, id, account, origin);
+        }
+
+        let shown = blake3::hash(format!("{id} {is_group} {} {name}", account.address).as_bytes());
+        for (sum, byte) in self.digest.iter_mut().zip(shown.as_bytes()) {
+            *sum ^= byte;
+        }
+    }
+
+    fn edit_scim_resource(&mut self, edit: Edit, id: AccountId, account: &DirectoryAccount, origin: &Origin) {
+        if origin.source == SCIM {
+            let set = if account.profile.group.is_some() {
+                AccountSet::ScimGroups
+            } else {
+                AccountSet::ScimUsers
+            };
+            self.sets.edit(edit, (set, id));
+        }
+
+        let mut names = vec![
+            origin.key.clone(),
+            account.profile.name.clone(),
+            account.address.to_string(),
+        ];
+        names.extend(origin.user_name.clone());
+        names.extend(origin.aliases.iter().map(ToString::to_string));
+        for name in names {
+            self.scim_names.edit(edit, (hash(&name.to_lowercase()), id));
+        }
+    }
+}
+
+impl DirectorySnapshot {
+    /// Call this while the snapshot has the account: after its insertion, and before its removal.
+    pub(in crate::snapshot) fn index_account(&mut self, edit: Edit, id: AccountId) {
+        let Some(account) = self.accounts.get(&id) else {
+            return;
+        };
+        self.index
+            .change_tenant(account.tenant, |index| index.edit_account(edit, id, account));
+        self.index
+            .references
+            .edit_account(edit, id, account, &self.addresses);
+        self.index_second_factor(edit, id);
+    }
+
+    pub(super) fn index_second_factor(&mut self, edit: Edit, id: AccountId) {
+        let Some(account) = self.accounts.get(&id) else {
+            return;
+        };
+        if edit == Edit::Remove || (account.suspended.is_none() && self.lacks_second_factor(id)) {
+            self.index.change_tenant(account.tenant, |index| {
+                index.sets.edit(edit, (AccountSet::WithoutSecondFactor, id));
+            });
+        }
+    }
+
+    /// The number of accounts and groups of a tenant.
+    pub fn account_count(&self, tenant: TenantId) -> usize {
+        self.index.tenant(tenant).accounts.entries.len()
+    }
+
+    /// The accounts and groups of a tenant by address, from a position on.
+    pub fn accounts_from(&self, tenant: TenantId, position: usize) -> impl Iterator<Item = AccountId> {
+        let entries = self.index.tenant(tenant).accounts.entries.iter_from(position);
+        self.index.visits.count(entries).filter_map(|entry| entry.account)
+    }
+
+    /// The position of an account in [`Self::accounts_from`], if the tenant has that account.
+    pub fn position(&self, tenant: TenantId, id: AccountId) -> Option<usize> {
+        let account = self
+            .accounts
+            .get(&id)
+            .filter(|account| account.tenant == tenant)?;
+        let key = account.address.lookup_key();
+        let entries = &self.index.tenant(tenant).accounts.entries;
+        Some(entries.partition_point(|entry| *entry.key < *key))
+    }
+
+    /// The accounts and groups of a tenant that *may* have each of the texts in their name or address, by address, after a lookup key.
+    /// The caller tests each by the rules of its protocol, and stops when it has enough.
+    pub fn search_accounts<'a>(
+        &'a self,
+        tenant: TenantId,
+        texts: &[String],
+        after: &str,
+    ) -> impl Iterator<Item = AccountId> + use<'a> {
+        let accounts = &self.index.tenant(tenant).accounts;
+        accounts
+            .search(texts, after, &self.index.visits)
+            .filter_map(|entry| entry.account)
+    }
+
+    /// The groups of a tenant, by address.
+    pub fn groups(&self, tenant: TenantId) -> impl Iterator<Item = AccountId> {
+        let entries = self.index.tenant(tenant).groups.entries.iter_from(0);
+        self.index.visits.count(entries).filter_map(|entry| entry.account)
+    }
+
+    /// A digest of the ids, addresses and names of a tenant's accounts and groups, which is the same on all nodes.
+    pub fn accounts_digest(&self, tenant: TenantId) -> [u8; 16] {
+        self.index.tenant(tenant).digest
+    }
+
+    /// The accounts in a set, the oldest first, from a position on.
+    pub fn accounts_in(
+        &self,
+        tenant: TenantId,
+        set: AccountSet,
+        position: usize,
+    ) -> impl Iterator<Item = AccountId> {
+        let sets = &self.index.tenant(tenant).sets;
+        let first = sets.partition_point(|(other, _)| *other < set);
+        let entries = sets
+            .iter_from(first.saturating_add(position))
+            .take_while(move |(other, _)| *other == set);
+        self.index.visits.count(entries).map(|(_, id)| *id)
+    }
+
+    /// The number of accounts in a set.
+    pub fn count_in(&self, tenant: TenantId, set: AccountSet) -> usize {
+        self.count_oldest(tenant, set, |_| true)
+    }
+
+    fn count_oldest(&self, tenant: TenantId, set: AccountSet, is_old: impl Fn(AccountId) -> bool) -> usize {
+        let sets = &self.index.tenant(tenant).sets;
+        let end = sets.partition_point(|(other, id)| *other < set || (*other == set && is_old(*id)));
+        end - sets.partition_point(|(other, _)| *other < set)
+    }
+
+    /// The accounts that SCIM has added or deleted and that *may* have a text, in any case, as their external id, user name, full
+    /// name or one of their addresses. The oldest come first.
+    pub fn scim_accounts_named(&self, tenant: TenantId, text: &str) -> Vec<AccountId> {
+        let found = self
+            .index
+            .tenant(tenant)
+            .scim_names
+            .values_of(hash(&text.to_lowercase()));
+        self.index.visits.count(found).copied().collect()
+    }
+
+    /// Counts who lacks a second factor.
+    pub fn factor_counts(&self, tenant: TenantId, now: Timestamp) -> FactorCounts {
+        let mut counts = FactorCounts::default();
+        if !self.status(tenant).allows_login() {
+            return counts;
+        }
+        counts.lacking = self.count_in(tenant, AccountSet::WithoutSecondFactor);
+        let Some(rule) = self.factor_rule(tenant) else {
+            return counts;
+        };
+
+        // Without exemptions, the deadlines have the order of the ids, which begin with the time of creation.
+        let mut strict = rule.clone();
+        strict.exemptions.clear();
+        counts.overdue = self.count_oldest(tenant, AccountSet::WithoutSecondFactor, |id| {
+            strict.deadline(id).is_some_and(|deadline| deadline <= now)
+        });
+
+        for &id in rule.exemptions.keys() {
+            if !rule.exempts(id, now) || self.tenant(id) != Some(tenant) || self.is_suspended(id) {
+                continue;
+            }
+            counts.exempt += 1;
+            if self.lacks_second_factor(id) {
+                counts.lacking -= 1;
+                counts.overdue -= usize::from(strict.deadline(id).is_some_and(|deadline| deadline <= now));
+            }
+        }
+        counts
+    }
+}

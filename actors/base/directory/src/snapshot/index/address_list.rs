@@ -1,0 +1,285 @@
+//! Addresses in the order of their lookup keys, which can be searched for any part of the address or of its owner's name.
+//!
+//! An inverted index leads from each word to its addresses. A suffix index leads from a part of a word to the word; it has each
+//! word once, however many people share that word.
+
+use std::{iter, sync::Arc, vec};
+
+use message::{AccountId, EmailAddress};
+
+use super::{Edit, SortedSet, Visits, hash};
+
+/// Bytes of each suffix that are kept.
+const SUFFIX_BYTES: usize = 8;
+/// Parts of the wanted texts that a search looks up.
+const MAX_LOOKUPS: usize = 16;
+/// Reading so many postings costs about as much as the caller's test of one entry.
+const POSTINGS_PER_ENTRY: usize = 16;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Entry {
+    pub(super) key: Box<str>,
+    /// `None` for an alias or a mailing list.
+    pub(super) account: Option<AccountId>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Posting {
+    /// Decides comparisons, so that they need not follow the pointer.
+    key_hash: u64,
+    entry: Arc<Entry>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct AddressList {
+    pub(super) entries: SortedSet<Arc<Entry>>,
+    /// By the hash of a word.
+    postings: SortedSet<(u64, Posting)>,
+    /// The first bytes of each suffix of each word, with the hash of the word.
+    suffixes: SortedSet<(u64, u64)>,
+}
+
+impl AddressList {
+    pub(super) fn edit(
+        &mut self,
+        edit: Edit,
+        address: &EmailAddress,
+        account: Option<AccountId>,
+        name: &str,
+    ) {
+        let key = address.lookup_key();
+        let posting = Posting {
+            key_hash: hash(&key),
+            entry: Arc::new(Entry {
+                key: key.into(),
+                account,
+            }),
+        };
+        self.entries.edit(edit, Arc::clone(&posting.entry));
+
+        for word in indexed_words(address, name) {
+            let word_hash = hash(&word);
+            self.postings.edit(edit, (word_hash, posting.clone()));
+            if edit == Edit::Add || self.postings.values_of(word_hash).next().is_none() {
+                self.edit_suffixes(edit, &word, word_hash);
+            }
+        }
+    }
+
+    fn edit_suffixes(&mut self, edit: Edit, word: &str, word_hash: u64) {
+        for (start, _) in word.trim_end().char_indices() {
+            let suffix = first_bytes(word.split_at(start).1, 0);
+            let has_changed = self.suffixes.edit(edit, (suffix, word_hash));
+            // The index has all suffixes of a word, or none.
+            if start == 0 && !has_changed {
+                return;
+            }
+        }
+    }
+
+    /// The entries after a lookup key that contain all texts, and some others, which the caller must filter out.
+    pub(super) fn search<'a>(&'a self, texts: &[String], after: &str, visits: &'a Visits) -> Search<'a> {
+        let mut lookups = Vec::new();
+        for part in wanted_parts(texts).iter().take(MAX_LOOKUPS) {
+            let entries = self.with_suffix_between(first_bytes(part, 0), first_bytes(part, u8::MAX));
+            lookups.push(Lookup {
+                unread: Box::new(visits.count(entries)),
+                found: Vec::new(),
+            });
+        }
+
+        let first = self.entries.partition_point(|entry| *entry.key <= *after);
+        let scan = self.entries.iter_from(first).map(|entry| &**entry);
+        Search::Scanning {
+            scan: Box::new(visits.count(scan)),
+            lookups,
+        }
+    }
+
+    fn with_suffix_between(&self, lowest: u64, highest: u64) -> impl Iterator<Item = &Entry> {
+        let first = self.suffixes.partition_point(|(suffix, _)| *suffix < lowest);
+        self.suffixes
+            .iter_from(first)
+            .take_while(move |(suffix, _)| *suffix <= highest)
+            .flat_map(move |(_, word_hash)| self.postings.values_of(*word_hash))
+            .map(|posting| &*posting.entry)
+    }
+}
+
+type Entries<'a> = Box<dyn Iterator<Item = &'a Entry> + Send + 'a>;
+
+/// A frequent text fills the caller's page soonest by a scan of the list, and a rare text by the index. A search does not know which
+/// kind it has, so it advances both until one lookup is complete.
+pub(super) enum Search<'a> {
+    Scanning {
+        scan: Entries<'a>,
+        lookups: Vec<Lookup<'a>>,
+    },
+    LookedUp(vec::IntoIter<&'a Entry>),
+}
+
+/// The entries that have one part of a wanted text, in no order.
+pub(super) struct Lookup<'a> {
+    unread: Entries<'a>,
+    found: Vec<&'a Entry>,
+}
+
+impl Lookup<'_> {
+    /// Returns whether the lookup is complete.
+    fn advance(&mut self) -> bool {
+        let before = self.found.len();
+        self.found.extend(self.unread.by_ref().take(POSTINGS_PER_ENTRY));
+        self.found.len() < before + POSTINGS_PER_ENTRY
+    }
+}
+
+impl<'a> Iterator for Search<'a> {
+    type Item = &'a Entry;
+
+    fn next(&mut self) -> Option<&'a Entry> {
+        match self {
+            Self::LookedUp(entries) => entries.next(),
+            Self::Scanning { scan, lookups } => {
+                let next = scan.next()?;
+                let Some(complete) = lookups.iter_mut().position(Lookup::advance) else {
+                    return Some(next);
+                };
+
+                let mut rest = lookups.swap_remove(complete).found;
+                rest.retain(|entry| *entry >= next);
+                rest.sort_unstable();
+                rest.dedup();
+                *self = Self::LookedUp(rest.into_iter());
+                self.next()
+            }
+        }
+    }
+}
+
+/// The folded runs of digits and of other characters in a text. A space marks each end of a word that is not an end of the text:
+/// `nn.Lee7` has `NN␣`, `␣LEE␣` and `␣7`. So a search for `user7@` does not look at everybody who has a 7.
+fn words(text: &str) -> Vec<String> {
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut was_digit = false;
+
+    for character in search::fold(&text.to_lowercase()).chars() {
+        let is_separator = matches!(character, ' ' | '.' | '@');
+        let has_begun = !matches!(word.as_str(), "" | " ");
+        if has_begun && (is_separator || character.is_ascii_digit() != was_digit) {
+            words.push(word + " ");
+            word = " ".to_owned();
+        }
+        if !is_separator {
+            word.push(character);
+        } else if word.is_empty() {
+            word.push(' ');
+        }
+        was_digit = character.is_ascii_digit();
+    }
+
+    if !word.trim().is_empty() {
+        words.push(word);
+    }
+    words
+}
+
+fn indexed_words(address: &EmailAddress, name: &str) -> Vec<String> {
+    let mut all = words(&format!(".{}.{name}.", address.local().folded()));
+    // The domain counts as one word, which saves postings.
+    if let Some(domain) = address.domain().name() {
+        let mut spellings = format!(".{domain}.");
+        if domain.as_str().contains("xn--") {
+            spellings = format!("{spellings}{}.", domain.shown());
+        }
+        all.push(words(&spellings).concat());
+    }
+
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+/// The words of the texts, and the ends of long words, because many of those may begin alike, as telephone numbers do.
+fn wanted_parts(texts: &[String]) -> Vec<String> {
+    let mut parts = Vec::new();
+    for word in texts.iter().flat_map(|text| words(text)) {
+        let mut starts = word.len().saturating_sub(SUFFIX_BYTES)..word.len();
+        if word.len() > SUFFIX_BYTES
+            && let Some(end) = starts.find_map(|start| word.get(start..))
+        {
+            parts.push(end.to_owned());
+        }
+        parts.push(word);
+    }
+    parts
+}
+
+/// The beginning of a text as a number, which sorts like the text.
+fn first_bytes(text: &str, padding: u8) -> u64 {
+    let bytes = text.bytes().chain(iter::repeat(padding)).take(SUFFIX_BYTES);
+    bytes.fold(0, |number, byte| (number << 8) | u64::from(byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PEOPLE: [(&str, &str); 5] = [
+        ("jsmith@example.org", "John Smith-O'Neill"),
+        ("ann.lee007@mail2.example.org", "Lee,  Ann (Sales)"),
+        ("rm@bücher.example", "Renée Müller-Strauß"),
+        ("4917012345678@example.org", "山田太郎"),
+        ("z@example.org", "Οδυσσέας Константинопольский"),
+    ];
+
+    fn edit_all(list: &mut AddressList, edit: Edit) {
+        for (address, name) in PEOPLE {
+            list.edit(edit, &EmailAddress::parse_utf8(address).unwrap(), None, name);
+        }
+        for number in 0..100 {
+            let address = EmailAddress::parse_utf8(&format!("user{number}@example.org")).unwrap();
+            list.edit(edit, &address, None, "John Doe");
+        }
+    }
+
+    #[test]
+    fn every_part_of_a_name_or_an_address_is_found_in_order() {
+        let mut list = AddressList::default();
+        edit_all(&mut list, Edit::Add);
+        let visits = Visits::default();
+
+        for (address, name) in PEOPLE {
+            let key = EmailAddress::parse_utf8(address).unwrap().lookup_key();
+            for text in [address, name, &key] {
+                let letters = Vec::from_iter(text.chars());
+                for part in (1..=letters.len()).flat_map(|length| letters.windows(length)) {
+                    let found = Vec::from_iter(list.search(&[String::from_iter(part)], "", &visits));
+                    assert!(found.iter().any(|entry| *entry.key == *key), "{part:?}");
+                    assert!(found.is_sorted_by(|one, next| one < next), "{part:?}");
+                }
+            }
+        }
+        assert_eq!(
+            list.search(&["user5@example.org".to_owned()], "", &visits)
+                .count(),
+            1
+        );
+        assert_eq!(
+            list.search(&["mith".to_owned()], "jsmith@example.org", &visits)
+                .count(),
+            0
+        );
+    }
+
+    #[test]
+    fn nothing_is_left_of_removed_addresses() {
+        let mut list = AddressList::default();
+        edit_all(&mut list, Edit::Add);
+        edit_all(&mut list, Edit::Remove);
+        assert_eq!(
+            [list.entries.len(), list.postings.len(), list.suffixes.len()],
+            [0; 3]
+        );
+    }
+}

@@ -1,0 +1,98 @@
+//! Adds and removes addresses, and searches those of one kind.
+
+use message::{AccountId, EmailAddress, TenantId};
+use store::record::directory::AddressOwner;
+
+use super::Edit;
+use crate::snapshot::DirectorySnapshot;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddressKind {
+    /// Includes groups.
+    Account,
+    Alias,
+    List,
+}
+
+impl DirectorySnapshot {
+    pub(in crate::snapshot) fn put_address(
+        &mut self,
+        tenant: TenantId,
+        address: &EmailAddress,
+        owner: AddressOwner,
+    ) {
+        let key = address.lookup_key();
+        match self.addresses.get(&key) {
+            Some(AddressOwner::Account(_)) | None => {}
+            Some(_) => self.index_address(Edit::Remove, tenant, address),
+        }
+
+        // Accounts are listed by their own records, which have their names.
+        let is_account = matches!(owner, AddressOwner::Account(_));
+        self.index.references.set_owned(&key, true);
+        self.addresses.insert_mut(key, owner);
+        if !is_account {
+            self.index_address(Edit::Add, tenant, address);
+        }
+    }
+
+    pub(in crate::snapshot) fn remove_address(&mut self, tenant: TenantId, address: &EmailAddress) {
+        let key = address.lookup_key();
+        self.index_address(Edit::Remove, tenant, address);
+        self.index.references.set_owned(&key, false);
+        self.addresses.remove_mut(&key);
+    }
+
+    fn index_address(&mut self, edit: Edit, tenant: TenantId, address: &EmailAddress) {
+        let key = address.lookup_key();
+        match self.addresses.get(&key) {
+            Some(AddressOwner::Alias(targets)) => {
+                self.index
+                    .references
+                    .edit_alias(edit, &key, targets, &self.addresses);
+                self.index
+                    .change_tenant(tenant, |index| index.aliases.edit(edit, address, None, ""));
+            }
+            Some(AddressOwner::List(_)) => {
+                self.index
+                    .change_tenant(tenant, |index| index.lists.edit(edit, address, None, ""));
+            }
+            Some(AddressOwner::Account(_)) | None => {}
+        }
+    }
+
+    /// The number of accounts, aliases and lists of all tenants.
+    pub(crate) fn address_count(&self) -> usize {
+        self.addresses.size()
+    }
+
+    /// Like [`Self::search_accounts`], for the lookup keys of any kind of address.
+    pub(crate) fn search_addresses<'a>(
+        &'a self,
+        tenant: TenantId,
+        kind: AddressKind,
+        texts: &[String],
+        after: &str,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        let index = self.index.tenant(tenant);
+        let list = match kind {
+            AddressKind::Account => &index.accounts,
+            AddressKind::Alias => &index.aliases,
+            AddressKind::List => &index.lists,
+        };
+        list.search(texts, after, &self.index.visits)
+            .map(|entry| &*entry.key)
+    }
+
+    /// For each alias of a tenant that contains a text in lower case, the account to which the alias leads alone.
+    pub fn search_alias_owners<'a>(
+        &'a self,
+        tenant: TenantId,
+        text: &'a str,
+    ) -> impl Iterator<Item = AccountId> {
+        self.search_addresses(tenant, AddressKind::Alias, &[text.to_owned()], "")
+            .filter(move |key| key.contains(text) && !self.is_plainly_shared(key))
+            .filter_map(move |key| self.local_user(&EmailAddress::parse_utf8(key).ok()?))
+            .filter(move |account| self.tenant(*account) == Some(tenant))
+    }
+}

@@ -1,0 +1,129 @@
+//! Finds the tokens and sessions of one account. A server has about as many sessions as accounts.
+
+use message::{AccountId, TenantId};
+use store::{
+    key::{
+        Key,
+        access::{CREDENTIALS, SECOND_FACTORS},
+    },
+    record::access::Maker,
+    view::View,
+};
+
+use super::{Edit, SortedSet, hash};
+use crate::{access::IndexedCredential, snapshot::DirectorySnapshot};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum CredentialSet {
+    Tokens,
+    ActingAs(Option<AccountId>),
+    MadeLocally,
+    MadeByAccount(AccountId),
+    /// By the hash of its id.
+    MadeByCredential(u64),
+}
+
+impl CredentialSet {
+    fn made_by(maker: &Maker) -> Self {
+        match maker {
+            Maker::Account(_, account) => Self::MadeByAccount(*account),
+            Maker::Local => Self::MadeLocally,
+            Maker::Credential(id) => Self::MadeByCredential(hash(id)),
+        }
+    }
+}
+
+impl DirectorySnapshot {
+    /// Reads a role, a token, a session or a second factor again. Blocks.
+    pub(in crate::snapshot) fn update_access(&mut self, view: &View, key: &Key) {
+        self.index_access(Edit::Remove, key);
+        self.access.update(view, key);
+        self.index_access(Edit::Add, key);
+    }
+
+    /// Call this after `access` was read as a whole.
+    pub(in crate::snapshot) fn index_all_access(&mut self) {
+        let access = self.access.clone();
+        self.index.credentials = SortedSet::default();
+        for id in access.credentials.keys() {
+            self.index_credential(Edit::Add, id);
+        }
+        for account in &access.second_factors {
+            self.index_second_factor(Edit::Remove, *account);
+        }
+    }
+
+    /// Forgets the credentials of an erased tenant.
+    pub(in crate::snapshot) fn remove_credentials(&mut self, tenant: TenantId) {
+        for credential in self.access.credentials.clone().values() {
+            if credential.tenant == tenant {
+                self.index_credential(Edit::Remove, &credential.id);
+            }
+        }
+        self.access.remove_tenant(tenant);
+    }
+
+    fn index_access(&mut self, edit: Edit, key: &Key) {
+        if let Some((_, id)) = CREDENTIALS.parse(&key.bytes) {
+            self.index_credential(edit, &id);
+        } else if let Some((_, name)) = SECOND_FACTORS.parse(&key.bytes)
+            && let Ok(account) = name.parse()
+        {
+            self.index_second_factor(edit, account);
+        }
+    }
+
+    fn index_credential(&mut self, edit: Edit, id: &str) {
+        let Some(IndexedCredential { record, .. }) = self.access.credentials.get(id) else {
+            return;
+        };
+
+        let mut sets = vec![
+            CredentialSet::ActingAs(record.grant.account()),
+            CredentialSet::made_by(&record.maker),
+        ];
+        if record.is_token() {
+            sets.push(CredentialSet::Tokens);
+        }
+        for set in sets {
+            self.index.credentials.edit(edit, (set, id.to_owned()));
+        }
+    }
+
+    fn credentials_in(&self, set: CredentialSet) -> Vec<&IndexedCredential> {
+        let ids = self.index.visits.count(self.index.credentials.values_of(set));
+        ids.filter_map(|id| self.access.credentials.get(id)).collect()
+    }
+
+    /// The tokens and sessions of all tenants.
+    pub fn all_credentials(&self) -> Vec<&IndexedCredential> {
+        self.index
+            .visits
+            .count(self.access.credentials.values())
+            .collect()
+    }
+
+    /// The tokens of all tenants.
+    pub fn tokens(&self) -> Vec<&IndexedCredential> {
+        self.credentials_in(CredentialSet::Tokens)
+    }
+
+    /// The tokens and sessions that act as the owner of an account; for `None`, those that act as an administrator.
+    pub fn credentials_acting_as(&self, account: Option<AccountId>) -> Vec<&IndexedCredential> {
+        self.credentials_in(CredentialSet::ActingAs(account))
+    }
+
+    /// The tokens and sessions that have this maker.
+    pub fn credentials_made_by(&self, maker: &Maker) -> Vec<&IndexedCredential> {
+        let mut found = self.credentials_in(CredentialSet::made_by(maker));
+        found.retain(|credential| credential.record.maker == *maker);
+        found
+    }
+
+    /// The web sessions that act as the owner of an account.
+    pub fn sessions_of(&self, account: AccountId) -> Vec<&IndexedCredential> {
+        let mut found = self.credentials_acting_as(Some(account));
+        found.retain(|credential| credential.record.is_session());
+        found
+    }
+}

@@ -1,0 +1,285 @@
+//! The reverse index of aliases, guests, catch-alls and identities: from an address to the records that name that address.
+//!
+//! Where mail goes also depends on settings, domains and suspensions. So the index only yields candidates, and the usual
+//! resolution decides about each.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use message::{AccountId, DomainName, EmailAddress};
+use store::record::{directory::AddressOwner, people::GroupMail};
+
+use super::{CountedMap, Edit, SortedSet, hash};
+use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
+
+/// Targets or members of each address at which [`DirectorySnapshot::is_plainly_shared`] looks.
+const SAMPLE: usize = 16;
+
+type Addresses = CountedMap<String, AddressOwner>;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Referrer {
+    /// The lookup key of an alias with this target.
+    Alias(Arc<str>),
+    /// A group with this guest.
+    Group(AccountId),
+    /// A domain with this catch-all, as the pattern `*@domain`.
+    CatchAll(Arc<str>),
+    /// An account with this identity.
+    Sender(AccountId),
+}
+
+#[derive(Clone, Default)]
+pub(super) struct References {
+    /// By the hash of the target's lookup key.
+    by_target: SortedSet<(u64, Referrer)>,
+    /// The targets that are no address of the directory, as `domain@local`. Only these can stand for another address, through a tag,
+    /// an alias domain, a pattern or a catch-all.
+    unowned: SortedSet<Box<str>>,
+}
+
+impl References {
+    pub(super) fn edit_alias(
+        &mut self,
+        edit: Edit,
+        key: &str,
+        targets: &[EmailAddress],
+        addresses: &Addresses,
+    ) {
+        let referrer = Referrer::Alias(key.into());
+        for target in targets {
+            self.edit(edit, &target.lookup_key(), referrer.clone(), addresses);
+        }
+    }
+
+    pub(super) fn edit_account(
+        &mut self,
+        edit: Edit,
+        id: AccountId,
+        account: &DirectoryAccount,
+        addresses: &Addresses,
+    ) {
+        for identity in account.addresses.iter().skip(1) {
+            self.edit(edit, identity, Referrer::Sender(id), addresses);
+        }
+        for guest in account.profile.group.iter().flat_map(|group| &group.guests) {
+            self.edit(edit, &guest.lookup_key(), Referrer::Group(id), addresses);
+        }
+    }
+
+    fn edit(&mut self, edit: Edit, target: &str, referrer: Referrer, addresses: &Addresses) {
+        self.by_target.edit(edit, (hash(target), referrer));
+        if !addresses.contains_key(target) && (edit == Edit::Add || !self.is_target(target)) {
+            self.unowned.edit(edit, domain_first(target));
+        }
+    }
+
+    /// Notes that an address enters or leaves the directory.
+    pub(super) fn set_owned(&mut self, key: &str, is_owned: bool) {
+        if self.is_target(key) {
+            let edit = if is_owned { Edit::Remove } else { Edit::Add };
+            self.unowned.edit(edit, domain_first(key));
+        }
+    }
+
+    fn is_target(&self, key: &str) -> bool {
+        self.by_target.values_of(hash(key)).next().is_some()
+    }
+
+    /// The lookup keys of the unowned targets in a domain whose local part has this beginning.
+    fn unowned_targets(&self, domain: &DomainName, beginning: &str) -> Vec<String> {
+        let prefix = format!("{domain}@{beginning}");
+        let first = self.unowned.partition_point(|target| **target < *prefix);
+        self.unowned
+            .iter_from(first)
+            .map_while(|target| target.strip_prefix(prefix.as_str()))
+            .map(|rest| format!("{beginning}{rest}@{domain}"))
+            .collect()
+    }
+}
+
+fn domain_first(key: &str) -> Box<str> {
+    let (local, domain) = key.rsplit_once('@').unwrap_or_default();
+    format!("{domain}@{local}").into()
+}
+
+/// The local part and the domain of a lookup key.
+fn split_key(key: &str) -> Option<(&str, DomainName)> {
+    let (local, domain) = key.rsplit_once('@')?;
+    Some((local, DomainName::parse(domain.as_bytes()).ok()?))
+}
+
+impl DirectorySnapshot {
+    /// Call this while the snapshot has the domain: after its insertion, and before its removal.
+    pub(in crate::snapshot) fn index_catch_all(&mut self, edit: Edit, name: &DomainName) {
+        if let Some(target) = self
+            .domains
+            .get(name)
+            .and_then(|domain| domain.catch_all.as_ref())
+        {
+            let referrer = Referrer::CatchAll(format!("*@{name}").into());
+            self.index
+                .references
+                .edit(edit, &target.lookup_key(), referrer, &self.addresses);
+        }
+    }
+
+    fn exact_referrers(&self, key: &str) -> Vec<&Referrer> {
+        let referrers = self.index.references.by_target.values_of(hash(key));
+        self.index.visits.count(referrers).collect()
+    }
+
+    /// The records that may name an address in any spelling, or an address that matches a pattern.
+    fn referrers(&self, key: &str) -> BTreeSet<&Referrer> {
+        let Some((local, main)) = split_key(key) else {
+            return BTreeSet::new();
+        };
+        let beginnings = if let Some((beginning, _)) = local.split_once('*') {
+            vec![beginning.to_owned()]
+        } else {
+            let separators = self.other_separators.chars().chain(['+']);
+            separators
+                .map(|separator| format!("{local}{separator}"))
+                .collect()
+        };
+
+        let mut spellings = Vec::new();
+        for domain in self
+            .policy
+            .alias_domains_by_main
+            .values_of(main.clone())
+            .chain([&main])
+        {
+            spellings.push(format!("{local}@{domain}"));
+            for beginning in &beginnings {
+                spellings.extend(self.index.references.unowned_targets(domain, beginning));
+            }
+        }
+        spellings
+            .iter()
+            .flat_map(|spelling| self.exact_referrers(spelling))
+            .collect()
+    }
+
+    /// The lookup keys of the aliases that may have exactly this target, in order.
+    pub(crate) fn aliases_with_target(&self, key: &str) -> Vec<&str> {
+        let mut aliases = Vec::new();
+        for referrer in self.exact_referrers(key) {
+            if let Referrer::Alias(alias) = referrer {
+                aliases.push(&**alias);
+            }
+        }
+        aliases
+    }
+
+    /// The lookup keys of the aliases and groups whose targets or guests may stand for an address.
+    pub(in crate::snapshot) fn possibly_leading_to(&self, address: &EmailAddress) -> Vec<&str> {
+        let mut keys = Vec::new();
+        for referrer in self.referrers(&address.lookup_key()) {
+            match referrer {
+                Referrer::Alias(alias) => keys.push(&**alias),
+                Referrer::Group(group) => keys.extend(self.key_of(*group)),
+                Referrer::CatchAll(_) | Referrer::Sender(_) => {}
+            }
+        }
+        keys
+    }
+
+    /// The accounts with an identity that may stand for an address.
+    pub(crate) fn possibly_sending_as(&self, address: &EmailAddress) -> Vec<AccountId> {
+        let mut accounts = Vec::new();
+        for referrer in self.referrers(&address.lookup_key()) {
+            if let Referrer::Sender(account) = referrer {
+                accounts.push(*account);
+            }
+        }
+        accounts
+    }
+
+    /// Whether an account has the address with this lookup key as an identity.
+    pub fn is_identity(&self, key: &str) -> bool {
+        let referrers = self.index.references.by_target.values_of(hash(key));
+        for referrer in self.index.visits.count(referrers) {
+            if let Referrer::Sender(id) = referrer
+                && let Some(account) = self.accounts.get(id)
+                && account.addresses.iter().any(|identity| identity == key)
+            {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn key_of(&self, account: AccountId) -> Option<&str> {
+        self.accounts.get(&account)?.addresses.first().map(String::as_str)
+    }
+
+    /// The aliases that lead to an account alone, in order.
+    pub(in crate::snapshot) fn own_aliases(&self, account: AccountId) -> Vec<EmailAddress> {
+        let mut reached = BTreeSet::new();
+        let mut waiting = Vec::from_iter(self.key_of(account));
+        while let Some(key) = waiting.pop() {
+            if !reached.insert(key) {
+                continue;
+            }
+            for referrer in self.referrers(key) {
+                match referrer {
+                    Referrer::Alias(other) | Referrer::CatchAll(other) => waiting.push(other),
+                    Referrer::Group(group) => waiting.extend(self.key_of(*group)),
+                    Referrer::Sender(_) => {}
+                }
+            }
+            if let Some(AddressOwner::Account(member)) = self.addresses.get(key)
+                && let Some(profile) = self.profile(*member)
+            {
+                waiting.extend(profile.groups.iter().filter_map(|group| self.key_of(*group)));
+            }
+        }
+
+        let mut aliases = Vec::new();
+        for key in reached {
+            if matches!(self.addresses.get(key), Some(AddressOwner::Alias(_)))
+                && !self.is_plainly_shared(key)
+                && let Ok(alias) = EmailAddress::parse(key.as_bytes())
+                && self.local_user(&alias) == Some(account)
+            {
+                aliases.push(alias);
+            }
+        }
+        aliases
+    }
+
+    /// Whether a sample of the recipients of an address already has two people. That saves resolving an alias for the whole staff.
+    pub(super) fn is_plainly_shared(&self, key: &str) -> bool {
+        let mut people = 0;
+        let mut seen = BTreeSet::new();
+        let mut waiting = vec![key.to_owned()];
+
+        while people < 2
+            && let Some(key) = waiting.pop()
+        {
+            let owner = self.addresses.get(&key);
+            if !seen.insert(key) {
+                continue;
+            }
+            match owner {
+                Some(AddressOwner::Alias(targets)) => {
+                    waiting.extend(targets.iter().take(SAMPLE).map(EmailAddress::lookup_key));
+                }
+                Some(AddressOwner::Account(id)) => match self.group(*id).map(|group| group.mail) {
+                    None => people += usize::from(!self.is_suspended(*id)),
+                    Some(GroupMail::Mailbox | GroupMail::Refused) => {}
+                    Some(_) => {
+                        let members = self.members(*id).take(SAMPLE);
+                        waiting.extend(
+                            members
+                                .filter_map(|member| self.key_of(member))
+                                .map(str::to_owned),
+                        );
+                    }
+                },
+                Some(AddressOwner::List(_)) | None => {}
+            }
+        }
+        people == 2
+    }
+}

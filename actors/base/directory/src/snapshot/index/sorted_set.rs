@@ -1,0 +1,220 @@
+//! A sorted set whose copies share what is the same in both: a B+ tree that knows the size of each subtree.
+//!
+//! The trees of `rpds` take two allocations for each item, which is several times the size of an index entry, and cannot find an
+//! item by its position.
+
+use std::{iter, mem, sync::Arc};
+
+use super::Edit;
+
+const MAX_ITEMS: usize = if cfg!(test) { 4 } else { 64 };
+/// A leaf grows by so many items, because doubling would leave a third of the memory unused.
+const GROWTH: usize = 8;
+
+#[derive(Clone)]
+pub(crate) struct SortedSet<T> {
+    len: usize,
+    node: Arc<Node<T>>,
+}
+
+#[derive(Clone)]
+struct Node<T> {
+    /// In a leaf, the items. In a branch, the lower bound of each child but the first.
+    items: Vec<T>,
+    /// Empty in a leaf. Children are removed when they are empty, and never merged.
+    children: Vec<SortedSet<T>>,
+}
+
+impl<T> Default for SortedSet<T> {
+    fn default() -> Self {
+        Self::new(Vec::new(), Vec::new())
+    }
+}
+
+impl<T> SortedSet<T> {
+    fn new(items: Vec<T>, children: Vec<Self>) -> Self {
+        let len = if children.is_empty() {
+            items.len()
+        } else {
+            children.iter().map(Self::len).sum()
+        };
+        Self {
+            len,
+            node: Arc::new(Node { items, children }),
+        }
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Like [`slice::partition_point`].
+    pub(crate) fn partition_point(&self, is_before: impl Fn(&T) -> bool) -> usize {
+        let index = self.node.items.partition_point(&is_before);
+        let Some(child) = self.node.children.get(index) else {
+            return index;
+        };
+        let skipped: usize = self.node.children.iter().take(index).map(Self::len).sum();
+        skipped + child.partition_point(is_before)
+    }
+
+    /// The items from a position on.
+    pub(crate) fn iter_from(&self, mut position: usize) -> impl Iterator<Item = &T> {
+        let leaves = iter::from_fn(move || {
+            let items = self.rest_of_leaf(position)?;
+            position += items.len();
+            Some(items)
+        });
+        leaves.flatten()
+    }
+
+    fn rest_of_leaf(&self, mut position: usize) -> Option<&[T]> {
+        if position >= self.len {
+            return None;
+        }
+        for child in &self.node.children {
+            if position < child.len {
+                return child.rest_of_leaf(position);
+            }
+            position -= child.len;
+        }
+        self.node.items.get(position..)
+    }
+}
+
+impl<K: Ord, V> SortedSet<(K, V)> {
+    /// The values of a key, in a set that serves as a multimap.
+    pub(crate) fn values_of(&self, key: K) -> impl Iterator<Item = &V> {
+        let first = self.partition_point(|(other, _)| *other < key);
+        self.iter_from(first)
+            .take_while(move |(other, _)| *other == key)
+            .map(|(_, value)| value)
+    }
+}
+
+impl<T: Ord + Clone> SortedSet<T> {
+    /// Returns whether the set has changed.
+    pub(crate) fn edit(&mut self, edit: Edit, item: T) -> bool {
+        if edit == Edit::Remove {
+            return self.remove(&item);
+        }
+
+        let is_new = self.insert(item);
+        if let Some((bound, upper)) = self.split_if_full() {
+            let lower = mem::take(self);
+            *self = Self::new(vec![bound], vec![lower, upper]);
+        }
+        is_new
+    }
+
+    fn insert(&mut self, item: T) -> bool {
+        let node = Arc::make_mut(&mut self.node);
+        let found = node.items.binary_search(&item);
+        let index = found.map_or_else(|index| index, |index| index + 1);
+
+        if let Some(child) = node.children.get_mut(index) {
+            if !child.insert(item) {
+                return false;
+            }
+            if let Some((bound, upper)) = child.split_if_full() {
+                node.items.insert(index, bound);
+                node.children.insert(index + 1, upper);
+            }
+        } else if found.is_ok() {
+            return false;
+        } else {
+            if node.items.len() == node.items.capacity() {
+                node.items.reserve_exact(GROWTH);
+            }
+            node.items.insert(index, item);
+        }
+
+        self.len += 1;
+        true
+    }
+
+    /// Takes the upper half away, and returns that half with its lower bound.
+    fn split_if_full(&mut self) -> Option<(T, Self)> {
+        if self.node.items.len() < MAX_ITEMS {
+            return None;
+        }
+        let middle = MAX_ITEMS / 2;
+        let node = Arc::make_mut(&mut self.node);
+        let bound = node.items.get(middle)?.clone();
+
+        let upper = if node.children.is_empty() {
+            Self::new(node.items.split_off(middle), Vec::new())
+        } else {
+            Self::new(
+                node.items.split_off(middle + 1),
+                node.children.split_off(middle + 1),
+            )
+        };
+        node.items.truncate(middle);
+        node.items.shrink_to_fit();
+
+        self.len -= upper.len;
+        Some((bound, upper))
+    }
+
+    fn remove(&mut self, item: &T) -> bool {
+        let node = Arc::make_mut(&mut self.node);
+        let found = node.items.binary_search(item);
+        let index = found.map_or_else(|index| index, |index| index + 1);
+
+        if let Some(child) = node.children.get_mut(index) {
+            if !child.remove(item) {
+                return false;
+            }
+            if child.len == 0 {
+                node.children.remove(index);
+                if !node.items.is_empty() {
+                    node.items.remove(index.saturating_sub(1));
+                }
+            }
+        } else if let Ok(index) = found {
+            node.items.remove(index);
+        } else {
+            return false;
+        }
+
+        self.len -= 1;
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::{super::hash, Edit, SortedSet};
+
+    #[test]
+    fn the_set_and_its_earlier_copies_agree_with_a_btree_set() {
+        let mut set = SortedSet::default();
+        let mut model = BTreeSet::new();
+        let mut copies = Vec::new();
+
+        for step in 0..12_000 {
+            let item = hash(&step.to_string()) % 200;
+            // The set fills up, and then becomes empty again.
+            if step % 4000 < 2000 && step % 5 > 0 {
+                assert_eq!(set.edit(Edit::Add, item), model.insert(item));
+            } else {
+                assert_eq!(set.edit(Edit::Remove, item), model.remove(&item));
+            }
+
+            let position = set.partition_point(|other| *other < item);
+            assert_eq!(position, model.range(..item).count());
+            assert_eq!(set.iter_from(position).next(), model.range(item..).next());
+            if step % 100 == 0 {
+                copies.push((set.clone(), model.clone()));
+            }
+        }
+
+        for (set, model) in copies {
+            assert_eq!(set.len(), model.len());
+            assert!(set.iter_from(0).eq(&model));
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Counts the entries that loops over the snapshot visit, so that a request which walks the directory shows.
+
+use std::{
+    hash::Hash,
+    ops::{Deref, DerefMut},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
+
+use rpds::HashTrieMapSync;
+
+/// Copies share the count.
+#[derive(Clone, Default)]
+pub(crate) struct Visits(Arc<AtomicUsize>);
+
+impl Visits {
+    pub(crate) fn total(&self) -> usize {
+        self.0.load(Relaxed)
+    }
+
+    /// The shared count is written only once, when the loop has ended.
+    pub(crate) fn count<I: Iterator>(&self, entries: I) -> Counted<'_, I> {
+        Counted {
+            entries,
+            visited: 0,
+            total: &self.0,
+        }
+    }
+}
+
+pub(crate) struct Counted<'a, I> {
+    entries: I,
+    visited: usize,
+    total: &'a AtomicUsize,
+}
+
+impl<I: Iterator> Iterator for Counted<'_, I> {
+    type Item = I::Item;
+
+    fn next(&mut self) -> Option<I::Item> {
+        let entry = self.entries.next()?;
+        self.visited += 1;
+        Some(entry)
+    }
+}
+
+impl<I> Drop for Counted<'_, I> {
+    fn drop(&mut self) {
+        if self.visited > 0 {
+            self.total.fetch_add(self.visited, Relaxed);
+        }
+    }
+}
+
+/// A map whose loops are counted without their callers' help.
+pub(crate) struct CountedMap<K: Eq + Hash, V> {
+    map: HashTrieMapSync<K, V>,
+    pub(super) visits: Visits,
+}
+
+#[expect(
+    dead_code,
+    reason = "each method hides the one of the inner map, which does not count"
+)]
+impl<K: Eq + Hash, V> CountedMap<K, V> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.visits.count(self.map.iter())
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
+        self.visits.count(self.map.keys())
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+        self.visits.count(self.map.values())
+    }
+}
+
+impl<K: Eq + Hash, V> Default for CountedMap<K, V> {
+    fn default() -> Self {
+        Self {
+            map: HashTrieMapSync::default(),
+            visits: Visits::default(),
+        }
+    }
+}
+
+impl<K: Eq + Hash, V> Clone for CountedMap<K, V> {
+    fn clone(&self) -> Self {
+        Self {
+            map: self.map.clone(),
+            visits: self.visits.clone(),
+        }
+    }
+}
+
+impl<K: Eq + Hash, V> Deref for CountedMap<K, V> {
+    type Target = HashTrieMapSync<K, V>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.map
+    }
+}
+
+impl<K: Eq + Hash, V> DerefMut for CountedMap<K, V> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.map
+    }
+}
+
+impl<'a, K: Eq + Hash, V> IntoIterator for &'a CountedMap<K, V> {
+    type Item = (&'a K, &'a V);
+    type IntoIter = Counted<'a, <&'a HashTrieMapSync<K, V> as IntoIterator>::IntoIter>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.visits.count(self.map.iter())
+    }
+}
