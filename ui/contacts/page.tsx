@@ -29,7 +29,17 @@ import { type Card, nameOf } from './jscontact';
 import { ContactList } from './list';
 import { ContactPanel } from './panel';
 import { Selection, SelectionTools } from './selection';
-import { type AddressBook, allOf, colleaguesWith, mayChange, NO_GROUPS, queryAll, readCard, useVersion } from './store';
+import {
+  type AddressBook,
+  allOf,
+  findColleagues,
+  MAX_COLLEAGUES,
+  mayChange,
+  NO_GROUPS,
+  queryAll,
+  readCard,
+  useVersion,
+} from './store';
 
 /** What the address of the page asks for. */
 interface View {
@@ -40,7 +50,7 @@ interface View {
 }
 
 async function readIds({ isDirectory, book, group }: View, text: string): Promise<string[]> {
-  if (isDirectory) return queryAll('Principal', colleaguesWith(text));
+  if (isDirectory) return findColleagues(text);
 
   const all = queryAll('ContactCard', allOf(NO_GROUPS, { text: text || null, inAddressBook: book || null }));
   if (!group) return all;
@@ -119,6 +129,13 @@ function titleOf(view: View, books: AddressBook[], group?: Card): string {
   return books.find((book) => book.id === view.book)?.name ?? t('Contacts');
 }
 
+function summaryOf(view: View, count: number, isSearch: boolean): string {
+  if (view.isDirectory && count === MAX_COLLEAGUES)
+    return t('The first {count, number}. Search to find others.', { count });
+  if (isSearch) return t('{count, plural, one {# contact found} other {# contacts found}}', { count });
+  return t('{count, plural, one {# contact} other {# contacts}}', { count });
+}
+
 export default function Contacts() {
   const view: View = {
     isDirectory: parameter('show') === 'directory',
@@ -143,9 +160,7 @@ export default function Contacts() {
   const group = groups.find((candidate) => candidate.id === view.group);
   const title = titleOf(view, books, group);
   const count = found.data?.ids.length ?? 0;
-  const summary = found.data?.text
-    ? t('{count, plural, one {# contact found} other {# contacts found}}', { count })
-    : t('{count, plural, one {# contact} other {# contacts}}', { count });
+  const summary = summaryOf(view, count, Boolean(found.data?.text));
 
   async function onAdded(added: string): Promise<void> {
     if (view.isDirectory) return go(`/contacts?id=${added}`);

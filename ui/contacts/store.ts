@@ -52,7 +52,7 @@ export const changeCards = (args: object): ReturnType<typeof set> =>
   set('ContactCard', args).finally(() => announce(['ContactCard']));
 
 /** All that match, by name. The server gives only some thousands at once. */
-export async function queryAll(type: 'ContactCard' | 'Principal', filter: Filter): Promise<string[]> {
+export async function queryAll(type: 'ContactCard', filter: Filter): Promise<string[]> {
   const all: string[] = [];
   for (;;) {
     const { ids, total = 0 } = await call(
@@ -129,6 +129,15 @@ export async function readColleagues(ids: string[]): Promise<Card[]> {
 /** People and groups, without rooms and resources. */
 export const colleaguesWith = (text: string): Filter =>
   allOf({ operator: 'OR', conditions: [{ type: 'individual' }, { type: 'group' }] }, text ? { text } : {});
+
+/** As many as the server gives at once. An organization may have a million people. */
+export const MAX_COLLEAGUES = 5000;
+
+export async function findColleagues(text: string): Promise<string[]> {
+  const query = { filter: colleaguesWith(text), limit: MAX_COLLEAGUES };
+  const { ids } = await call('Principal/query', query, { isBackground: true });
+  return ids;
+}
 
 export async function colleagueWith(email: string): Promise<Card | undefined> {
   const { ids } = await call('Principal/query', { filter: { calendarAddress: `mailto:${email}` }, limit: 1 });
