@@ -155,6 +155,14 @@ pub trait Snapshot: Send + 'static {
     fn check_available(&self) -> Result<(), StoreError> {
         Ok(())
     }
+
+    /// Makes reads over all tenants leave out the shards that are down, instead of failing.
+    fn skip_unavailable(&mut self) {}
+
+    /// Whether [`Self::skip_unavailable`] leaves a shard out.
+    fn is_partial(&self) -> bool {
+        false
+    }
 }
 
 /// Compactions that an engine started by itself since it was opened.

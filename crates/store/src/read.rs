@@ -7,6 +7,7 @@ pub mod audit;
 pub mod beginning;
 pub mod bucket;
 pub mod bulk;
+pub mod claims;
 pub mod collection;
 pub mod condition;
 pub mod directory;

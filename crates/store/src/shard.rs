@@ -5,6 +5,8 @@
 //! [publishes](ShardLink::publish) the changes. All values here are in their stored form, which may be sealed.
 
 mod keys;
+mod mark;
+mod outage;
 
 use std::{
     sync::{Arc, atomic::Ordering::SeqCst},
@@ -18,12 +20,14 @@ pub use self::keys::{
     KeyHome, is_announced, mirrored_keys, object_lists, read_sequence, sequence_key, usage_key,
     write_sequence,
 };
+pub(crate) use self::mark::SHARD_MARKS;
+pub use self::mark::ShardMark;
 pub use crate::queue::{Queued, Reply, Task};
 use crate::{
     apply::Change,
     blob::keyring::is_key_record,
     committer::{Batch, remote},
-    engine::{StoreError, Write},
+    engine::{Snapshot, StoreError, Write},
     feed::Committed,
     key::{Key, tenant_of, webhook::WEBHOOKS},
     read::webhook,
@@ -138,8 +142,14 @@ impl ShardLink {
 
     /// Reads again what [`Self::publish`] keeps up to date, after commits that this node has missed. Blocks.
     pub fn reload(&self) -> Result<(), StoreError> {
-        let view = View::from(self.0.engine.snapshot());
-        self.0.keyring.reload(&view)?;
+        self.reload_from(|| self.0.engine.snapshot())
+    }
+
+    /// Like [`Self::reload`], with a snapshot that may leave shards out. What is known of their tenants stays. Blocks.
+    pub fn reload_from(&self, take_snapshot: impl FnOnce() -> Box<dyn Snapshot>) -> Result<(), StoreError> {
+        let keys_before = self.0.keyring.copied();
+        let view = View::from(take_snapshot());
+        self.0.keyring.reload(&view, &keys_before)?;
         self.0.update_key_file();
         if !webhook::owners(&view)?.is_empty() {
             self.0.has_webhooks.store(true, SeqCst);

@@ -124,6 +124,11 @@ impl Agenda {
 
 /// Runs until the store is closed.
 async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
+    // Listing the calendars of all accounts would slow down the loading of the directory, which each visit needs.
+    if let Ok(groupware) = context.service::<Groupware>() {
+        drop(groupware.directory.wait_for(None, Duration::MAX).await);
+    }
+
     let clock = context.clock;
     let mut agenda = Agenda::default();
     let mut visits = JoinSet::new();
@@ -132,7 +137,10 @@ async fn run<J: CollectionJob>(context: AdminContext, mut changes: Changes) {
     loop {
         let now = clock.timestamp();
         if list_all_at.take_if(|time| *time <= now).is_some() {
-            match context.read(|store| all::<J>(&store.snapshot())).await {
+            match context
+                .read(|store| all::<J>(&store.snapshot().skip_unavailable()))
+                .await
+            {
                 Ok(keys) => keys.into_iter().for_each(|key| agenda.add(key, now)),
                 Err(error) => {
                     tracing::warn!(target: "angarium::web", job = J::CLASS, %error, "cannot list the calendars");
@@ -225,6 +233,7 @@ async fn try_visit<J: CollectionJob>(context: &AdminContext, key: MailboxKey) ->
     }
 
     let groupware = context.service::<Groupware>()?;
+    groupware.directory.wait_for(Some(key.tenant), PAUSE).await?;
     match groupware.user(key.account) {
         Ok(owner) if !groupware.directory.is_suspended(key.account) => {
             let collection = owner.read(move |reader| reader.open(key)).await?;

@@ -227,7 +227,10 @@ impl SpamFilter {
         cache.refreshed = Some(Instant::now());
         drop(cache);
 
-        let (view, mut trained, mut sharing) = (store.snapshot(), Vec::new(), Vec::new());
+        // When a shard returns, the feed calls `missed`, and the models of its accounts are found.
+        let view = store.snapshot().skip_unavailable();
+        let mut trained = Vec::new();
+        let mut sharing = Vec::new();
         each_training(&view, |key, training| {
             trained.extend(is_trained(&training).then_some(key));
             sharing.extend(training.is_shared.then_some((training.revision, key)));

@@ -12,7 +12,10 @@ use store::{
 use super::{DailyReport, counted};
 
 pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
-    if let Some(result) = context.read(|store| summary(&store.snapshot())).await? {
+    if let Some(result) = context
+        .read(|store| summary(&store.snapshot().skip_unavailable()))
+        .await?
+    {
         report.check("Connected accounts", result, Some(report.at.0), &[]);
     }
     Ok(())

@@ -2,7 +2,10 @@
 //!
 //! Hashing is slow, so each password is examined only once after the start: a few while `today` waits, and the others in the background.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
 
 use auth::{PasswordHash, Secret, placeholder::COMMON};
 use directory::{Directory, DirectorySnapshot, argument};
@@ -11,7 +14,7 @@ use operation_schema::Problem;
 use runtime::admin::AdminContext;
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::{AttentionKind, AttentionList, DailyReport, counted, routine::RoutineChecks};
+use crate::{AttentionKind, AttentionList, DailyReport, counted, routine::RoutineChecks, tenant::BUDGET};
 
 /// Passwords that are examined while the caller waits.
 const AT_ONCE: usize = 16;
@@ -21,40 +24,103 @@ const INTERVAL: Duration = Duration::from_mins(1);
 /// The pause after each password is so many times as long as its hashes took.
 const REST_FACTOR: u32 = 10;
 
-/// A password that was examined.
-pub(crate) struct Examined {
-    hash: PasswordHash,
-    is_placeholder: bool,
+/// What is known about the passwords of all accounts.
+#[derive(Default)]
+pub(crate) struct Passwords {
+    /// The hash that each account had when it was examined.
+    examined: HashMap<AccountId, PasswordHash>,
+    /// Those of them that were made from a placeholder.
+    placeholders: HashMap<AccountId, PasswordHash>,
+    /// How many passwords of each tenant the latest round has still to examine.
+    remaining: HashMap<TenantId, usize>,
 }
 
-/// The accounts that have a placeholder, and those that are not examined yet.
-#[derive(Default)]
-struct Known {
-    with_placeholder: Vec<AccountId>,
-    unexamined: Vec<AccountId>,
+/// A hash that was imported as such was not made from a placeholder, and may be very slow to check.
+fn own_hash(snapshot: &DirectorySnapshot, account: AccountId) -> Option<&PasswordHash> {
+    snapshot
+        .credentials(account)?
+        .password
+        .as_ref()
+        .filter(|hash| !hash.is_imported())
 }
 
 impl RoutineChecks {
-    fn known_passwords(&self, snapshot: &DirectorySnapshot, tenant: Option<TenantId>) -> Known {
-        let results = self.results();
-        let mut known = Known::default();
-        for account in snapshot
-            .account_ids()
-            .filter(|it| tenant.is_none() || snapshot.tenant(*it) == tenant)
-        {
-            // A hash that was imported as such was not made from a placeholder, and may be very slow to check.
-            let hash = snapshot.credentials(account).and_then(|it| it.password.as_ref());
-            let Some(hash) = hash.filter(|hash| !hash.is_imported()) else {
-                continue;
-            };
-
-            match results.passwords.get(&account).filter(|it| it.hash == *hash) {
-                None => known.unexamined.push(account),
-                Some(examined) if examined.is_placeholder => known.with_placeholder.push(account),
-                Some(_) => {}
+    /// Looks at all accounts of the tenant.
+    fn unexamined(&self, snapshot: &DirectorySnapshot, tenant: TenantId) -> Vec<AccountId> {
+        let mut found = Vec::new();
+        for account in snapshot.accounts_of(tenant) {
+            if let Some(hash) = own_hash(snapshot, account)
+                && self.results().passwords.examined.get(&account) != Some(hash)
+            {
+                found.push(account);
             }
         }
-        known
+        found
+    }
+
+    /// Examines a few passwords, and returns how many are left. For large tenants that is known from the latest round. Blocks.
+    fn examine_some(&self, snapshot: &DirectorySnapshot, only: Option<TenantId>) -> usize {
+        let mut budget = BUDGET;
+        let mut unexamined = Vec::new();
+        let mut left = 0;
+        for &tenant in snapshot.tenants().keys() {
+            if only.is_some_and(|only| only != tenant) {
+                continue;
+            }
+            let accounts = snapshot.account_count(tenant);
+            if accounts < budget {
+                budget -= accounts;
+                unexamined.extend(self.unexamined(snapshot, tenant));
+            } else {
+                left += self
+                    .results()
+                    .passwords
+                    .remaining
+                    .get(&tenant)
+                    .copied()
+                    .unwrap_or(accounts);
+            }
+        }
+
+        for account in unexamined.iter().take(AT_ONCE) {
+            self.examine_password(snapshot, *account);
+        }
+        left + unexamined.len().saturating_sub(AT_ONCE)
+    }
+
+    fn with_placeholder(&self, snapshot: &DirectorySnapshot, only: Option<TenantId>) -> Vec<AccountId> {
+        let mut found = Vec::new();
+        for (account, hash) in &self.results().passwords.placeholders {
+            if own_hash(snapshot, *account) == Some(hash)
+                && (only.is_none() || snapshot.tenant(*account) == only)
+            {
+                found.push(*account);
+            }
+        }
+        found.sort_unstable();
+        found
+    }
+
+    /// Forgets deleted accounts, and returns the accounts that a round has to examine. Blocks.
+    fn begin_round(&self, snapshot: &DirectorySnapshot) -> Vec<(TenantId, Vec<AccountId>)> {
+        let tenants = snapshot
+            .tenants()
+            .keys()
+            .filter(|tenant| snapshot.is_loaded(**tenant));
+        let round = Vec::from_iter(tenants.map(|tenant| (*tenant, self.unexamined(snapshot, *tenant))));
+
+        let passwords = &mut self.results().passwords;
+        passwords
+            .examined
+            .retain(|account, _| snapshot.tenant(*account).is_some());
+        passwords
+            .placeholders
+            .retain(|account, _| snapshot.tenant(*account).is_some());
+        passwords.remaining = round
+            .iter()
+            .map(|(tenant, accounts)| (*tenant, accounts.len()))
+            .collect();
+        round
     }
 
     /// Blocks.
@@ -72,9 +138,12 @@ impl RoutineChecks {
             // Argon2 costs far more.
             None => candidates.take(2).any(|it| hash.verify(&it)),
         };
-        self.results()
-            .passwords
-            .insert(account, Examined { hash, is_placeholder });
+
+        let passwords = &mut self.results().passwords;
+        if is_placeholder {
+            passwords.placeholders.insert(account, hash.clone());
+        }
+        passwords.examined.insert(account, hash);
     }
 }
 
@@ -83,16 +152,8 @@ pub(crate) fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result
     let checks = context.service::<RoutineChecks>()?;
     let snapshot = context.service::<Directory>()?.snapshot();
 
-    let mut known = checks.known_passwords(&snapshot, context.store.tenant());
-    if !known.unexamined.is_empty() {
-        for account in known.unexamined.into_iter().take(AT_ONCE) {
-            checks.examine_password(&snapshot, account);
-        }
-        known = checks.known_passwords(&snapshot, context.store.tenant());
-    }
-
-    known.with_placeholder.sort_unstable();
-    for account in known.with_placeholder {
+    let unexamined = checks.examine_some(&snapshot, context.store.tenant());
+    for account in checks.with_placeholder(&snapshot, context.store.tenant()) {
         let Some(address) = snapshot.address(account) else {
             continue;
         };
@@ -115,8 +176,8 @@ pub(crate) fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result
         report.found.merge(found, tenant.map(|it| it.name.as_str()));
     }
 
-    if !known.unexamined.is_empty() {
-        let passwords = counted(known.unexamined.len(), "password is", "passwords are");
+    if unexamined > 0 {
+        let passwords = counted(unexamined, "password is", "passwords are");
         report.check(
             "Placeholders",
             format!("{passwords} not checked yet"),
@@ -145,20 +206,21 @@ pub(crate) async fn examine_all(
     let directory = context.service::<Directory>()?;
     let snapshot = directory.snapshot();
     let shared = checks.clone();
-    let known = spawn_blocking(move || {
-        shared
-            .results()
-            .passwords
-            .retain(|account, _| snapshot.tenant(*account).is_some());
-        shared.known_passwords(&snapshot, None)
-    });
+    let round = spawn_blocking(move || shared.begin_round(&snapshot)).await?;
 
-    for account in known.await?.unexamined {
-        let started = Instant::now();
-        let snapshot = directory.snapshot();
-        let shared = checks.clone();
-        spawn_blocking(move || shared.examine_password(&snapshot, account)).await?;
-        sleep(started.elapsed() * rest_factor).await;
+    for (tenant, mut accounts) in round {
+        while let Some(account) = accounts.pop() {
+            let started = Instant::now();
+            let snapshot = directory.snapshot();
+            let shared = checks.clone();
+            spawn_blocking(move || shared.examine_password(&snapshot, account)).await?;
+            checks
+                .results()
+                .passwords
+                .remaining
+                .insert(tenant, accounts.len());
+            sleep(started.elapsed() * rest_factor).await;
+        }
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use directory::dns::has_records;
-use message::{AccountId, DomainName, TenantId, Timestamp};
+use message::{DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
 use runtime::{admin::AdminContext, blocking_pool::BlockingPool};
@@ -25,7 +25,7 @@ use zones::Checker;
 use super::{
     domains::DnsResult,
     notify::ledger::AlertResults,
-    placeholders::{self, Examined},
+    placeholders::{self, Passwords},
     surveys::{LastBackup, Survey, SurveyResult},
 };
 
@@ -58,7 +58,7 @@ pub(crate) struct CheckResults {
     /// What the block lists have said about this server, and when.
     pub(crate) own_listings: Option<(OwnListings, Timestamp)>,
     pub(crate) alerts: AlertResults,
-    pub(crate) passwords: HashMap<AccountId, Examined>,
+    pub(crate) passwords: Passwords,
 }
 
 impl Default for RoutineChecks {
@@ -147,8 +147,11 @@ impl RoutineChecks {
     }
 }
 
+/// Leaves out the tenants of a shard that is down. They lose their results, and count as not checked.
 async fn tenants(context: &AdminContext) -> Result<Vec<TenantId>, Problem> {
-    let tenants = context.read(|store| records::tenants(&store.snapshot())).await?;
+    let tenants = context
+        .read(|store| records::tenants(&store.snapshot().skip_unavailable()))
+        .await?;
     Ok(tenants.into_iter().map(|(id, _)| id).collect())
 }
 

@@ -155,6 +155,12 @@ fn add_memory(report: &mut DailyReport, context: &AdminContext) {
 }
 
 async fn add_bucket(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
+    // The report counts the objects of all shards. Its failure must not keep the later checks from running.
+    if context.store.snapshot().skip_unavailable().is_partial() {
+        report.unchecked.push(AttentionKind::Bucket);
+        return Ok(());
+    }
+
     if let Some(why) = BucketReport::read(context).await?.problem {
         let what = "The object storage for old mail does not work".to_owned();
         report.found.add(

@@ -259,6 +259,13 @@ fn mailboxes(
     mut result: SurveyResult,
     budget: &mut usize,
 ) -> Result<Option<SurveyResult>, Problem> {
+    // A survey that would run out of its budget need not begin.
+    if let Ok(Some(state)) = directory::tenant_state(&store.snapshot(), tenant)
+        && state.accounts as usize >= *budget
+    {
+        return Ok(None);
+    }
+
     let mut after = None;
     loop {
         let view = store.snapshot();

@@ -21,6 +21,21 @@ const NEAR_LIMIT_PERCENT: u64 = 80;
 const MAX_PENDING: usize = 100;
 pub(crate) const NOT_CHECKED: &str = "not checked yet";
 
+/// The kinds of problems that are found in the records of tenants. Their alerts do not end while a shard is down.
+const KINDS_OF_TENANTS: [AttentionKind; 11] = [
+    AttentionKind::Held,
+    AttentionKind::Paused,
+    AttentionKind::Waiting,
+    AttentionKind::Tenant,
+    AttentionKind::Mailbox,
+    AttentionKind::Dns,
+    AttentionKind::Webhook,
+    AttentionKind::PendingDomain,
+    AttentionKind::NewRecipients,
+    AttentionKind::Password,
+    AttentionKind::TlsReport,
+];
+
 /// A tenant, or without a name the owner of the server's webhooks.
 struct ShownTenant {
     id: TenantId,
@@ -31,7 +46,13 @@ struct ShownTenant {
 
 /// Each part needs the scope of the list that would show the same.
 pub(crate) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyReport, Problem> {
-    let (view, now) = (context.store.snapshot(), context.clock.timestamp());
+    let now = context.clock.timestamp();
+    let mut view = context.store.snapshot();
+    // Only a reader who is told of a shard that is down may get a report without its tenants.
+    if view.tenant().is_none() && scopes.has(Scope::ServerRead) {
+        view = view.skip_unavailable();
+    }
+
     let (mut report, mut tenants) = (DailyReport::new(now), Vec::new());
     for (id, record) in directory::tenants(&view)? {
         add_hours(&mut report, &view, id)?;
@@ -76,6 +97,11 @@ pub(crate) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyRepo
     }
     if scopes.has(Scope::PasswordsWrite) {
         crate::placeholders::add_to(&mut report, context)?;
+    }
+    if view.is_partial() {
+        report.unchecked.extend(KINDS_OF_TENANTS);
+        let result = "those of an unavailable shard are not checked or counted".to_owned();
+        report.check("Tenants", result, None, &[]);
     }
     Ok(report)
 }

@@ -160,10 +160,11 @@ impl Roster {
     }
 
     async fn read_all(&mut self) -> Result<(), Problem> {
+        // The feed has a gap when a shard returns, so its accounts are read then.
         let all = self
             .context
-            .read_until_available(all_connected_accounts)
-            .await??;
+            .read(|store| all_connected_accounts(&store.snapshot().skip_unavailable()))
+            .await?;
         self.active.clear();
         for (tenant, account, sources) in all {
             self.replace(Owner { tenant, account }, sources.0);

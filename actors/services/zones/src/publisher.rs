@@ -6,7 +6,7 @@
 use std::{collections::HashMap, mem, time::Duration};
 
 use config::Config;
-use directory::discovery;
+use directory::{Directory, discovery};
 use message::{DomainName, TenantId};
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
@@ -107,6 +107,10 @@ async fn round(context: &AdminContext, schedule: &mut Schedule) -> Result<(), Pr
     }
 
     for key in publications.keys() {
+        if is_in_unavailable_shard(context, key) {
+            continue;
+        }
+
         let _lock = context.service::<Publishing>()?.0.lock().await;
         let config = context.config();
         let Some(subject) = Subject::read(context, key).await? else {
@@ -151,6 +155,16 @@ async fn round(context: &AdminContext, schedule: &mut Schedule) -> Result<(), Pr
         }
     }
     Ok(())
+}
+
+/// Such a domain has its turn when the shard is back, and must not hold up the domains after it.
+fn is_in_unavailable_shard(context: &AdminContext, key: &str) -> bool {
+    let Ok(directory) = context.service::<Directory>() else {
+        return false;
+    };
+    let name = key.parse::<DomainName>().ok();
+    let tenant = name.and_then(|name| directory.snapshot().tenant_of_domain(&name));
+    tenant.is_some_and(|tenant| !context.store.is_available(tenant))
 }
 
 /// What a publication is about.

@@ -1,7 +1,10 @@
 //! The engine of a store with shards. It reads each key from the shard that has it.
 
+mod lazy;
 mod merge;
+mod opening;
 mod snapshot;
+mod unavailable;
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -18,6 +21,7 @@ use store::{
     shard::{KeyHome, mirrored_keys, read_sequence, sequence_key},
 };
 
+pub use self::lazy::LazyDatabase;
 pub(crate) use self::snapshot::ShardedSnapshot;
 use crate::{
     LOG, MAIN, ShardDatabase, SortedWrites,
@@ -40,22 +44,22 @@ pub(crate) struct ShardSet {
 impl ShardedEngine {
     /// Reads where the tenants are. Each database comes with the name of its shard. Blocks.
     ///
+    /// A shard other than the main one may be down. Its tenants are then unavailable until [`Shards`](crate::Shards) has opened it.
+    ///
     /// # Errors
-    /// If one cannot be read, or a tenant is in a shard that is not among them.
+    /// If the main shard cannot be read, a database must not be used, or a tenant is in a shard that is not among them.
     pub fn open(
         main: (String, Box<dyn ShardDatabase>),
         others: Vec<(String, Box<dyn ShardDatabase>)>,
     ) -> Result<Self, StoreError> {
-        let set = ShardSet {
+        let set = Arc::new(ShardSet {
             placement: ArcSwap::from_pointee(Placement(vec![Layout::default(); 1 + others.len()])),
-            main: Shard::open(main)?,
-            others: others.into_iter().map(Shard::open).collect::<Result<_, _>>()?,
+            main: Shard::new(main),
+            others: others.into_iter().map(Shard::new).collect(),
             mirrored: RwLock::default(),
-        };
-        for shard in set.indexes() {
-            set.reload(shard)?;
-        }
-        Ok(Self(Arc::new(set)))
+        });
+        set.open_available()?;
+        Ok(Self(set))
     }
 
     /// The database of the main shard, if it is of this type.
@@ -84,9 +88,30 @@ impl ShardSet {
 
     /// The shard that has a tenant, unless that has just moved.
     pub(crate) fn guess(&self, tenant: TenantId) -> usize {
-        self.placement
-            .load()
-            .guess(tenant, |name| self.index_of(name).ok())
+        let placement = self.placement.load();
+        let shard = placement.guess(tenant, |name| self.index_of(name).ok());
+
+        // A target that is down may have completed the move, and may have newer records than the source.
+        if let Some(Stage::Sent(target)) = placement.residence(shard, tenant).map(|it| &it.stage)
+            && let Ok(target) = self.index_of(target)
+            && self.check_available(target).is_err()
+        {
+            return target;
+        }
+        shard
+    }
+
+    /// Fails while a shard is down that the node can do without. The main shard is always asked.
+    pub(crate) fn check_available(&self, index: usize) -> Result<(), StoreError> {
+        if index == MAIN {
+            return Ok(());
+        }
+
+        let shard = self.shard(index);
+        match &shard.health.lock().outage {
+            Some(reason) => Err(StoreError::Unavailable(format!("shard {}: {reason}", shard.name))),
+            None => Ok(()),
+        }
     }
 
     /// Reads again what the entries of a shard keep up to date. Blocks.
@@ -127,11 +152,19 @@ impl Engine for ShardedEngine {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         match KeyHome::of(key) {
             KeyHome::Tenant(tenant) if *key != sequence_key() => {
-                let shard = self.0.shard(self.0.guess(tenant));
+                let index = self.0.guess(tenant);
+                self.0.check_available(index)?;
+                let shard = self.0.shard(index);
                 let cached = shard.leased_writer().and_then(|writer| writer.cached(key));
                 cached.map_or_else(|| shard.database.get(key), Ok)
             }
-            _ => self.snapshot().get(key),
+            KeyHome::Tenant(_) => {
+                // A store reads the sequence when it starts, which must work while a shard is down.
+                let mut snapshot = self.snapshot();
+                snapshot.skip_unavailable();
+                snapshot.get(key)
+            }
+            KeyHome::AnyShard => self.snapshot().get(key),
         }
     }
 
@@ -182,8 +215,13 @@ impl Engine for ShardedEngine {
 
     fn disk_use(&self) -> DiskUse {
         let mut sum = DiskUse::default();
-        for shard in self.0.indexes().map(|index| self.0.shard(index)) {
-            let used = shard.database.disk_use().unwrap_or_else(|why| {
+        for index in self.0.indexes() {
+            let shard = self.0.shard(index);
+            let used = self
+                .0
+                .check_available(index)
+                .and_then(|()| shard.database.disk_use());
+            let used = used.unwrap_or_else(|why| {
                 tracing::warn!(target: LOG, shard = shard.name, %why, "cannot read the sizes of the tables");
                 DiskUse::default()
             });
@@ -221,6 +259,10 @@ impl RemoteEngine for ShardedEngine {
     /// Only that of the main shard stops the node: without another one, it still serves the tenants of the rest.
     fn outage(&self) -> Option<String> {
         self.0.main.health.lock().outage.clone()
+    }
+
+    fn is_available(&self, tenant: TenantId) -> bool {
+        self.0.check_available(self.0.guess(tenant)).is_ok()
     }
 
     fn refusal(&self) -> Option<String> {

@@ -1,9 +1,10 @@
 //! Applies the entries of a shard on this node, in their order. The owner sends them; what is lost on the way is read from the log.
 
 use std::{
+    pin::pin,
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, Ordering::SeqCst},
+        atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
     },
     time::Duration,
 };
@@ -11,14 +12,18 @@ use std::{
 use bytes::Bytes;
 use message::id::NodeId;
 use parking_lot::Mutex;
-use store::engine::StoreError;
+use store::{
+    engine::{Snapshot as _, StoreError},
+    shard::ShardMark,
+};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use crate::{
-    LOG, MAIN, Progress, ShardDatabase, ShardWriter, Shards,
+    GRACE, LOG, MAIN, Progress, ShardDatabase, ShardWriter, Shards,
+    engine::ShardedSnapshot,
     handle::blocking,
     log::{Entry, decode},
 };
@@ -26,12 +31,20 @@ use crate::{
 /// How often the log is read. That also shows whether the database answers, and whether the shard has an owner.
 const INTERVAL: Duration = Duration::from_millis(200);
 
+/// The reason for the outage of a frozen database.
+pub(crate) const NO_ANSWER: &str = "it does not answer";
+
 /// A shard as this node knows it.
 pub(crate) struct Shard {
     pub(crate) name: String,
     pub(crate) database: Box<dyn ShardDatabase>,
     pub(crate) position: watch::Sender<Position>,
     pub(crate) health: Mutex<Health>,
+    /// False until the position and the layout have been read and checked.
+    pub(crate) is_open: AtomicBool,
+    /// Whether the shard was down when the encryption keys of all tenants were read.
+    pub(crate) lacks_keys: AtomicBool,
+    pub(crate) mark: Mutex<ShardMark>,
     /// That of the last claim of this node.
     pub(crate) writer: Mutex<Option<Weak<dyn ShardWriter>>>,
     /// Held while an entry is applied.
@@ -67,32 +80,49 @@ pub(crate) struct Health {
 }
 
 impl Shard {
-    /// Begins at the end of the log. Blocks.
-    pub(crate) fn open((name, database): (String, Box<dyn ShardDatabase>)) -> Result<Self, StoreError> {
-        let progress = database.progress(None)?;
-        let position = Position {
-            commits: progress.commits,
-            epoch: progress.epoch,
-            owner: progress.owner,
-            ..Position::default()
-        };
+    /// A shard that is not open yet.
+    pub(crate) fn new((name, database): (String, Box<dyn ShardDatabase>)) -> Self {
         let health = Health {
             answered: Instant::now(),
             outage: None,
             refusal: None,
-            unowned_since: (!progress.is_locked).then(Instant::now),
+            unowned_since: None,
         };
 
-        Ok(Self {
+        Self {
             name,
             database,
-            position: watch::Sender::new(position),
+            position: watch::Sender::default(),
+            is_open: AtomicBool::new(false),
+            lacks_keys: AtomicBool::new(false),
+            mark: Mutex::default(),
             health: Mutex::new(health),
             writer: Mutex::default(),
             applying: Mutex::default(),
             reads: AtomicU64::new(0),
             last_read: tokio::sync::Mutex::new((0, Ok(()))),
-        })
+        }
+    }
+
+    pub(crate) fn report_outage(&self, reason: &str) {
+        let before = self.health.lock().outage.replace(reason.to_owned());
+        if before.as_deref() != Some(reason) {
+            tracing::error!(target: LOG, shard = self.name, why = reason, "the database is unavailable; clients get temporary errors");
+        }
+    }
+
+    /// Marks the database itself, because a node with a new data directory could not tell. Returns the error that ends this node.
+    pub(crate) fn mark_lost(&self, loss: String) -> StoreError {
+        if let Err(error) = self.database.mark_lost(&loss) {
+            tracing::error!(target: LOG, shard = self.name, %error, "cannot mark the database for the other nodes");
+        }
+        StoreError::Poisoned(loss)
+    }
+
+    /// Lets a later start notice if the shard has lost the commands that this node has seen. Blocks.
+    pub(crate) fn save_mark(&self) {
+        let sequence = self.position.borrow().sequence;
+        self.mark.lock().advance(sequence);
     }
 
     /// The writer of this node, while no other one can have taken over.
@@ -112,16 +142,40 @@ impl Shards {
         let mut saved = 0;
         loop {
             sleep(INTERVAL).await;
-            // It reports a failure itself.
-            drop(self.catch_up_with(shard).await);
+            self.poll_log(shard).await;
 
             let sequence = self.sequence();
             if shard == MAIN && sequence != saved {
                 saved = sequence;
-                let link = self.link.clone();
-                drop(tokio::task::spawn_blocking(move || link.save_sequence()).await);
+                self.save_marks().await;
             }
         }
+    }
+
+    /// Writes the numbers of commands to the data directory: their sum, and that of each shard.
+    pub(crate) async fn save_marks(&self) {
+        let this = self.clone();
+        let saving = tokio::task::spawn_blocking(move || {
+            this.link.save_sequence();
+            for shard in this.indexes() {
+                this.set.shard(shard).save_mark();
+            }
+        });
+        drop(saving.await);
+    }
+
+    /// Reads the log once. The read reports its own failure.
+    async fn poll_log(&self, index: usize) {
+        let mut read = pin!(self.catch_up_with(index));
+        if timeout(GRACE, &mut read).await.is_ok() {
+            return;
+        }
+
+        // Until the read fails, the clients of a frozen shard would occupy threads that the other tenants need.
+        if index != MAIN && self.set.check_available(index).is_ok() {
+            self.set.shard(index).report_outage(NO_ANSWER);
+        }
+        drop(read.await);
     }
 
     /// Waits until this node has applied all that was committed to a shard before the call.
@@ -140,11 +194,11 @@ impl Shards {
 
     fn read_log_and_report(&self, index: usize) -> Result<(), StoreError> {
         let shard = self.set.shard(index);
-        let result = self.read_log(index);
+        let result = self.open_and_read_log(index);
 
-        let mut health = shard.health.lock();
         match &result {
             Ok(()) => {
+                let mut health = shard.health.lock();
                 health.answered = Instant::now();
                 if health.outage.take().is_some() {
                     tracing::warn!(target: LOG, shard = shard.name, "the database is available again");
@@ -153,17 +207,39 @@ impl Shards {
                 }
             }
             Err(StoreError::Poisoned(why)) => self.link.poison(format!("shard {}: {why}", shard.name)),
-            Err(why) => {
-                let why = match why {
-                    StoreError::Unavailable(why) => why.clone(),
-                    why => why.to_string(),
-                };
-                if health.outage.replace(why.clone()).as_ref() != Some(&why) {
-                    tracing::error!(target: LOG, shard = shard.name, why, "the database is unavailable; clients get temporary errors");
-                }
+            Err(StoreError::Unavailable(reason) | StoreError::Unreadable(reason)) => {
+                shard.report_outage(reason)
             }
+            Err(error) => shard.report_outage(&error.to_string()),
         }
         result
+    }
+
+    /// Does all that must be done before an outage ends.
+    fn open_and_read_log(&self, index: usize) -> Result<(), StoreError> {
+        let shard = self.set.shard(index);
+        if !shard.is_open.load(SeqCst) {
+            self.open_late(index)?;
+        }
+        self.read_log(index)?;
+
+        if shard.lacks_keys.swap(false, SeqCst) {
+            let reloaded = self.reload_keys(index);
+            reloaded.inspect_err(|_| shard.lacks_keys.store(true, SeqCst))?;
+        }
+        Ok(())
+    }
+
+    /// Reads the encryption keys in this shard and in all that are available. The others are read when they return.
+    fn reload_keys(&self, index: usize) -> Result<(), StoreError> {
+        self.link.reload_from(|| {
+            let mut snapshot = ShardedSnapshot::including(Arc::clone(&self.set), index);
+            snapshot.skip_unavailable();
+            for skipped in self.indexes().filter(|other| snapshot.is_down(*other)) {
+                self.set.shard(skipped).lacks_keys.store(true, SeqCst);
+            }
+            Box::new(snapshot)
+        })
     }
 
     fn read_log(&self, index: usize) -> Result<(), StoreError> {
@@ -173,7 +249,10 @@ impl Shards {
             let applied = shard.commits();
             let progress = shard.database.progress(Some(applied))?;
             if progress.commits < applied {
-                return Err(lost_commits(shard, applied, &progress));
+                return Err(shard.mark_lost(format!(
+                    "the database has lost data: it had confirmed {applied} commits, and then had {}",
+                    progress.commits
+                )));
             }
 
             let mut health = shard.health.lock();
@@ -196,7 +275,7 @@ impl Shards {
         let shard = self.set.shard(index);
         // While entries are missing, none can be applied beside this.
         self.set.reload(index)?;
-        self.link.reload()?;
+        self.reload_keys(index)?;
 
         let _applying = shard.applying.lock();
         tracing::info!(target: LOG, shard = shard.name, "this node has missed changes, and reads its state again");
@@ -215,6 +294,10 @@ impl Shards {
 
     /// Applies an entry, unless that was done. `false` if it cannot be decoded, or entries before it are missing.
     pub(crate) fn apply(&self, index: usize, entry: &[u8]) -> bool {
+        // A shard that is opened later begins at the end of its log, and does not need the entry.
+        if !self.set.shard(index).is_open.load(SeqCst) {
+            return true;
+        }
         decode(entry).is_ok_and(|entry| self.apply_decoded(index, &entry))
     }
 
@@ -254,7 +337,8 @@ impl Shards {
             position.commits = entry.number;
             position.epoch = entry.epoch;
             position.owner = Some(entry.owner);
-            position.sequence = entry.sequence;
+            // The sequence is newer than the entry if it was just read from the database.
+            position.sequence = position.sequence.max(entry.sequence);
             if let Some((origin, responses)) = answers {
                 position.answers = Some((origin.number, responses.clone()));
             }
@@ -285,20 +369,8 @@ impl Shards {
         });
     }
 
-    fn sequence(&self) -> u64 {
+    pub(crate) fn sequence(&self) -> u64 {
         let shards = self.set.indexes().map(|index| self.set.shard(index));
         shards.map(|shard| shard.position.borrow().sequence).sum()
     }
-}
-
-/// A node with a new data directory could not tell, so the database itself is marked.
-fn lost_commits(shard: &Shard, applied: u64, progress: &Progress) -> StoreError {
-    let why = format!(
-        "the database has lost data: it had confirmed {applied} commits, and then had {}",
-        progress.commits
-    );
-    if let Err(error) = shard.database.mark_lost(&why) {
-        tracing::error!(target: LOG, shard = shard.name, %error, "cannot mark the database for the other nodes");
-    }
-    StoreError::Poisoned(why)
 }

@@ -20,7 +20,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::{OtherNodes, ShardedEngine, engine::ShardSet, owner::Inbox, placement::Stage, router::Lanes};
+use crate::{
+    OtherNodes, ShardedEngine, engine::ShardSet, owner::Inbox, placement::Stage, router::Lanes,
+    transaction::TransactionTurns,
+};
 
 /// The index of the main shard.
 pub const MAIN: usize = 0;
@@ -51,8 +54,11 @@ pub struct ShardParts {
     /// The place in it for the next one.
     pub(crate) turn: Mutex<Option<usize>>,
     pub(crate) lanes: Lanes,
+    pub(crate) transaction_turns: TransactionTurns,
     /// For each shard, the way to its owner on this node.
     pub(crate) inboxes: Vec<Mutex<Option<Inbox>>>,
+    /// The commands of all shards together, as the data directory knew them at the start.
+    pub(crate) sequence_at_start: Mutex<u64>,
     subscribers_heard: Mutex<Option<Instant>>,
     /// `None` after the shutdown.
     tasks: Mutex<Option<JoinSet<()>>>,
@@ -90,7 +96,7 @@ impl Shards {
     /// `placement` names, or on all if it is empty.
     ///
     /// # Errors
-    /// If the store has no [`ShardedEngine`], or a name is unknown.
+    /// If the store has no [`ShardedEngine`], a name is unknown, or a shard has lost commands that this node has seen.
     pub fn start(
         store: &Store,
         node: NodeId,
@@ -108,8 +114,12 @@ impl Shards {
                 .collect::<Result<_, _>>()?,
         };
 
+        let link = store.shard_link();
+        let sequence_at_start = set.check_marks(&link)?;
+
         let shards = Self(Arc::new(ShardParts {
-            link: store.shard_link(),
+            link,
+            sequence_at_start: Mutex::new(sequence_at_start),
             node,
             process: rand::random(),
             nodes,
@@ -117,6 +127,7 @@ impl Shards {
             turn: Mutex::default(),
             lanes: Lanes::new(set.indexes().len(), &store.options()),
             inboxes: set.indexes().map(|_| Mutex::default()).collect(),
+            transaction_turns: TransactionTurns::default(),
             subscribers_heard: Mutex::default(),
             tasks: Mutex::new(Some(JoinSet::new())),
             set,
@@ -150,6 +161,9 @@ impl Shards {
             tasks.shutdown().await;
         }
         self.lanes.close();
+
+        // The follower saves the mark only now and then, and a restore often follows a stop.
+        self.save_marks().await;
     }
 
     /// Follows a reload of the limits on waiting commands.
@@ -223,6 +237,7 @@ impl Shards {
         let answering = self
             .indexes()
             .skip(1)
+            .filter(|shard| self.set.check_available(*shard).is_ok())
             .filter(|shard| self.status(*shard).silent_for < CATCH_UP_LIMIT);
         let others = answering.map(|shard| timeout(CATCH_UP_LIMIT, self.catch_up_with(shard)));
         let (main, _) = tokio::join!(self.catch_up_with(MAIN), join_all(others));

@@ -67,7 +67,8 @@ pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> 
 impl Keyring {
     /// The keyring of an engine, whose further writes must go through [`Self::write`].
     pub(crate) fn of(engine: &dyn Engine, dir: Option<PathBuf>) -> Result<Self, StoreError> {
-        let view = View::from(engine.snapshot());
+        // The keys in a shard that is down are loaded before that shard is used.
+        let view = View::from(engine.snapshot()).skip_unavailable();
         let copy = key_records(&view).ok().map(RwLock::new);
         view.check_available()?;
         Ok(Self {
@@ -86,11 +87,30 @@ impl Keyring {
         Ok(())
     }
 
-    /// Replaces the copy, after writes that it has missed.
-    pub(crate) fn reload(&self, view: &View) -> Result<(), StoreError> {
+    /// The records that are in the copy now.
+    pub(crate) fn copied(&self) -> BTreeMap<Key, Bytes> {
+        self.copy
+            .as_ref()
+            .map(|copy| copy.read().clone())
+            .unwrap_or_default()
+    }
+
+    /// Brings the copy up to date after missed writes. `before` is the copy from before the view was taken.
+    pub(crate) fn reload(&self, view: &View, before: &BTreeMap<Key, Bytes>) -> Result<(), StoreError> {
         let records = key_records(view)?;
-        if let Some(copy) = &self.copy {
-            *copy.write() = records;
+        let Some(copy) = &self.copy else {
+            return Ok(());
+        };
+
+        // Other shards go on committing. A key that has changed in the copy meanwhile may be newer than the view.
+        let mut copy = copy.write();
+        if !view.is_partial() {
+            copy.retain(|key, value| records.contains_key(key) || before.get(key) != Some(&*value));
+        }
+        for (key, value) in records {
+            if copy.get(&key) == before.get(&key) {
+                copy.insert(key, value);
+            }
         }
         Ok(())
     }

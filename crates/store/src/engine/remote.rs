@@ -3,6 +3,7 @@
 use std::{any::Any, error::Error, sync::Arc};
 
 use bytes::Bytes;
+use message::id::TenantId;
 use tokio::sync::{broadcast, watch};
 
 use super::{Engine, StoreError};
@@ -36,6 +37,11 @@ pub trait RemoteEngine: Engine + Any {
 
     /// Why the server has refused the last write.
     fn refusal(&self) -> Option<String>;
+
+    /// False while the shard of this tenant is down. Does not ask the server.
+    fn is_available(&self, _tenant: TenantId) -> bool {
+        true
+    }
 }
 
 /// Whether an error of a read means that the database is unavailable.

@@ -33,12 +33,9 @@ pub fn of_message(
 
 /// The tenant with the history of a message.
 pub fn tenant_of(view: &View, message: MessageId) -> Result<Option<TenantId>, StoreError> {
-    for tenant in tenants(view)? {
-        if view.first_key(steps(tenant, message))?.is_some() {
-            return Ok(Some(tenant));
-        }
-    }
-    Ok(None)
+    super::claims::find_owner(view, tenants(view), |tenant| {
+        Ok(view.first_key(steps(tenant, message))?.is_some())
+    })
 }
 
 /// The tenants with histories of messages.

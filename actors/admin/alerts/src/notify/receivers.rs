@@ -219,7 +219,7 @@ async fn mail(
     text: Vec<u8>,
 ) -> Result<(), Problem> {
     let directory = context.service::<Directory>()?;
-    match directory.resolve(to) {
+    match directory.look_up_and_resolve(to).await {
         local @ Resolution::Local(..) => tenancy::notices::mail(context, local, &text, "/checks").await,
         Resolution::Foreign | Resolution::Relay => {
             send_directly((&context.node, directory, context.service()?), config, to, &text).await

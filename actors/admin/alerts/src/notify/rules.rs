@@ -76,7 +76,7 @@ rules! {
     PendingDomain, "pending_domain", Object, DomainsRead, "domain pending", "A domain is not verified yet";
     Notify, "notify", Object, ServerRead, "alert list", "Alerts or the heartbeat cannot be sent";
     Directory, "directory", Object, ServerRead, "directory status", "An LDAP directory cannot be synchronised, or only in part";
-    Script, "script", Object, ServerRead, "trail MESSAGE", "A Sieve script has failed in the last 24 hours";
+    Script, "script", ObjectOfAnyNode, ServerRead, "trail MESSAGE", "A Sieve script has failed in the last 24 hours";
     DnsList, "dns_list", ObjectOfAnyNode, ServerRead, "check routine", "A DNS list fails its test entries";
     NewRecipients, "new_recipients", Object, QueueRead, "queue list --why rate-limit", "An account has written to too many new recipients, and may be stolen";
     Memory, "memory", Node, ServerRead, "today", "The memory is nearly used up, and connections are refused";

@@ -35,7 +35,7 @@ impl SpoolCounts {
 
 /// Counts the messages and recipients in the spool. Blocks.
 pub(super) fn count_spool(store: &Store, now: Timestamp) -> Result<SpoolCounts, StoreError> {
-    let snapshot = store.snapshot();
+    let snapshot = store.snapshot().skip_unavailable();
     let mut spool = SpoolCounts::default();
     let (mut pending, mut indexed) = (0, 0);
     let ever = Timestamp::from_millis(u64::MAX);

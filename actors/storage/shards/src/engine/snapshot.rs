@@ -22,6 +22,7 @@ use store::{
 use super::{
     ShardSet,
     merge::{Keyed, Merge},
+    unavailable::UnavailableSnapshot,
 };
 use crate::{
     MAIN,
@@ -38,10 +39,13 @@ pub(crate) struct ShardedSnapshot {
     homes: RefCell<HashMap<TenantId, usize>>,
     /// Set if a tenant was in none of the snapshots.
     failure: OnceCell<StoreError>,
+    skips_unavailable: bool,
 }
 
 struct Part {
     snapshot: Box<dyn Snapshot>,
+    /// Whether the shard had an outage when the snapshot was taken.
+    is_down: bool,
     /// Whether its layout is that of the placement.
     is_as_known: OnceCell<bool>,
     /// The tenants of which it may have rows that do not count, in order.
@@ -50,14 +54,29 @@ struct Part {
 
 impl ShardedSnapshot {
     pub(crate) fn new(set: Arc<ShardSet>) -> Self {
+        Self::including(set, MAIN)
+    }
+
+    /// A snapshot that reads one shard even if its outage has not been declared over yet.
+    pub(crate) fn including(set: Arc<ShardSet>, included: usize) -> Self {
         let placement = set.placement.load_full();
-        let part = |index| Part {
-            snapshot: set.shard(index).database.snapshot(),
-            is_as_known: OnceCell::new(),
-            strays: OnceCell::new(),
-        };
+        let mut parts = Vec::new();
+        for index in set.indexes() {
+            let outage = set.check_available(index).err().filter(|_| index != included);
+            parts.push(Part {
+                is_down: outage.is_some(),
+                snapshot: match outage {
+                    Some(error) => UnavailableSnapshot::boxed(error),
+                    None => set.shard(index).database.snapshot(),
+                },
+                is_as_known: OnceCell::new(),
+                strays: OnceCell::new(),
+            });
+        }
+
         Self {
-            parts: set.indexes().map(part).collect(),
+            parts,
+            skips_unavailable: false,
             set,
             placement,
             homes: RefCell::default(),
@@ -65,7 +84,15 @@ impl ShardedSnapshot {
         }
     }
 
-    /// The shard from which a tenant is read.
+    pub(crate) fn is_down(&self, shard: usize) -> bool {
+        self.parts.get(shard).is_some_and(|part| part.is_down)
+    }
+
+    fn is_skipped(&self, part: &Part) -> bool {
+        self.skips_unavailable && part.is_down
+    }
+
+    /// The shard from which a tenant is read. If the trail of its moves ends at a shard that is down, that shard is the answer.
     pub(crate) fn shard_of(&self, tenant: TenantId) -> Result<usize, StoreError> {
         if tenant == SYSTEM_TENANT {
             return Ok(MAIN);
@@ -76,7 +103,14 @@ impl ShardedSnapshot {
 
         let mut shard = self.placement.guess(tenant, |name| self.set.index_of(name).ok());
         for _ in self.set.indexes() {
+            if self.is_down(shard) {
+                return Ok(shard);
+            }
             match self.residence(shard, tenant)?.map(|it| it.stage) {
+                // The target may have completed the move, and may have newer records.
+                Some(Stage::Sent(next)) if self.is_down(self.set.index_of(&next)?) => {
+                    return self.set.index_of(&next);
+                }
                 Some(Stage::Purging(next) | Stage::Gone(next)) => shard = self.set.index_of(&next)?,
                 Some(Stage::Arriving(_)) => break,
                 None if shard != MAIN => break,
@@ -159,6 +193,9 @@ impl ShardedSnapshot {
     ) -> Result<Scan<'s, T>, StoreError> {
         let mut scans: Vec<Scan<'s, T>> = Vec::new();
         for (shard, part) in self.parts.iter().enumerate() {
+            if self.is_skipped(part) {
+                continue;
+            }
             let ranges = without(range, self.strays(shard)?).into_iter();
             scans.push(Box::new(
                 ranges.flat_map(move |range| scan(&*part.snapshot, &range)),
@@ -168,7 +205,8 @@ impl ShardedSnapshot {
     }
 
     fn values(&self, key: &Key) -> impl Iterator<Item = Result<Option<Bytes>, StoreError>> {
-        self.parts.iter().map(|part| part.snapshot.get(key))
+        let parts = self.parts.iter().filter(|part| !self.is_skipped(part));
+        parts.map(|part| part.snapshot.get(key))
     }
 }
 
@@ -228,6 +266,14 @@ impl Snapshot for ShardedSnapshot {
                 part.snapshot.preload(&mut keys.into_iter());
             }
         }
+    }
+
+    fn skip_unavailable(&mut self) {
+        self.skips_unavailable = true;
+    }
+
+    fn is_partial(&self) -> bool {
+        self.parts.iter().any(|part| self.is_skipped(part))
     }
 
     fn check_available(&self) -> Result<(), StoreError> {

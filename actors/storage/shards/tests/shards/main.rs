@@ -7,6 +7,7 @@
     reason = "tests fail by panicking"
 )]
 
+mod outage;
 mod site;
 
 use std::{

@@ -1,0 +1,47 @@
+//! The tenants as the claims on their names list them. These records are in the main shard, so they can be read while another is down.
+
+use message::id::TenantId;
+
+use crate::{
+    engine::StoreError,
+    key::{SYSTEM_TENANT, directory::TENANT_NAMES},
+    view::View,
+};
+
+/// All tenants with their names, also in the view of one tenant.
+pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> {
+    let mut tenants = Vec::new();
+    for row in TENANT_NAMES.records(view, TENANT_NAMES.of_tenant(SYSTEM_TENANT)) {
+        let (name, claim) = row?;
+        tenants.push((claim.tenant, name));
+    }
+    Ok(tenants)
+}
+
+/// The first of the `candidates` that `has` a record. If they could not be listed because a shard is down, all tenants are asked,
+/// so that the outage is an error only if no other shard has the record.
+pub(super) fn find_owner(
+    view: &View,
+    candidates: Result<Vec<TenantId>, StoreError>,
+    has: impl Fn(TenantId) -> Result<bool, StoreError>,
+) -> Result<Option<TenantId>, StoreError> {
+    let mut outage = None;
+    let candidates = match candidates {
+        Err(error @ StoreError::Unavailable(_)) => {
+            outage = Some(error);
+            let named = tenant_names(view)?.into_iter().map(|(tenant, _)| tenant);
+            named.collect()
+        }
+        candidates => candidates?,
+    };
+
+    for tenant in candidates {
+        match has(tenant) {
+            Ok(true) => return Ok(Some(tenant)),
+            Ok(false) => {}
+            Err(error @ StoreError::Unavailable(_)) => outage = Some(error),
+            Err(error) => return Err(error),
+        }
+    }
+    outage.map_or(Ok(None), Err)
+}
