@@ -186,7 +186,10 @@ impl Server {
         let mut subscribers = subscribers(&ports, &http, &shell, &node, &connections);
         subscribers.extend(setup.subscribers);
         if let Some(node) = shared_node.clone() {
-            subscribers.push(follow(move |config| node.configure(&options(config, false))));
+            subscribers.push(follow(move |config| {
+                node.configure(&options(config, false));
+                node.announce_settings(config);
+            }));
         }
         let parts = ServerParts {
             node,

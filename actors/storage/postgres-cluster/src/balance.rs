@@ -28,7 +28,7 @@ pub(crate) fn claim_delay(own: NodeId, candidates: &[Candidate]) -> Duration {
     TURN * turns
 }
 
-/// Whether this node should give up a shard. Only one of its shards `is_spare`, and never the main one, which has the queues.
+/// Whether this node should give up a shard. Only one of its shards `is_spare`, and never the main one, whose owner is the leader.
 pub(crate) fn should_release(own: NodeId, candidates: &[Candidate], is_spare: bool) -> bool {
     match candidates.iter().find(|it| it.number == own) {
         Some(this) => is_spare && candidates.iter().any(|other| other.owned + 1 < this.owned),

@@ -1,5 +1,7 @@
 //! What needs attention, for `shard list`, `today` and the alerts.
 
+use std::collections::BTreeSet;
+
 use membership::operations::ClusterConcern;
 use runtime::cluster::Cluster as _;
 use shards::{GRACE, MAIN, OtherNodes as _};
@@ -9,6 +11,9 @@ use crate::{
     roster::{Member, NodeStage},
 };
 
+/// The nodes and the settings that a concern names.
+const MAX_LISTED: usize = 5;
+
 /// What needs attention as this node sees it, the most urgent first.
 #[must_use]
 pub fn concerns(node: &SharedNode) -> Vec<ClusterConcern> {
@@ -17,7 +22,46 @@ pub fn concerns(node: &SharedNode) -> Vec<ClusterConcern> {
     let others = roster.0.iter().filter(|member| member.number != node.number());
     of_shards
         .chain(others.filter_map(|member| of_member(node, member)))
+        .chain(of_settings(node))
         .collect()
+}
+
+/// One concern for all nodes: no node can tell which of them has the right settings.
+fn of_settings(node: &SharedNode) -> Option<ClusterConcern> {
+    let roster = node.roster();
+    let mut nodes = Vec::new();
+    let mut settings = BTreeSet::new();
+    for member in roster.alive().filter(|member| member.number != node.number()) {
+        let differences = node.settings.differences(member);
+        if !differences.is_empty() {
+            nodes.push(member.name.clone());
+            settings.extend(differences);
+        }
+    }
+    if nodes.is_empty() {
+        return None;
+    }
+
+    Some(ClusterConcern {
+        what: format!(
+            "The settings of {} differ from those of {}: {}",
+            listed(nodes),
+            roster.name(node.number()),
+            listed(Vec::from_iter(settings))
+        ),
+        advice: "Give all nodes the same values, and run `angarium reload` on each.".to_owned(),
+        is_error: false,
+        is_of_quorum: false,
+        member: Some("settings".to_owned()),
+    })
+}
+
+fn listed(mut names: Vec<String>) -> String {
+    if names.len() <= MAX_LISTED {
+        return names.join(", ");
+    }
+    let rest = names.split_off(MAX_LISTED);
+    format!("{} and {} more", names.join(", "), rest.len())
 }
 
 fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
@@ -30,6 +74,14 @@ fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
         (
             format!("The database of the shard {name} is unavailable"),
             format!("Reason: {why}"),
+        )
+    } else if let Some(reason) = &status.refusal
+        && !node.reaches_owner(shard)
+    {
+        // Without a leader nobody sends the alert `store`.
+        (
+            format!("The database of the shard {name} refuses changes"),
+            format!("Reason: {reason}"),
         )
     } else if is_leaderless || status.unowned_for.is_some_and(|time| time > GRACE) {
         let advice = "Check the network between the nodes, and the synchronous standby of its database.";

@@ -2,14 +2,14 @@
 //! `shards`, the connections are in `peers`.
 //!
 //! There is nothing to join: whoever can open the databases is a node. It enters itself in a table, and finds the others there. The
-//! owner of the main shard is the leader, which runs the queues.
+//! owner of the main shard is the leader, which sends the mail for other servers.
 //!
 //! | subject | modules |
 //! |---|---|
 //! | becoming a node | [`start`], with the `authority` for its certificate |
 //! | a running node | [`SharedNode`] is its handle; `shard`, `monitor` and `keeper` are its actors |
-//! | decisions, without I/O | `roster`: who is alive; `balance`: who owns which shard |
-//! | administration | [`operations`], [`concerns`] |
+//! | decisions, without I/O | `roster`: who is alive; `balance`: who owns which shard; `workers`: who delivers |
+//! | administration | [`operations`], [`concerns`]; `settings`: where the nodes differ |
 
 pub mod operations;
 
@@ -20,8 +20,10 @@ mod keeper;
 mod monitor;
 mod node;
 mod roster;
+mod settings;
 mod shard;
 mod start;
+mod workers;
 
 pub use self::{
     concerns::concerns,

@@ -10,7 +10,7 @@ use shards::{MAIN, OtherNodes as _};
 use supervision::{Actor, ActorError, Context, Inspection, Timer};
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::{LOG, node::SharedNode};
+use crate::{LOG, node::SharedNode, settings};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -22,7 +22,7 @@ pub(crate) struct Monitor;
 pub(crate) struct State {
     node: SharedNode,
     last: NodeState,
-    /// A task of its own, because it may wait for the database.
+    /// Tasks of their own, because they may wait for the database or for other nodes.
     reporter: JoinSet<()>,
     timer: Timer,
 }
@@ -34,8 +34,12 @@ impl Actor for Monitor {
     type State = State;
 
     async fn pre_start(ctx: &Context<Tick>, node: SharedNode) -> Result<State, ActorError> {
+        let mut reporter = JoinSet::new();
+        reporter.spawn(report(node.clone()));
+        reporter.spawn(settings::exchange(node.clone()));
+
         Ok(State {
-            reporter: JoinSet::from_iter([report(node.clone())]),
+            reporter,
             node,
             last: NodeState::default(),
             timer: ctx.after(Duration::ZERO, Tick),
@@ -62,6 +66,7 @@ impl Actor for Monitor {
     fn inspect(state: &State) -> Inspection {
         Inspection::default()
             .with("nodes", state.last.members.len())
+            .with("workers", state.node.share.borrow().workers().len())
             .with("unready", state.last.unready.clone())
     }
 }

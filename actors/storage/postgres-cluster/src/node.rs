@@ -23,6 +23,7 @@ use postgres_engine::{NodeRow, SharedDatabase};
 use runtime::{
     cluster::{Cluster, NodeState, RemoteAnswer, RemoteService},
     node::Node,
+    share::WorkShare,
 };
 use shards::{GRACE, MAIN, OtherNodes, ShardedEngine, Shards};
 use store::{options::Options, store::Store};
@@ -35,6 +36,8 @@ use crate::{
     LOG,
     balance::Candidate,
     roster::{NodeStage, Report, Roster},
+    settings::NodeSettings,
+    workers::workers,
 };
 
 /// The service that carries batches and entries.
@@ -64,12 +67,14 @@ pub struct NodeParts {
     pub(crate) process: i64,
     pub(crate) hostname: String,
     pub(crate) first_id: Id,
+    pub(crate) settings: Arc<NodeSettings>,
     pub(crate) stage: Mutex<NodeStage>,
     /// Set while the leader ends its work, before it releases the main shard.
     pub(crate) is_handing_over: AtomicBool,
     /// When this node last was the leader, or could reach it.
     pub(crate) led_at: Mutex<Instant>,
     pub(crate) state: watch::Sender<NodeState>,
+    pub(crate) share: watch::Sender<WorkShare>,
 }
 
 /// The other nodes. The shards are started before there is a network, because its authority is in the store.
@@ -134,6 +139,23 @@ impl SharedNode {
         is_connected && has_database && *self.stage.lock() == NodeStage::Running
     }
 
+    /// The shards for whose tenants this node can deliver mail. A shard that is between two owners counts.
+    fn works_on(&self) -> Vec<String> {
+        if self.state.borrow().unready.is_some() {
+            return Vec::new();
+        }
+
+        let mut names = Vec::new();
+        for shard in self.shards.indexes() {
+            let status = self.shards.status(shard);
+            let has_database = status.outage.is_none() && status.silent_for < GRACE;
+            if has_database && (status.owner.is_none() || self.reaches_owner(shard)) {
+                names.push(self.shards.name(shard).to_owned());
+            }
+        }
+        names
+    }
+
     /// The nodes that are fit to own a shard. A dead one must not get a shard, so those that are late with their report are left out.
     pub(crate) fn candidates(&self, shard: usize) -> Vec<Candidate> {
         let name = self.shards.name(shard);
@@ -167,6 +189,7 @@ impl SharedNode {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             stage,
             first_id: Some(self.first_id),
+            settings: Some(self.settings.digest()),
             shards: shards.indexes().map(name).collect(),
             fit_for: shards
                 .indexes()
@@ -174,6 +197,7 @@ impl SharedNode {
                 .map(name)
                 .collect(),
             has_subscribers: self.node.store.replica().has_subscribers(),
+            works_on: Some(self.works_on()),
         };
         let own = NodeRow {
             number: self.number(),
@@ -228,7 +252,8 @@ impl SharedNode {
     pub(crate) fn publish(&self) {
         self.state.send_if_modified(|state| {
             let main = self.shards.status(MAIN);
-            if self.reaches_owner(MAIN) {
+            // No node can own a database that refuses changes, but all can read it.
+            if self.reaches_owner(MAIN) || main.refusal.is_some() {
                 *self.led_at.lock() = Instant::now();
             }
             let unready = if main.silent_for > GRACE {
@@ -251,8 +276,25 @@ impl SharedNode {
                     .map(|it| (it.number, it.name.clone()))
                     .collect(),
             };
+            self.publish_share(&new);
             std::mem::replace(state, new) != *state
         });
+    }
+
+    fn publish_share(&self, state: &NodeState) {
+        // The reports are out of date while this node cannot read them, so it also goes by what it sees itself.
+        let mut workers = workers(&self.roster(), state.leader);
+        workers.retain(|worker| {
+            if *worker == self.number() {
+                state.unready.is_none()
+            } else {
+                self.others.is_reachable(*worker)
+            }
+        });
+
+        let new = WorkShare::new(self.number(), state.leading.is_some(), workers);
+        self.share
+            .send_if_modified(|share| std::mem::replace(share, new) != *share);
     }
 
     /// The first step of a graceful shutdown: passes its shards on, as far as other nodes can take them.
@@ -326,6 +368,10 @@ impl Cluster for SharedNode {
 
     fn state(&self) -> watch::Receiver<NodeState> {
         self.state.subscribe()
+    }
+
+    fn shares(&self) -> Option<watch::Receiver<WorkShare>> {
+        Some(self.share.subscribe())
     }
 
     fn has_lease(&self) -> bool {

@@ -10,8 +10,11 @@ use runtime::{
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use shards::{MoveError, OtherNodes as _};
-use store::read::directory::{tenant_state, tenants};
+use shards::{MAIN, MoveError, OtherNodes as _};
+use store::read::{
+    claims::tenant_names,
+    directory::{tenant_state, tenants},
+};
 
 use crate::{
     concerns,
@@ -47,7 +50,7 @@ struct ShardRow {
     owner: Option<String>,
     /// "ready", "no owner" or "unavailable".
     state: &'static str,
-    /// Null while a database is unavailable.
+    /// Null while the database of the shard main is unavailable.
     tenants: Option<usize>,
     /// Of its tables and indexes, without the messages in the bucket.
     size: Option<Octets>,
@@ -106,9 +109,11 @@ fn shard_rows(node: &SharedNode) -> Vec<ShardRow> {
         status.outage.is_some() || status.silent_for > shards::GRACE
     };
 
-    let all = (!shards.indexes().any(is_down))
-        .then(|| tenants(&node.node.store.snapshot()).ok())
-        .flatten();
+    let all = if is_down(MAIN) {
+        None
+    } else {
+        tenant_names(&node.node.store.snapshot()).ok()
+    };
     let counts = all.map(|all| {
         let mut counts = BTreeMap::<usize, usize>::new();
         for (tenant, _) in all {
@@ -190,7 +195,14 @@ impl Operation for ShardShow {
         let shard = shard.ok_or_else(|| Problem::not_found(format!("there is no shard {:?}", self.shard)))?;
 
         let read = move |store: &store::store::Store| {
-            let view = store.snapshot();
+            let view = store.snapshot().skip_unavailable();
+            if let Some(reason) = shards.status(shard).outage {
+                return Err(Problem::unavailable(format!(
+                    "the shard {} is unavailable: {reason}",
+                    self.shard
+                )));
+            }
+
             let mut rows = Vec::new();
             for (id, tenant) in tenants(&view)?
                 .into_iter()

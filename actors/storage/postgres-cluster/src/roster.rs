@@ -23,6 +23,10 @@ pub(crate) struct Report {
     /// Those that it could own: their databases answer, and the other nodes can reach it.
     pub(crate) fit_for: Vec<String>,
     pub(crate) has_subscribers: bool,
+    /// The shards for whose tenants the node can deliver mail. `None` in versions in which only the leader delivers.
+    pub(crate) works_on: Option<Vec<String>>,
+    /// The digest of the settings that must be equal on all nodes.
+    pub(crate) settings: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

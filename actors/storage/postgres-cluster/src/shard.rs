@@ -106,6 +106,8 @@ impl State {
         let owner = match node.shards.claim(shard).await {
             Ok(Some(owner)) => owner,
             Ok(None) => return INTERVAL,
+            // A refusal is logged once, and may last for hours.
+            Err(_) if node.shards.status(shard).refusal.is_some() => return PAUSE,
             Err(why) => {
                 tracing::warn!(target: LOG, shard = name, %why, "cannot take over the shard");
                 return PAUSE;

@@ -12,7 +12,7 @@ use config::Config;
 use operation_schema::Problem;
 use parking_lot::Mutex;
 use peers::PeerNetwork;
-use runtime::{id_generator::IdGenerator, node::Node};
+use runtime::{id_generator::IdGenerator, node::Node, share::WorkShare};
 use shards::Shards;
 use supervision::{Strategy, Supervisor, permanent};
 use tokio::{net::TcpListener, sync::watch, time::Instant};
@@ -23,6 +23,7 @@ use crate::{
     monitor::Monitor,
     node::{NodeParts, Others, SERVICE, SharedNode, main_database},
     roster::NodeStage,
+    settings::NodeSettings,
     shard::ShardActor,
 };
 
@@ -54,6 +55,7 @@ pub async fn start(mut node: Node, config: &Config) -> Result<SharedNode, Proble
 
     let this = SharedNode(Arc::new(NodeParts {
         first_id: node.ids.id(),
+        settings: Arc::new(NodeSettings::new(config)),
         node,
         shards,
         peers,
@@ -65,6 +67,7 @@ pub async fn start(mut node: Node, config: &Config) -> Result<SharedNode, Proble
         is_handing_over: AtomicBool::new(false),
         led_at: Mutex::new(Instant::now()),
         state: watch::Sender::default(),
+        share: watch::Sender::new(WorkShare::new(number, false, Vec::new())),
     }));
     this.exchange_reports().await?;
     this.publish();
