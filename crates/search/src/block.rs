@@ -11,12 +11,13 @@ use std::{cell::OnceCell, collections::HashMap, ops::Range};
 
 use memchr::{memchr_iter, memmem};
 use message::MessageId;
+use serde::{Deserialize, Serialize};
 
 use crate::{Scope, Text, TextKey};
 
 /// Part of each checksum, so that blocks of other versions count as damaged. Raise it with any change of the format or of
 /// what [`Text`] has for a message.
-const VERSION: u8 = 4;
+pub const VERSION: u8 = 4;
 /// Messages in a block.
 const SLOTS: usize = 512;
 /// Header fields with a column of their own. Then come the columns of all other header text, of the names of files,
@@ -71,7 +72,7 @@ impl Document {
 }
 
 /// A set of the messages of a block.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct SlotSet([u64; SLOTS / 64]);
 
 impl SlotSet {
@@ -123,7 +124,7 @@ impl SlotSet {
 }
 
 /// Which messages a block has: for each slot, a state and a fingerprint.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Contents(Vec<[u8; 9]>);
 
 const EMPTY: u8 = 0;
@@ -376,7 +377,7 @@ impl<'r> StoredBlock<'r> {
 }
 
 /// What a block knows about some keys. By default nothing, like a block that is missing.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct BlockMatches {
     /// Which messages it has.
     pub contents: Contents,

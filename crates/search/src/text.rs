@@ -8,6 +8,7 @@ use message::{
     Structure, StructureScanner,
     structure::{ImapAddress, MAX_HEADER, MimePart, PartKind},
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{decode, documents, html, signed, without_accents};
 
@@ -18,7 +19,7 @@ pub(crate) const MAX_TEXT_OCTETS: usize = 4 << 20;
 pub(crate) const KEPT_OCTETS: usize = 1 << 20;
 
 /// Where a key is searched.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Scope {
     /// In the values of the header fields with this name.
     Field(Vec<u8>),
@@ -33,7 +34,7 @@ pub enum Scope {
 }
 
 /// A string to search for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TextKey {
     /// Where.
     pub scope: Scope,

@@ -156,6 +156,17 @@ impl IndexFiles {
         unless_missing(fs::remove_file(self.directory(owner).join(block.to_string())))
     }
 
+    /// Keeps the list of emails, which each node has for its own sessions.
+    pub(crate) fn remove_blocks(&self, owner: Owner) -> io::Result<()> {
+        if !self.directory(owner).join(EMAILS).exists() {
+            return self.remove_all(owner);
+        }
+        for block in self.blocks(owner)? {
+            self.remove(owner, block)?;
+        }
+        self.remove(owner, UNFINISHED)
+    }
+
     pub(crate) fn remove_all(&self, owner: Owner) -> io::Result<()> {
         self.opened.clear();
         unless_missing(fs::remove_dir_all(self.directory(owner)))

@@ -4,6 +4,7 @@
 //! for an update again. It has no part in deliveries, and uses half of one thread at most.
 
 mod files;
+mod nodes;
 mod opened;
 mod operation;
 mod sealed;
@@ -13,17 +14,18 @@ use std::{
     collections::{HashMap, VecDeque},
     io,
     path::Path,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use message::{AccountId, TenantId, mailbox::ModSeq};
-use runtime::blocking_pool::BlockingPool;
+use runtime::{blocking_pool::BlockingPool, node::Node};
 use search::{BlockMatches, TextKey};
 use store::{key::mailbox::MailboxKey, read::directory::account_state, store::Store};
 use supervision::{Actor, ActorError, Address, Child, Context, Reply, Restart, Timer, child};
 
 pub use self::operation::{MailboxReindex, erase, erase_account};
-use self::{files::IndexFiles, update::Update};
+use self::{files::IndexFiles, nodes::IndexNodes, update::Update};
 
 /// How often new messages are added to all indexes, and deleted ones removed.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -38,22 +40,48 @@ type Owner = (TenantId, AccountId);
 pub struct SearchIndex {
     files: IndexFiles,
     indexer: Address<Msg>,
+    nodes: Option<Arc<IndexNodes>>,
 }
 
 impl SearchIndex {
     /// The index in a data directory, and its actor.
     #[must_use]
     pub fn new(store: &Store, data: &Path) -> (Child, Self) {
+        Self::among(None, store, data)
+    }
+
+    /// Like [`Self::new`], but nodes that share their databases divide the accounts among them.
+    #[must_use]
+    pub fn of_node(node: &Node, data: &Path) -> (Child, Self) {
+        Self::among(IndexNodes::of(node), &node.store, data)
+    }
+
+    fn among(nodes: Option<Arc<IndexNodes>>, store: &Store, data: &Path) -> (Child, Self) {
         let files = IndexFiles::new(store, data);
-        let args = (store.clone(), files.clone());
+        let args = (store.clone(), files.clone(), nodes.clone());
         let (child, indexer) = child::<Indexer>("indexer", Restart::Permanent, move |_| args.clone());
-        (child, Self { files, indexer })
+        if let Some(nodes) = &nodes {
+            nodes.serve(files.clone(), indexer.clone());
+        }
+        (
+            child,
+            Self {
+                files,
+                indexer,
+                nodes,
+            },
+        )
     }
 
     /// Looks for keys in a block of the mailbox's owner. Blocks.
     #[must_use]
     pub fn search(&self, mailbox: MailboxKey, block: u32, keys: &[TextKey]) -> BlockMatches {
         let owner = (mailbox.tenant, mailbox.account);
+        if let Some(nodes) = &self.nodes
+            && let Some(holder) = nodes.other_holder(mailbox.account)
+        {
+            return nodes.search(holder, owner, block, keys).unwrap_or_default();
+        }
         self.files.search(owner, block, keys).unwrap_or_default()
     }
 
@@ -77,7 +105,13 @@ impl SearchIndex {
 
     /// Asks for the messages of the mailbox's owner to be indexed.
     pub fn request_update(&self, mailbox: MailboxKey) {
-        let _ = self.indexer.cast(Msg::Update((mailbox.tenant, mailbox.account)));
+        let owner = (mailbox.tenant, mailbox.account);
+        if let Some(nodes) = &self.nodes
+            && let Some(holder) = nodes.other_holder(mailbox.account)
+        {
+            return nodes.request_update(holder, owner);
+        }
+        let _ = self.indexer.cast(Msg::Update(owner));
     }
 }
 
@@ -111,6 +145,7 @@ struct State {
 
 #[derive(Default)]
 struct Work {
+    nodes: Option<Arc<IndexNodes>>,
     waiting: VecDeque<Owner>,
     current: Option<Update>,
     /// The MODSEQ of each account at its last complete update.
@@ -120,15 +155,18 @@ struct Work {
 impl Actor for Indexer {
     const CLASS: &'static str = "indexer";
     type Msg = Msg;
-    type Args = (Store, IndexFiles);
+    type Args = (Store, IndexFiles, Option<Arc<IndexNodes>>);
     type State = State;
 
-    async fn pre_start(ctx: &Context<Msg>, (store, files): Self::Args) -> Result<State, ActorError> {
+    async fn pre_start(ctx: &Context<Msg>, (store, files, nodes): Self::Args) -> Result<State, ActorError> {
         Ok(State {
             store,
             files,
             thread: BlockingPool::new(1),
-            work: Work::default(),
+            work: Work {
+                nodes,
+                ..Work::default()
+            },
             round: ctx.after(FIRST_ROUND, Msg::Round),
             step: None,
         })
@@ -146,6 +184,7 @@ impl Actor for Indexer {
                 );
             }
             Msg::Rebuild(owner, reply) => {
+                state.work.current.take_if(|update| update.owner == owner);
                 reply.send(state.run(move |_, _, files| files.remove_all(owner)).await?);
                 state.work.request(owner);
             }
@@ -226,11 +265,24 @@ impl Work {
                 self.updated.insert(update.owner, update.modseq);
             }
         } else if let Some(owner) = self.waiting.pop_front() {
+            // The outage is reported elsewhere, and the next round or search comes back to the account.
+            if !store.is_available(owner.0) {
+                return Ok(());
+            }
+
             let view = store.snapshot();
             let Some(account) = account_state(&view, owner.0, owner.1).map_err(io::Error::other)? else {
                 self.updated.remove(&owner);
                 return files.remove_all(owner);
             };
+            if self
+                .nodes
+                .as_ref()
+                .is_some_and(|nodes| nodes.other_holder(owner.1).is_some())
+            {
+                self.updated.remove(&owner);
+                return files.remove_blocks(owner);
+            }
             if self.updated.get(&owner) != Some(&account.modseq) {
                 self.current = Some(Update::begin(&view, files, owner, account.modseq)?);
             }

@@ -1,17 +1,12 @@
 //! The operation `mailbox reindex`, and the part of the index in `tenant erase`.
 
-use std::time::Duration;
-
 use message::{EmailAddress, TenantId};
 use operation_schema::{Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{Msg, SearchIndex, files::IndexFiles};
-
-/// How long the indexer may take to finish its step and delete an index.
-const ANSWER_LIMIT: Duration = Duration::from_secs(60);
+use crate::{SearchIndex, files::IndexFiles, nodes::Removal};
 
 /// Delete the search index of an account and build it again in the background
 #[derive(Deserialize, JsonSchema)]
@@ -27,19 +22,29 @@ impl Operation for MailboxReindex {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = directory::accounts::find(context, &self.address).await?;
-        let indexer = context.service::<SearchIndex>()?.indexer.clone();
+        let index = context.service::<SearchIndex>()?.clone();
         let owner = (account.tenant, account.id);
         let work = async move {
-            indexer
-                .call(ANSWER_LIMIT, |reply| Msg::Rebuild(owner, reply))
-                .await??;
-            Ok(
-                vec!["until the index is complete, searches find the same messages more slowly".to_owned()]
-                    .into(),
-            )
+            let mut notes =
+                vec!["until the index is complete, searches find the same messages more slowly".to_owned()];
+            if index.remove(Removal::Account(owner)).await? > 0 {
+                notes.push("a node has not answered, and may still have the old index".to_owned());
+            }
+            Ok(notes.into())
         };
         let change = call.change(format!("rebuild the search index of {}", self.address.shown()));
         change.make(context, work).await
+    }
+}
+
+impl SearchIndex {
+    /// Deletes indexes here and on the nodes that share the databases. Returns how many of those have not answered.
+    async fn remove(&self, removal: Removal) -> Result<usize, Problem> {
+        removal.run(self.indexer.clone()).await?;
+        match &self.nodes {
+            Some(nodes) => nodes.remove(removal).await,
+            None => Ok(0),
+        }
     }
 }
 
@@ -49,16 +54,14 @@ impl Operation for MailboxReindex {
 /// When files cannot be deleted, or the indexer does not answer.
 pub async fn erase(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
     if let Ok(index) = context.service::<SearchIndex>() {
-        return Ok(index
-            .indexer
-            .call(ANSWER_LIMIT, |reply| Msg::Erase(tenant, reply))
-            .await??);
+        return index.remove(Removal::Tenant(tenant)).await.map(drop);
     }
     let files = IndexFiles::new(&context.store, &context.config().server.data);
     context.read(move |_| files.remove_tenant(tenant)).await
 }
 
-/// Deletes the index of a deleted account on this node. Other nodes delete theirs within an hour.
+/// Deletes the index of a deleted account on this node and on those that share its databases. Members of a Raft cluster, and
+/// nodes that do not answer, delete theirs within an hour.
 ///
 /// # Errors
 /// When files cannot be deleted, or the indexer does not answer.
@@ -69,8 +72,7 @@ pub async fn erase_account(
 ) -> Result<(), Problem> {
     let owner = (tenant, account);
     if let Ok(index) = context.service::<SearchIndex>() {
-        let rebuild = |reply| Msg::Rebuild(owner, reply);
-        return Ok(index.indexer.call(ANSWER_LIMIT, rebuild).await??);
+        return index.remove(Removal::Account(owner)).await.map(drop);
     }
     let files = IndexFiles::new(&context.store, &context.config().server.data);
     context.read(move |_| files.remove_all(owner)).await

@@ -39,6 +39,16 @@ impl Upload {
         }
     }
 
+    /// Begins a message that may go straight to the bucket. Its command needs
+    /// [`store_direct_blob`](store::store::Store::store_direct_blob).
+    #[must_use]
+    pub fn direct(node: &Node, tenant: TenantId) -> Self {
+        Self {
+            writer: node.store.direct_blob_writer(tenant, node.ids.id()),
+            scanner: SummaryScanner::default(),
+        }
+    }
+
     /// Reserves disk space for a message of known size.
     ///
     /// # Errors

@@ -1,0 +1,359 @@
+#!/usr/bin/env python3
+"""Nodes that share databases: a start without a shard, settings that differ, and the search index of an account.
+
+Usage: shards_nodes.py PROGRAM [WORD...] runs the checks that have one of the words in their names.
+"""
+
+import contextlib
+import imaplib
+import os
+import pathlib
+import shutil
+import signal
+import sys
+import tempfile
+
+from database import Postgres
+from database_node import ALICE, Alerts, Node, smtp_code
+from relay import Relay
+from server import run_checks, until
+from shards import BOB, LARGE, NUMBERS, PROGRAM, Site, is_sound, owned_by, send_to_both, tenants, wait_until_healthy
+
+
+class RelayedSite(Site):
+    """The nodes reach the shard east through a relay."""
+
+    def __init__(self, postgres, *settings):
+        self.postgres = postgres
+        self.database = f"east{next(NUMBERS)}"
+        self.relay = Relay(postgres.address)
+        postgres.create(self.database)
+        super().__init__(postgres, *settings, east=f"postgresql://admin@{self.relay.name}/{self.database}")
+
+    def refuse_connections(self):
+        self.relay.target = None
+
+    def accept_connections(self):
+        self.relay.target = self.postgres.address
+
+
+class NodeWithFile(Node):
+    def configure(self, text):
+        (self.directory / "angarium.toml").write_text(f'server.profile = "development"\n{text}')
+        return self
+
+    def command(self, *words):
+        return [*super().command(*words), "--config", self.directory / "angarium.toml"]
+
+
+def problems(node):
+    return " ".join(node.shell("shard", "list")["problems"])
+
+
+def rcpt_code(node, address):
+    with node.smtp() as client:
+        client.ehlo()
+        client.mail("a@client.example")
+        return client.rcpt(address)[0]
+
+
+def login_error(node, user):
+    try:
+        node.imap(user).logout()
+    except imaplib.IMAP4.error as error:
+        return str(error)
+    return ""
+
+
+def submit(node, sender, recipient):
+    with node.submission(sender) as client:
+        client.sendmail(sender, recipient, f"From: <{sender}>\r\nTo: <{recipient}>\r\nSubject: hello\r\n\r\ntext\r\n")
+
+
+def assert_only_east_waits(node):
+    """Alice has had one message."""
+    node.send("during", LARGE)
+    submit(node, ALICE, ALICE)
+    node.inbox(3)
+    assert rcpt_code(node, "nobody@example.org") == 550
+
+    for address in BOB, "nobody@acme.example", "postmaster@acme.example":
+        assert rcpt_code(node, address) // 100 == 4, address
+    assert "[UNAVAILABLE]" in login_error(node, BOB)
+    assert smtp_code(node.submission, BOB) == 454
+
+
+def assert_east_returns(node):
+    """Bob has had one message."""
+    until("both shards", lambda: [it["state"] for it in node.shell("shard", "list")["shards"]] == ["ready", "ready"])
+    until("the tenant is known", lambda: rcpt_code(node, "nobody@acme.example") == 550)
+    node.send("after", LARGE, to=BOB)
+    submit(node, ALICE, BOB)
+    assert b"Subject: before" in node.inbox(3, BOB)[1][0][1]
+    assert is_sound(node)
+
+
+def stopped_node_with_mail(site):
+    [node] = site.start(1)
+    send_to_both(node, "before", LARGE)
+    for user in ALICE, BOB:
+        node.inbox(1, user)
+    node.stop()
+    return node
+
+
+def a_node_starts_while_a_shard_is_down(postgres):
+    with Alerts() as alerts, RelayedSite(postgres, *alerts.settings) as site:
+        node = stopped_node_with_mail(site)
+        site.refuse_connections()
+        node.refuses("check store --accept-truncation", "shards.east.postgres")
+        assert_only_east_waits(node.start())
+
+        until("the alert", lambda: b"shard east is unavailable" in alerts.received)
+        assert "shard east is unavailable" in str(node.shell("today")["problems"])
+        assert [(it["state"], it["tenants"]) for it in node.shell("shard", "list")["shards"]] == [("ready", 1), ("unavailable", 1)]
+        assert tenants(node, "main") == ["default"]
+        until("the queue is empty", lambda: not node.shell("queue", "list", "--tenant", "default")["items"])
+        assert ALICE in str(node.shell("account", "list", "--tenant", "default"))
+        for command in f"backup {node.directory}/backup", "check store", "shard show east":
+            node.refuses(command, "shard east")
+
+        site.accept_connections()
+        assert_east_returns(node)
+
+
+def a_node_starts_while_a_shard_is_frozen(postgres):
+    """No time limit of a query ends the waiting during this check."""
+    with RelayedSite(postgres, "store.postgres_timeout=5m") as site:
+        stopped_node_with_mail(site)
+        site.relay.is_passable.clear()
+        node = site.node().start()
+        assert_only_east_waits(node)
+        site.relay.is_passable.set()
+        assert_east_returns(node)
+
+        site.relay.is_passable.clear()
+        until("the outage", lambda: node.log().rfind("clients get temporary errors") > node.log().rfind("available again"))
+        node.refuses("check store", "shard east")
+        node.send("frozen again")
+        node.inbox(4)
+        site.relay.is_passable.set()
+
+
+def queued_mail_leaves_when_its_shard_is_there(postgres):
+    carol = "carol@other.example"
+    internet = Relay()
+    host, port = internet.name.split(":")
+    route = [f'routes."other.example".{setting}' for setting in (f"host={host}", f"port={port}", "tls=none")]
+    with RelayedSite(postgres, "queue.retry=1s", *route) as site, Node(PROGRAM, None, "server.hostname=other.example") as receiver:
+        receiver.shell("account", "add", carol)
+        [node] = site.start(1)
+        for sender in ALICE, BOB:
+            submit(node, sender, carol)
+        node.stop()
+
+        internet.target = receiver.start().addresses["mx"]
+        site.refuse_connections()
+        submit(node.start(), ALICE, carol)
+        assert all(ALICE.encode() in message for _, message in receiver.inbox(2, carol)[1])
+
+        site.accept_connections()
+        assert BOB.encode() in receiver.inbox(3, carol)[1][2][1]
+        assert is_sound(node)
+
+
+def other_tenants_do_not_need_the_shard_of_the_default_one(postgres):
+    with RelayedSite(postgres) as site:
+        [node] = site.start(1)
+        node.shell("tenant", "move", "default", "east")
+        node.shell("tenant", "move", "acme", "main")
+        node.stop()
+
+        site.refuse_connections()
+        node.start().shell("account", "add", "carol@acme.example")
+        submit(node, "carol@acme.example", BOB)
+        node.inbox(1, BOB)
+        assert rcpt_code(node, "postmaster") == 451
+
+
+def the_keys_of_a_late_shard_are_loaded(postgres):
+    pathlib.Path("key").write_text("a master key that only tests ever use")
+    key = f"encryption.master_key=file:{os.getcwd()}/key"
+    with RelayedSite(postgres, key) as site:
+        with Node(PROGRAM, site.main, key).start() as alone:
+            alone.shell("encryption", "enable")
+            alone.stop()
+        stopped_node_with_mail(site)
+
+        site.refuse_connections()
+        node = site.node().start()
+        assert_only_east_waits(node)
+        site.accept_connections()
+        assert_east_returns(node)
+
+
+def a_late_shard_that_is_another_database_stays_unused(postgres):
+    with RelayedSite(postgres) as site, Postgres(syncs=False) as other:
+        node = stopped_node_with_mail(site)
+        site.refuse_connections()
+        node.start()
+
+        other.create(site.database)
+        site.relay.target = other.address
+        until("the reason", lambda: "is not the shard east" in problems(node))
+        assert_only_east_waits(node)
+        site.accept_connections()
+        assert_east_returns(node)
+
+
+def lose_a_message(postgres, node, database, user):
+    """Restores a database to the time before the user's second message."""
+    postgres.sql(f"CREATE DATABASE {database}_copy TEMPLATE {database}")
+    wait_until_healthy(node.start(), 1)
+    node.send("lost", to=user)
+    node.inbox(2, user)
+    node.stop()
+    postgres.sql(f"DROP DATABASE {database}; ALTER DATABASE {database}_copy RENAME TO {database}")
+
+
+def a_late_shard_that_has_lost_mail_stops_the_node(postgres):
+    with RelayedSite(postgres) as site:
+        node = stopped_node_with_mail(site)
+        lose_a_message(postgres, node, site.database, BOB)
+        site.refuse_connections()
+
+        # These commands make up for the loss in the sum of all shards.
+        node.start()
+        for _ in range(20):
+            node.send("during")
+        node.stop()
+        node.start()
+
+        site.accept_connections()
+        assert node.process.wait(180) != 0 and "has lost data" in node.log()
+        site.node().refuses("serve", "has lost data")
+        site.node().shell("check", "store", "--accept-truncation")
+
+        site.refuse_connections()
+        node.start()
+        site.accept_connections()
+        assert_east_returns(node)
+
+
+def a_loss_in_main_is_noticed_without_the_other_shard(postgres):
+    with RelayedSite(postgres) as site:
+        node = stopped_node_with_mail(site)
+        lose_a_message(postgres, node, f"{site.name}_main", ALICE)
+        site.refuse_connections()
+        node.refuses("serve", "shard main: the database has lost data")
+
+
+def nodes_with_other_settings_raise_an_alert(postgres):
+    with Alerts() as alerts, Site(postgres, *alerts.settings) as site:
+        first = site.node().start()
+        second = site.enter_context(NodeWithFile(PROGRAM, site.main, *site.settings, "server.hostname=mx2.example.org"))
+        # One setting belongs to the node, and the other has its default value.
+        harmless = 'store.readers = 3\nstore.trail_retention = "14d"\n'
+        second.configure(harmless).start()
+        wait_until_healthy(first, 2)
+
+        second.configure(harmless + 'smtp.max_recipients = 123\nalerts.heartbeat = "env:CHAT_URL"\n').shell("reload")
+        expected = "The settings of mx2.example.org differ from those of example.org: alerts.heartbeat, smtp.max_recipients"
+        until("the problem", lambda: f"{expected}." in problems(first))
+        until("the problem on the other node", lambda: "smtp.max_recipients" in problems(second))
+        until("the alert", lambda: b"alerts.heartbeat, smtp.max_recipients" in alerts.received)
+        assert "CHAT_URL" not in postgres.sql("SELECT report FROM angarium.node", f"{site.name}_main") + alerts.received.decode()
+
+        second.configure(harmless).shell("reload")
+        for node in first, second:
+            wait_until_healthy(node, 2)
+
+
+def blocks(node):
+    return list(node.directory.glob("data/search/*/0"))
+
+
+def assert_finds_needles(client):
+    result, [found] = client.search(None, "BODY", "needle")
+    bodies = [item for item in client.fetch("1:*", "BODY.PEEK[TEXT]")[1] if isinstance(item, tuple)]
+    expected = [head.split()[0] for head, body in bodies if b"needle" in body]
+    assert result == "OK" and found.split() == expected and len(expected) == 3, (found, expected)
+
+
+def search(node):
+    with node.imap(BOB) as client:
+        client.select()
+        assert_finds_needles(client)
+
+
+def index_mail(nodes):
+    """Returns the node that has the index."""
+    for number in range(30):
+        nodes[0].send("hay", "hay" if number % 10 else "a needle", to=BOB)
+    nodes[0].inbox(30, BOB)
+    for node in nodes:
+        search(node)
+    [holder] = until("the index", lambda: [node for node in nodes if blocks(node)])
+    return holder
+
+
+def an_account_has_one_index(postgres):
+    with Site(postgres) as site:
+        nodes = site.start(2)
+        holder = index_mail(nodes)
+        [other] = [node for node in nodes if node is not holder]
+
+        # Only the holder can notice the damage, and only the other node asks for the repair.
+        blocks(holder)[0].write_bytes(b"damaged")
+        search(other)
+        holder.logs("deleting a damaged or outdated block")
+        until("the repair", lambda: blocks(holder))
+        search(other)
+        assert not blocks(other) and "cannot use the search index" not in other.log()
+
+        # Stands for the index of a former holder.
+        shutil.copytree(holder.directory / "data/search", other.directory / "data/search", dirs_exist_ok=True)
+        other.shell("account", "erase", BOB)
+        assert not blocks(holder) and not blocks(other)
+
+
+def a_search_does_not_need_the_node_with_the_index(postgres):
+    with Site(postgres) as site:
+        nodes = site.start(3)
+        holder = index_mail(nodes)
+        others = [node for node in nodes if node is not holder]
+
+        with others[0].imap(BOB) as client:
+            client.select()
+            holder.process.send_signal(signal.SIGSTOP)
+            assert_finds_needles(client)
+        until("new owners", lambda: sorted(owned_by(others[0]) + owned_by(others[1])) == ["east", "main"])
+        until("another index", lambda: search(others[0]) or any(blocks(node) for node in others))
+
+        holder.process.send_signal(signal.SIGCONT)
+        for node in nodes:
+            wait_until_healthy(node, 3)
+            search(node)
+        others[0].shell("tenant", "delete", "acme")
+        others[0].shell("tenant", "erase", "acme")
+        assert not any(blocks(node) for node in nodes)
+
+
+CHECKS = [
+    a_node_starts_while_a_shard_is_down,
+    a_node_starts_while_a_shard_is_frozen,
+    queued_mail_leaves_when_its_shard_is_there,
+    other_tenants_do_not_need_the_shard_of_the_default_one,
+    the_keys_of_a_late_shard_are_loaded,
+    a_late_shard_that_is_another_database_stays_unused,
+    a_late_shard_that_has_lost_mail_stops_the_node,
+    a_loss_in_main_is_noticed_without_the_other_shard,
+    nodes_with_other_settings_raise_an_alert,
+    an_account_has_one_index,
+    a_search_does_not_need_the_node_with_the_index,
+]
+
+if __name__ == "__main__":
+    chosen = [check for check in CHECKS if not sys.argv[2:] or any(word in check.__name__ for word in sys.argv[2:])]
+    with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), Postgres(syncs=False, max_connections=400) as server:
+        sys.exit(run_checks(chosen, server))
