@@ -1,12 +1,11 @@
 // The fields of a draft, and the Email that they make.
 import { isTag } from 'domhandler';
-import { DomUtils } from 'htmlparser2';
 import { preferences } from '../../app/preferences';
 import type { Address, Identity } from '../../jmap/types';
 import { randomId } from '../../shared/lists';
 import { distinct, parseAddresses, withAsciiDomain } from '../address';
 import { isMask } from '../masks';
-import { escape, fromText, isSignature, parse, serialize, toText } from './markup';
+import { escape, fromText, isSignature, lettersOf, parse, serialize, toText } from './markup';
 
 export interface Attachment {
   key: string;
@@ -65,9 +64,6 @@ function signatureOf({ htmlSignature, textSignature }: Identity, isPlain: boolea
   return content ? `<div class="signature"><div>--\xa0</div>${content}</div>` : '';
 }
 
-/** Without markup and white space, both of which the editor rewrites. */
-const lettersOf = (html: string): string => DomUtils.textContent(parse(html)).replace(/\s/g, '');
-
 /** Replaces the signature of one identity with that of another, unless the user has written in it. A mask never keeps one. */
 export function withSignature({ html, identity, isPlain }: Fields, next: Identity): string {
   const nodes = parse(html);
@@ -75,7 +71,7 @@ export function withSignature({ html, identity, isPlain }: Fields, next: Identit
   const signature = signatureOf(next, isPlain);
 
   if (!old) return html + (signature && EMPTY_LINE + signature);
-  if (!isMask(next) && lettersOf(serialize(old)) !== lettersOf(signatureOf(identity, isPlain))) return html;
+  if (!isMask(next) && lettersOf([old]) !== lettersOf(parse(signatureOf(identity, isPlain)))) return html;
   return nodes.map((node) => (node === old ? signature : serialize(node))).join('');
 }
 

@@ -156,3 +156,13 @@ export function fromText(text: string): string {
   }
   return html + '</blockquote>'.repeat(depth) + (isInSignature ? '</div>' : '');
 }
+
+/** The visible text without markup and white space, both of which the editor rewrites. */
+export function lettersOf(nodes: ChildNode[]): string {
+  let letters = '';
+  for (const node of nodes) {
+    if (isText(node)) letters += node.data.replace(/\s/g, '');
+    if (isTag(node) && !NO_TEXT.test(node.name)) letters += lettersOf(node.children);
+  }
+  return letters;
+}
