@@ -54,7 +54,7 @@ impl Check {
         let (sourced, warnings) = sources.read_with_warnings()?;
         let Some(format) = check.explain else {
             print_warnings(&warnings)?;
-            return check_files(&sourced.config);
+            return check_config(&sourced.config);
         };
         let mut out = io::stdout().lock();
         for value in &sourced.values {
@@ -73,7 +73,8 @@ fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     print_warnings(&warnings)?;
 
     let config = sourced.config;
-    let checked = check_files(&config)?;
+    check_files(&config)?;
+    let checked = print_valid(&config)?;
     if config.store.postgres.is_some() {
         crate::database::check(&config)?;
         writeln!(io::stdout(), "this version can use the database")?;
@@ -102,8 +103,15 @@ pub(super) fn print_warnings(warnings: &[String]) -> io::Result<()> {
         .try_for_each(|warning| writeln!(out, "warning: {warning}"))
 }
 
-/// Checks the certificates and keys of a configuration without errors.
-pub(super) fn check_files(config: &Config) -> anyhow::Result<ExitCode> {
+/// Checks the files and the databases of a configuration without errors.
+pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
+    check_files(config)?;
+    print_warnings(&crate::database::check_reachable(config)?)?;
+    print_valid(config)
+}
+
+/// Checks the certificates, keys and secrets.
+fn check_files(config: &Config) -> anyhow::Result<()> {
     let mut out = io::stdout();
     secrets::read_all(config)?;
     print_warnings(&certificate::check(config)?)?;
@@ -116,6 +124,11 @@ pub(super) fn check_files(config: &Config) -> anyhow::Result<ExitCode> {
             )?;
         }
     }
+    Ok(())
+}
+
+fn print_valid(config: &Config) -> anyhow::Result<ExitCode> {
+    let mut out = io::stdout();
     let data = config.server.data.display();
     writeln!(out, "the configuration is valid; the data directory is {data}")?;
     Ok(ExitCode::SUCCESS)

@@ -51,7 +51,7 @@ impl Serve {
         let config = &loaded.sourced.config;
         if self.validate_only {
             check::print_warnings(&loaded.warnings)?;
-            return check::check_files(config);
+            return check::check_config(config);
         }
 
         // Before the log and the store are opened, so that their files belong to that user.

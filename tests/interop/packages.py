@@ -430,7 +430,7 @@ def the_chart_renders_valid_objects_and_settings(work):
 
 def the_chart_renders_nodes_that_share_databases(work):
     template = ["helm", "template", "angarium", PACKAGING / "helm/angarium", "--set", MANIFEST_VALUES]
-    shared = "nodes=5,postgres.url=postgresql://db/main,postgres.shards.east=postgresql://db/east"
+    shared = "nodes=5,postgres.url=postgresql://%2Fabsent/main,postgres.shards.east=postgresql://%2Fabsent/east"
     objects = list(yaml.safe_load_all(run(*template, "--set", shared)))
     for it in objects:
         kubernetes_validate.validate(it, kubernetes_validate.latest_version(), strict=True)

@@ -1,4 +1,4 @@
-//! AWS Signature Version 4, for requests without a query whose path needs no encoding.
+//! AWS Signature Version 4, for requests whose path needs no encoding, and whose query is sorted and encoded already.
 
 use aws_lc_rs::{digest, hmac};
 use data_encoding::HEXLOWER;
@@ -49,7 +49,8 @@ impl AwsCredentials<'_> {
             .map(|(name, value)| (name.as_str(), value))
             .collect();
         fields.sort_unstable();
-        let mut canonical = format!("{}\n{}\n\n", request.method(), request.uri().path());
+        let query = request.uri().query().unwrap_or_default();
+        let mut canonical = format!("{}\n{}\n{query}\n", request.method(), request.uri().path());
         for (name, value) in &fields {
             canonical += &format!("{name}:{}\n", String::from_utf8_lossy(value.as_bytes()));
         }

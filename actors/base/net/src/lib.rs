@@ -29,7 +29,10 @@ pub use self::{
     download::Download,
     https::{HttpsClient, HttpsError, USER_AGENT, connect as connect_http, request_url},
     openid::OpenIdProvider,
-    tls::{Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, file_roots, public_roots},
+    tls::{
+        Secured, TlsClient, TlsFailure, TlsPolicy, TlsRequirement, file_roots, public_roots,
+        service::{ServiceVerifier, Verification},
+    },
     trust::TrustRoots,
     web_client::{WebAccess, WebClient, WebClients},
     webhook_target::WebhookTarget,

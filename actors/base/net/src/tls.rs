@@ -3,6 +3,7 @@
 
 mod known;
 mod server_key;
+pub(crate) mod service;
 mod tlsa;
 
 use std::{

@@ -3,7 +3,10 @@
 use std::{error::Error, io, iter};
 
 use store::engine::StoreError;
-use tokio_postgres::error::Severity;
+use tokio_postgres::error::{Severity, SqlState};
+
+pub(crate) const SHARED_SESSIONS: &str = "a pooler such as PgBouncer in transaction or statement mode shares each session among \
+    its clients, but the lock that keeps a second writer out needs a session of its own: set pool_mode = session, or connect directly";
 
 /// Why the database cannot be used. No text contains the password.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -21,6 +24,9 @@ pub enum DatabaseError {
     /// A setting of ours or of the database must be changed.
     #[error("{0}")]
     Unusable(String),
+    /// The login has worked, but what answers cannot keep mail safely, such as a pooler that shares sessions.
+    #[error("{0}")]
+    Unsuitable(String),
 }
 
 impl DatabaseError {
@@ -30,32 +36,83 @@ impl DatabaseError {
         matches!(self, Self::Unreachable(_) | Self::Locked)
     }
 
+    pub(crate) fn unsuitable(reason: &str) -> Self {
+        Self::Unsuitable(reason.to_owned())
+    }
+
     pub(crate) fn unusable(why: impl ToString) -> Self {
         Self::Unusable(why.to_string())
     }
 }
 
+impl From<io::Error> for DatabaseError {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::UnexpectedEof {
+            return Self::Unreachable("the server has closed the connection".to_owned());
+        }
+        refusal_in(&error).unwrap_or_else(|| Self::Unreachable(error.to_string()))
+    }
+}
+
 impl From<tokio_postgres::Error> for DatabaseError {
     fn from(error: tokio_postgres::Error) -> Self {
-        let Some(answer) = error.as_db_error() else {
-            let io_error = error.source().and_then(|it| it.downcast_ref::<io::Error>());
-            if io_error
-                .and_then(io::Error::get_ref)
-                .is_some_and(|it| it.is::<rustls::Error>())
-            {
-                return Self::Unusable(with_causes(&error));
-            }
-            return Self::Unreachable(with_causes(&error));
-        };
-
-        let message = answer.message().to_owned();
-        match (answer.parsed_severity(), answer.code().code()) {
-            (Some(Severity::Error), _) => Self::Refused(message),
-            // No such role, a wrong password, no such database, no right to connect.
-            (_, "28000" | "28P01" | "3D000" | "42501") => Self::Unusable(message),
-            _ => Self::Unreachable(message),
+        if let Some(answer) = error.as_db_error() {
+            return classify(
+                answer.parsed_severity(),
+                answer.code().code(),
+                answer.message().to_owned(),
+            );
         }
+
+        let io_error = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+        io_error
+            .and_then(refusal_in)
+            .unwrap_or_else(|| Self::Unreachable(with_causes(&error)))
     }
+}
+
+/// A stream reports a refused certificate or method of authentication as an error of I/O.
+fn refusal_in(error: &io::Error) -> Option<DatabaseError> {
+    let cause = error.get_ref()?;
+    if cause.is::<rustls::Error>() {
+        return Some(DatabaseError::Unusable(format!("TLS has failed: {cause}")));
+    }
+    cause.downcast_ref::<DatabaseError>().cloned()
+}
+
+/// The codes are those of appendix A of PostgreSQL's manual.
+fn classify(severity: Option<Severity>, code: &str, message: String) -> DatabaseError {
+    match (severity, code) {
+        // A proxy reports a lost connection or a shutdown as a mere error, although the statement may have been committed.
+        _ if code.starts_with("08") || code.starts_with("57P") => DatabaseError::Unreachable(message),
+        // The completion of the statement is unknown, or the disk has failed.
+        (_, "40003" | "58030") => DatabaseError::Unreachable(message),
+        // A prepared statement is missing, or exists already.
+        (_, "26000" | "42P05") => DatabaseError::Unsuitable(format!("{message}; {SHARED_SESSIONS}")),
+        (Some(Severity::Error), _) => DatabaseError::Refused(message),
+        // No such role, a wrong password, no such database, no right to connect, or a mistake in the URL's `options`.
+        (_, "28000" | "28P01" | "3D000" | "42501" | "42601" | "42704" | "22023") => {
+            DatabaseError::Unusable(message)
+        }
+        _ => DatabaseError::Unreachable(message),
+    }
+}
+
+/// Whether a statement was undone for a reason that may be gone in a moment. A full or read-only database lasts longer.
+pub(crate) fn is_worth_repeating(error: &tokio_postgres::Error) -> bool {
+    const PASSING: [SqlState; 8] = [
+        SqlState::TRANSACTION_ROLLBACK,
+        SqlState::T_R_SERIALIZATION_FAILURE,
+        SqlState::T_R_DEADLOCK_DETECTED,
+        SqlState::INSUFFICIENT_RESOURCES,
+        SqlState::OUT_OF_MEMORY,
+        SqlState::OBJECT_IN_USE,
+        SqlState::LOCK_NOT_AVAILABLE,
+        SqlState::QUERY_CANCELED,
+    ];
+    error.as_db_error().is_some_and(|answer| {
+        answer.parsed_severity() == Some(Severity::Error) && PASSING.contains(answer.code())
+    })
 }
 
 impl From<DatabaseError> for StoreError {

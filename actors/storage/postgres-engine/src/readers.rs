@@ -1,11 +1,14 @@
 //! The pool of connections for reads. A connection is used only in the epoch in which it was made, so that after a failover
 //! nothing is read from the old primary.
 
-use std::sync::{Arc, atomic::Ordering::SeqCst};
+use std::{
+    sync::{Arc, atomic::Ordering::SeqCst},
+    time::{Duration, Instant},
+};
 
 use deadpool::managed::{Manager, Metrics, Object, Pool, PoolError, QueueMode, RecycleError, RecycleResult};
 use store::engine::StoreError;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::{
     DatabaseError,
@@ -15,6 +18,9 @@ use crate::{
 
 /// Ends the snapshots of a frozen node, which would delay vacuum for ever.
 const READER_SETTINGS: &str = "SET idle_in_transaction_session_timeout = '15min'";
+
+/// The pause after the database has turned a new connection away.
+const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A connection, which returns to the pool when it is dropped.
 pub(crate) type Reader = Object<ReaderManager>;
@@ -36,7 +42,7 @@ impl Manager for ReaderManager {
     type Error = DatabaseError;
 
     async fn create(&self) -> Result<EpochConnection, DatabaseError> {
-        let connection = self.connector.connect().await?;
+        let connection = self.connector.connect_reader().await?;
         connection.execute(READER_SETTINGS).await?;
 
         // Without this, the server would go on with a query that nobody waits for.
@@ -58,7 +64,10 @@ impl Manager for ReaderManager {
     }
 
     async fn recycle(&self, idle: &mut EpochConnection, _: &Metrics) -> RecycleResult<DatabaseError> {
-        if idle.connection.client.is_closed() || idle.epoch != self.status.epoch.load(SeqCst) {
+        if idle.connection.client.is_closed()
+            || self.connector.has_moved_from(&idle.connection)
+            || idle.epoch != self.status.epoch.load(SeqCst)
+        {
             return Err(RecycleError::message("outdated"));
         }
         Ok(())
@@ -79,27 +88,66 @@ impl Readers {
     }
 
     /// Waits for a connection. During an outage it fails at once.
-    pub(crate) fn take(&self) -> Result<Reader, StoreError> {
+    fn take(&self) -> Result<Reader, StoreError> {
         let ReaderManager { connector, status } = self.0.manager();
         status.check()?;
 
-        match connector.wait(async { Ok(self.0.get().await) }) {
+        let mut cause = "all store.postgres_connections are in use".to_owned();
+        let result = connector.wait(async {
+            loop {
+                match self.0.get().await {
+                    // A database at its limit of connections takes no new one, but one of ours will return to the pool.
+                    Err(PoolError::Backend(error))
+                        if error.is_temporary() && self.0.status().size > 0 && status.check().is_ok() =>
+                    {
+                        cause = error.to_string()
+                    }
+                    result => return Ok(result),
+                }
+                sleep(CONNECT_PAUSE).await;
+            }
+        });
+
+        match result {
             Ok(Ok(reader)) => Ok(reader),
-            Ok(Err(PoolError::Backend(why))) => Err(why.into()),
-            Ok(Err(why)) => Err(StoreError::Unavailable(why.to_string())),
-            Err(why) => Err(StoreError::Unavailable(format!(
-                "{why}, or all store.postgres_connections are in use"
-            ))),
+            Ok(Err(PoolError::Backend(error))) => Err(error.into()),
+            Ok(Err(error)) => Err(StoreError::Unavailable(error.to_string())),
+            Err(error) => Err(StoreError::Unavailable(format!("{error}, or {cause}"))),
         }
     }
 
     /// Runs a query outside of a transaction.
     pub(crate) fn query<T>(
         &self,
-        query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,
+        query: impl AsyncFn(&Connection) -> Result<T, DatabaseError>,
     ) -> Result<T, StoreError> {
-        let (_, answer) = self.query_on(self.take()?, query)?;
-        Ok(answer)
+        Ok(self.first_query(query)?.1)
+    }
+
+    /// Takes a connection, and runs a query on it. If the connection turns out to be lost, the query is repeated on a new one.
+    pub(crate) fn first_query<T>(
+        &self,
+        query: impl AsyncFn(&Connection) -> Result<T, DatabaseError>,
+    ) -> Result<(Reader, T), StoreError> {
+        let connector = &self.0.manager().connector;
+        let reader = self.take()?;
+        let started = Instant::now();
+        let error = match connector.wait(query(&reader.connection)) {
+            Ok(answer) => return Ok((reader, answer)),
+            Err(error) => error,
+        };
+
+        drop(Object::take(reader));
+        if !error.is_temporary() {
+            return Err(error.into());
+        }
+
+        // A firewall or a proxy that has lost one idle connection has probably lost the others.
+        drop(self.0.retain(|_, _| false));
+        if started.elapsed() >= connector.timeout {
+            return Err(error.into());
+        }
+        self.query_on(self.take()?, query)
     }
 
     /// After a failure the connection is closed, because its state is not known.

@@ -14,16 +14,22 @@ const MIN_SERVER_VERSION: i32 = 140_000;
 pub(crate) async fn check_durability(connection: &Connection) -> Result<Vec<&'static str>, DatabaseError> {
     let sql = "SELECT current_setting('server_version_num')::integer AS version,
         current_setting('fsync')::boolean AS syncs,
+        current_setting('neon.timeline_id', true) IS NOT NULL AS is_neon,
         current_setting('full_page_writes')::boolean AS writes_full_pages,
         current_setting('synchronous_standby_names') <> '' AS has_standby";
     let server = connection.client.query_one(sql, &[]).await?;
     let is_true = |name| server.try_get::<_, bool>(name);
 
     if server.try_get::<_, i32>("version")? < MIN_SERVER_VERSION {
-        return Err(DatabaseError::unusable("PostgreSQL 14 or later is required"));
+        return Err(DatabaseError::unsuitable("PostgreSQL 14 or later is required"));
+    }
+    if !is_true("syncs")? && is_true("is_neon")? {
+        return Err(DatabaseError::unsuitable(
+            "Neon is not supported: it runs with fsync = off, and its own way of making commits durable cannot be checked from here",
+        ));
     }
     if !is_true("syncs")? {
-        return Err(DatabaseError::unusable(
+        return Err(DatabaseError::unsuitable(
             "it has fsync = off, so a power cut would lose accepted mail",
         ));
     }

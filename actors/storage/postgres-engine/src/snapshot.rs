@@ -11,12 +11,10 @@ use store::{
 
 use crate::{
     DatabaseError,
-    connection::Connection,
+    connection::{BEGIN_SNAPSHOT, Connection},
     readers::{Reader, Readers},
     scan::{Columns, Direction, Page, PagedScan, Span},
 };
-
-const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
 
 /// Keys in one query, which must end within the timeout also on a cold disk.
 const MAX_KEYS: usize = 4096;
@@ -51,16 +49,17 @@ impl PostgresSnapshot {
 
     fn query<T>(
         &self,
-        query: impl AsyncFnOnce(&Connection) -> Result<T, DatabaseError>,
+        query: impl AsyncFn(&Connection) -> Result<T, DatabaseError>,
     ) -> Result<T, StoreError> {
         let mut transaction = self.transaction.borrow_mut();
         let result = match mem::take(&mut *transaction) {
             Transaction::Failed(why) => Err(why),
             Transaction::Open(reader) => self.readers.query_on(*reader, query),
-            Transaction::NotBegun => self.readers.take().and_then(|reader| {
+            Transaction::NotBegun => self.readers.first_query(async |connection: &Connection| {
                 // Pipelined: requests are sent in the order in which they are first polled.
-                let first = async |it: &Connection| Ok(try_join(it.execute(BEGIN), query(it)).await?.1);
-                self.readers.query_on(reader, first)
+                Ok(try_join(connection.execute(BEGIN_SNAPSHOT), query(connection))
+                    .await?
+                    .1)
             }),
         };
 

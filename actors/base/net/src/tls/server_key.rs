@@ -54,7 +54,7 @@ pub(super) fn verify_tls12_signature(
 }
 
 /// The content of the first field, as it is encoded. RFC 5280 §4.1
-fn algorithm_of(key: &[u8]) -> Option<&[u8]> {
+pub(super) fn algorithm_of(key: &[u8]) -> Option<&[u8]> {
     let (_, fields) = Any::from_der(key).ok()?;
     let (_, algorithm) = Any::from_der(fields.data).ok()?;
     Some(algorithm.data)
