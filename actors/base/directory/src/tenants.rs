@@ -30,7 +30,10 @@ pub async fn prepare(context: &AdminContext) -> Result<(), Problem> {
         max_accounts: None,
     };
     let key = KeepDecoyKey { key: rand::random() };
-    create(context, Command::CreateTenant(tenant)).await?;
+    // A tenant whose shard is down exists, and changes of other tenants must not need that shard.
+    if context.store.is_available(DEFAULT_TENANT) {
+        create(context, Command::CreateTenant(tenant)).await?;
+    }
     create(context, Command::KeepDecoyKey(key)).await.map(drop)
 }
 
