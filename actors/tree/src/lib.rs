@@ -41,7 +41,7 @@
 //! ├── dns                               keeps records right at DNS providers; in a cluster only on the leader
 //! ├── tenants/<name>                    rest for one; started on demand, ends when it is idle
 //! │   ├── mailboxes/<account>.<mailbox> started on demand: publishes the view, wakes its watchers, grants the lock of POP3
-//! │   ├── queues                        one for one; in a cluster only on the leader
+//! │   ├── queues                        one for one; in a cluster only on the leader, but `local` on all nodes that share databases
 //! │   │   ├── local                     one for all
 //! │   │   │   ├── deliveries/<n>        started by the queue: append messages to mailboxes
 //! │   │   │   └── queue                 assigns due recipients to deliveries
@@ -226,7 +226,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .with_child(move |tenant| sources.supervisor(tenant));
     let dmarc = DmarcCounter::default();
     let (sweeper, sweeper_address) = permanent::<Sweeper>("sweeper", parts.node.clone());
-    let (indexer, index) = SearchIndex::new(&parts.node.store, &parts.config.server.data);
+    let (indexer, index) = SearchIndex::of_node(&parts.node, &parts.config.server.data);
     let (reloader, reloader_address) = reloader(parts);
     let (maintenance, maintenance_address) = permanent::<Maintenance>("maintenance", parts.node.clone());
     let (limits_actor, limits_address) = limits_actor(parts, &limits);
@@ -276,6 +276,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .with(groupware.clone())
         .with(checks.clone())
         .with(directory_address)
+        .with(directory.progress_service())
         .with(directory.clone())
         .with(pool.clone())
         .with(index)
@@ -409,6 +410,7 @@ fn collection_timer<J: CollectionJob>(admin: &AdminContext) -> Child {
 
 fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {
     admin.serve_locks();
+    queue::admin::other_nodes::serve(admin);
     directory::suspended::serve(admin, directory);
     remote::serve(admin, |context, call, name, request| {
         Box::pin(shell::table::execute_forwarded(context, call, name, request))

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use message::id::NodeId;
 use tokio::sync::watch;
 
+use crate::share::WorkShare;
+
 /// An answer that depends on other nodes.
 pub type RemoteAnswer<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
 
@@ -34,6 +36,11 @@ pub trait Cluster: Send + Sync {
 
     /// The state of this node, and its changes.
     fn state(&self) -> watch::Receiver<NodeState>;
+
+    /// The share of this node in the work, and its changes. `None` if the leader does all of it.
+    fn shares(&self) -> Option<watch::Receiver<WorkShare>> {
+        None
+    }
 
     /// Whether a majority has confirmed this node as the leader so recently that no other can have been elected.
     fn has_lease(&self) -> bool;

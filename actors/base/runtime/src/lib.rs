@@ -27,5 +27,6 @@ pub mod reload;
 pub mod sampler;
 pub mod secret;
 pub mod sessions;
+pub mod share;
 pub mod status;
 pub mod unfinished;

@@ -4,6 +4,7 @@ pub mod changes;
 pub mod domains;
 pub mod import;
 pub mod messages;
+pub mod other_nodes;
 mod queue_state;
 pub mod route_watcher;
 mod selection;

@@ -158,6 +158,11 @@ pub(crate) async fn hold_of_scheduled(
     tenant: TenantId,
     message: &SpoolMessage,
 ) -> Option<Result<Settlement, Failure>> {
+    // Each attempt begins here, and its later steps also ask the directory about the sender.
+    if let Err(error) = directory.look_up_account(tenant, message.login?).await {
+        return Some(Err(Failure::local_error(error)));
+    }
+
     let sender = message.login.filter(|_| message.options.hold.is_some())?;
     let what = if directory.is_suspended(sender) {
         "suspended"

@@ -228,6 +228,8 @@ impl Settler<'_> {
                 .ok_or(NoReport::Pointless("the sender's account was deleted"))?;
         }
 
+        let looked_up = self.directory.look_up_address(sender).await;
+        looked_up.map_err(|error| NoReport::NotNow(error.message))?;
         let (tenant, routes) = self.find(sender)?;
         let named = original_address(&view.recipient);
         let ours = if original.login.is_some() { sender } else { &named };
@@ -297,7 +299,7 @@ impl Settler<'_> {
         // With XVERP the return path of each recipient is another address of the sender.
         if let Route::Forward { return_path, .. } = &recipient.route
             && message.login.is_some()
-            && let Resolution::Local(..) = self.directory.resolve(return_path)
+            && let Resolution::Local(..) | Resolution::Unreadable = self.directory.resolve(return_path)
         {
             return Ok(return_path);
         }

@@ -4,6 +4,8 @@
 //! recipients is lost and read again from the due index. A delivery that had finished in the meantime is not repeated: the store
 //! returns the first result.
 //!
+//! Where nodes share databases, each has such a queue for the messages in its [share](runtime::share).
+//!
 //! It starts delivery actors when recipients wait, up to `queue.workers` and the limit of the tenant. When the tenant has no mail
 //! to deliver and no open mailbox, it ends the branch of the tenant, which starts again with the next message or log-in.
 
@@ -16,15 +18,17 @@ use config::Config;
 use directory::Directory;
 use limits::Limits;
 use message::{id::TenantId, time::Timestamp};
-use runtime::node::Node;
+use runtime::{node::Node, share::WorkShare};
 use spam::SpamFilter;
 use store::{
     command::Spooled,
-    read::spool::DuePage,
+    engine::StoreError,
+    read::spool::{DuePage, restrict_due_index},
     record::{
         spool::{Destination, RecipientNumber},
         tenant::Resource,
     },
+    store::Store,
 };
 use supervision::{Actor, ActorError, Address, Context, Dynamic, Inspection, Settings, boxed};
 use telemetry::{QUEUE_DELIVERIES_DIED, QUEUE_WINDOW_ASSIGNED, QUEUE_WINDOW_WAITING, metric::GaugeShare};
@@ -36,7 +40,7 @@ use self::{
 };
 use crate::{
     attempt::{DueRecipient, subject},
-    schedule::{READ_INTERVAL, ReadTimer, is_waiting, read_due},
+    schedule::{READ_INTERVAL, ReadTimer, is_waiting, read_due, read_due_in},
 };
 
 /// How long to wait after the store could not be read or written.
@@ -64,7 +68,7 @@ pub enum Msg {
         /// Whether the store has recorded the result. If not, the recipient is still due.
         is_recorded: bool,
     },
-    /// The queue may not have been told of messages.
+    /// The queue may not have been told of messages, or the share of this node has changed.
     Missed,
     /// Sent by its timer: read the due index.
     Read,
@@ -158,6 +162,7 @@ impl Actor for LocalQueue {
             } => state.done(ctx, worker, recipient, is_recorded),
             Msg::Missed => {
                 state.is_idle = false;
+                state.follow_share(ctx);
                 state.read(ctx);
             }
             Msg::Read if state.is_idle && !(state.args.is_branch_used)() => ctx.passivate(),
@@ -192,13 +197,38 @@ impl Actor for LocalQueue {
 }
 
 impl Args {
-    /// How many deliveries the tenant may have.
+    /// How many deliveries the tenant may have on this node.
     fn workers(&self, settings: &Settings) -> u32 {
         let most = settings.of::<Config>().queue.workers;
         let own = self.directory.snapshot().limit(self.tenant, Resource::Deliveries);
         own.and_then(|own| u32::try_from(own).ok())
-            .map_or(most, |own| own.min(most).max(1))
+            .map_or(most, |own| self.node.share().part_of(own).min(most).max(1))
     }
+
+    /// `None` if this is the only local queue of the tenant.
+    fn share(&self) -> Option<WorkShare> {
+        self.node.divides_work().then(|| self.node.share())
+    }
+}
+
+/// Reads the due recipients that this node has to deliver. Blocks.
+fn read_share(
+    store: &Store,
+    tenant: TenantId,
+    share: Option<&WorkShare>,
+    now: Timestamp,
+    limit: usize,
+) -> Result<DuePage, StoreError> {
+    if let Some(share) = share {
+        let view = store.snapshot();
+        let restricted = restrict_due_index(&view, tenant, |partition| share.has(partition));
+        view.check_available()?;
+        // With a damaged index, each node tries all mail.
+        if restricted.is_ok() {
+            return read_due_in(&view, store.is_replica(), tenant, &Destination::Local, now, limit);
+        }
+    }
+    read_due(store, tenant, &Destination::Local, now, limit)
 }
 
 impl State {
@@ -224,6 +254,14 @@ impl State {
             }
         }
         self.has_more |= self.window.take_overflow();
+    }
+
+    /// Leaves the waiting recipients of other partitions to their nodes. Attempts that have begun go on.
+    fn follow_share(&mut self, ctx: &Context<Msg>) {
+        let Some(share) = self.args.share() else { return };
+        self.window.retain_waiting(|message| share.has_id(message.id()));
+        self.workers = self.args.workers(&ctx.settings());
+        self.retire();
     }
 
     fn ready(&mut self, worker: u32, address: Address<delivery::Msg>) {
@@ -316,9 +354,10 @@ impl State {
         let (node, tenant, me) = (self.args.node.clone(), self.args.tenant, ctx.address());
         // The size of a whole window: the first rows may be recipients that are in it already.
         let (now, limit) = (node.clock.timestamp(), self.window.limit());
+        let share = self.args.share();
         while self.reader.try_join_next().is_some() {}
         self.reader.spawn(boxed(async move {
-            let read = node.try_read(move |store| read_due(store, tenant, &Destination::Local, now, limit));
+            let read = node.try_read(move |store| read_share(store, tenant, share.as_ref(), now, limit));
             let page = read.await.unwrap_or_else(|why| {
                 tracing::error!(target: "angarium::queue", %why, "cannot read the spool");
                 DuePage {
@@ -352,10 +391,9 @@ impl State {
 #[cfg(test)]
 mod tests {
     use fixture::{Fixture, bad_disk::BadDisk};
-    use runtime::admin::DEFAULT_TENANT;
-    use store::{
-        engine::Engine as _, key::spool::DueKey, options::Options, record::spool::Priority, store::Store,
-    };
+    use message::id::NodeId;
+    use runtime::{admin::DEFAULT_TENANT, id_generator::IdGenerator};
+    use store::{engine::Engine as _, key::spool::DueKey, options::Options, record::spool::Priority};
     use supervision::{Intensity, Restart, alone};
 
     use super::*;
@@ -388,6 +426,29 @@ mod tests {
         let damaged = read();
         assert_eq!(messages(&damaged), accepted[..2]);
         assert_eq!((damaged.more, damaged.next), (whole.more, whole.next));
+    }
+
+    #[tokio::test]
+    async fn the_backlog_of_another_node_does_not_hide_the_mail_of_this_one() {
+        let fixture = Fixture::new().await;
+        let mut accepted = Vec::new();
+        for number in [1, 1, 1, 2, 3] {
+            let message = IdGenerator::new(fixture.clock, NodeId::new(number)).id();
+            fixture
+                .try_accept(message, b"Subject: x\r\n\r\n", |_| {})
+                .await
+                .unwrap();
+            accepted.push(message);
+        }
+
+        // Node 3 is dead, so its message belongs to the leader.
+        for (is_leading, expected) in [(false, &accepted[3..4]), (true, &accepted[3..])] {
+            let share = WorkShare::new(NodeId::new(2), is_leading, vec![NodeId::new(1), NodeId::new(2)]);
+            let now = fixture.clock.timestamp();
+            let page = read_share(&fixture.store, DEFAULT_TENANT, Some(&share), now, 2).unwrap();
+            assert_eq!(Vec::from_iter(page.rows.iter().map(|row| row.message)), expected);
+            assert!(!page.more);
+        }
     }
 
     #[tokio::test]

@@ -230,7 +230,7 @@ impl<K: ReportKind> Args<K> {
     /// Signs a message and puts it into the queue.
     async fn send(&self, actor: &str, mail: &ReportMail<'_>, keys: &DomainKeys) -> Result<(), Problem> {
         let ReportMail { id, from, to, .. } = *mail;
-        let (tenant, routes) = match (self.directory.resolve(to), to.domain()) {
+        let (tenant, routes) = match (self.directory.look_up_and_resolve(to).await, to.domain()) {
             (Resolution::Local(tenant, routes), _) => (tenant, routes),
             (Resolution::Foreign | Resolution::Relay, Domain::Name(domain)) => {
                 let tenant = match self.directory.resolve(from) {

@@ -187,7 +187,7 @@ impl State {
         self.read(ctx);
     }
 
-    /// Starts the queue of a domain, or tells it that more is due; `false` if too many run.
+    /// Starts the queue of a domain, or tells it that more is due; `false` if it must be tried again.
     fn start(&self, domain: &DomainName, due: DueCursor) -> bool {
         let queue = self.args.queues.address(domain.as_str());
         if queue.cast(remote::Msg::Wake(Some(due.clone()))).is_ok() {
@@ -201,7 +201,8 @@ impl State {
         queue.start();
         // It may have started and read the entry before this was added.
         let _ = queue.cast(remote::Msg::Wake(Some(due)));
-        true
+        // On a node that has just become the leader, the supervisor of the queues may start after the scheduler.
+        self.args.queues.count() > 0 || !self.args.node.divides_work()
     }
 
     fn is_crowded(&self) -> bool {

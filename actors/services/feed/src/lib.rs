@@ -4,7 +4,8 @@
 //! `store::feed::MAX_FEED`. Actors that depend on them are then told to read the store again. The directory follows the store itself.
 //!
 //! It also publishes crashes as events, and writes the webhook of the configuration to the store before the listeners start. In a
-//! cluster it starts the queues when this node becomes the leader, and ends the sessions when it is no longer ready.
+//! cluster it starts the queues when this node becomes the leader or its share of the work changes, and ends the sessions when
+//! the node is no longer ready.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,6 +21,7 @@ use runtime::{
     events::{EventType, emit_to, new_event},
     node::Node,
     sessions,
+    share::WorkShare,
 };
 use serde_json::json;
 use store::{
@@ -28,10 +30,12 @@ use store::{
         change::{MailboxChange, MailboxEvent},
     },
     command::{Receivers, Spooled},
+    engine::StoreError,
     feed::{Changes, Committed, Feed},
     key::mailbox::MailboxKey,
-    read::spool::tenants_with_due,
+    read::spool::tenants_with_due_in,
     record::{spool::Destination, webhook::QUEUE_SUFFIX},
+    store::Store,
 };
 use supervision::{Actor, ActorError, Address, Context, CrashReport, Reply, Settings, Timer, boxed};
 use tenancy::branches::TenantBranches;
@@ -56,7 +60,7 @@ pub enum Msg {
     StartQueues,
     /// The list of tenants has changed.
     TenantsChanged,
-    /// This node has become the leader.
+    /// This node has become the leader, or its share of the work has changed.
     Elected,
     /// This node takes no sessions any more.
     Unready,
@@ -117,6 +121,9 @@ impl Actor for ChangeFeed {
         if let Some(cluster) = &args.node.cluster {
             followers.spawn(boxed(follow_cluster(cluster.state(), ctx.address())));
         }
+        if let Some(shares) = args.node.shares() {
+            followers.spawn(boxed(follow_share(shares, ctx.address())));
+        }
         let webhook_url = configure_webhook(&args.node, &ctx.settings(), None).await;
         Ok(State {
             webhook_url,
@@ -149,7 +156,7 @@ impl Actor for ChangeFeed {
             }
             Msg::Elected => {
                 state.wake_queues();
-                // A read that began before the election may have missed mail.
+                // A read that began before the change may have missed mail.
                 state.reader = JoinSet::new();
                 state.webhook_url = None;
                 state.timer = ctx.after(Duration::ZERO, Msg::StartQueues);
@@ -215,6 +222,19 @@ async fn follow_cluster(mut states: watch::Receiver<NodeState>, feed: Address<Ms
     }
 }
 
+/// Reports every change, also one that was undone at once: the queues were not told of the mail that came meanwhile.
+async fn follow_share(mut shares: watch::Receiver<WorkShare>, feed: Address<Msg>) {
+    while shares.changed().await.is_ok() {
+        let _ = feed.cast(Msg::Elected);
+    }
+}
+
+/// The tenants whose queues this node must run. The leader sends the remote mail of all partitions. Blocks.
+fn tenants_to_serve(store: &Store, share: &WorkShare, is_leading: bool) -> Result<Vec<TenantId>, StoreError> {
+    let view = store.snapshot().skip_unavailable();
+    tenants_with_due_in(&view, |partition| is_leading || share.has(partition))
+}
+
 /// Passes the groups to the actor one by one, so that its queue never holds more than one.
 async fn follow(mut changes: Changes, feed: Address<Msg>) {
     while let Some(next) = changes.next().await {
@@ -238,6 +258,7 @@ impl State {
     /// Notifies the actors concerned. One that is being restarted reads the store anyway.
     fn committed(&self, group: &[Committed]) {
         let args = &self.args;
+        let share = args.node.share();
         let mut accepted: BTreeMap<TenantId, Vec<Arc<Spooled>>> = BTreeMap::new();
         // For each domain on other servers, the first time at which it has mail.
         let mut due: BTreeMap<(TenantId, &DomainName), Timestamp> = BTreeMap::new();
@@ -253,15 +274,19 @@ impl State {
                         let first = due.entry((spooled.tenant, domain)).or_insert(spooled.due);
                         *first = spooled.due.min(*first);
                     }
-                    let accepted = accepted.entry(spooled.tenant).or_default();
-                    accepted.push(Arc::clone(spooled));
+                    if share.has_id(spooled.message.id()) {
+                        let accepted = accepted.entry(spooled.tenant).or_default();
+                        accepted.push(Arc::clone(spooled));
+                    }
                 }
                 Change::Deferred {
                     tenant,
+                    message,
                     due,
                     destination,
                     ..
                 } => match destination {
+                    Destination::Local if !share.has_id(message.id()) => {}
                     Destination::Local => self.notify_queue(*tenant, local::Msg::Deferred(*due)),
                     Destination::Remote(domain) => {
                         self.notify_scheduler(*tenant, scheduler::Msg::Due(domain.clone(), *due))
@@ -308,23 +333,19 @@ impl State {
 
     /// Notifies the queue of a tenant, and starts it if it is idle or ending: then it reads the store.
     fn notify_queue(&self, tenant: TenantId, msg: local::Msg) {
-        if !self.args.node.is_leading() {
-            return;
-        }
         let queue = &self.args.tenants.tenant(tenant).queue;
         let _ = queue.cast(msg);
         queue.start();
     }
 
-    /// Notifies the scheduler of a tenant, or starts it: then it reads the store.
+    /// Notifies the scheduler of a tenant, and starts its branch if that is idle or ending: then it reads the store.
     fn notify_scheduler(&self, tenant: TenantId, msg: scheduler::Msg) {
         if !self.args.node.is_leading() {
             return;
         }
         let tenant = self.args.tenants.tenant(tenant);
-        if tenant.scheduler.cast(msg).is_err() {
-            tenant.queue.start();
-        }
+        let _ = tenant.scheduler.cast(msg);
+        tenant.queue.start();
     }
 
     fn mailbox_changed(&self, changed: &MailboxChange) {
@@ -365,10 +386,15 @@ impl State {
         self.reader.spawn(boxed(async move {
             let filter = tenants.spam_filter.clone();
             let _ = node.read(move |store| filter.refresh(store)).await;
-            if !node.is_leading() {
+            let share = node.share();
+            let is_leading = node.is_leading();
+            if share.is_empty() {
                 return;
             }
-            match node.read(|store| tenants_with_due(&store.snapshot())).await {
+            match node
+                .read(move |store| tenants_to_serve(store, &share, is_leading))
+                .await
+            {
                 Ok(Ok(due)) => due
                     .into_iter()
                     .for_each(|tenant| tenants.tenant(tenant).queue.start()),

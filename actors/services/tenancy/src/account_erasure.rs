@@ -209,6 +209,13 @@ fn receipt(
         }
     }
     receipt.stays.extend(always_remaining(config, finished));
+    if config.bucket.url.is_some() {
+        receipt.stays.push(stays(
+            "objects in the bucket that no record names, if the store was ever restored",
+            None,
+            "their account is unknown; check store counts them, and bucket clean deletes them",
+        ));
+    }
     let alias = |it| stays(&format!("the alias {it}"), None, "it leads to the address");
     receipt.stays.extend(erasure.aliases.iter().map(alias));
     Ok(receipt)

@@ -166,15 +166,13 @@ impl TenantBranches {
         let has_remote_mail = Arc::default();
         let extra = self.make_extra.as_ref().map(|make| make(id));
         let is_extra_used = extra.as_ref().map(|extra| Arc::clone(&extra.is_used));
-        let (local, queue) = self.local_queue(id, &mailboxes, &has_remote_mail, is_extra_used);
-        let (remote, scheduler, address) = self.remote_queues(id, has_remote_mail);
-        let queues = Supervisor::new("queues", Strategy::OneForOne)
-            .child(local)
-            .child(&remote)
-            .child(scheduler);
+        let (remote, scheduler, address) = self.remote_queues(id, Arc::clone(&has_remote_mail));
+        let is_used = self.is_used(&mailboxes, &remote, has_remote_mail, is_extra_used);
+        let (local, queue) = self.local_queue(id, is_used);
+
         let mut branch = Supervisor::new(&name, Strategy::RestForOne)
             .child(&mailboxes)
-            .child(self.node.on_leader(queues));
+            .child(self.queues(local, &remote, scheduler));
         if let Some(extra) = extra {
             branch = branch.child(self.node.on_leader(extra.child));
         }
@@ -185,6 +183,42 @@ impl TenantBranches {
             mailboxes,
         };
         (branch, Arc::new(tenant))
+    }
+
+    /// Only the leader sends to other servers, because the store cannot keep two nodes from sending the same message.
+    fn queues(&self, local: Supervisor, remote: &Dynamic<RemoteQueue>, scheduler: Child) -> Child {
+        let node = &self.node;
+        let queues = Supervisor::new("queues", Strategy::OneForOne).child(local);
+        if node.divides_work() {
+            queues
+                .child(node.on_leader(remote))
+                .child(node.on_leader(scheduler))
+                .into()
+        } else {
+            node.on_leader(queues.child(remote).child(scheduler))
+        }
+    }
+
+    /// Tells the local queue whether the rest of its branch has work.
+    fn is_used(
+        &self,
+        mailboxes: &Dynamic<MailboxActor>,
+        remote: &Dynamic<RemoteQueue>,
+        has_remote_mail: Arc<AtomicBool>,
+        is_extra_used: Option<IsUsed>,
+    ) -> IsUsed {
+        let node = self.node.clone();
+        let mailboxes = mailboxes.clone();
+        let remote = remote.clone();
+        Arc::new(move || {
+            // The scheduler of a former leader has left its flag as it was.
+            let is_sending = if node.is_leading() {
+                has_remote_mail.load(Relaxed)
+            } else {
+                remote.count() > 0
+            };
+            is_sending || mailboxes.count() > 0 || is_extra_used.as_ref().is_some_and(|is_used| is_used())
+        })
     }
 
     fn mailboxes(&self, tenant: TenantId) -> Dynamic<MailboxActor> {
@@ -204,16 +238,9 @@ impl TenantBranches {
         Dynamic::on_demand("mailboxes", MAX_MAILBOXES, Intensity::default(), args)
     }
 
-    fn local_queue(
-        &self,
-        tenant: TenantId,
-        mailboxes: &Dynamic<MailboxActor>,
-        has_remote_mail: &Arc<AtomicBool>,
-        is_extra_used: Option<IsUsed>,
-    ) -> (Supervisor, Address<local::Msg>) {
+    fn local_queue(&self, tenant: TenantId, is_branch_used: IsUsed) -> (Supervisor, Address<local::Msg>) {
         let deliveries: Dynamic<LocalDelivery> =
             Dynamic::new("deliveries", usize::MAX, Restart::Transient, DELIVERY_INTENSITY);
-        let (mailboxes, has_remote_mail) = (mailboxes.clone(), Arc::clone(has_remote_mail));
         let args = local::Args {
             tenant,
             node: self.node.clone(),
@@ -221,11 +248,7 @@ impl TenantBranches {
             limits: self.limits.clone(),
             spam_filter: self.spam_filter.clone(),
             deliveries: deliveries.clone(),
-            is_branch_used: Arc::new(move || {
-                mailboxes.count() > 0
-                    || has_remote_mail.load(Relaxed)
-                    || is_extra_used.as_ref().is_some_and(|is_used| is_used())
-            }),
+            is_branch_used,
         };
         // Large messages and expensive scripts must not delay sessions or other tenants.
         let args = move |settings: &Settings| {

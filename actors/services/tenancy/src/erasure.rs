@@ -29,6 +29,9 @@ pub(crate) const RESTORABLE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// Steps in a row without any effect after which an erasure gives up. A delivery may have been faster than a step.
 const MAX_FAILED_STEPS: u32 = 16;
 
+/// An erasure follows the records, and so cannot find these objects.
+const ORPHANS_STAY: &str = "objects that no record names, as after a restore, stay until `bucket clean`";
+
 /// Held during a step, so that the keeper and an operator do not propose the same commands.
 static STEP: Mutex<()> = Mutex::const_new(());
 
@@ -50,6 +53,9 @@ pub(crate) async fn erase(context: &AdminContext, tenant: TenantId) -> Result<Er
             target: "angarium::audit",
             tenant = report.name, accounts = report.accounts, messages = report.usage.messages, "erased a tenant",
         );
+        if context.store.bucket().is_some() {
+            tracing::info!(target: "angarium::audit", tenant = report.name, "{ORPHANS_STAY}");
+        }
     }
     Ok(report.into())
 }
@@ -142,13 +148,16 @@ impl Operation for TenantErase {
                 "the tenant {name} is not deleted: delete it first"
             )));
         }
+        let mut what = format!("erase the tenant {name} with {accounts} accounts and {messages} messages");
+        if context.store.bucket().is_some() {
+            what = format!("{what}; {ORPHANS_STAY}");
+        }
+
         let at = context.clone();
-        call.change(format!(
-            "erase the tenant {name} with {accounts} accounts and {messages} messages"
-        ))
-        .touching(usize::try_from(messages.saturating_add(1)).unwrap_or(usize::MAX))
-        .make(context, async move { erase(&at, id).await })
-        .await
+        call.change(what)
+            .touching(usize::try_from(messages.saturating_add(1)).unwrap_or(usize::MAX))
+            .make(context, async move { erase(&at, id).await })
+            .await
     }
 }
 

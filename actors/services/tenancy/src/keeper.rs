@@ -24,6 +24,7 @@ use store::{
     },
     read::{ReadError, outbound::all_saved, retention::holds, tenant::next_erasure},
     record::tenant::{Day, TenantPlan},
+    store::Store,
     view::View,
 };
 use supervision::{Actor, ActorError, Context, Drained, Inspection, Settings, Timer, boxed};
@@ -93,6 +94,12 @@ impl Actor for TenantKeeper {
     }
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        // Each task of a round needs all accounts of a tenant.
+        if state.args.directory.is_loading() {
+            state.timer = ctx.after(Duration::from_secs(1), msg);
+            return Ok(());
+        }
+
         let config = ctx.settings().shared_of::<Config>();
         let is_leading = state.args.context.is_leading();
         if is_leading {
@@ -158,8 +165,11 @@ impl State {
         for (&id, tenant) in directory
             .tenants()
             .iter()
-            .filter(|(_, tenant)| tenant.plan.deleted.is_none())
+            .filter(|(id, tenant)| tenant.plan.deleted.is_none() && context.store.is_available(**id))
         {
+            if !directory.is_loaded(id) {
+                continue;
+            }
             let plan = TenantPlan::clone(&tenant.plan);
             match follow_tier(plan.clone(), config) {
                 Ok(after) if after != plan => {
@@ -187,14 +197,18 @@ impl State {
         let (Args { context, directory }, mut retention) = (self.args.clone(), self.retention);
         let (now, tick) = (context.clock.timestamp(), context.clock.tick());
         let read = context.read(move |store| {
-            let view = store.snapshot();
-            let mut removal = expired(&view, &directory, &config, now)?;
+            // The tenants of a shard that is down have their turn when it is back.
+            let view = store.snapshot().skip_unavailable();
+            let mut removal = expired(store, &view, &directory, &config, now)?;
             removal.purges = undelete::expired_accounts(&view, &directory, &config, now)?;
             // While the clock may be wrong, nothing is removed for its age.
             if !removal.is_empty() && !retention.is_trusted(now, tick, &view) {
                 removal = Removal::default();
             }
             for &tenant in directory.snapshot().tenants().keys() {
+                if !store.is_available(tenant) {
+                    continue;
+                }
                 let unfinished = erasures(&view, tenant)?
                     .into_iter()
                     .filter(|(_, it)| it.finished.is_none());
@@ -203,6 +217,9 @@ impl State {
                     .extend(unfinished.map(|(account, _)| (tenant, account)));
             }
             for (tenant, report) in reports(&view)? {
+                if !store.is_available(tenant) {
+                    continue;
+                }
                 let is_recent = |finished| now.since(finished) < RECHECK_TIME;
                 let has_rest = || next_erasure(&view, tenant).map_or(true, |rest| !rest.is_empty());
                 if report
@@ -268,6 +285,7 @@ impl Removal {
 
 /// Deleted tenants, days of usage and reports that have been kept for long enough. Blocks.
 fn expired(
+    store: &Store,
     view: &View,
     directory: &Directory,
     config: &Config,
@@ -276,6 +294,9 @@ fn expired(
     let mut removal = Removal::default();
     let oldest_kept = day_name(Day(Day::of(now).0.saturating_sub(usage::KEPT_DAYS)));
     for (&id, tenant) in directory.snapshot().tenants().iter() {
+        if !store.is_available(id) {
+            continue;
+        }
         if tenant
             .plan
             .deleted

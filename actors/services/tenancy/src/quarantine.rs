@@ -166,6 +166,9 @@ pub async fn send_digests(
     let mut sent = 0;
 
     for &tenant in directory.tenants().keys() {
+        if !context.store.is_available(tenant) {
+            continue;
+        }
         for (account, (count, previews)) in context.read(move |store| news(store, tenant, now, pause)).await?
         {
             let Some(address) = directory

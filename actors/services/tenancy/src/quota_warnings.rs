@@ -8,7 +8,7 @@ use store::{
     command::{Batch, Command, SetProfile},
     read::directory::account_state,
     record::{spool::Route, state::AccountState},
-    view::View,
+    store::Store,
 };
 
 use crate::notices::{HYSTERESIS, THRESHOLDS, write_mail};
@@ -48,7 +48,7 @@ pub(crate) async fn send_due(context: &AdminContext, directory: &Directory) -> R
         return Ok(());
     }
     let snapshot = directory.snapshot();
-    let changes = context.read(move |store| changes(&store.snapshot(), &snapshot));
+    let changes = context.read(move |store| changes(store, &snapshot));
 
     for (set, warning) in changes.await? {
         let (tenant, account) = (set.tenant, set.account);
@@ -67,7 +67,7 @@ pub(crate) async fn send_due(context: &AdminContext, directory: &Directory) -> R
 
 /// The profiles that change, each with its warning if one is due. Blocks.
 fn changes(
-    view: &View,
+    store: &Store,
     snapshot: &DirectorySnapshot,
 ) -> Result<Vec<(SetProfile, Option<Fullness>)>, Problem> {
     let of_tenant = |tenant: &TenantId| {
@@ -78,7 +78,12 @@ fn changes(
     };
     let mut found = Vec::new();
 
-    for (tenant, account) in snapshot.tenants().keys().flat_map(of_tenant) {
+    let view = store.snapshot();
+    let available = snapshot
+        .tenants()
+        .keys()
+        .filter(|tenant| store.is_available(**tenant));
+    for (tenant, account) in available.flat_map(of_tenant) {
         let Some(profile) = snapshot.profile(account) else {
             continue;
         };
@@ -86,7 +91,7 @@ fn changes(
             continue;
         }
 
-        let fullness = account_state(view, tenant, account)?
+        let fullness = account_state(&view, tenant, account)?
             .as_ref()
             .and_then(Fullness::of);
         let last = u64::from(profile.quota_warning);

@@ -52,6 +52,7 @@ pub(crate) fn expired_accounts(
     let mut commands = Vec::new();
     for found in deleted::all(view)? {
         if found.deleted.at + config.store.undelete_accounts <= now
+            && directory.snapshot().is_loaded(found.tenant)
             && holds(view, found.tenant)?.on(&[found.id]).is_none()
         {
             commands.extend(found.vacate(view, &directory.snapshot())?);

@@ -28,7 +28,8 @@ pub(crate) async fn record_sizes(context: &AdminContext, directory: &Directory) 
         let (view, mut changed) = (store.snapshot(), Vec::new());
         for &tenant in directory.tenants().keys() {
             // A damaged state is reported when it is read.
-            if let Ok(Some(state)) = read::directory::tenant_state(&view, tenant)
+            if store.is_available(tenant)
+                && let Ok(Some(state)) = read::directory::tenant_state(&view, tenant)
                 && read::tenant::day(&view, tenant, now)?.is_none_or(|today| today.with(&state) != today)
             {
                 changed.push((tenant, 0));

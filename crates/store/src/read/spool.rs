@@ -13,7 +13,7 @@ pub use crate::record::spool::SpoolView;
 use crate::{
     engine::StoreError,
     key::{
-        Partition,
+        self, Partition,
         spool::{self as keys, DUE, MESSAGES, RECIPIENTS},
     },
     record::spool::{Pause, RecipientNumber, SpoolMessage, SpoolRecipient},
@@ -32,17 +32,31 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
 
 /// The tenants with recipients that are due, now or later. If the due index cannot be read, those with messages.
 pub fn tenants_with_due(view: &View) -> Result<Vec<TenantId>, StoreError> {
-    DUE.tenants(view).or_else(|_| tenants(view))
+    tenants_with_due_in(view, |_| true)
+}
+
+/// Like [`tenants_with_due`], for the recipients in some partitions.
+pub fn tenants_with_due_in(
+    view: &View,
+    is_wanted: impl Fn(Partition) -> bool,
+) -> Result<Vec<TenantId>, StoreError> {
+    let Ok(prefixes) = DUE.prefixes(view, None) else {
+        return tenants(view);
+    };
+
+    let mut found = Vec::new();
+    for prefix in prefixes {
+        if is_wanted(key::partition_of(prefix)) {
+            found.extend(key::tenant_of(&prefix));
+        }
+    }
+    found.dedup();
+    Ok(found)
 }
 
 /// The tenant that has a message in the spool.
 pub fn tenant_of(view: &View, id: MessageId) -> Result<Option<TenantId>, StoreError> {
-    for tenant in tenants(view)? {
-        if view.get(&keys::message(tenant, id))?.is_some() {
-            return Ok(Some(tenant));
-        }
-    }
-    Ok(None)
+    super::claims::find_owner(view, tenants(view), |tenant| view.has(&keys::message(tenant, id)))
 }
 
 /// A pending recipient and its message.

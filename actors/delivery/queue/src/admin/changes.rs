@@ -330,6 +330,12 @@ impl QueueChange {
         if let (Action::Release, Ok(running)) = (&self.action, self.context.running()) {
             // Earlier crashes must not hold it again.
             running.forgive(subject(queued.id));
+            let has_crashed = queued.recipients.iter().any(|(_, recipient)| {
+                matches!(&recipient.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Crashed)
+            });
+            if has_crashed {
+                super::other_nodes::forgive(&self.context, queued.id).await;
+            }
         }
         let mut notes = Vec::new();
         for (number, recipient) in &queued.recipients {

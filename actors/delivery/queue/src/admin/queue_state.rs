@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use message::{DomainName, id::MessageId};
+use serde::{Deserialize, Serialize};
 use supervision::{Phase, Row, Running, Value};
 
 use crate::attempt::subject;
 
 /// The state of a queue.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum QueueState {
     /// It does not run.
     Stopped {
@@ -55,6 +56,21 @@ impl QueueState {
         Self::Stopped {
             reason: format!("{actor} is suspended"),
             advice: format!("actor resume {actor}"),
+        }
+    }
+
+    /// The same state with the name of its node, because commands about actors must be run there.
+    pub(super) fn on_node(self, name: &str) -> Self {
+        match self {
+            Self::Stopped { reason, advice } => Self::Stopped {
+                reason: format!("{reason} on the node {name}"),
+                advice: format!("{advice} --node {name}"),
+            },
+            Self::Delivering { actor, time } => Self::Delivering {
+                actor: format!("{actor} --node {name}"),
+                time,
+            },
+            Self::Running { .. } => self,
         }
     }
 

@@ -342,8 +342,11 @@ impl Filter {
             .read(move |store| {
                 let view = store.snapshot();
                 let mut tenants = listed(&view, of.tenant.as_deref())?;
-                let queued = spool::tenants(&view)?;
-                tenants.retain(|(tenant, _)| queued.contains(tenant));
+                // This reads all shards, which the list of one tenant must not need.
+                if of.tenant.is_none() {
+                    let queued = spool::tenants(&view)?;
+                    tenants.retain(|(tenant, _)| queued.contains(tenant));
+                }
                 let after = after.map(|after| Ok::<_, Problem>((tenant_of(&view, after)?, after)));
                 Ok::<_, Problem>((tenants, after.transpose()?))
             })

@@ -17,7 +17,7 @@ use store::{
     },
 };
 
-use super::{queue_state::QueueState, selection::QueuedMessage};
+use super::{other_nodes::local_state, queue_state::QueueState, selection::QueuedMessage};
 
 /// What is known about a pending recipient.
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +74,7 @@ pub(super) async fn explain_all(context: &AdminContext, queued: &QueuedMessage) 
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(match (context.running(), domain) {
                 (Err(_), _) => QueueState::not_running(),
-                (Ok(running), None) => QueueState::local(&running, &branch, queued.id).await,
+                (Ok(running), None) => local_state(context, &running, &branch, queued.id).await,
                 (Ok(running), Some(domain)) => QueueState::remote(&running, &branch, queued.id, domain).await,
             }),
         };

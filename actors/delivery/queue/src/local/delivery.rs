@@ -12,6 +12,7 @@ mod filter;
 mod invitation;
 mod junk;
 mod list;
+mod loading;
 mod members;
 mod other_tenant;
 mod outgoing;
@@ -273,7 +274,10 @@ impl State {
             return Ok(());
         };
 
-        let result = self.attempt(&attempt).await;
+        let Some(result) = self.attempt_unless_loading(&attempt).await else {
+            self.done(recipient, false);
+            return Ok(());
+        };
         let command = self.command(&attempt, result).await?;
         self.read_ahead(&command).await?;
         self.record(ctx, attempt, command).await

@@ -96,6 +96,18 @@ impl ActiveWindow {
         place.map(|place| self.free.swap_remove(place)).is_some()
     }
 
+    /// Removes the recipients that wait, unless their message is wanted.
+    pub(super) fn retain_waiting(&mut self, is_wanted: impl Fn(MessageId) -> bool) {
+        for recipient in std::mem::take(&mut self.waiting) {
+            if is_wanted(recipient.message) {
+                self.waiting.push_back(recipient);
+            } else {
+                self.recipients.remove(&recipient);
+                self.crashes.remove(&recipient.message);
+            }
+        }
+    }
+
     /// Changes the limit. Recipients above it stay in the window.
     pub(super) fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
@@ -215,6 +227,21 @@ mod tests {
         assert_eq!(assign(&mut window), None);
         assert!(window.done(2, one));
         assert_eq!(assign(&mut window), Some((2, two, 0)));
+    }
+
+    #[test]
+    fn only_waiting_recipients_are_left_to_another_node() {
+        let mut window = ActiveWindow::new(10);
+        window.ready(1);
+        for message in 1..=3 {
+            window.add(recipient(message), None);
+        }
+        assert_eq!(assign(&mut window), Some((1, recipient(1), 0)));
+
+        window.retain_waiting(|message| message == recipient(3).message);
+        assert!(window.done(1, recipient(1)));
+        assert_eq!(assign(&mut window), Some((1, recipient(3), 0)));
+        assert!(window.done(1, recipient(3)) && window.is_empty());
     }
 
     #[test]

@@ -71,6 +71,10 @@ pub(crate) fn read_sender(
     let account = match message.login {
         // The user has chosen the return path, and the smart host of the account may refuse or replace it.
         Some(_) if return_path != ReversePath::Null => return return_path,
+        Some(login) if !directory.is_loaded(tenant) => {
+            let stored = store::read::directory::account(view, tenant, login);
+            stored.ok().flatten().map(|account| account.address)
+        }
         Some(login) => directory.address(login).cloned(),
         None => sent_for(view, tenant, id).unwrap_or_else(|error| {
             tracing::error!(target: "angarium::queue", message = %id, %error, "cannot read the sender");

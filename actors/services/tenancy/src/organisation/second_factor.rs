@@ -1,9 +1,9 @@
 //! Operations that require a second factor of a tenant's people, exempt accounts, and list who lacks one.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use config::print_duration;
-use directory::{DirectorySnapshot, accounts, argument, current_snapshot};
+use directory::{DirectorySnapshot, accounts, argument, current_snapshot, snapshot::AccountSet};
 use message::{AccountId, EmailAddress, TenantId, Timestamp};
 use operation_schema::{Problem, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
@@ -214,19 +214,17 @@ impl Operation for FactorShow {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<FactorRuleDetails, Problem> {
         let tenant = self.tenant.find(context).await?;
         let rule = Edited::read(context, tenant, &FACTOR_RULES).await?.after;
-        let rows = rows(context, tenant).await?;
+        let snapshot = current_snapshot(context).await?;
+        snapshot.require_loaded(tenant)?;
+        let counts = snapshot.factor_counts(tenant, context.clock.timestamp());
 
-        let exempt = rows.iter().filter(|row| row.state == FactorState::Exempt).count();
         Ok(FactorRuleDetails {
             required: rule.since.is_some(),
             grace: rule.since.map(|_| print_duration(rule.grace)),
             deadline: rule.since.map(|since| Time(since + rule.grace)),
-            lacking: rows.len() - exempt,
-            overdue: rows
-                .iter()
-                .filter(|row| row.state == FactorState::Overdue)
-                .count(),
-            exempt,
+            lacking: counts.lacking,
+            overdue: counts.overdue,
+            exempt: counts.exempt,
         })
     }
 }
@@ -272,8 +270,17 @@ async fn rows(context: &AdminContext, tenant: TenantId) -> Result<Vec<FactorRow>
 
     // A reader thread does this, because the server may have many accounts.
     let listing = context.read(move |_| {
-        let accounts = snapshot.accounts_of(tenant);
-        let mut rows = Vec::from_iter(accounts.filter_map(|account| row(&snapshot, tenant, account, now)));
+        let mut accounts =
+            BTreeSet::from_iter(snapshot.accounts_in(tenant, AccountSet::WithoutSecondFactor, 0));
+        if let Some(rule) = snapshot.factor_rule(tenant) {
+            accounts.extend(rule.exemptions.keys().copied());
+        }
+
+        let mut rows = Vec::from_iter(
+            accounts
+                .into_iter()
+                .filter_map(|account| row(&snapshot, tenant, account, now)),
+        );
         rows.sort_unstable_by(|one, other| one.address.cmp(&other.address));
         Ok::<_, Problem>(rows)
     });

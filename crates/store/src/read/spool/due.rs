@@ -239,6 +239,18 @@ fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, Store
     })
 }
 
+/// Makes later reads of a tenant's due index in this view leave out the partitions that are not wanted.
+pub fn restrict_due_index(
+    view: &View,
+    tenant: TenantId,
+    is_wanted: impl Fn(Partition) -> bool,
+) -> Result<(), StoreError> {
+    let mut partitions = due_partitions(view, tenant)?;
+    partitions.retain(|partition| is_wanted(*partition));
+    view.due_partitions.lock().insert(tenant, partitions);
+    Ok(())
+}
+
 /// The beginnings of the keys of a queue in the due index, by partition and priority.
 fn due_prefixes(
     view: &View,

@@ -30,6 +30,8 @@ impl State {
         account: AccountId,
         findings: Findings,
     ) -> AttemptResult {
+        self.args.directory.snapshot().require_loaded(self.args.tenant)?;
+
         let mut restrictions = attempt.restrictions.clone();
         // A reply would come from an address that the sender has not written to, and a redirect could lead back to the provider.
         if attempt.fetched().is_some() {

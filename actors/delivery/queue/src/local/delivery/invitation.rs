@@ -20,7 +20,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Args, AttemptResult, DeliveryAttempt, State};
 
-/// How often an attempt reads the calendar again, after a client has changed it at the same time.
+/// How often an attempt reads the calendar again, after a client or another node has changed it at the same time.
 const MAX_RACES: u32 = 4;
 
 /// Deliveries that hold or wait for the lock of one account. More are deferred, so that workers remain for other mail.
@@ -35,6 +35,8 @@ const DEFERRAL_STEP: Duration = Duration::from_secs(2);
 const BUSY: &str = "too many messages are waiting to change the recipient's calendar";
 
 /// Lets one delivery at a time change the calendars of an account. Else many replies to one invitation would reject each other.
+///
+/// Each node has its own locks. Between nodes the store decides, and the delivery that loses tries again.
 #[derive(Clone, Default)]
 pub struct CalendarLocks {
     waiting: Arc<KeyedSemaphore<AccountId, MAX_WAITING>>,
@@ -126,7 +128,12 @@ impl State {
             why,
             Rejected::Stale(_) | Rejected::Exists(_) | Rejected::NoSuchMailbox
         );
-        if !is_race || restrictions.races > MAX_RACES {
+        let has_lost = is_race && restrictions.races > MAX_RACES;
+        // The deliveries of another node can win every race until they have no more mail for this calendar.
+        if has_lost && self.args.node.divides_work() && attempt.number <= MAX_DEFERRALS {
+            return Ok(self.defer_for_calendar(attempt));
+        }
+        if !is_race || has_lost {
             restrictions.no_calendar = Some(why.to_string());
         }
         self.attempt(attempt).await

@@ -57,11 +57,12 @@ impl State {
         let recipient = &attempt.spool.recipient;
         let has_list = |it: &DirectorySnapshot| it.list(&recipient.address).is_some();
         let directory = self.args.directory.snapshot_with(has_list).await?;
+        directory.require_loaded(self.args.tenant)?;
         let Some(list) = directory
             .list(&recipient.address)
             .filter(|it| it.tenant == self.args.tenant)
         else {
-            if directory.unreadable() > 0 {
+            if directory.unreadable() > 0 || !directory.is_current(self.args.tenant) {
                 return Err(Failure::local_error("a part of the directory cannot be read").into());
             }
             return Err(Failure::internal(

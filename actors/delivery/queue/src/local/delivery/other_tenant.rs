@@ -29,6 +29,7 @@ impl State {
     /// Copies the message to the tenant that its recipient belongs to now.
     pub(super) async fn pass_on(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let (original, recipient) = (attempt.spool.message.clone(), &attempt.spool.recipient);
+        self.args.directory.look_up_address(&recipient.address).await?;
         // The address may have been changed or deleted since the message was accepted.
         let directory = self
             .args
@@ -61,6 +62,11 @@ impl State {
                 return Err(Failure::local_error("the address cannot be resolved").into());
             }
         };
+        // Waiting for that database would occupy the deliveries that the other mail of this tenant needs.
+        if !self.args.node.store.is_available(tenant) {
+            return Err(Failure::local_error("the database of the recipient's tenant is unavailable").into());
+        }
+
         let (id, at): (MessageId, _) = (self.args.node.ids.id(), self.args.node.clock.timestamp());
         let sealed = self.copy(attempt, tenant, id).await?;
         // An alias causes one report of success, however many addresses it leads to.

@@ -44,6 +44,7 @@ pub(super) fn may_use_fallback(
     let must_go_directly = message.options.require_tls || matches!(route, Route::Archive(_));
     is_clean
         && !must_go_directly
+        && directory.is_loaded(tenant)
         && !directory.is_suspended(account)
         && matches!(is_suspect(view, tenant, account, now), Ok(false))
 }

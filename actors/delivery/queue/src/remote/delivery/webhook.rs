@@ -147,6 +147,9 @@ impl Delivery {
         route: &WebhookRoute,
         mail: &DueMail,
     ) -> Result<Option<u16>, Problem> {
+        // The event would lack the addresses of accounts.
+        self.directory.snapshot().require_loaded(self.tenant)?;
+
         let (started, now) = (Instant::now(), self.node.clock.timestamp());
         let mut event = self
             .with_content(route.event.clone(), mail, webhook.has_text)

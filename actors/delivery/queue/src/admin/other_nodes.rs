@@ -1,0 +1,91 @@
+//! What operations need from the node that delivers a message, where nodes [divide that work](runtime::share).
+
+use std::{future::ready, time::Duration};
+
+use message::id::{MessageId, NodeId};
+use runtime::admin::AdminContext;
+use store::key::Partition;
+use supervision::Running;
+
+use super::queue_state::QueueState;
+use crate::attempt::subject;
+
+const STATE_SERVICE: &str = "local_queue_state";
+const FORGIVE_SERVICE: &str = "forgive_crashes";
+
+const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+
+/// Lets other nodes ask about the local deliveries of this one.
+pub fn serve(admin: &AdminContext) {
+    if !admin.divides_work() {
+        return;
+    }
+
+    let context = admin.clone();
+    admin.serve(STATE_SERVICE, move |(branch, message): (String, MessageId)| {
+        let running = context.running();
+        async move {
+            match running {
+                Ok(running) => QueueState::local(&running, &branch, message).await,
+                Err(_) => QueueState::not_running(),
+            }
+        }
+    });
+
+    let context = admin.clone();
+    admin.serve(FORGIVE_SERVICE, move |message: MessageId| {
+        if let Ok(running) = context.running() {
+            running.forgive(subject(message));
+        }
+        ready(())
+    });
+}
+
+/// Has the other nodes forget the crashes that a message has caused there.
+pub(super) async fn forgive(context: &AdminContext, message: MessageId) {
+    if context.divides_work() {
+        context
+            .ask_others::<()>(FORGIVE_SERVICE, &message, ANSWER_LIMIT)
+            .await;
+    }
+}
+
+/// The state of the local queue that has a message. `branch` is the path of the tenant.
+pub(super) async fn local_state(
+    context: &AdminContext,
+    running: &Running,
+    branch: &str,
+    message: MessageId,
+) -> QueueState {
+    let Some((number, name)) = delivering_node(context, message) else {
+        return QueueState::local(running, branch, message).await;
+    };
+
+    let answer = if number == context.number() {
+        Ok(QueueState::local(running, branch, message).await)
+    } else {
+        context
+            .ask(number, STATE_SERVICE, &(branch, message), ANSWER_LIMIT)
+            .await
+    };
+    match answer {
+        Ok(state) if context.others().is_empty() => state,
+        Ok(state) => state.on_node(&name),
+        Err(error) => QueueState::Stopped {
+            reason: format!("the node {name} has to deliver it, and cannot be asked: {error}"),
+            advice: "see shard list; another node takes over from one that has failed".to_owned(),
+        },
+    }
+}
+
+/// The number and name of the node that delivers a message. `None` if the work is not divided, or no node has this part of it.
+fn delivering_node(context: &AdminContext, message: MessageId) -> Option<(NodeId, String)> {
+    if !context.divides_work() {
+        return None;
+    }
+
+    let worker = context.share().worker_of(Partition::of_message(message));
+    let state = context.cluster_state(Clone::clone)?;
+    let wanted = worker.or(state.leader)?;
+    state.members.into_iter().find(|(number, _)| *number == wanted)
+}
