@@ -9,14 +9,14 @@ import time
 class Relay:
     """Connects its clients to `target`, which may change. Each request is delayed by so many seconds."""
 
-    def __init__(self, target=None, delay=0):
+    def __init__(self, target=None, delay=0, host="127.0.0.1"):
         self.target, self.delay = target, delay
         self.is_passable = threading.Event()
         self.is_passable.set()
         # The next request with these bytes is lost, or its reply is. Its connection ends then.
         self.lose_request = self.lose_reply = None
-        self.listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
-        self.name = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.listener = socket.create_server((host, 0), backlog=1024)
+        self.name = f"{host}:{self.listener.getsockname()[1]}"
         threading.Thread(target=self.accept, daemon=True).start()
 
     def accept(self):

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Runs `ledger` through faults of three nodes, of two shards that each have a synchronous standby, and of SeaweedFS.
 
+Mail comes from outside, passes between tenants of both shards, and leaves for another server.
 $WEED is the program of SeaweedFS, and `ledger` is looked for beside the server's.
 """
 
 import argparse
 import collections
 import contextlib
-import json
 import os
 import pathlib
 import random
@@ -16,22 +16,25 @@ import signal
 import statistics
 import subprocess
 import tempfile
-import threading
 import time
 
 import bucket
 from database import Postgres
 from database_node import Node, smtp_code
+from ledger_flows import Flow, OutgoingFlow
 from relay import Relay
-from server import PASSWORD, SEED, own_loopback, until
+from server import SEED, own_loopback, until
 
 SHARDS = ["main", "east"]
 # Each shard keeps the tenant with its name. The third one moves.
 TENANTS = [*SHARDS, "moving"]
-USERS = [f"u{number}@{tenant}.example" for number in range(2) for tenant in TENANTS]
 TIMEOUT = 5
+# The account of the other server that gets no mail.
+NOBODY = "nobody@other.example"
+LIMITS = "messages_per_account recipients_per_account sent_per_account".split()
 # Every commit has this key.
 COMMIT = b"sequence"
+TLS_RECORD = b"\x17\x03\x03"
 # How a session ends that still waits for a database or the bucket ten seconds after its client has given up.
 CLIENT_GONE = "killed: still busy after its companion has ended"
 
@@ -64,7 +67,7 @@ class Member(Node):
         # It needs a fixed port, so it has its own address.
         bind = (own_loopback(), 22480)
         self.from_nodes = Relay(bind)
-        self.fronts = {"mx": Relay(), "imap": Relay()}
+        self.fronts = {"mx": Relay(), "submission": Relay(), "imap": Relay()}
         self.links = {name: [Relay(server.address) for server in shard.servers] for name, shard in shards.items()}
 
         urls = {name: f"postgresql://admin@{first.name},{second.name}/mail" for name, (first, second) in self.links.items()}
@@ -80,15 +83,22 @@ class Member(Node):
 
 class Site:
     def __init__(self, program, stack, seed):
-        self.stack, self.accepted, self.random = stack, 0, random.Random(seed)
+        self.stack, self.flows, self.random = stack, [], random.Random(seed)
         self.times = collections.defaultdict(list)
         self.bucket = bucket.Site(program)
         stack.callback(self.bucket.weed.wait)
         stack.callback(self.bucket.weed.kill)
         self.shards = {name: Shard(stack) for name in SHARDS}
         self.bucket.create()
+        self.to_bucket = Relay((bucket.HOST, bucket.PORT), host=bucket.HOST)
 
-        settings = [*self.bucket.settings(timeout="2s", delete_after="1h"), f"store.postgres_timeout={TIMEOUT}s", "queue.retry=1s"]
+        self.other_server = stack.enter_context(Node(program, None, "server.hostname=other.example")).start()
+        self.other_server.shell("account", "add", NOBODY)
+        route = ["host=127.0.0.1", f"port={self.other_server.addresses['mx'][1]}", "tls=none"]
+
+        settings = self.bucket.settings(url=f"https://{self.to_bucket.name}/mail/old", timeout="2s", delete_after="1h")
+        settings += [f"store.postgres_timeout={TIMEOUT}s", "queue.retry=1s", *(f"limits.{name}=0" for name in LIMITS)]
+        settings += [f'routes."other.example".{setting}' for setting in route]
         self.nodes = [stack.enter_context(Member(program, self.shards, [*settings, 'store.placement=["main"]'])) for _ in range(3)]
         for node in self.nodes:
             node.start()
@@ -98,13 +108,25 @@ class Site:
         for tenant in TENANTS:
             node.shell("tenant", "add", tenant)
             node.shell("domain", "add", f"{tenant}.example", "--tenant", tenant, "--no-keys")
-        for user in [*USERS, *(f"probe@{shard}.example" for shard in SHARDS)]:
-            node.shell("account", "add", user)
+        for shard in SHARDS:
+            node.shell("account", "add", f"probe@{shard}.example")
         node.shell("tenant", "move", "east", "east")
 
-    def follow(self, progress):
-        for line in progress:
-            self.accepted = json.loads(line)["accepted"]
+    def start_flow(self, name, tenants, options, kind=Flow):
+        """The sender belongs to the first tenant. `other` is the other server."""
+        users = [f"{name}{number}@{tenant}.example" for number, tenant in enumerate(tenants)]
+        for user, tenant in zip(users, tenants, strict=True):
+            (self.other_server if tenant == "other" else self.nodes[0]).shell("account", "add", user)
+
+        words = [*options.split(), f"--seed={self.random.getrandbits(32)}"]
+        for node in self.nodes:
+            words.append(f"--smtp=starttls://{node.fronts['submission'].name}" if "--auth" in words else f"--smtp={node.fronts['mx'].name}")
+            if kind is Flow:
+                words.append(f"--imap={node.fronts['imap'].name}")
+
+        flow = kind(self.nodes[0].program, name, users)
+        flow.start(self.stack, *words)
+        self.flows.append(flow)
 
     def wait_until_healthy(self):
         def is_healthy(node):
@@ -116,8 +138,9 @@ class Site:
         until("all nodes are healthy", lambda: all(map(is_healthy, self.nodes)))
 
     def wait_for_mail(self):
-        wanted = self.accepted + 10
-        until("mail is accepted", lambda: self.accepted >= wanted)
+        before = {flow: flow.accepted for flow in self.flows}
+        until("ten messages are accepted", lambda: sum(flow.accepted - before[flow] for flow in self.flows) >= 10)
+        until("each kind of mail is accepted", lambda: all(flow.accepted > before[flow] for flow in self.flows))
 
     def owner(self, shard):
         """Returns the node that owns a shard, and another one."""
@@ -175,6 +198,22 @@ def stopped_owner(site, shard):
     node = site.take_over(shard, signal.SIGTERM)
     assert node.process.wait(180) == 0
     node.start()
+
+
+def frozen_follower(site, _):
+    """The leader takes over the node's deliveries, and the node goes on with the same ones when it thaws."""
+    node = site.owner("main")[1]
+    node.process.send_signal(signal.SIGSTOP)
+    time.sleep(site.random.uniform(2, TIMEOUT + 2))
+    node.process.send_signal(signal.SIGCONT)
+
+
+def start_without_a_shard(site, _):
+    site.shards["east"].primary.crash()
+    node = site.random.choice(site.nodes)
+    node.kill()
+    node.start()
+    site.shards["east"].primary.start()
 
 
 def wiped_node(site, _):
@@ -248,6 +287,14 @@ def frozen_bucket(site, _):
     site.bucket.weed.send_signal(signal.SIGCONT)
 
 
+def broken_bucket(site, _):
+    """Connections break while large messages are uploaded, before or after the bucket has stored them."""
+    for _ in range(20):
+        setattr(site.to_bucket, site.random.choice(["lose_request", "lose_reply"]), TLS_RECORD)
+        time.sleep(0.1)
+    site.to_bucket.lose_request = site.to_bucket.lose_reply = None
+
+
 def move(site, _):
     moved = site.random.choice(site.nodes).shell("tenant", "move", "moving", site.target())
     site.times["a move held writes for"].append(moved["held"] / 1000)
@@ -263,46 +310,61 @@ def interrupted_move(site, _):
         victim.start()
 
 
-FAULTS = [killed_owner, frozen_owner, stopped_owner, wiped_node, all_nodes_killed]
+FAULTS = [killed_owner, frozen_owner, stopped_owner, frozen_follower, wiped_node, all_nodes_killed, start_without_a_shard]
 FAULTS += [owner_cut_from_its_database, owner_cut_from_nodes, all_nodes_cut_from_each_other, lost_commit, lost_reply]
-FAULTS += [crashed_database, absent_standby, failover, frozen_bucket, move, interrupted_move]
+FAULTS += [crashed_database, absent_standby, failover, frozen_bucket, broken_bucket, move, interrupted_move]
+# These never keep the leader from recording what another server has answered.
+GENTLE_FAULTS = [stopped_owner, frozen_bucket, broken_bucket, move]
 
 
-def run(site, options):
-    pathlib.Path("users").write_text("".join(f"{user} {PASSWORD}\n" for user in USERS))
-    ledger = pathlib.Path(options.program).with_name("ledger")
-    common = ["--book=book", "--users=users"]
-    servers = [f"--{option}={node.fronts[name].name}" for node in site.nodes for option, name in [("smtp", "mx"), ("imap", "imap")]]
-    load = f"--seed {options.seed} --rate {options.rate} --max-size 1M --readers 1 --pause 300ms --progress 50ms"
-    sender = subprocess.Popen([ledger, "send", *common, *servers, *load.split()], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-    site.stack.callback(sender.kill)
-    threading.Thread(target=site.follow, args=[sender.stdout], daemon=True).start()
-
+def start_flows(site, rate):
+    submitted = f"--auth --rate={max(1, rate // 3)} --sessions=3 --pause=1s"
+    site.start_flow("incoming", TENANTS * 2, f"--rate={rate} --pause=300ms")
+    site.start_flow("large", ["main", *TENANTS], "--rate=1 --sessions=3 --mean-size=600k --pause=2s --delete=80")
+    site.start_flow("eastward", ["main", "east", "east", "moving"], submitted)
+    site.start_flow("westward", ["east", "main", "main", "moving"], submitted)
+    site.start_flow("outgoing", ["moving", "other", "other"], submitted, OutgoingFlow)
     site.wait_for_mail()
+
+
+def run_faults(site, options):
+    """Returns the name, the start and the end of each fault that may interrupt the leader."""
+    interruptions = []
     faults = [fault for fault in FAULTS if not options.only or fault.__name__ in options.only] * options.rounds
     site.random.shuffle(faults)
     deadline = time.monotonic() + 60 * options.minutes
     for number, fault in enumerate(faults, 1):
-        started, shard = time.monotonic(), site.random.choice(SHARDS)
+        started, shard = time.time(), site.random.choice(SHARDS)
         fault(site, shard)
         site.wait_until_healthy()
+        if fault not in GENTLE_FAULTS:
+            interruptions.append((fault.__name__, started, time.time()))
         site.wait_for_mail()
         crashes = [crash for node in site.nodes for crash in node.shell("crash", "list") if crash["error"] != CLIENT_GONE]
         assert not crashes, f"after {fault.__name__} ({shard}): {crashes}"
         assert site.bucket.weed.poll() is None, f"SeaweedFS has ended: {pathlib.Path('weed.log').read_text()[-3000:]}"
-        print(f"ok     {number}: {fault.__name__} ({shard}), {time.monotonic() - started:.1f} s", flush=True)
+        print(f"ok     {number}: {fault.__name__} ({shard}), {time.time() - started:.1f} s", flush=True)
         if time.monotonic() > deadline and number < len(faults):
             print(f"SKIPPED: the last {len(faults) - number} faults, because the time is over")
             break
-    sender.terminate()
-    assert sender.wait() == 0, "ledger send has failed"
+    return interruptions
+
+
+def run(site, options):
+    start_flows(site, options.rate)
+    interruptions = run_faults(site, options)
+    for flow in site.flows:
+        flow.stop()
 
     node = site.nodes[0]
     site.target()
     until("the queue is empty", lambda: not node.shell("queue", "list")["items"])
     chunks = "SELECT count(*) FROM angarium.blob WHERE length(value) > 500"
     until("all messages have left the databases", lambda: all(it.primary.sql(chunks, "mail") == "0" for it in site.shards.values()))
-    subprocess.run([ledger, "check", *common, f"--imap={node.fronts['imap'].name}", "--late=5s", "--timeout=3m"], check=True)
+    *local, outgoing = site.flows
+    for flow in local:
+        flow.check(node.fronts["imap"].name)
+    outgoing.check_at(site.other_server, NOBODY, interruptions)
     assert node.shell("check", "store")["findings"] == []
     for name, seconds in site.times.items():
         print(f"{name} {statistics.median(seconds):.2f} s, at most {max(seconds):.2f} s ({len(seconds)} times)")
@@ -314,7 +376,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault happens")
     parser.add_argument("--only", nargs="+", choices=[fault.__name__ for fault in FAULTS], metavar="FAULT")
     parser.add_argument("--minutes", type=float, default=25, help="no fault begins after this time")
-    parser.add_argument("--rate", type=int, default=10, help="messages per second")
+    parser.add_argument("--rate", type=int, default=6, help="messages per second from outside; users send as many")
     parser.add_argument("--seed", type=int, default=SEED)
     options = parser.parse_args()
 
