@@ -52,6 +52,7 @@ def measure(program: str, postgres: Postgres, database: str, settings: list[str]
         deliver(node, postgres, database)
         commits, wal, seconds = zip(*(deliver(node, postgres, database) for _ in range(count)), strict=True)
         node.inbox(count + 1)
+        assert "goes through the database" not in node.log(), "the bucket has failed"
 
     # The median leaves out the commits of the node's periodic work.
     usual_commits = statistics.median(commits)
@@ -73,7 +74,8 @@ def main() -> int:
     results = []
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), Postgres() as postgres, bucket.running(program) as weed:
         for database, mode in ("one_node", []), ("a_shard", shared):
-            settings = [*weed.settings(url=f"{bucket.BUCKET}/{database}"), "store.tier_after=2m", *mode]
+            # One of the first uploads to a new SeaweedFS can take 20 s.
+            settings = [*weed.settings(url=f"{bucket.BUCKET}/{database}", timeout="5m"), "store.tier_after=2m", *mode]
             results.append(measure(program, postgres, database, settings, options.messages))
         measure(program, postgres, "a_shard_without_a_bucket", shared, options.messages)
 

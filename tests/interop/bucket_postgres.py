@@ -11,11 +11,13 @@ import hashlib
 import random
 import re
 import signal
+import socket
 import socketserver
 import sys
 import tempfile
 import threading
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import bucket
 from database import Postgres
@@ -66,6 +68,10 @@ def receive(node, body, to=ALICE):
         client.sendmail("a@client.example", to, b"From: <a@client.example>\r\nSubject: large\r\n\r\n" + body)
 
 
+def route_to(port):
+    return [f'routes."far.example".{setting}' for setting in ("host=127.0.0.1", f"port={port}", "tls=none")]
+
+
 def goes_directly(node):
     before = counter(node, "direct_uploads")
     receive(node, BODY)
@@ -105,7 +111,7 @@ def direct_mail_is_scanned_signed_and_encrypted(services):
     clamd.scanned = b""
     threading.Thread(target=clamd.serve_forever, daemon=True).start()
     sink = Sink(("127.0.0.1", 0))
-    settings = [f'routes."far.example".{setting}' for setting in ("host=127.0.0.1", f"port={sink.port}", "tls=none")]
+    settings = route_to(sink.port)
     settings += ["scanners.av.protocol=clamd", f"scanners.av.address=127.0.0.1:{clamd.server_address[1]}"]
     settings += ['listeners.submission.scanners=["av"]', *services.settings("sealed")]
 
@@ -149,6 +155,26 @@ def a_frozen_bucket_refuses_no_mail(services):
         assert is_sound(node)
 
 
+def queued_mail_waits_until_its_body_can_be_read(services):
+    url = services.postgres.create("queued")
+    sink = Sink(("127.0.0.1", 0))
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        with Node(PROGRAM, url, *services.settings("queued"), *route_to(silent.getsockname()[1])) as node:
+            node.start().shell("account", "add", ALICE)
+            with node.submission(ALICE) as client:
+                client.sendmail(ALICE, "fay@far.example", f"From: <{ALICE}>\r\n\r\n".encode() + BODY)
+
+    settings = [*route_to(sink.port), "queue.retry=1s"]
+    with Node(PROGRAM, url, *services.settings("mistyped"), *settings) as node:
+        node.start().logs("cannot read a message")
+        node.stop()
+    assert sink.messages == []
+
+    with Node(PROGRAM, url, *services.settings("queued"), *settings).start():
+        [(_, sent)] = until("the message is sent", lambda: sink.messages)
+        assert sent.endswith(BODY)
+
+
 def each_node_offloads_its_mail_and_the_leader_the_rest(services):
     with Site(services.postgres, *services.settings("shares", "3s")) as site:
         nodes = site.start(2)
@@ -189,12 +215,30 @@ def orphans_of_a_restore_are_counted_and_deleted(services):
         assert "bucket clean" in str(node.shell("account", "erase", ALICE)["stays"])
 
 
+def a_dropped_connection_is_not_taken_for_damage(services):
+    url = services.postgres.create("dropped")
+    with Node(PROGRAM, url, "store.maintenance_pace=64KiB").start() as node, ThreadPoolExecutor() as pool:
+        # At this pace the check spends many seconds in one transaction.
+        node.shell("account", "add", ALICE)
+        with node.imap() as client:
+            for _ in range(200):
+                client.append("INBOX", None, None, b"Subject: small\r\n\r\n")
+
+        check = pool.submit(node.refuses, "check store", "no sign of damage")
+        is_pausing = "state = 'idle in transaction' AND xact_start < now() - interval '1 s'"
+        while not check.done():
+            services.postgres.sql(f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {is_pausing}")
+        check.result()
+
+
 CHECKS = [
     large_mail_bypasses_both_shards_and_is_not_fetched_back,
     direct_mail_is_scanned_signed_and_encrypted,
     a_frozen_bucket_refuses_no_mail,
+    queued_mail_waits_until_its_body_can_be_read,
     each_node_offloads_its_mail_and_the_leader_the_rest,
     orphans_of_a_restore_are_counted_and_deleted,
+    a_dropped_connection_is_not_taken_for_damage,
 ]
 
 
