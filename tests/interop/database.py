@@ -2,6 +2,7 @@
 """Starts PostgreSQL for tests.
 
 Usage: database.py COMMAND... runs a command with $TEST_POSTGRES, so that the tests in Rust keep their stores there.
+$POSTGRES_PROGRAMS names the directory of another version than Debian's.
 """
 
 import contextlib
@@ -9,6 +10,7 @@ import glob
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -19,6 +21,14 @@ from server import own_loopback, until
 # Debian has the programs of the server outside of PATH.
 os.environ["PATH"] = ":".join([*sorted(glob.glob("/usr/lib/postgresql/*/bin"), reverse=True), os.environ["PATH"]])
 OWNER = "postgres" if os.geteuid() == 0 else None
+LAUNCHER = []
+if "POSTGRES_PROGRAMS" in os.environ:
+    os.environ["PATH"] = os.environ["POSTGRES_PROGRAMS"] + ":" + os.environ["PATH"]
+    if OWNER:
+        # PostgreSQL does not run as root, and the user postgres may be unable to reach that directory.
+        OWNER = None
+        LAUNCHER = ["unshare", "--map-user=nobody"]
+
 PORT = 25432
 ACCESS = """local all admin trust
 host all,replication admin 127.0.0.0/8 trust
@@ -54,7 +64,8 @@ class Postgres(contextlib.AbstractContextManager):
         shutil.rmtree(self.data, ignore_errors=True)
 
     def run(self, *words):
-        done = subprocess.run([*words, "-D", self.data], user=OWNER, cwd="/", env=self.environment, capture_output=True, text=True)
+        command = [*LAUNCHER, *words, "-D", self.data]
+        done = subprocess.run(command, user=OWNER, cwd="/", env=self.environment, capture_output=True, text=True)
         assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
 
     def write(self, name, text):
@@ -84,6 +95,22 @@ class Postgres(contextlib.AbstractContextManager):
         """Returns the URL of a new database."""
         self.sql(f"CREATE DATABASE {name}")
         return f"{self.url}/{name}"
+
+
+def send_signal(process_ids, number):
+    for process_id in process_ids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(process_id, number)
+
+
+def freeze(data):
+    """Stops the server of this data directory, whose kernel still accepts connections. Returns its processes."""
+    postmaster = int((data / "postmaster.pid").read_text().split()[0])
+    send_signal([postmaster], signal.SIGSTOP)
+    children = subprocess.run(["ps", "-o", "pid=", "--ppid", str(postmaster)], capture_output=True, text=True).stdout
+    processes = [*map(int, children.split()), postmaster]
+    send_signal(processes, signal.SIGSTOP)
+    return processes
 
 
 def main():

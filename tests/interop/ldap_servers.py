@@ -1,6 +1,7 @@
 """OpenLDAP and a Samba domain controller for a test. Their ports are fixed, so they need a network namespace."""
 
 import os
+import pathlib
 import socket
 import subprocess
 import sys
@@ -113,12 +114,14 @@ class Samba:
         self.directory, self.target = directory, directory / "samba"
         options = ["server services = ldap", "interfaces = 127.0.0.1", "bind interfaces only = yes", "log file = /dev/null"]
         options += [f"{name} = {self.target}" for name in ["pid directory", "ncalrpc dir"]]
-        files = {"cafile": "ca.pem", "certfile": "server.pem", "keyfile": "server.key"}
-        options += [f"tls {kind} = {directory}/{file}" for kind, file in files.items()]
         options += ["vfs objects = dfs_samba4 acl_xattr xattr_tdb"]
-        (directory / "server.key").chmod(0o600)
         domain = ["--realm=CORP.EXAMPLE", "--domain=CORP", "--host-name=dc1", "--dns-backend=NONE", f"--adminpass={SECRET}"]
         run("samba-tool", "domain", "provision", *domain, f"--targetdir={self.target}", *(f"--option={it}" for it in options))
+
+        # Samba makes its own certificate, which has this name only in its subject. The mount ends with the namespace.
+        assert INSIDE in os.environ
+        (directory / "hosts").write_text(pathlib.Path("/etc/hosts").read_text() + "\n127.0.0.1 dc1.corp.example\n")
+        run("mount", "--bind", directory / "hosts", "/etc/hosts")
 
         self.conf = self.target / "etc/smb.conf"
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL, "stdin": subprocess.PIPE}
@@ -133,6 +136,7 @@ class Samba:
         run("env", "LDAPTLS_REQCERT=never", "ldapmodify", "-x", "-a", "-H", "ldaps://127.0.0.1", *bind, text=ldif)
 
     def settings(self):
-        values = ["url=ldaps://localhost", f"ca_file={self.directory}/ca.pem", "preset=ad", "bind_dn=Administrator@corp.example"]
+        values = ["url=ldaps://dc1.corp.example", f"ca_file={self.target}/private/tls/ca.pem"]
+        values += ["preset=ad", "bind_dn=Administrator@corp.example"]
         values += [f"password=file:{self.directory}/secret", f"base={self.BASE}", "domains=corp.example", "interval=1d"]
         return [f"directory.corp.{value}" for value in values]
