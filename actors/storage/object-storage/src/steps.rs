@@ -56,7 +56,7 @@ pub(crate) async fn step(
     } else {
         Ok(0)
     };
-    let moved = move_old(node, now - config.store.tier_after, share, search).await?;
+    let moved = move_old(node, now - config.store.tier_after, share, claim, search).await?;
     let is_searching = search.as_ref().is_some_and(|search| !search.is_done());
     Ok((is_searching || deleted? > 0).then_some(moved))
 }
@@ -125,6 +125,7 @@ async fn move_old(
     node: &Node,
     before: Timestamp,
     share: WorkShare,
+    claim: Claim,
     search: &mut Option<MovableSearch>,
 ) -> Result<u64, Problem> {
     let (bucket, copy, begun) = (S3Bucket::of(&node.store)?, node.clone(), search.take());
@@ -142,7 +143,6 @@ async fn move_old(
 
     // The bucket is marked only for the first upload. Otherwise each node would mark its own URL, even a mistyped one.
     if !objects.is_empty() && !bucket.is_claimed.load(Relaxed) {
-        let claim = node.try_read(Claim::of).await?;
         bucket.run(|client| claim.write(client)).await?;
         bucket.is_claimed.store(true, Relaxed);
     }
