@@ -186,6 +186,32 @@ def one_acceptance_of_a_restore_lets_all_nodes_start(postgres):
     accepts_each_loss_once(postgres, "nodes", SHARED, f"shards.east.postgres={postgres.create('east')}", 'store.placement=["main"]')
 
 
+def an_acceptance_in_another_database_covers_nothing(postgres):
+    url = postgres.create("live")
+    with Node(PROGRAM, url) as node:
+        node.shell("account", "add", ALICE)
+        node.start().stop()
+        copy_database(postgres, "live", "drill")
+        deliver(node.start(), "kept")
+        node.stop()
+
+        with Node(PROGRAM, postgres.create("unrelated")) as other:
+            other.start().stop()
+            other.shell("check", "store", "--accept-truncation")
+            node.url = other.url
+            node.refuses("serve", "is another one")
+
+        with Node(PROGRAM, f"{postgres.url}/drill") as drill:
+            drill.shell("check", "store", "--accept-truncation")
+            an_hour_later = time.time() + 3600
+            os.utime(node.directory / "data/mark", (an_hour_later, an_hour_later))
+            node.url = drill.url
+            node.refuses("serve", "has lost data")
+
+        node.url = url
+        node.start().inbox(1)
+
+
 CHECKS = [
     a_node_alone_reads_while_changes_are_refused,
     shared_nodes_read_while_changes_are_refused,
@@ -193,6 +219,7 @@ CHECKS = [
     a_start_waits_for_a_read_only_database,
     one_acceptance_of_a_restore_lets_the_spare_start,
     one_acceptance_of_a_restore_lets_all_nodes_start,
+    an_acceptance_in_another_database_covers_nothing,
 ]
 
 if __name__ == "__main__":

@@ -27,6 +27,9 @@ const FILE: &str = "accepted-loss";
 /// The folder with the indexes for search and JMAP.
 const INDEXES: &str = "search";
 
+/// How far the clocks of two nodes may differ.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
+
 /// The default stands for a store that has never accepted a loss.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct AcceptedLoss {
@@ -86,6 +89,13 @@ impl AcceptedLoss {
         let value = record::encode(&accepted).map_err(|error| StoreError::Unreadable(error.to_string()))?;
         engine.write(Group::new(vec![(key(), Some(value))], true))?;
         Ok(accepted)
+    }
+
+    /// Whether a mark is from before this acceptance. A node that has committed since then did so in another copy of the database,
+    /// and nobody has accepted the loss of that mail.
+    pub(super) fn covers(self, mark: &Path) -> io::Result<bool> {
+        let accepted_at = UNIX_EPOCH + Duration::from_millis(self.at);
+        Ok(fs::metadata(mark)?.modified()? <= accepted_at + CLOCK_SKEW)
     }
 
     /// Makes a data directory forget the lost commands. The copy is written last, so that a start after a kill repeats this.

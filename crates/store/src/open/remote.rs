@@ -1,7 +1,7 @@
 //! Opening a store whose records are in a remote engine. Its data directory has no mail and may be new. If it is not, its mark
 //! shows whether the database has lost commands.
 
-use std::{io, path::Path, time::Instant};
+use std::{fs, io, path::Path, time::Instant};
 
 use super::{
     FORMAT_TITLE, Layout, OpenError, OpenReport, Opened, REMOTE_FORMAT, accepted_loss::AcceptedLoss, lost,
@@ -11,11 +11,16 @@ use crate::{
     engine::{StoreError, remote::RemoteEngine},
     key::{Key, Keyspace},
     options::Options,
+    read::bucket::fingerprint,
     rebuild::advance_counters,
     sequence::{self, Mark},
+    shard::SHARD_MARKS,
     space::SpaceGauge,
     view::View,
 };
+
+/// The file that names the store which a data directory was last used with.
+const FINGERPRINT_FILE: &str = "fingerprint";
 
 /// Exists while a backup is restored into the engine.
 pub(crate) fn restoring_key() -> Key {
@@ -75,9 +80,15 @@ pub(crate) fn open<E: RemoteEngine>(
     let gauge = gauge.map_err(OpenError::io(dir))?;
     let (mut mark, mut promised) = Mark::open(&layout.mark).map_err(OpenError::io(&layout.mark))?;
 
+    let new_fingerprint = check_fingerprint(dir, &engine, options)?;
+
     let followed = AcceptedLoss::of_directory(dir).map_err(OpenError::io(dir))?;
     let recorded = AcceptedLoss::of_database(&engine).map_err(unavailable)?;
-    if recorded.at > followed.at {
+    let is_covered = promised == 0
+        || recorded
+            .covers(&layout.mark)
+            .map_err(OpenError::io(&layout.mark))?;
+    if recorded.at > followed.at && is_covered {
         recorded.follow(dir, &mut mark).map_err(OpenError::io(dir))?;
         if promised > 0 {
             tracing::warn!("a loss of data was accepted on another node; continuing without the lost data");
@@ -96,7 +107,18 @@ pub(crate) fn open<E: RemoteEngine>(
         sequence = sequence.max(promised);
     }
 
-    let mut loss = (sequence < promised).then(|| lost(promised, sequence));
+    let mut loss = loss_in_shards(dir, &engine)?;
+    if let Some(loss) = loss.as_ref().filter(|_| !options.accept_truncation) {
+        let reason = format!(
+            "{loss}; if that is the right database, continue without the lost data with \
+             `angarium check store --accept-truncation` while all shards answer"
+        );
+        return Err(refusal(dir, reason));
+    }
+
+    if loss.is_none() && sequence < promised {
+        loss = Some(lost(promised, sequence));
+    }
     if loss.is_none() && recorded.at < followed.at {
         loss = Some("it is from before the last loss that was accepted".to_owned());
     }
@@ -120,6 +142,11 @@ pub(crate) fn open<E: RemoteEngine>(
         mark.update(|mark| mark.reset(sequence));
     }
 
+    if let Some(fingerprint) = new_fingerprint {
+        let path = dir.join(FINGERPRINT_FILE);
+        disk::write_file(&path, 0o644, fingerprint.as_bytes()).map_err(OpenError::io(&path))?;
+    }
+
     let report = OpenReport {
         created: sequence == 0,
         sequence,
@@ -134,6 +161,54 @@ pub(crate) fn open<E: RemoteEngine>(
         lock,
         report,
     })
+}
+
+/// Names each shard that is behind its own mark, with its setting. The sum of all shards cannot tell which one that is.
+fn loss_in_shards(dir: &Path, engine: &impl RemoteEngine) -> Result<Option<String>, OpenError> {
+    let mut losses = Vec::new();
+    for (name, sequence) in engine.shard_sequences() {
+        let path = dir.join(SHARD_MARKS).join(&name);
+        let promised = match Mark::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            read => read.map_err(OpenError::io(&path))?,
+        };
+
+        if sequence < promised {
+            let setting = match name.as_str() {
+                "main" => "store.postgres".to_owned(),
+                _ => format!("shards.{name}.postgres"),
+            };
+            let loss = lost(promised, sequence);
+            losses.push(format!(
+                "shard {name}: the database has lost data ({setting}): {loss}"
+            ));
+        }
+    }
+    Ok((!losses.is_empty()).then(|| losses.join("; ")))
+}
+
+/// Refuses the database of another store. Returns the fingerprint if the data directory has yet to record it.
+fn check_fingerprint(
+    dir: &Path,
+    engine: &impl RemoteEngine,
+    options: &Options,
+) -> Result<Option<String>, OpenError> {
+    // A new store has no fingerprint yet, and a damaged record must not keep `check store` from running.
+    let Ok(Some(found)) = fingerprint(&View::from(engine.snapshot())) else {
+        return Ok(None);
+    };
+    let found = found.to_string();
+
+    let path = dir.join(FINGERPRINT_FILE);
+    match fs::read(&path) {
+        Ok(known) if known == found.as_bytes() => Ok(None),
+        Ok(_) if !options.accept_truncation => Err(refusal(
+            dir,
+            "the database is another one than this data directory was used with; check store.postgres, or use an empty data directory",
+        )),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(OpenError::io(&path)(error)),
+        _ => Ok(Some(found)),
+    }
 }
 
 pub(super) fn refusal(dir: &Path, why: impl ToString) -> OpenError {
