@@ -71,6 +71,13 @@ async fn usual_requests_read_as_much_with_ten_times_the_accounts() -> Result<()>
         "{of_snapshot:?}"
     );
 
+    let conditions = vec![r#"{"text": "nobody"}"#; 200].join(",");
+    let costly = format!(
+        r#"{{"filter": {{"operator": "NOT", "conditions": [{conditions}]}}, "calculateTotal": true}}"#
+    );
+    let refused = Request::Jmap("Principal/query", costly.leak(), "comparisons");
+    Box::pin(servers[1].reads_of(refused)).await?;
+
     for server in servers {
         server.node.stop().await?;
     }

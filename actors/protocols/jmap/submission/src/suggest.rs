@@ -19,6 +19,8 @@ const MAX_MESSAGES: usize = 1000;
 const MAX_RECIPIENTS: usize = 20;
 /// Octets of header fields that are read.
 const MAX_OCTETS: u64 = 8 << 20;
+/// Accounts that are tested in one pass. The index also offers those that have the text within a word, which may be all.
+const MAX_CANDIDATES: usize = 1000;
 /// The half-life of a message's weight, in seconds.
 const HALF_LIFE: f64 = 30.0 * 24.0 * 3600.0;
 
@@ -111,6 +113,7 @@ fn colleagues(call: &JmapCall, typed: &str, limit: usize) -> Vec<(EmailAddress, 
     for after in [typed, ""] {
         let matching = directory
             .search_accounts(call.tenant, &words, after)
+            .take(MAX_CANDIDATES)
             .filter(|account| directory.is_in_address_book(*account))
             .filter_map(|account| Some((directory.address(account)?, directory.name(account))))
             .filter(|(address, name)| matches(address, *name, &wanted));

@@ -15,6 +15,9 @@ use crate::{
     view::{digest, user_of},
 };
 
+/// The conditions that one query may test, in all accounts together.
+const MAX_COMPARISONS: usize = 1_000_000;
+
 pub(super) struct Principal {
     pub(super) account: AccountId,
     pub(super) kind: &'static str,
@@ -128,7 +131,7 @@ impl Principals {
             }
             _ => usize::MAX,
         };
-        let matches = self.matches(&filter, needed);
+        let matches = self.matches(&filter, needed)?;
         Ok(query.respond_by_index(
             &self.state(),
             false,
@@ -142,7 +145,7 @@ impl Principals {
     pub(super) fn query_changes(&self, query: &QueryChangesCall) -> Result<Value> {
         let filter = parse_filter(&query.filter)?;
         let total = if query.calculate_total {
-            self.matches(&filter, usize::MAX).len()
+            self.matches(&filter, usize::MAX)?.len()
         } else {
             0
         };
@@ -150,28 +153,35 @@ impl Principals {
     }
 
     /// The first `needed` matches, or more.
-    fn matches(&self, filter: &Filter, needed: usize) -> Matches {
+    fn matches(&self, filter: &Filter, needed: usize) -> Result<Matches> {
+        let mut comparisons = 0;
         if matches_all_of_type(filter, "individual") && matches_all_of_type(filter, "group") {
-            let rooms = self
-                .candidates(Source::Rooms)
-                .filter(|room| !self.is_match(filter, *room));
-            return Matches::AllExcept {
-                total: self.directory.account_count(self.tenant),
-                left_out: rooms.filter_map(|room| self.position(room)).collect(),
-            };
+            let mut left_out = Vec::new();
+            for room in self.candidates(Source::Rooms) {
+                if !self.is_match(filter, room, &mut comparisons)? {
+                    left_out.extend(self.position(room));
+                }
+            }
+            let total = self.directory.account_count(self.tenant);
+            return Ok(Matches::AllExcept { total, left_out });
         }
 
         let mut positions = Vec::new();
         for source in sources(filter) {
-            let found = self
-                .candidates(source)
-                .filter(|account| self.is_match(filter, *account));
-            positions.extend(found.take(needed).filter_map(|account| self.position(account)));
+            let enough = positions.len().saturating_add(needed);
+            for account in self.candidates(source) {
+                if positions.len() >= enough {
+                    break;
+                }
+                if self.is_match(filter, account, &mut comparisons)? {
+                    positions.extend(self.position(account));
+                }
+            }
         }
         positions.sort_unstable();
         positions.dedup();
         positions.truncate(needed);
-        Matches::Only(positions)
+        Ok(Matches::Only(positions))
     }
 
     /// The accounts of a source, by address.
@@ -197,11 +207,22 @@ impl Principals {
         Box::new(accounts.into_iter())
     }
 
-    fn is_match(&self, filter: &Filter, account: AccountId) -> bool {
+    /// Adds to the query's count of comparisons, and fails above the limit.
+    fn is_match(&self, filter: &Filter, account: AccountId, comparisons: &mut usize) -> Result<bool> {
+        if *comparisons > MAX_COMPARISONS {
+            let reason = format!(
+                "The filter needs more than {MAX_COMPARISONS} comparisons. Use fewer conditions or a longer text."
+            );
+            return Err(JmapError::new("unsupportedFilter").because(reason).into());
+        }
         let Some(principal) = self.principal(account) else {
-            return false;
+            return Ok(false);
         };
-        filter.matches(&mut |conditions| conditions.iter().all(|condition| condition.holds(&principal)))
+
+        Ok(filter.matches(&mut |conditions| {
+            *comparisons += conditions.len().max(1);
+            conditions.iter().all(|condition| condition.holds(&principal))
+        }))
     }
 
     fn position(&self, account: AccountId) -> Option<usize> {
