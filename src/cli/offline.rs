@@ -215,6 +215,13 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(N
         );
         let new_id = &|| ids.id();
         let bucket = bucket.as_ref().map(|bucket| RestoreBucket { bucket, new_id });
+        // Also without objects in the backup: the original may have uploaded some since, which `bucket clean` must not take for its own.
+        if let Some(target) = bucket
+            && backup::content_of(directory)? == backup::BackupContent::Everything
+        {
+            target.bucket.begin_restore()?;
+        }
+
         let watch = |progress: &backup::BackupProgress| {
             call.output
                 .progress("segments", progress.segments, progress.total);

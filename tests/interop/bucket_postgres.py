@@ -215,6 +215,18 @@ def orphans_of_a_restore_are_counted_and_deleted(services):
         assert "bucket clean" in str(node.shell("account", "erase", ALICE)["stays"])
 
 
+def the_mail_of_its_original_is_safe_from_a_restored_store(services):
+    settings = services.settings("original", "1s")
+    with Node(PROGRAM, services.postgres.create("original"), *settings) as node:
+        node.start().shell("account", "add", ALICE)
+        node.shell("backup", node.directory / "backup")
+        receive(node, BODY)
+
+        with Node(PROGRAM, services.postgres.create("restored"), *settings) as copy:
+            copy.shell("restore", node.directory / "backup")
+            copy.start().refuses("bucket clean", "another store")
+
+
 def a_dropped_connection_is_not_taken_for_damage(services):
     url = services.postgres.create("dropped")
     with Node(PROGRAM, url, "store.maintenance_pace=64KiB").start() as node, ThreadPoolExecutor() as pool:
@@ -238,6 +250,7 @@ CHECKS = [
     queued_mail_waits_until_its_body_can_be_read,
     each_node_offloads_its_mail_and_the_leader_the_rest,
     orphans_of_a_restore_are_counted_and_deleted,
+    the_mail_of_its_original_is_safe_from_a_restored_store,
     a_dropped_connection_is_not_taken_for_damage,
 ]
 

@@ -30,7 +30,7 @@ use secrets::{AwsKeys, AwsRole};
 use store::blob::BucketError;
 use tokio::{net::lookup_host, task::JoinSet, time::timeout};
 
-use crate::throttle::Throttle;
+use crate::{lost::LostObjects, throttle::Throttle};
 
 /// How long a connection is used again. A firewall may have dropped an older one without notice.
 const MAX_IDLE: Duration = Duration::from_secs(15);
@@ -54,6 +54,7 @@ pub(crate) struct S3Client {
     pub(crate) timeout: Duration,
     idle: Arc<Mutex<Vec<Connection>>>,
     pub(crate) throttle: Arc<Throttle>,
+    pub(crate) lost: Arc<LostObjects>,
     /// Whether all failures that may pass are repeated for as long as there is time.
     is_patient: bool,
     /// Whether any request of this process has got a response.
@@ -92,6 +93,7 @@ impl S3Client {
             timeout: config.timeout,
             idle: Arc::default(),
             throttle: Arc::default(),
+            lost: Arc::default(),
             is_patient: false,
             has_answered: Arc::default(),
             versioning_warning: Arc::new(Once::new()),

@@ -7,6 +7,7 @@ mod cache;
 mod claims;
 mod client;
 mod direct;
+mod lost;
 mod objects;
 mod offloader;
 mod orphans;

@@ -310,9 +310,12 @@ async fn download(client: Arc<S3Client>, object: StoredObject) -> Result<LoadedO
         .await?;
     let content = content.ok_or(BucketError::Missing(object.name));
     let loaded = content.and_then(|content| LoadedObject::verify(&object, content));
-    match loaded {
-        Ok(_) => telemetry::BUCKET_OBJECTS_DOWNLOADED.count(1),
-        Err(_) => check_marker(client, false).await?,
+    if loaded.is_ok() {
+        telemetry::BUCKET_OBJECTS_DOWNLOADED.count(1);
+        client.lost.remove(object.name);
+    } else {
+        check_marker(Arc::clone(&client), false).await?;
+        client.lost.add(object.name);
     }
     loaded
 }

@@ -23,7 +23,7 @@ pub struct BucketStatus {}
 pub struct BucketReport {
     /// The bucket, if one is configured.
     url: Option<String>,
-    /// Why the last attempt to use the bucket failed. There is one every minute.
+    /// Why the last attempt to use the bucket failed (there is one every minute), or which object this node has found lost.
     pub problem: Option<String>,
     /// Objects with message data.
     objects: u64,
@@ -51,7 +51,10 @@ impl BucketReport {
         let view = store.snapshot();
         let usage = usage(&view)?;
         let (cached, problem) = match S3Bucket::of(store) {
-            Ok(bucket) => (bucket.cache.octets(), bucket.failure().clone()),
+            Ok(bucket) => {
+                let lost = bucket.client.lost.problem(&view)?;
+                (bucket.cache.octets(), bucket.failure().clone().or(lost))
+            }
             Err(why) => (0, (usage.objects > 0).then(|| why.to_string())),
         };
         Ok(Self {

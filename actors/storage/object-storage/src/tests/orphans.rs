@@ -1,4 +1,4 @@
-//! Objects that no record names.
+//! Objects that no record names, and records whose object is lost.
 
 use std::ops::ControlFlow::Continue;
 
@@ -57,4 +57,22 @@ async fn an_empty_store_and_a_restored_one_notice_the_earlier_user_of_their_pref
     assert!(!find(&test).is_shared);
     empty.bucket().unwrap().begin_restore().unwrap();
     assert!(find(&test).is_shared);
+}
+
+#[tokio::test]
+async fn a_lost_object_is_a_problem_until_its_message_is_deleted() {
+    let test = Test::new().await;
+    let blob = test.add(100).await;
+    test.work(31).await.unwrap();
+    let lost = &S3Bucket::of(test.store()).unwrap().client.lost;
+    assert_eq!(lost.problem(&test.store().snapshot()).unwrap(), None);
+
+    let id = blob.id.to_string();
+    test.s3.contents().objects.retain(|path, _| !path.contains(&id));
+    text(test.store(), &blob).unwrap_err();
+    let problem = lost.problem(&test.store().snapshot()).unwrap();
+    assert!(problem.unwrap().contains(&id));
+
+    test.expunge(1).await;
+    assert_eq!(lost.problem(&test.store().snapshot()).unwrap(), None);
 }
