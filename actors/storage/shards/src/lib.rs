@@ -44,7 +44,7 @@ mod transaction;
 pub use self::{
     alone::{NoOtherNodes, commit_alone},
     database::{CommitError, Progress, ShardDatabase, ShardWriter, SortedWrites},
-    engine::ShardedEngine,
+    engine::{LazyDatabase, ShardedEngine},
     handle::{GRACE, MAIN, ShardStatus, Shards},
     moving::{MoveError, Moved},
     nodes::OtherNodes,

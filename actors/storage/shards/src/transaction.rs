@@ -20,6 +20,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
+use message::id::TenantId;
 use parking_lot::Mutex;
 use store::{
     engine::{Snapshot, StoreError},
@@ -28,8 +29,8 @@ use store::{
     shard::{KeyHome, Reply, Task},
 };
 use tokio::{
-    sync::oneshot,
-    time::{Instant, sleep},
+    sync::{OwnedMutexGuard, oneshot},
+    time::{Instant, sleep, timeout_at},
 };
 
 use crate::{
@@ -52,6 +53,34 @@ struct Plan {
     participants: BTreeMap<usize, Vec<(Key, LockMode)>>,
 }
 
+impl Plan {
+    /// The first tenant that has a key written by a participant.
+    fn written_tenant(&self) -> Option<TenantId> {
+        for (key, mode) in self.participants.values().flatten() {
+            if *mode == LockMode::Write
+                && let KeyHome::Tenant(tenant) = KeyHome::of(key)
+            {
+                return Some(tenant);
+            }
+        }
+        None
+    }
+}
+
+type Turn = Arc<tokio::sync::Mutex<()>>;
+
+/// Lets the transactions of one node and coordinator that write to the same tenant run one after the other. All mail for a tenant
+/// writes its usage of the day. Side by side, they would refuse each other, and keep that key from the tenant's own commands.
+#[derive(Default)]
+pub(crate) struct TransactionTurns(Mutex<HashMap<(usize, TenantId), Turn>>);
+
+impl TransactionTurns {
+    async fn wait(&self, coordinator: usize, tenant: TenantId) -> OwnedMutexGuard<()> {
+        let turn = Arc::clone(self.0.lock().entry((coordinator, tenant)).or_default());
+        turn.lock_owned().await
+    }
+}
+
 impl Shards {
     /// `caller` only shows whether the task is withdrawn.
     pub(crate) async fn transact(
@@ -61,10 +90,20 @@ impl Shards {
         caller: &oneshot::Sender<Reply>,
     ) -> Reply {
         let deadline = Instant::now() + LIMIT;
+        let mut turn = None;
         while Instant::now() < deadline && !task.is_withdrawn(caller) {
             let (this, tried) = (self.clone(), Arc::clone(task));
             match blocking(move || this.plan(&tried)).await {
                 Ok(plan) => {
+                    if turn.is_none()
+                        && let Some(tenant) = plan.written_tenant()
+                    {
+                        let waiting = self.transaction_turns.wait(plan.coordinator, tenant);
+                        turn = timeout_at(deadline, waiting).await.ok();
+                        if turn.is_none() || task.is_withdrawn(caller) {
+                            break;
+                        }
+                    }
                     if let Some(reply) = self.attempt(task, bytes, plan).await? {
                         return reply;
                     }
