@@ -21,6 +21,7 @@ tests            run      tests    cargo test --workspace
 console          run      servers  the main stories of the app and the console in Chromium
 postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
 shards           run      servers  nodes that share databases: moves, outages, the console, and ledger through four faults
+shard-nodes      run      servers  which of those nodes delivers and searches; their settings; a start while a shard is down
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
 adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
 cluster          run      servers  six faults in a cluster of three processes
@@ -48,6 +49,8 @@ soak             release  -        cargo test --workspace with a new seed, more 
 model            release  -        the store against its model with five new seeds, on each engine
 cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
 database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
+patroni          release  -        ledger through a switchover, a killed and a frozen primary under Patroni, with a new seed
+postgres-18      release  -        URLs, certificates, hosts and PgBouncer with PostgreSQL 18 and its psql
 adoption-all     release  -        angarium adopt from mdbox, and with kills
 clients-all      release  -        IMAP clients also against Dovecot; attacks and irregular mail with a new seed
 meetings-all     release  -        300 random steps of those meetings, with a new seed
@@ -55,6 +58,7 @@ console-all      release  -        all stories of the app and the console in Chr
 api              release  -        the REST API against its description, with generated requests
 postgres-e2e     release  -        the end-to-end tests with their stores in PostgreSQL
 shards-e2e       release  -        the same on a node with two shards
+bucket-postgres  release  -        direct uploads, offloading on each node, and orphans, with PostgreSQL and SeaweedFS
 secrets          release  -        secrets from Vault and from an imitation of AWS
 monitoring       release  -        alerts, also at Prometheus, and traces at a collector
 documentation    release  -        cargo doc
@@ -153,7 +157,7 @@ step_downloads() {
     need_npm firefox
     need_npm oidc
     need_page_tools
-    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr thunderbird:thunderbird postgresql
+    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr thunderbird:thunderbird postgresql pgbouncer libnss-wrapper
     need_pyspf
     need_exim
     need_corpus
@@ -318,10 +322,18 @@ step_attacks() {
     tests/attacks/run.py "$ANGARIUM" --crowd 2
 }
 
+step_bucket_postgres() {
+    need_debian "${TOOLS[@]}" postgresql
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) tests/interop/bucket_postgres.py "$ANGARIUM" "$@"
+}
+
 step_bucket() {
     need_conda seaweedfs weed
     need_clients
     WEED=$(command -v weed) tests/interop/bucket.py "$ANGARIUM"
+    step_bucket_postgres bypasses orphans
 }
 
 step_operations() {
@@ -373,10 +385,11 @@ test_on_postgres() (
 )
 
 step_postgres() {
+    need_debian pgbouncer libnss-wrapper procps:ps
     test_on_postgres --test conformance -- --ignored postgres
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/postgres{,_faults}.py
+    WEED=$(command -v weed) interop interop/postgres{,_recovery,_faults}.py interop/database_{hosts,urls}.py
 }
 
 step_shards() {
@@ -390,12 +403,33 @@ step_shards() {
     tests/interop/database.py node --test-reporter=spec tests/web/stories/shards.mjs
 }
 
+step_shard_nodes() {
+    need_debian "${TOOLS[@]}" postgresql
+    need_clients
+    interop 'interop/shards_delivery.py each_node frozen_or_dead deliver_once' interop/shards_directory.py
+    interop 'interop/shards_nodes.py is_down settings one_index follower_lacks'
+}
+
+step_patroni() {
+    use_new_seed
+    need_debian "${TOOLS[@]}" postgresql patroni python3-etcd etcd-server procps:ps
+    need_programs
+    interop interop/database_patroni.py
+}
+
+step_postgres_18() {
+    need_debian "${TOOLS[@]}" pgbouncer libnss-wrapper procps:ps
+    need_programs
+    need_conda postgresql postgres
+    POSTGRES_PROGRAMS=$(dirname "$(command -v postgres)") interop interop/database_{hosts,urls}.py
+}
+
 step_database_faults() {
     use_new_seed
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/{postgres,shards}_faults.py
+    WEED=$(command -v weed) interop interop/{postgres,shards}_faults.py interop/shards_delivery.py interop/shards_nodes.py
 }
 
 # Runs the end-to-end tests that these files do not list.
