@@ -17,7 +17,7 @@ use serde_json::json;
 use store::{
     command::DEFAULT_TENANT,
     engine::{Engine, Group, Row, Scan, Snapshot, StoreError, memory::MemoryEngine},
-    key::{Key, KeyRange, Keyspace},
+    key::{Key, KeyRange, Keyspace, tenant_of},
     options::Options,
     store::Store,
 };
@@ -30,7 +30,7 @@ const BOB: &str = "bob@example.org";
 const SENDER: &str = "a@client.example";
 const TEXT: &str = "Subject: x\r\n\r\nx\r\n";
 
-/// An engine that can hold back the pages of the default tenant, and also the lookups of its addresses.
+/// An engine that can hold back the pages of the default tenant, and also the lookups of its records.
 #[derive(Clone, Default)]
 struct SlowEngine {
     memory: Arc<MemoryEngine>,
@@ -71,7 +71,8 @@ impl SlowSnapshot {
 
 impl Snapshot for SlowSnapshot {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        if self.engine.holds_lookups.load(SeqCst) && key.bytes.ends_with(b"@example.org") {
+        let is_lookup = key.space == Keyspace::Directory && tenant_of(&key.bytes) == Some(DEFAULT_TENANT);
+        if is_lookup && self.engine.holds_lookups.load(SeqCst) {
             return Err(self.fail());
         }
         self.memory.get(key)
@@ -305,6 +306,7 @@ async fn a_user_sends_only_from_own_addresses() -> Result<()> {
     let commands = [
         "alias add info@example.org alice@example.org",
         "alias add both@example.org alice@example.org bob@example.org",
+        "alias add alice+boss@example.org bob@example.org",
     ];
     let node = engine
         .restart_without_pages(engine.prepare(&[], &commands).await?)
@@ -313,7 +315,11 @@ async fn a_user_sends_only_from_own_addresses() -> Result<()> {
     let mut client = node.submission(ALICE, PASSWORD).await?;
     client.ask("MAIL FROM:<both@example.org>", "55").await?;
     client.ask("MAIL FROM:<unknown@example.org>", "451").await?;
-    for (author, expected) in [("unknown@example.org", "451"), ("info@example.org", "250")] {
+    for (author, expected) in [
+        ("unknown@example.org", "451"),
+        ("alice+boss@example.org", "550"),
+        ("info@example.org", "250"),
+    ] {
         let reply = client
             .send_message("info@example.org", &[BOB], &format!("From: <{author}>\r\n{TEXT}"))
             .await?;
@@ -357,6 +363,33 @@ async fn sessions_and_tokens_wait_and_do_not_end() -> Result<()> {
     while let Some(response) = requests.next().await {
         response?.expect(200)?;
     }
+    node.stop().await
+}
+
+#[tokio::test]
+async fn a_token_waits_while_its_maker_cannot_be_read() -> Result<()> {
+    let engine = SlowEngine::default();
+    let node = engine
+        .prepare(&[], &["role set alice@example.org operator"])
+        .await?;
+    let page = node.web()?.header("sec-fetch-site", "same-origin");
+    let login = page
+        .post("/api/v1/session", json!({"address": ALICE, "password": PASSWORD}))
+        .await?;
+    let added = page
+        .cookie(login.cookie().unwrap())
+        .post("/api/v1/tokens", json!({"name": "own"}))
+        .await?
+        .json()?;
+    let client = node.web()?.bearer(added["token"].as_str().unwrap());
+
+    engine.holds_pages.store(true, SeqCst);
+    node.kill("/directory").await?;
+    engine.holds_lookups.store(true, SeqCst);
+    client.get("/api/v1/status").await?.expect(503)?;
+
+    engine.holds_lookups.store(false, SeqCst);
+    client.get("/api/v1/status").await?.expect(200)?;
     node.stop().await
 }
 

@@ -160,6 +160,11 @@ impl Credential {
             return Ok(None);
         };
         require_tenants(&snapshot, found)?;
+        if is_cut_off(directory, &snapshot, found) {
+            return Err(Problem::unavailable(
+                "a shard that decides the rights of this token or session is unavailable",
+            ));
+        }
 
         match &found.record.kind {
             CredentialKind::Session { .. } if is_cookie => {}
@@ -234,6 +239,9 @@ impl Credential {
     fn caller_now(&self, is_console: bool) -> Option<Caller> {
         let snapshot = self.directory.snapshot();
         let found = snapshot.access.credentials.get(&self.id)?;
+        if is_cut_off(&self.directory, &snapshot, found) {
+            return None;
+        }
         let (caller, _) = caller(
             &snapshot,
             found,
@@ -259,6 +267,14 @@ pub fn is_valid(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool 
 pub fn is_valid_or_idle(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) -> bool {
     let found = snapshot.access.credentials.get(id);
     found.is_some_and(|found| Rights::unless_idle(snapshot, found, now).is_ok())
+}
+
+/// Whether a credential, or one of its makers, may have lost its rights in a shard that this node cannot reach.
+fn is_cut_off(directory: &Directory, snapshot: &DirectorySnapshot, credential: &IndexedCredential) -> bool {
+    chain(snapshot, credential).any(|link| {
+        directory.is_cut_off(link.tenant)
+            || matches!(link.record.maker, Maker::Account(tenant, _) if directory.is_cut_off(tenant))
+    })
 }
 
 /// The rights of a credential depend on its own tenant, and on the tenants of all who have made it.

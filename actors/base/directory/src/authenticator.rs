@@ -304,7 +304,7 @@ impl State {
         // SCRAM may have been offered before an account was loaded for which it cannot work.
         let name = attempt.name.key();
         let is_offered_early = !snapshot.allows_scram() && snapshot.require_tenant_of(name).is_err();
-        if is_offered_early || !snapshot.knows_login(name) {
+        if is_offered_early || !snapshot.knows_login(name) || self.directory.is_cut_off_from(name) {
             return VerifierResult::Busy;
         }
         let Some(decoys) = snapshot.decoys() else {
@@ -354,7 +354,7 @@ impl State {
     ) {
         let config = ctx.settings().shared_of::<Config>();
         let snapshot = self.directory.snapshot();
-        if !snapshot.knows_login(attempt.name.key()) {
+        if !snapshot.knows_login(attempt.name.key()) || self.directory.is_cut_off_from(attempt.name.key()) {
             return reply.send(PasswordResult::Busy);
         }
 

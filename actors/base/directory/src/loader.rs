@@ -4,7 +4,7 @@
 //! older one, and a new password waits for one step at most. What was read from a view that has failed is discarded.
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{HashMap, HashSet, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -38,6 +38,9 @@ const FIRST_STEPS_TIME: Duration = Duration::from_secs(3);
 /// When a tenant is tried again after its database has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// After so many failures in a row, nobody waits for a tenant any more. The loader still tries it.
+const MAX_FAILURES: u32 = 15;
+
 /// The lookups between two steps. Without a limit, a flood of addresses would keep the directory from loading.
 const MAX_LOOKUPS: usize = 128;
 
@@ -46,6 +49,8 @@ pub(crate) struct Loader {
     pub(crate) backlog: Arc<Mutex<Backlog>>,
     pub(crate) lookups: Semaphore,
     pub(crate) has_work: Notify,
+    /// A copy of [`Backlog::stuck`], for those who must not wait for the lock.
+    pub(crate) stuck: parking_lot::Mutex<HashSet<TenantId>>,
 }
 
 impl Default for Loader {
@@ -54,6 +59,7 @@ impl Default for Loader {
             backlog: Arc::default(),
             lookups: Semaphore::new(MAX_LOOKUPS),
             has_work: Notify::new(),
+            stuck: parking_lot::Mutex::default(),
         }
     }
 }
@@ -64,6 +70,8 @@ pub(crate) struct Backlog {
     /// One for each incomplete tenant. They take turns, so that a large tenant does not hold up the small ones.
     cursors: VecDeque<TenantCursor>,
     failed_at: HashMap<TenantId, Instant>,
+    /// Failures in a row.
+    failures: HashMap<TenantId, u32>,
     started: Option<Instant>,
 }
 
@@ -78,6 +86,7 @@ impl Backlog {
         Ok(Self {
             cursors: cursors.into(),
             failed_at: HashMap::new(),
+            failures: HashMap::new(),
             started: Some(started),
         })
     }
@@ -126,10 +135,10 @@ impl Backlog {
                 let count = next.load_page(store, &view, &mut cursor, room);
                 room = room.saturating_sub(count + TENANT_WEIGHT);
                 if let Err(error) = view.check_available() {
-                    tracing::debug!(target: "angarium::directory", %tenant, %error, "cannot load the tenant now");
-                    self.failed_at.insert(tenant, Instant::now());
+                    self.count_failure(snapshot, tenant, &error);
                     return true;
                 }
+                self.failures.remove(&tenant);
             }
 
             if !next.is_current(tenant) {
@@ -148,6 +157,26 @@ impl Backlog {
         room < RECORDS_PER_STEP
     }
 
+    fn count_failure(&mut self, snapshot: &DirectorySnapshot, tenant: TenantId, error: &StoreError) {
+        self.failed_at.insert(tenant, Instant::now());
+        let failures = self.failures.entry(tenant).or_default();
+        *failures += 1;
+
+        if *failures == MAX_FAILURES {
+            let name = snapshot.tenants().get(&tenant).map(|known| known.name.as_str());
+            tracing::error!(target: "angarium::directory", %tenant, name, %error, "cannot load the tenant, so its users get temporary errors");
+        }
+    }
+
+    /// The tenants that cannot be read although their shards are up, as when a database has lost the commits of a move.
+    fn stuck(&self) -> HashSet<TenantId> {
+        let stuck = self
+            .failures
+            .iter()
+            .filter(|(_, failures)| **failures >= MAX_FAILURES);
+        stuck.map(|(tenant, _)| *tenant).collect()
+    }
+
     /// Reads changed records. A tenant whose shard is down becomes incomplete instead, so that it does not hold up the changes of
     /// the others. After an error the snapshot must be discarded. Blocks.
     pub(crate) fn apply(
@@ -156,11 +185,12 @@ impl Backlog {
         snapshot: &mut DirectorySnapshot,
         changes: &[Change],
     ) -> Result<(), StoreError> {
+        let stuck = self.stuck();
         let mut readable = Vec::new();
         let mut postponed = Vec::new();
         for change in changes {
             let tenant = tenant_of_change(change);
-            if tenant == SYSTEM_TENANT || store.is_available(tenant) {
+            if tenant == SYSTEM_TENANT || (store.is_available(tenant) && !stuck.contains(&tenant)) {
                 readable.push(change.clone());
             } else {
                 postponed.push(change.clone());
@@ -213,6 +243,7 @@ impl Directory {
             let mut snapshot = DirectorySnapshot::clone(&directory.snapshot());
             let result = edit(&mut backlog, store, &mut snapshot)?;
 
+            *directory.loader.stuck.lock() = backlog.stuck();
             let is_complete = snapshot.is_complete();
             directory.replace(snapshot);
             if !is_complete {

@@ -44,6 +44,9 @@ impl Directory {
     /// # Errors
     /// A temporary one, if the store cannot be read.
     pub async fn look_up_login(&self, name: &str) -> Result<(), Problem> {
+        if self.is_cut_off_from(name) {
+            return Err(still_loading());
+        }
         if self.snapshot.load().is_complete() {
             return Ok(());
         }
@@ -102,8 +105,24 @@ impl Directory {
         }
     }
 
+    /// Whether this node cannot reach the shard of a tenant. Other nodes may, and may have changed what the snapshot says.
+    pub fn is_cut_off(&self, tenant: TenantId) -> bool {
+        self.member
+            .get()
+            .is_some_and(|(node, _)| !node.store.is_available(tenant))
+    }
+
+    /// The same for the tenant of a lookup key or a normalised login name.
+    pub fn is_cut_off_from(&self, name: &str) -> bool {
+        self.member.get().is_some()
+            && self
+                .snapshot()
+                .tenant_of_name(name)
+                .is_some_and(|tenant| self.is_cut_off(tenant))
+    }
+
     /// Whether a tenant is not loaded although its shard is up. Work for all tenants waits while this is so. It need not wait for
-    /// a shard that is down, whose tenants can be neither read nor changed.
+    /// a shard that is down, whose tenants can be neither read nor changed, nor for a tenant whose reads keep failing.
     pub fn is_loading(&self) -> bool {
         let snapshot = self.snapshot();
         if snapshot.is_complete() {
@@ -118,7 +137,8 @@ impl Directory {
         let mut missing = snapshot
             .incomplete_tenants()
             .filter(|tenant| !snapshot.is_loaded(*tenant));
-        missing.any(|tenant| is_main_down || node.store.is_available(tenant))
+        let stuck = self.loader.stuck.lock();
+        missing.any(|tenant| is_main_down || (node.store.is_available(tenant) && !stuck.contains(&tenant)))
     }
 
     /// Waits until a tenant is loaded or, without one, until the directory is no longer [loading](Self::is_loading).

@@ -77,7 +77,12 @@ fn authenticate_with(verifier: Verifier, site: &Site, request: &Request) -> Resu
         request,
         &CredentialSecret(token.trim().to_owned()),
         false,
-    )?;
+    )
+    .inspect_err(|error| {
+        if matches!(error.kind, ProblemKind::Unavailable) {
+            log_deferred(request.peer, "token", &error.message);
+        }
+    })?;
     let credential =
         credential.ok_or_else(|| refuse(site, request.peer, "token", "", "the token is unknown"))?;
     site.logins.limits.authenticated(request.peer.ip());
@@ -129,9 +134,15 @@ fn must_wait(site: &Site, error: &Problem) -> bool {
 /// Like [`refuse`], for a secret that does not name its tenant. It may be right while any tenant is not loaded.
 fn refuse_unknown(site: &Site, peer: SocketAddr, mechanism: &str, reason: &str) -> Problem {
     if !site.logins.directory.snapshot().is_complete() {
+        log_deferred(peer, mechanism, reason);
         return directory::still_loading();
     }
     refuse(site, peer, mechanism, "", reason)
+}
+
+fn log_deferred(peer: SocketAddr, mechanism: &str, reason: &str) {
+    tracing::warn!(target: "angarium::security", %peer, protocol = "web", mechanism, reason, "a log-in was deferred");
+    telemetry::AUTH_LOGINS_DEFERRED.count(1);
 }
 
 fn is_console(site: &Site, request: &Request) -> bool {

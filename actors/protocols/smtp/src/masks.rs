@@ -143,8 +143,11 @@ impl SmtpSession {
             conversation,
         } = authorship;
         for author in &authors {
+            // When the header was checked, an address that was not loaded yet may have passed for the user's own with a tag.
             self.look_up(author).await?;
-            if self.is_foreign_mask(author).await? {
+            let is_allowed = self.directory().tolerates_sender(account, author)
+                || self.may_send_as(&ReversePath::Address(author.clone()));
+            if !is_allowed || self.is_foreign_mask(author).await? {
                 return Err(forged_author());
             }
         }

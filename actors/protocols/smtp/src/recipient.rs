@@ -173,6 +173,9 @@ impl SmtpSession {
             Resolution::Foreign if may_relay => Ok(Resolution::Foreign),
             Resolution::Unknown | Resolution::Refused | Resolution::Foreign => {
                 directory.catch_up().await.or(Err(table::LOCAL_ERROR))?;
+                if directory.is_cut_off_from(&address.lookup_key()) {
+                    return Err(table::LOCAL_ERROR);
+                }
                 Ok(directory.resolve(address))
             }
             found => Ok(found),
@@ -188,7 +191,11 @@ impl SmtpSession {
             .mail()
             .is_some_and(|mail| mail.reverse_path == ReversePath::Null);
 
-        match self.directory().forwarded_sender(&self.parts.node, address).await {
+        let found = self
+            .directory()
+            .try_forwarded_sender(&self.parts.node, address)
+            .await;
+        match found.or(Err(table::LOCAL_ERROR))? {
             Err(RewriteError::Ordinary) => Ok(None),
             Ok(sender) if is_bounce => Ok(Some(sender)),
             // Otherwise everybody who has seen such an address could relay through it.

@@ -2,6 +2,7 @@ use fixture::{Fixture, LOGIN, bad_disk::BadDisk};
 use message::Timestamp;
 use store::{
     command::{Command, DEFAULT_TENANT, DeleteAlias, Save, SetCatchAll, SuspendAccount},
+    engine::{Engine, Group},
     key::{self, access::SECOND_FACTORS},
     options::Options,
     record::access::SecondFactor,
@@ -294,6 +295,39 @@ async fn a_postponed_change_makes_only_its_tenant_wait() {
     assert!(!loading.snapshot.knows_login(BOB));
     assert!(loading.snapshot.is_current(OTHER));
     loading.finish_and_compare();
+}
+
+#[tokio::test]
+async fn a_tenant_whose_names_are_lost_is_served() {
+    let mut loading = Loading::new().await;
+    let writes = vec![
+        (key::directory::tenant_name("other"), None),
+        (key::directory::domain_name(&name("tenant.example")), None),
+    ];
+    loading.disk.write(Group { writes, sync: true }).unwrap();
+    loading.snapshot = DirectorySnapshot::default();
+    loading.snapshot.configure(&loading.fixture.config);
+    loading.begin();
+
+    let carol = address("carol@tenant.example");
+    loading.look_up(|snapshot| snapshot.certainty_of_address(&carol));
+    assert!(matches!(loading.snapshot.resolve(&carol), Resolution::Local(..)));
+    loading.finish_and_compare();
+}
+
+#[tokio::test]
+async fn a_tenant_is_stuck_from_many_failures_until_its_next_page() {
+    let mut loading = Loading::new().await;
+    let error = StoreError::Unavailable("moved".to_owned());
+    for _ in 0..MAX_FAILURES {
+        assert!(loading.backlog.stuck().is_empty());
+        loading.backlog.count_failure(&loading.snapshot, OTHER, &error);
+    }
+    assert_eq!(loading.backlog.stuck(), HashSet::from([OTHER]));
+
+    loading.backlog.failed_at.clear();
+    loading.finish_and_compare();
+    assert!(loading.backlog.stuck().is_empty());
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ use store::{
         tenant::ONLY,
     },
     read::{directory, mailbox::shared_with, people::groups_of},
-    record::directory::AddressOwner,
+    record::{access::Maker, directory::AddressOwner},
     view::View,
 };
 
@@ -28,6 +28,9 @@ use super::DirectorySnapshot;
 
 /// An alias that leads through more addresses waits for the whole tenant, as does a loop.
 const MAX_ADDRESSES: usize = 64;
+
+/// With more lookups in a tenant all are forgotten, because strangers can name any number of addresses.
+const MAX_REMEMBERED: usize = 100_000;
 
 /// Records that are read ahead of the pages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -102,7 +105,7 @@ impl DirectorySnapshot {
         }
     }
 
-    pub(super) fn tenant_of_name(&self, name: &str) -> Option<TenantId> {
+    pub(crate) fn tenant_of_name(&self, name: &str) -> Option<TenantId> {
         let (_, domain) = name.rsplit_once('@')?;
         self.tenant_of_domain(&DomainName::parse_utf8(domain).ok()?)
     }
@@ -137,18 +140,26 @@ impl DirectorySnapshot {
             .unwrap_or(Certainty::Certain)
     }
 
+    /// A credential is valid only while all who have made it keep their rights, and those may be of other tenants.
     pub(crate) fn certainty_of_credential(&self, id: &str) -> Certainty {
-        let Some(credential) = self.access.credentials.get(id) else {
-            return Certainty::Certain;
-        };
-        if let Some(lacking) = self.lacks(credential.tenant, Lookup::Credential(id.to_owned())) {
-            return lacking;
+        let mut needed = Vec::new();
+        let mut next = self.access.credentials.get(id);
+        while let Some(credential) = next.take() {
+            needed.push((credential.tenant, Lookup::Credential(credential.id.clone())));
+            if let Some(account) = credential.record.grant.account() {
+                needed.push((credential.tenant, Lookup::Account(account)));
+            }
+            match &credential.record.maker {
+                Maker::Account(tenant, account) => needed.push((*tenant, Lookup::Account(*account))),
+                Maker::Credential(parent) => next = self.access.credentials.get(parent),
+                Maker::Local => {}
+            }
         }
 
-        match credential.record.grant.account() {
-            Some(account) => self.certainty_of_account(credential.tenant, account),
-            None => Certainty::Certain,
-        }
+        let lacking = needed
+            .into_iter()
+            .find_map(|(tenant, lookup)| self.lacks(tenant, lookup));
+        lacking.unwrap_or(Certainty::Certain)
     }
 
     /// Whether [`Self::login`] is right about a name, and a mail program would see all its mailboxes.
@@ -267,6 +278,9 @@ impl DirectorySnapshot {
         }
 
         if let Some(made) = self.incomplete.get_mut(&tenant) {
+            if made.size() >= MAX_REMEMBERED {
+                *made = HashTrieSetSync::default();
+            }
             made.insert_mut(lookup);
         }
         Ok(())

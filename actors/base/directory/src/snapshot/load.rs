@@ -150,7 +150,11 @@ impl DirectorySnapshot {
                 domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
             }
             Change::Address(tenant, address) => {
-                let found = directory::find_address(view, address)?;
+                // The main shard may have lost the name of the domain, so the tenant itself is asked first.
+                let found = match directory::address(view, *tenant, &address.lookup_key())? {
+                    Some(record) => Some((*tenant, record)),
+                    None => directory::find_address(view, address)?,
+                };
                 if found.as_ref().is_none_or(|(owner, _)| owner != tenant) {
                     self.remove_address(*tenant, address);
                     self.index_pattern(address, false);

@@ -9,8 +9,9 @@ use std::{
 use message::{EmailAddress, TenantId};
 use store::{
     apply::Change,
+    engine::StoreError,
     key::{
-        Key, SYSTEM_TENANT,
+        Key, KeyRange, Keyspace, SYSTEM_TENANT,
         access::{CREDENTIALS, ROLES, SECOND_FACTORS},
         directory::{self as keys, ACCOUNTS, ADDRESSES, DOMAINS, TENANTS},
         tenant_of,
@@ -86,6 +87,8 @@ impl DirectorySnapshot {
         );
         self.read_decoy_key(view);
 
+        self.find_unnamed_tenants(store);
+
         // The record of a tenant's name may be damaged, so its domains count too.
         let mut tenants = BTreeSet::from_iter(self.tenants.keys().copied());
         tenants.extend(self.domains.values().map(|domain| domain.tenant));
@@ -100,6 +103,42 @@ impl DirectorySnapshot {
             self.mark_incomplete(tenant);
         }
         cursors
+    }
+
+    /// The main shard may have lost the names of a tenant that another shard still has. Searching the gaps between the known
+    /// ids takes one query for each tenant, where listing the tenants takes several.
+    fn find_unnamed_tenants(&mut self, store: &Store) {
+        let view = store.snapshot().skip_unavailable();
+        let known = Vec::from_iter(self.tenants.keys().map(|tenant| tenant.get()));
+        let mut first = SYSTEM_TENANT.get() + 1;
+        for end in known.into_iter().chain([u32::MAX]) {
+            if let Err(error) = self.find_tenants_between(&view, first, end) {
+                tracing::warn!(target: "angarium::directory", %error, "cannot look for tenants whose names are lost");
+                if view.check_available().is_err() {
+                    return;
+                }
+            }
+            first = end.saturating_add(1);
+        }
+    }
+
+    fn find_tenants_between(&mut self, view: &View, mut first: u32, end: u32) -> Result<(), StoreError> {
+        while first < end {
+            let range = KeyRange::all(Keyspace::Directory)
+                .starting(first.to_be_bytes().into())
+                .before(end.to_be_bytes().into());
+            let key = view.keys(range).next().transpose()?;
+            let Some(tenant) = key.and_then(|key| tenant_of(&key.bytes)) else {
+                break;
+            };
+
+            self.mark_incomplete(tenant);
+            directory::domains(view, tenant, |domain| {
+                self.insert_domain(tenant, domain.name, domain.catch_all)
+            })?;
+            first = tenant.get() + 1;
+        }
+        Ok(())
     }
 
     /// Reads the next page of a tenant, and returns the number of its records. After the last page the tenant is loaded. Blocks.

@@ -7,6 +7,7 @@ use message::{
     srs::{RewriteError, SenderRewriter},
     time::Timestamp,
 };
+use operation_schema::Problem;
 use runtime::node::Node;
 use store::{
     read::trail,
@@ -60,31 +61,45 @@ impl DirectorySnapshot {
         node: &Node,
         return_path: &EmailAddress,
     ) -> Result<(TenantId, EmailAddress), RewriteError> {
+        let found = self.try_forwarded_sender(node, return_path).await;
+        found.unwrap_or(Err(RewriteError::Expired))
+    }
+
+    /// The same, but tells a store that cannot be read now from a return path that is wrong.
+    ///
+    /// # Errors
+    /// When the history of the message cannot be read.
+    pub async fn try_forwarded_sender(
+        &self,
+        node: &Node,
+        return_path: &EmailAddress,
+    ) -> Result<Result<(TenantId, EmailAddress), RewriteError>, Problem> {
         let domain = return_path
             .domain()
             .name()
             .and_then(|name| self.domains.get(name));
         let (Some(domain), Some(rewriter)) = (domain, self.rewriter()) else {
-            return Err(RewriteError::Ordinary);
+            return Ok(Err(RewriteError::Ordinary));
         };
         let tenant = domain.tenant;
-        let sender = rewriter.restore(return_path.local(), node.clock.timestamp())?;
-        if sender.domain().name().map(DomainName::as_str) != Some(BY_MESSAGE) {
-            return Ok((tenant, sender));
-        }
-        let message: MessageId = parse(sender.local()).ok_or(RewriteError::Forged)?;
-        let read = move |store: &Store| trail::accepted(&store.snapshot(), tenant, message);
-        match node.read(read).await {
-            Ok(Ok(Some(step))) => match step.event {
-                TrailEvent::Accepted {
-                    reverse_path: ReversePath::Address(sender),
-                    ..
-                } => Ok((tenant, sender)),
-                _ => Err(RewriteError::Forged),
-            },
-            // It is no longer known, or cannot be read.
-            _ => Err(RewriteError::Expired),
-        }
+        let sender = match rewriter.restore(return_path.local(), node.clock.timestamp()) {
+            Ok(sender) if sender.domain().name().map(DomainName::as_str) == Some(BY_MESSAGE) => sender,
+            restored => return Ok(restored.map(|sender| (tenant, sender))),
+        };
+        let Some(message) = parse(sender.local()) else {
+            return Ok(Err(RewriteError::Forged));
+        };
+
+        let accepted =
+            node.try_read(move |store: &Store| trail::accepted(&store.snapshot(), tenant, message));
+        Ok(match accepted.await?.map(|step| step.event) {
+            Some(TrailEvent::Accepted {
+                reverse_path: ReversePath::Address(sender),
+                ..
+            }) => Ok((tenant, sender)),
+            Some(_) => Err(RewriteError::Forged),
+            None => Err(RewriteError::Expired),
+        })
     }
 }
 

@@ -50,6 +50,14 @@ impl State {
         let (tenant, routes) = match resolution {
             Resolution::Local(tenant, routes) => (tenant, routes),
             Resolution::Discard => return Ok(self.settle(attempt, discarded(), None)),
+            Resolution::Unknown
+                if self
+                    .args
+                    .directory
+                    .is_cut_off_from(&recipient.address.lookup_key()) =>
+            {
+                return Err(Failure::local_error("the shard of the address is unavailable").into());
+            }
             Resolution::Unknown | Resolution::Foreign | Resolution::Relay => {
                 let why = "the address was deleted";
                 return Err(Failure::internal(ReasonKind::NoSuchAddress, NO_SUCH_ADDRESS, why).into());
