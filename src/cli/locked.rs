@@ -97,7 +97,10 @@ async fn read_master_key(config: &Config) -> anyhow::Result<()> {
 /// Opens the store for an operation. If it is locked, only those that tell or change this are allowed. Blocks.
 pub(super) fn open_for(config: &Config, request: &Request) -> anyhow::Result<Store> {
     let accept_truncation = request.request.contains_key("accept_truncation");
-    let (mut store, _) = open_store(config, accept_truncation)?;
+    let (mut store, report) = open_store(config, accept_truncation)?;
+    if accept_truncation {
+        explain_acceptance(&store, report.accepted_loss.as_deref());
+    }
 
     // The operation itself needs the root key, for its entry in the audit log.
     if request.operation == RECOVER && store.sealer().is_err() {
@@ -110,6 +113,22 @@ pub(super) fn open_for(config: &Config, request: &Request) -> anyhow::Result<Sto
         store.sealer().context(LOCKED)?;
     }
     Ok(store)
+}
+
+/// Says what `--accept-truncation` has done. The check that follows knows nothing of that.
+fn explain_acceptance(store: &Store, loss: Option<&str>) {
+    match loss {
+        Some(loss) => eprintln!("Accepted the loss: {loss}."),
+        None => eprintln!("This data directory knows of no lost commands."),
+    }
+    if loss.is_some() || store.is_remote() {
+        eprintln!(
+            "Advanced the UIDs of all mailboxes, so that mail programs do not take new mail for lost mail."
+        );
+    }
+    if store.is_remote() {
+        eprintln!("All nodes can start now, and will rebuild their search indexes.");
+    }
 }
 
 /// Whether a request is for [`recover_member`].

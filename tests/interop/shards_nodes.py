@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Nodes that share databases: a start without a shard, settings that differ, and the search index of an account.
+"""Nodes that share databases: a start without a shard, alerts, settings that differ, and the search index of an account.
 
 Usage: shards_nodes.py PROGRAM [WORD...] runs the checks that have one of the words in their names.
 """
@@ -10,11 +10,13 @@ import os
 import pathlib
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 
 from database import Postgres
 from database_node import ALICE, Alerts, Node, smtp_code
+from postgres_recovery import FULL
 from relay import Relay
 from server import run_checks, until
 from shards import BOB, LARGE, NUMBERS, PROGRAM, Site, is_sound, owned_by, send_to_both, tenants, wait_until_healthy
@@ -85,7 +87,7 @@ def assert_only_east_waits(node):
 
 def assert_east_returns(node):
     """Bob has had one message."""
-    until("both shards", lambda: [it["state"] for it in node.shell("shard", "list")["shards"]] == ["ready", "ready"])
+    until("both shards", lambda: states(node) == ["ready", "ready"])
     until("the tenant is known", lambda: rcpt_code(node, "nobody@acme.example") == 550)
     node.send("after", LARGE, to=BOB)
     submit(node, ALICE, BOB)
@@ -113,6 +115,7 @@ def a_node_starts_while_a_shard_is_down(postgres):
         assert "shard east is unavailable" in str(node.shell("today")["problems"])
         assert [(it["state"], it["tenants"]) for it in node.shell("shard", "list")["shards"]] == [("ready", 1), ("unavailable", 1)]
         assert tenants(node, "main") == ["default"]
+        assert "not counted" in node.shell("space")["note"]
         until("the queue is empty", lambda: not node.shell("queue", "list", "--tenant", "default")["items"])
         assert ALICE in str(node.shell("account", "list", "--tenant", "default"))
         for command in f"backup {node.directory}/backup", "check store", "shard show east":
@@ -120,6 +123,7 @@ def a_node_starts_while_a_shard_is_down(postgres):
 
         site.accept_connections()
         assert_east_returns(node)
+        assert "note" not in node.shell("space")
 
 
 def a_node_starts_while_a_shard_is_frozen(postgres):
@@ -248,6 +252,120 @@ def a_loss_in_main_is_noticed_without_the_other_shard(postgres):
         node.refuses("serve", "shard main: the database has lost data")
 
 
+def a_restored_shard_is_named_and_its_acceptance_explained(postgres):
+    with RelayedSite(postgres) as site:
+        node = stopped_node_with_mail(site)
+        lose_a_message(postgres, node, site.database, BOB)
+        node.refuses("serve", "shard east: the database has lost data (shards.east.postgres)")
+
+        for expected in "Accepted the loss: shard east", "knows of no lost commands":
+            done = subprocess.run(node.command("check", "store", "--accept-truncation"), capture_output=True, text=True, check=True)
+            assert expected in done.stderr and "Advanced the UIDs" in done.stderr, done.stderr
+        assert_east_returns(node.start())
+
+
+def states(node):
+    return [it["state"] for it in node.shell("shard", "list")["shards"]]
+
+
+def open_alerts(node):
+    return {it["alert"]: it for it in node.shell("alert", "list")["alerts"]}
+
+
+def start_second(site, *settings):
+    return site.enter_context(Node(PROGRAM, site.main, *site.settings, "server.hostname=mx2.example.org", *settings)).start()
+
+
+def assert_bucket_of_follower_is_reported(site):
+    [leader] = site.start(1)
+    os.environ["BUCKET_KEY"] = "secret"
+    follower = start_second(site, f"bucket.url=http://{Relay().name}/mail", "bucket.access_key=id", "bucket.secret_key=env:BUCKET_KEY")
+    assert "main" in owned_by(leader)
+
+    alert = until("the alert", lambda: open_alerts(leader).get("bucket:mx2.example.org"))
+    assert alert["command"] == "bucket status --node mx2.example.org"
+    for node in leader, follower:
+        assert str(node.shell("today")["problems"]).count("object storage for old mail does not work") == 1
+    until("the setting", lambda: "bucket.url" in problems(leader))
+
+
+def the_bucket_of_a_follower_is_reported_with_and_without_receivers(postgres):
+    with Site(postgres, "alerts.interval=500ms", "bucket.timeout=1s") as site:
+        assert_bucket_of_follower_is_reported(site)
+    with Alerts() as alerts, Site(postgres, *alerts.settings, "bucket.timeout=1s") as site:
+        assert_bucket_of_follower_is_reported(site)
+        until("the notification", lambda: b"does not work (node mx2.example.org)" in alerts.received)
+
+
+def a_shard_that_only_a_follower_lacks_raises_an_alert(postgres):
+    with Alerts() as alerts, Site(postgres, *alerts.settings, "alerts.resolve_after=1s") as site:
+        [leader] = site.start(1)
+        relay = Relay()
+        start_second(site, f"shards.east.postgres=postgresql://admin@{relay.name}/{site.name}_east")
+
+        expected = "shard east is unavailable (node mx2.example.org)"
+        until("the alert", lambda: expected.encode() in alerts.received)
+        assert expected in str(leader.shell("today")["problems"]) and states(leader) == ["ready", "ready"]
+        assert "shard east is unavailable" in str(leader.shell(*open_alerts(leader)["cluster:east"]["evidence"].split()))
+
+        relay.target = postgres.address
+        until("its end", lambda: "cluster:east" not in open_alerts(leader))
+
+
+def every_node_lists_a_full_shard(postgres):
+    with Site(postgres) as site:
+        nodes = site.start(3)
+        postgres.sql(FULL.format("log"), f"{site.name}_east")
+        assert smtp_code(lambda: nodes[0].send("refused", to=BOB)) == 451
+        for node in nodes:
+            until("the state", lambda node=node: states(node) == ["ready", "refuses changes"])
+            until("the reason", lambda node=node: "shard east refuses changes. Reason: No space left" in problems(node))
+        assert {it["command"] for it in nodes[0].shell("today")["problems"] if it["kind"] == "store"} == {"shard list"}
+
+        postgres.sql("DROP FUNCTION public.no_space CASCADE", f"{site.name}_east")
+        until("mail is accepted", lambda: smtp_code(lambda: nodes[0].send("after", to=BOB)) == 250)
+        for node in nodes:
+            wait_until_healthy(node, 3)
+
+
+def assert_absent_standby_is_named(site, server, alerts, shard):
+    """The server returns as a new primary does whose standby is gone, so the next claim hangs."""
+    nodes = site.start(2)
+    server.sql("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+    server.crash()
+    server.start()
+
+    for node in nodes:
+        node.logs("commits wait for the synchronous standby")
+        until("the problem", lambda node=node: f"shard {shard} waits for its synchronous standby" in problems(node))
+        assert "no standby" in states(node)
+    until("the alert", lambda: f"shard {shard}".encode() in alerts.received)
+    until("its cause", lambda: any("waits for its synchronous standby" in str(open_alerts(node)) for node in nodes))
+
+    server.set("synchronous_standby_names", "")
+    for node in nodes:
+        wait_until_healthy(node, 2)
+        node.logs("commits no longer wait")
+        send_to_both(node, "after")
+    for user in ALICE, BOB:
+        nodes[0].inbox(2, user)
+
+
+def an_absent_standby_of_another_shard_is_named(postgres):
+    with Postgres(syncs=False) as east, Alerts() as alerts:
+        # Only a superuser sees the sessions of other roles.
+        east.sql("CREATE ROLE mail LOGIN PASSWORD 'secret'; CREATE DATABASE east OWNER mail")
+        os.environ["EAST_URL"] = east.url.replace("admin@", "mail:secret@") + "/east"
+        with Site(postgres, *alerts.settings, "alerts.resolve_after=1s", east="env:EAST_URL") as site:
+            assert_absent_standby_is_named(site, east, alerts, "east")
+
+
+def an_absent_standby_of_main_is_named(postgres):
+    with Postgres(syncs=False) as main, Alerts() as alerts:
+        with Site(main, *alerts.settings, "alerts.resolve_after=1s", east=postgres.create("beside_main")) as site:
+            assert_absent_standby_is_named(site, main, alerts, "main")
+
+
 def nodes_with_other_settings_raise_an_alert(postgres):
     with Alerts() as alerts, Site(postgres, *alerts.settings) as site:
         first = site.node().start()
@@ -348,6 +466,12 @@ CHECKS = [
     a_late_shard_that_is_another_database_stays_unused,
     a_late_shard_that_has_lost_mail_stops_the_node,
     a_loss_in_main_is_noticed_without_the_other_shard,
+    a_restored_shard_is_named_and_its_acceptance_explained,
+    the_bucket_of_a_follower_is_reported_with_and_without_receivers,
+    a_shard_that_only_a_follower_lacks_raises_an_alert,
+    every_node_lists_a_full_shard,
+    an_absent_standby_of_another_shard_is_named,
+    an_absent_standby_of_main_is_named,
     nodes_with_other_settings_raise_an_alert,
     an_account_has_one_index,
     a_search_does_not_need_the_node_with_the_index,

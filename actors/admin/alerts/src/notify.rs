@@ -6,6 +6,7 @@
 
 pub(crate) mod ledger;
 pub mod operations;
+pub(crate) mod other_nodes;
 mod receivers;
 mod rules;
 
@@ -63,7 +64,9 @@ pub(crate) async fn rounds((checks, context): (RoutineChecks, AdminContext)) {
         sleep(context.config().alerts.interval).await;
         let config = context.config();
         let has_metrics = !config.http.bind.is_empty() || config.statsd.address.is_some();
-        if has_metrics || config.alerts.heartbeat.is_some() || !config.notify.is_empty() {
+        // Other nodes show the results of this one, also without receivers.
+        let is_asked = has_metrics || context.cluster.is_some();
+        if is_asked || config.alerts.heartbeat.is_some() || !config.notify.is_empty() {
             Box::pin(round(&checks, &context, &config)).await;
         } else {
             checks.results().alerts = AlertResults::default();
@@ -109,7 +112,7 @@ async fn round(checks: &RoutineChecks, context: &AdminContext, config: &Config) 
         report(checks, context, config, (Keeping::File, ledger), &quorum).await;
     }
     if let (true, Some(keeping)) = (is_on, shared) {
-        add_other_nodes(&mut observed, context).await;
+        other_nodes::add_to(&mut observed, context, ANSWER_TIME).await;
         let ledger = load(checks, context, keeping).await;
         report(checks, context, config, (keeping, ledger), &observed).await;
     }
@@ -148,13 +151,14 @@ async fn observe(context: &AdminContext, with_shared: bool) -> Observation {
     };
     for rule in RULES
         .iter()
-        .filter(|rule| with_shared || rule.is_checked_by_all())
+        .filter(|rule| with_shared || other_nodes::is_collected(rule, context))
     {
         let of_rule = || problems.iter().filter(|problem| problem.kind == rule.kind);
         let node = node.as_deref().filter(|_| rule.is_checked_by_all());
         // A problem that is not in a full list may have been left out.
         let is_cut = of_rule().count() >= MAX_OF_KIND;
-        if is_cut || checked.is_err() || report.unchecked.contains(&rule.kind) {
+        let is_unchecked = is_cut || checked.is_err() || report.unchecked.contains(&rule.kind);
+        if is_unchecked && (with_shared || rule.is_checked_by_all()) {
             observed.unchecked.push(ledger::name(&[
                 Some(rule.name),
                 node.filter(|_| rule.is_per_node()),
@@ -171,10 +175,8 @@ async fn observe(context: &AdminContext, with_shared: bool) -> Observation {
 fn symptom(problem: &Attention, node: Option<&str>) -> Symptom {
     let rule = problem.kind.rule();
     let object = problem.object.as_deref().filter(|_| rule.is_per_object());
-    let on_node = |command: &str| match node {
-        Some(node) => format!("{command} --node {}", quoted(node)),
-        None => command.to_owned(),
-    };
+    let evidence = on_node(problem.evidence.as_ref().unwrap_or(&problem.command), node);
+    let command = on_node(&problem.command, node);
     let node = node.filter(|_| rule.is_per_node());
     Symptom {
         alert: ledger::name(&[Some(rule.name), node, problem.tenant.as_deref(), object]),
@@ -184,32 +186,21 @@ fn symptom(problem: &Attention, node: Option<&str>) -> Symptom {
             None => problem.what.clone(),
         }),
         why: ledger::cut(&problem.why),
-        evidence: on_node(problem.evidence.as_ref().unwrap_or(&problem.command)),
-        command: on_node(&problem.command),
+        evidence,
+        command,
+    }
+}
+
+fn on_node(command: &str, node: Option<&str>) -> String {
+    match node {
+        Some(node) => format!("{command} --node {}", quoted(node)),
+        None => command.to_owned(),
     }
 }
 
 fn name_of(context: &AdminContext, node: message::NodeId) -> Option<String> {
     let members = context.cluster_state(|state| state.members.clone())?;
     Some(members.into_iter().find(|(number, _)| *number == node)?.1)
-}
-
-/// The alerts of a node that does not answer stay as they are.
-async fn add_other_nodes(observed: &mut Observation, context: &AdminContext) {
-    let others = context.others();
-    let ask = |node: &_| context.ask::<Option<Observation>>(*node, SERVICE, &(), ANSWER_TIME);
-    for (&node, answer) in others.iter().zip(join_all(others.iter().map(ask)).await) {
-        if let Ok(Some(other)) = answer {
-            observed.problems.extend(other.problems);
-            observed.unchecked.extend(other.unchecked);
-        } else {
-            let node = name_of(context, node);
-            let rules = RULES.iter().filter(|rule| rule.is_per_node());
-            observed
-                .unchecked
-                .extend(rules.map(|rule| ledger::name(&[Some(rule.name), node.as_deref()])));
-        }
-    }
 }
 
 /// Updates the alerts, and sends what is due. They are saved first, so that whoever may have got one also gets its end.

@@ -132,7 +132,9 @@ fn add_disk(report: &mut DailyReport, context: &AdminContext) {
 fn add_database(report: &mut DailyReport, context: &AdminContext) {
     if let Some(why) = context.store.refusal() {
         let what = "The database refuses changes".to_owned();
-        let problem = AttentionKind::Store.problem(what, &format!("Reason: {why}"), "today");
+        let has_shards = context.service::<SharedNode>().is_ok();
+        let command = if has_shards { "shard list" } else { "space" };
+        let problem = AttentionKind::Store.problem(what, &format!("Reason: {why}"), command);
         report.found.add(problem.about("database").error_if(true));
     }
 }

@@ -346,6 +346,9 @@ pub struct StoreSpace {
     garbage: Octets,
     free_on_disk: Option<Octets>,
     keyspaces: Vec<KeyspaceRow>,
+    /// What the figures leave out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<&'static str>,
 }
 
 /// The disk space of a part of the store.
@@ -364,9 +367,10 @@ impl Operation for SpaceShow {
         let measure = |store: &store::store::Store| {
             // The disk of a node says nothing about that of its database.
             let free = store.statistics().free_octets.filter(|_| !store.is_remote());
-            Ok::<_, Problem>((store.disk_use(), free))
+            let disk = store.disk_use();
+            Ok::<_, Problem>((disk, free, store.snapshot().skip_unavailable().is_partial()))
         };
-        let (disk, free) = context.read(measure).await?;
+        let (disk, free, is_partial) = context.read(measure).await?;
         let rows = disk.spaces.iter().map(|space| KeyspaceRow {
             keyspace: space.space.name(),
             used: Octets(space.octets),
@@ -382,6 +386,7 @@ impl Operation for SpaceShow {
             garbage: Octets(disk.garbage()),
             free_on_disk: free.map(Octets),
             keyspaces: rows.chain([journals]).collect(),
+            note: is_partial.then_some("Shards that are unavailable are not counted (`shard list`)."),
         })
     }
 }

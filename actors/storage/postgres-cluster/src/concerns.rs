@@ -75,6 +75,11 @@ fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
             format!("The database of the shard {name} is unavailable"),
             format!("Reason: {why}"),
         )
+    } else if node.shards.awaits_standby(shard) {
+        (
+            format!("The database of the shard {name} waits for its synchronous standby"),
+            "Nothing can be committed. Start the standby, or change synchronous_standby_names.".to_owned(),
+        )
     } else if let Some(reason) = &status.refusal
         && !node.reaches_owner(shard)
     {
@@ -100,6 +105,19 @@ fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
         is_of_quorum: shard == MAIN,
         member: (shard != MAIN).then(|| name.to_owned()),
     })
+}
+
+/// Why the database of a shard refuses changes. Only the owner and the nodes that have tried a change see that themselves.
+pub(crate) fn refusal(node: &SharedNode, shard: usize) -> Option<String> {
+    let status = node.shards.status(shard);
+    if status.refusal.is_some() {
+        return status.refusal;
+    }
+
+    let owner = status.owner.filter(|owner| *owner != node.number())?;
+    let roster = node.roster();
+    let refusals = &roster.member(owner)?.report.refusals;
+    refusals.get(node.shards.name(shard)).cloned()
 }
 
 fn of_member(node: &SharedNode, member: &Member) -> Option<ClusterConcern> {

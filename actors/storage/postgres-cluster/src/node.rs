@@ -198,6 +198,10 @@ impl SharedNode {
                 .collect(),
             has_subscribers: self.node.store.replica().has_subscribers(),
             works_on: Some(self.works_on()),
+            refusals: shards
+                .indexes()
+                .filter_map(|shard| Some((name(shard), shards.status(shard).refusal?)))
+                .collect(),
         };
         let own = NodeRow {
             number: self.number(),

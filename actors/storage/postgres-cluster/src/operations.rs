@@ -17,7 +17,7 @@ use store::read::{
 };
 
 use crate::{
-    concerns,
+    concerns::{concerns, refusal},
     node::SharedNode,
     roster::{Member, NodeStage},
 };
@@ -48,7 +48,7 @@ struct ShardRow {
     name: String,
     /// The node that commits its changes. That of the shard main also runs the queues.
     owner: Option<String>,
-    /// "ready", "no owner" or "unavailable".
+    /// "ready", "no owner", "no standby", "refuses changes" or "unavailable".
     state: &'static str,
     /// Null while the database of the shard main is unavailable.
     tenants: Option<usize>,
@@ -85,11 +85,8 @@ impl Operation for ShardList {
         let shards = context
             .read(move |_| Ok::<_, Problem>(shard_rows(&shards)))
             .await?;
-        let problems = concerns(&node)
-            .into_iter()
-            .map(|it| format!("{}. {}", it.what, it.advice));
         Ok(ShardOverview {
-            problems: problems.collect(),
+            problems: problems(&node),
             shards,
             nodes: node
                 .roster()
@@ -99,6 +96,25 @@ impl Operation for ShardList {
                 .collect(),
         })
     }
+}
+
+fn problems(node: &SharedNode) -> Vec<String> {
+    let mut problems = Vec::new();
+
+    // While the shard has an owner, a refusal is no concern of the cluster: the alert `store` reports it.
+    for shard in node.shards.indexes().filter(|shard| node.reaches_owner(*shard)) {
+        if let Some(reason) = refusal(node, shard) {
+            let name = node.shards.name(shard);
+            problems.push(format!(
+                "The database of the shard {name} refuses changes. Reason: {reason}"
+            ));
+        }
+    }
+
+    for concern in concerns(node) {
+        problems.push(format!("{}. {}", concern.what, concern.advice));
+    }
+    problems
 }
 
 /// Blocks. It is needed most while a database is down, so what cannot be read is left out.
@@ -130,6 +146,8 @@ fn shard_rows(node: &SharedNode) -> Vec<ShardRow> {
             owner: status.owner.map(|owner| node.roster().name(owner)),
             state: match status.owner {
                 _ if is_down(shard) => "unavailable",
+                _ if shards.awaits_standby(shard) => "no standby",
+                _ if refusal(node, shard).is_some() => "refuses changes",
                 Some(_) if node.reaches_owner(shard) => "ready",
                 _ => "no owner",
             },

@@ -1,6 +1,6 @@
 //! The nodes, and what each has last said of itself.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use message::id::{Id, NodeId};
 use postgres_engine::NodeRow;
@@ -27,6 +27,8 @@ pub(crate) struct Report {
     pub(crate) works_on: Option<Vec<String>>,
     /// The digest of the settings that must be equal on all nodes.
     pub(crate) settings: Option<u64>,
+    /// Why databases have refused the last change, by the name of the shard.
+    pub(crate) refusals: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,6 +24,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// Members of a Raft cluster do not share this setting, because they have no shards.
 const PLACEMENT: &str = "store.placement";
 
+/// Each node sets this for itself, but all need the same bucket.
+const BUCKET: &str = "bucket.url";
+
 /// The settings that must be equal on all nodes, whether they were set or have their default.
 #[derive(Debug, Serialize, Deserialize)]
 struct Digests {
@@ -43,7 +46,7 @@ impl Digests {
         let mut by_setting = BTreeMap::new();
         let mut all = Vec::new();
         for setting in config.values() {
-            if setting.scope == SettingScope::Shared || setting.key == PLACEMENT {
+            if setting.scope == SettingScope::Shared || setting.key == PLACEMENT || setting.key == BUCKET {
                 let line = format!("{} = {}\n", setting.key, setting.value.unwrap_or_default());
                 by_setting.insert(setting.key, digest(line.as_bytes()));
                 all.extend_from_slice(line.as_bytes());

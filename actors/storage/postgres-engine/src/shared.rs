@@ -6,6 +6,7 @@
 pub(crate) mod identity;
 mod known;
 mod nodes;
+mod standby;
 
 use std::sync::{Arc, LazyLock, atomic::Ordering::SeqCst};
 
@@ -18,8 +19,11 @@ use store::{
     key::Key,
 };
 
-use self::identity::Identity;
 pub use self::nodes::NodeRow;
+use self::{
+    identity::Identity,
+    standby::{NO_STANDBY, StandbyWatch},
+};
 use crate::{
     DatabaseError, PostgresOptions,
     connection::{Connection, Connector},
@@ -56,6 +60,7 @@ pub struct SharedDatabase {
     cache_bytes: u64,
     follower: Mutex<Option<Connection>>,
     reporter: Mutex<Option<Connection>>,
+    standby: StandbyWatch,
 }
 
 impl SharedDatabase {
@@ -103,7 +108,7 @@ impl SharedDatabase {
         let connector = Arc::new(Connector::new(options.url, options.timeout)?);
         let (follower, identity) = connector.wait(async {
             let follower = connect_follower(&connector, sharing).await?;
-            schema::warn_of(&schema::check_durability(&follower).await?);
+            let risks = schema::check_durability(&follower).await?;
             if !schema::is_current(&follower).await? {
                 let migrator = connector.connect().await?;
                 require_writable(&migrator).await?;
@@ -112,6 +117,7 @@ impl SharedDatabase {
             }
 
             let identity = identify(&follower).await?;
+            schema::warn_of(&identity.name, &risks);
             Ok((follower, identity))
         })?;
 
@@ -129,6 +135,7 @@ impl SharedDatabase {
             cache_bytes: options.cache_bytes,
             follower: Mutex::new(Some(follower)),
             reporter: Mutex::default(),
+            standby: StandbyWatch::default(),
         })
     }
 
@@ -179,6 +186,8 @@ impl SharedDatabase {
         connection: &Connection,
         after: Option<u64>,
     ) -> Result<Result<Progress, String>, DatabaseError> {
+        self.standby.check(connection, &self.identity.name).await?;
+
         let first = after.map_or(i64::MAX, u64::cast_signed);
         let Some(row) = connection.query(&PROGRESS, &[&first]).await?.pop() else {
             return Ok(Err("the table `shard` is empty".to_owned()));
@@ -202,6 +211,10 @@ impl SharedDatabase {
             require_writable(connection).await?;
         }
         if after.is_none_or(|after| progress.commits > after) {
+            // Each attempt would leave one more waiting session behind.
+            if self.standby.is_absent() {
+                return Err(DatabaseError::Unreachable(NO_STANDBY.to_owned()));
+            }
             connection.execute(CONFIRM).await?;
         }
         Ok(Ok(progress))
@@ -278,6 +291,10 @@ impl ShardDatabase for SharedDatabase {
 
     fn refusal(&self) -> Option<String> {
         self.status.refusal.lock().clone()
+    }
+
+    fn awaits_standby(&self) -> bool {
+        self.standby.is_absent()
     }
 
     fn mark_lost(&self, why: &str) -> Result<(), StoreError> {

@@ -34,6 +34,11 @@ pub trait ShardDatabase: Any + Send + Sync {
         None
     }
 
+    /// Whether a commit had waited for the synchronous standby for some seconds when the progress was last read.
+    fn awaits_standby(&self) -> bool {
+        false
+    }
+
     /// Keeps all nodes from using it, until an administrator accepts that it has lost commits.
     fn mark_lost(&self, why: &str) -> Result<(), StoreError>;
 

@@ -265,6 +265,21 @@ impl RemoteEngine for ShardedEngine {
         self.0.check_available(self.0.guess(tenant)).is_ok()
     }
 
+    fn shard_sequences(&self) -> Vec<(String, u64)> {
+        let mut sequences = Vec::new();
+        if self.0.others.is_empty() {
+            return sequences;
+        }
+
+        for index in self.0.indexes() {
+            if self.0.check_available(index).is_ok() {
+                let shard = self.0.shard(index);
+                sequences.push((shard.name.clone(), shard.position.borrow().sequence));
+            }
+        }
+        sequences
+    }
+
     fn refusal(&self) -> Option<String> {
         let mut shards = self.0.indexes().map(|index| self.0.shard(index));
         shards.find_map(|shard| {

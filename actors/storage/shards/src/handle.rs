@@ -221,6 +221,12 @@ impl Shards {
         }
     }
 
+    /// Whether the commits of a shard wait for a synchronous standby that does not answer.
+    #[must_use]
+    pub fn awaits_standby(&self, shard: usize) -> bool {
+        self.set.shard(shard).database.awaits_standby()
+    }
+
     /// The space that the records of a shard take. Blocks.
     ///
     /// # Errors

@@ -42,6 +42,11 @@ pub trait RemoteEngine: Engine + Any {
     fn is_available(&self, _tenant: TenantId) -> bool {
         true
     }
+
+    /// The name and the newest command of each shard that has answered. Empty if there is only one database.
+    fn shard_sequences(&self) -> Vec<(String, u64)> {
+        Vec::new()
+    }
 }
 
 /// Whether an error of a read means that the database is unavailable.

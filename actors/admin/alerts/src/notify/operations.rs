@@ -16,7 +16,7 @@ use store::{
 use super::{
     MAX_SILENCES,
     ledger::{AlertLedger, AlertPhase, Keeping, MAX_TEXT, Notification, Symptom},
-    receivers,
+    other_nodes, receivers,
     rules::{AlertRule, RULES, prometheus},
     silences,
 };
@@ -82,8 +82,10 @@ impl Operation for AlertList {
         };
         if config.notify.is_empty() {
             // No alerts are kept then.
+            let mut observed = Box::pin(super::observe(context, true)).await;
+            other_nodes::add_to(&mut observed, context, other_nodes::COMMAND_WAIT).await;
             let mut ledger = AlertLedger::default();
-            ledger.update(&Box::pin(super::observe(context, true)).await, &config, now);
+            ledger.update(&observed, &config, now);
             ledgers = [(Keeping::Store(None), ledger)].into();
         } else if ledgers.keys().all(|keeping| *keeping == Keeping::File) {
             let saved = super::read(context, Keeping::Store(None)).await?;

@@ -63,6 +63,13 @@ impl<D: ShardDatabase> ShardDatabase for LazyDatabase<D> {
         self.database.get()?.refusal()
     }
 
+    fn awaits_standby(&self) -> bool {
+        match self.database.get() {
+            Some(database) => database.awaits_standby(),
+            None => false,
+        }
+    }
+
     fn mark_lost(&self, reason: &str) -> Result<(), StoreError> {
         self.opened()?.mark_lost(reason)
     }
