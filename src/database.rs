@@ -4,7 +4,7 @@ use std::{path::Path, time::Duration};
 
 use anyhow::Context as _;
 use config::{Config, MAIN_SHARD, SecretReference};
-use postgres_engine::{DatabaseError, PostgresEngine, PostgresOptions, SharedDatabase, Sharing};
+use postgres_engine::{DatabaseError, PostgresEngine, PostgresOptions, SharedDatabase, Sharing, StoreCheck};
 use runtime::{clock::Clock, secret::read_secret};
 use shards::{ShardDatabase, ShardedEngine};
 use store::{
@@ -121,35 +121,33 @@ pub(crate) fn connect(config: &Config) -> anyhow::Result<Option<PostgresEngine>>
         .context(FAILED)
 }
 
-/// Checks that this version can use the databases, if there are any. A server may be using them. Blocks.
-pub(crate) fn check(config: &Config) -> anyhow::Result<()> {
-    main_options(config)?
-        .map_or(Ok(()), PostgresEngine::check)
-        .context(FAILED)?;
-    for (name, url) in shard_urls(config) {
-        PostgresEngine::check(database_options(config, url)).with_context(|| shard_failed(name))?;
-    }
-    Ok(())
+/// Checks that this version can use the databases, and returns warnings. A server may be using them. Blocks.
+pub(crate) fn check(config: &Config) -> anyhow::Result<Vec<String>> {
+    store::open::remote::check_dir(&config.server.data)?;
+    check_each(config, |_| true)
 }
 
 /// Refuses a database that answers and is unsuitable. Returns a warning for each that cannot be checked, because a configuration
 /// is often checked by another user than the server's, or on another machine. Blocks.
 pub(crate) fn check_reachable(config: &Config) -> anyhow::Result<Vec<String>> {
+    check_each(config, |error| matches!(error, DatabaseError::Unsuitable(_)))
+}
+
+fn check_each(config: &Config, is_fatal: fn(&DatabaseError) -> bool) -> anyhow::Result<Vec<String>> {
     let mut databases = Vec::new();
     if let Some(url) = &config.store.postgres {
-        databases.push(("store.postgres".to_owned(), url.as_str()));
+        databases.push((MAIN_SHARD, "store.postgres".to_owned(), url.as_str()));
     }
     for (name, url) in shard_urls(config) {
-        databases.push((format!("shards.{name}.postgres"), url));
+        databases.push((name, format!("shards.{name}.postgres"), url));
     }
 
+    let mut store = StoreCheck::new(databases.iter().map(|(name, ..)| (*name).to_owned()).collect());
     let mut warnings = Vec::new();
-    for (setting, url) in databases {
-        match PostgresEngine::check(database_options(config, url)) {
-            Ok(()) => {}
-            Err(DatabaseError::Unsuitable(reason)) => {
-                anyhow::bail!("cannot use the database ({setting}): {reason}")
-            }
+    for (name, setting, url) in databases {
+        match store.check(name, database_options(config, url)) {
+            Ok(found) => warnings.extend(found.iter().map(|warning| format!("{setting}: {warning}"))),
+            Err(error) if is_fatal(&error) => anyhow::bail!("cannot use the database ({setting}): {error}"),
             Err(error) => warnings.push(format!("{setting}: the database is not checked: {error}")),
         }
     }

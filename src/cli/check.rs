@@ -76,7 +76,7 @@ fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     check_files(&config)?;
     let checked = print_valid(&config)?;
     if config.store.postgres.is_some() {
-        crate::database::check(&config)?;
+        print_warnings(&crate::database::check(&config)?)?;
         writeln!(io::stdout(), "this version can use the database")?;
         return Ok(checked);
     }

@@ -198,7 +198,7 @@ impl SoleOwner {
 
     fn install(&self, state: &mut State, writer: EpochWriter) -> Arc<EpochWriter> {
         let writer = Arc::new(writer);
-        schema::warn_of(&writer.risks);
+        schema::warn_of("main", &writer.risks);
         self.status.epoch.store(writer.epoch().cast_signed(), SeqCst);
         self.status.commits.store(writer.commits().cast_signed(), SeqCst);
         *self.current.lock() = Arc::downgrade(&writer);

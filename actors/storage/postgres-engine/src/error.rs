@@ -24,7 +24,7 @@ pub enum DatabaseError {
     /// A setting of ours or of the database must be changed.
     #[error("{0}")]
     Unusable(String),
-    /// The login has worked, but what answers cannot keep mail safely, such as a pooler that shares sessions.
+    /// No server can use this URL, whoever runs it. An example is a pooler that shares sessions.
     #[error("{0}")]
     Unsuitable(String),
 }

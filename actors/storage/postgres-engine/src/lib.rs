@@ -8,6 +8,7 @@
 
 mod alone;
 mod cache;
+mod check;
 mod connection;
 mod error;
 mod locks;
@@ -43,6 +44,7 @@ use self::{
 };
 
 pub use self::{
+    check::StoreCheck,
     error::DatabaseError,
     locks::Sharing,
     shared::{NodeRow, SharedDatabase},

@@ -46,9 +46,9 @@ pub(crate) async fn check_durability(connection: &Connection) -> Result<Vec<&'st
     Ok(risks)
 }
 
-pub(crate) fn warn_of(risks: &[&str]) {
+pub(crate) fn warn_of(shard: &str, risks: &[&str]) {
     for why in risks {
-        tracing::warn!(target: "angarium::store", why, "the database could lose accepted mail");
+        tracing::warn!(target: "angarium::store", shard, why, "the database could lose accepted mail");
     }
 }
 
@@ -80,8 +80,24 @@ pub(crate) async fn is_current(connection: &Connection) -> Result<bool, Database
     Ok(version(connection).await? == MIGRATIONS.len())
 }
 
+pub(crate) async fn require_right_to_create(connection: &Connection) -> Result<(), DatabaseError> {
+    let sql = "SELECT WHERE coalesce(
+        (SELECT has_schema_privilege(oid, 'CREATE') AND has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = 'angarium'),
+        has_database_privilege(current_database(), 'CREATE'))";
+    if connection.query(sql, &[]).await?.is_empty() {
+        return Err(DatabaseError::unsuitable(
+            "the role may not create tables: make it the owner of the database, or of a schema angarium",
+        ));
+    }
+    Ok(())
+}
+
 /// Each migration is one transaction. The caller has the lock.
 pub(crate) async fn migrate(connection: &Connection) -> Result<(), DatabaseError> {
+    if !is_current(connection).await? {
+        require_right_to_create(connection).await?;
+    }
+
     // IF NOT EXISTS would need the right to create schemas, also when an administrator has created this one.
     if connection
         .query("SELECT FROM pg_namespace WHERE nspname = 'angarium'", &[])

@@ -177,6 +177,12 @@ fn take_login(parameters: &mut Parameters) -> Result<Config, DatabaseError> {
         login.password(password);
     }
     if let Some(database) = parameters.take::<String>("dbname")? {
+        // PostgreSQL's error would repeat the name.
+        if database.contains("password=") {
+            return Err(DatabaseError::unusable(
+                "expected a ? between the database and the parameters",
+            ));
+        }
         login.dbname(database);
     }
     if let Some(options) = parameters.take::<String>("options")? {

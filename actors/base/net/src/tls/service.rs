@@ -124,14 +124,12 @@ impl ServiceVerifier {
             return chain::verify(certificate, intermediates, &self.trusted, now, algorithms);
         }
 
+        // rustls does not look at the key usage of an intermediate.
+        let mut issuers = intermediates.to_vec();
+        issuers.retain(|issuer| chain::parse(issuer).is_ok_and(|issuer| chain::may_issue(&issuer, now)));
+
         let parsed = ParsedCertificate::try_from(certificate)?;
-        verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &self.roots(now),
-            intermediates,
-            now,
-            algorithms.all,
-        )
+        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots(now), &issuers, now, algorithms.all)
     }
 
     fn verify_name(

@@ -48,11 +48,15 @@ pub(super) async fn of_main(
 
     let known: Vec<&str> = row.try_get("other_shards")?;
     match known.iter().find(|known| !others.contains(known)) {
-        Some(missing) => Err(DatabaseError::Unusable(format!(
-            "the store has a shard {missing}, but shards.{missing}.postgres is not set"
-        ))),
+        Some(missing) => Err(missing_shard(missing)),
         None => Ok(identity),
     }
+}
+
+pub(crate) fn missing_shard(name: &str) -> DatabaseError {
+    DatabaseError::Unusable(format!(
+        "the store has a shard {name}, but shards.{name}.postgres is not set"
+    ))
 }
 
 /// Marks a new shard before the main one lists it, so that an interrupted start can be repeated.
@@ -99,7 +103,7 @@ pub(super) fn check(row: &Row, wanted: &Identity) -> Result<Result<(), String>, 
     check_name(row, wanted)
 }
 
-fn check_name(row: &Row, wanted: &Identity) -> Result<Result<(), String>, DatabaseError> {
+pub(crate) fn check_name(row: &Row, wanted: &Identity) -> Result<Result<(), String>, DatabaseError> {
     let cluster: &str = row.try_get("cluster")?;
     Ok(match row.try_get::<_, Option<&str>>("name")? {
         Some(name) if name == wanted.name && cluster == wanted.cluster => Ok(()),

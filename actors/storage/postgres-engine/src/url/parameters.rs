@@ -12,7 +12,11 @@ const MALFORMED: &str = "expected a URL such as postgresql://USER:PASSWORD@HOST/
 
 /// Each parameter is taken out when it is read, so that [`Self::finish`] can refuse those that nothing has read.
 #[derive(Default)]
-pub(crate) struct Parameters(BTreeMap<String, Vec<u8>>);
+pub(crate) struct Parameters {
+    values: BTreeMap<String, Vec<u8>>,
+    /// Whether an unknown name may be the rest of a password with an unescaped `&`, `?` or space.
+    hides_names: bool,
+}
 
 impl Parameters {
     pub(super) fn parse(text: &str) -> Result<Self, DatabaseError> {
@@ -57,7 +61,7 @@ impl Parameters {
             ("dbname", database),
         ] {
             parameters
-                .0
+                .values
                 .entry(name.to_owned())
                 .or_insert_with(|| percent_decode_str(value).collect());
         }
@@ -87,6 +91,7 @@ impl Parameters {
             return None;
         }
 
+        self.hides_names |= name == "password" || value.contains(&b'@');
         match (name, value.as_slice()) {
             ("ssl", b"true") | ("requiressl", b"1") => return self.set("sslmode", b"require".to_vec()),
             ("requiressl", b"0") => return self.set("sslmode", b"prefer".to_vec()),
@@ -96,19 +101,19 @@ impl Parameters {
 
         // Other drivers name several hosts by repeating the parameter.
         if matches!(name, "host" | "hostaddr" | "port")
-            && let Some(list) = self.0.get_mut(name)
+            && let Some(list) = self.values.get_mut(name)
         {
             list.push(b',');
             list.extend(value);
         } else {
-            self.0.insert(name.to_owned(), value);
+            self.values.insert(name.to_owned(), value);
         }
         Some(())
     }
 
     /// An empty value stands for the default.
     pub(crate) fn take_bytes(&mut self, name: &str) -> Option<Vec<u8>> {
-        self.0.remove(name).filter(|value| !value.is_empty())
+        self.values.remove(name).filter(|value| !value.is_empty())
     }
 
     pub(crate) fn take<T: FromStr>(&mut self, name: &str) -> Result<Option<T>, DatabaseError> {
@@ -155,7 +160,10 @@ impl Parameters {
 
     /// Refuses what is left: an ignored parameter could be one that the operator relies on for security.
     pub(super) fn finish(self) -> Result<(), DatabaseError> {
-        match self.0.into_iter().find(|(_, value)| !value.is_empty()) {
+        match self.values.into_iter().find(|(_, value)| !value.is_empty()) {
+            Some(_) if self.hides_names => Err(DatabaseError::unusable(
+                "a parameter is not supported, or the password has a character that must be escaped",
+            )),
             Some((name, _)) => Err(DatabaseError::Unusable(format!(
                 "the parameter {name} is not supported"
             ))),

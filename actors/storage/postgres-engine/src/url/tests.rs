@@ -72,6 +72,9 @@ fn credentials_are_told_from_hosts() {
 fn an_error_names_the_cause_and_not_the_password() {
     for (url, cause) in [
         ("", "expected a URL"),
+        ("postgres://db/mail?password=a&hidden=b", "must be escaped"),
+        ("postgres://a:12/c?hidden=x@db", "must be escaped"),
+        ("postgres://db/mail&password=hidden", "expected a ?"),
         ("mysql://a:hidden@db/mail?a=b", "expected a URL"),
         ("password=a hidden host=db", "expected a URL"),
         ("postgres://a:b@hidden@db/mail", "%40"),

@@ -39,6 +39,14 @@ pub(super) fn constrains_names(certificate: &CertificateDer<'_>) -> bool {
 /// Checks that a server may present this certificate now.
 pub(super) fn check_server(certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), CertificateError> {
     check_usable(certificate, now)?;
+    for extension in certificate.extensions() {
+        if let ParsedExtension::NSCertType(kind) = extension.parsed_extension()
+            && !kind.ssl_server()
+        {
+            return Err(CertificateError::InvalidPurpose);
+        }
+    }
+
     match certificate.key_usage() {
         Ok(None) => Ok(()),
         Ok(Some(usage))
