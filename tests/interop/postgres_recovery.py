@@ -86,7 +86,8 @@ def survives_refusals(postgres, name, nodes, alerts, full_table):
     deliver(nodes[-1], "room")
     for node in nodes:
         node.inbox(3)
-        assert "refuses changes" not in str(node.shell("today"))
+        assert "refuses changes" not in str([it for it in node.shell("today")["problems"] if "--node" not in it["command"]])
+        until("the next check of the other nodes", lambda node=node: "refuses changes" not in str(node.shell("today")))
         assert node.shell("crash", "list") == []
 
 
