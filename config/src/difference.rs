@@ -59,6 +59,16 @@ impl Explained {
     }
 }
 
+impl Config {
+    /// All settings with their values. A `Config` does not know their origins, so each is given as the default.
+    pub fn values(&self) -> Vec<Explained> {
+        Explained::all(&Draft {
+            config: self.clone(),
+            ..Draft::default()
+        })
+    }
+}
+
 /// A setting that has another value than before.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {

@@ -70,8 +70,16 @@ fn fault(value: &str) -> Option<&'static str> {
         );
     };
 
-    let has_password =
-        rest.contains("password=") || rest.rsplit_once('@').is_some_and(|(user, _)| user.contains(':'));
+    let has_password = rest.contains("password=") || credentials(rest).is_some_and(|user| user.contains(':'));
     has_password
         .then_some("a URL with a password is a secret: put it into a file, and write \"file:/path\" here")
+}
+
+/// What stands before the host. An `@` in the query, as in `db:5432/mail?user=app@corp`, ends no credentials.
+fn credentials(url: &str) -> Option<&str> {
+    let mut before_each_at = url.rmatch_indices('@').filter_map(|(at, _)| url.get(..at));
+    before_each_at.find(|before| {
+        let query = before.split_once('/').and_then(|(_, path)| path.split_once('?'));
+        !query.is_some_and(|(_, query)| query.contains('='))
+    })
 }

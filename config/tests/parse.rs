@@ -733,6 +733,7 @@ fn the_url_of_a_database_has_no_password_and_moves_mail_early() {
 
     let config = with("postgres = 'postgresql://mail@db:5433/mail'").unwrap();
     assert_eq!(config.store.tier_after.as_secs(), 120);
+    with("postgres = 'postgresql://db:5433/mail?user=app@corp'").unwrap();
 
     let config = with("postgres = 'env:URL'\ntier_after = '1h'").unwrap();
     assert_eq!(config.store.tier_after.as_secs(), 3600);

@@ -142,7 +142,7 @@ pub(super) fn of_group(words: &str) -> Option<&'static str> {
         "archive" => "Keep, copy, search and export all mail of a tenant",
         "audit" => "Show the changes that administrators have made",
         "ban" => "Manage bans of IP addresses and networks",
-        "bucket" => "Show the state of object storage",
+        "bucket" => "Show the state of object storage, and delete leftover objects",
         "certificate" => "List and renew TLS certificates",
         "check" => "Check the configuration, the store, or DNS and the queue",
         "cluster" => "Run several nodes as one server that survives a failure",

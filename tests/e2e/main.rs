@@ -39,6 +39,7 @@ mod irregular_items;
 mod irregular_mail;
 mod jmap;
 mod limits;
+mod loading;
 mod log;
 mod login;
 mod mail_api;
@@ -75,6 +76,7 @@ mod tls;
 mod transcripts;
 mod transfer;
 mod undelete;
+mod walks;
 mod web_listener;
 mod webhooks;
 

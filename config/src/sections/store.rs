@@ -88,7 +88,7 @@ section! {
         undelete_mail: Duration = 14 * DAY, Duration::ZERO..=MAX_RETENTION => Shared;
 
         /// How long the data of a message stays on the local disk before it moves to the bucket, if bucket.url is set. With
-        /// store.postgres: "2m".
+        /// store.postgres: "2m", and large mail goes straight to the bucket unless this is more than "1h".
         tier_after: Duration = 30 * DAY, SECOND..=MAX_RETENTION => Shared;
 
         /// The time of day in UTC at which disk space of deleted mail is reclaimed. "23:00-01:00" is over midnight,

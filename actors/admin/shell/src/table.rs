@@ -24,7 +24,7 @@ use managesieve_server::{forwarding::*, global::*, operations::*, rules::*};
 use membership::operations::*;
 use message::{EmailAddress, NodeId};
 use migration::*;
-use object_storage::BucketStatus;
+use object_storage::{BucketClean, BucketStatus};
 use operation_schema::{
     Effect, Level, Problem,
     Scope::*,
@@ -463,6 +463,8 @@ const TABLE: &[Registered] = &[
     of::<SpaceDeleted>().get("/store/deleted", ServerRead, Level::Server),
     of::<SpaceReclaim>().post("/store/reclaim", ServerWrite, Level::Server),
     of::<BucketStatus>().get("/store/bucket", ServerRead, Level::Server),
+    // It can delete the mail of another store, so no token of the API can run it.
+    of::<BucketClean>(),
     of::<otlp::OtlpStatus>().on_leader().get("/otlp", ServerRead, Level::Server),
     of::<EncryptionStatus>().get("/store/encryption", ServerRead, Level::Server),
     // These concern the keys to all mail, so no token of the API can run them.
@@ -602,6 +604,7 @@ async fn run(
             Box::pin(remote::run_on(node, context, &call, name, fields))
         }
         None => {
+            crate::loading::wait_for_directory(context, name).await?;
             catch_up(context, name).await;
             operation.start(context, &call, &request.request)?
         }
@@ -630,6 +633,7 @@ pub async fn execute_forwarded(
     name: &str,
     request: &Map<String, Value>,
 ) -> OperationResult {
+    crate::loading::wait_for_directory(context, name).await?;
     catch_up(context, name).await;
     named(name)?.start_here(context, call, request)?.await
 }

@@ -352,6 +352,12 @@ table! {
     BUCKET_OBJECTS_DELETED: Counter = "bucket.objects.deleted", Count;
     /// Requests to the bucket that failed or returned wrong data.
     BUCKET_REQUESTS_FAILED: Counter = "bucket.requests.failed", Count;
+    /// Answers in which the bucket asked for fewer requests.
+    BUCKET_REQUESTS_THROTTLED: Counter = "bucket.requests.throttled", Count;
+    /// Large messages that went straight to the bucket.
+    BUCKET_DIRECT_UPLOADS: Counter = "bucket.direct.uploads", Count;
+    /// Large messages that went through the database instead, because the bucket failed or too many arrived at once.
+    BUCKET_DIRECT_FALLBACKS: Counter = "bucket.direct.fallbacks", Count;
     /// Reads that were refused because `bucket.max_reads` others waited.
     BUCKET_READS_REFUSED: Counter = "bucket.reads.refused", Count;
     /// Chunks that were read from the cache instead of the bucket.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use message::id::{NodeId, TenantId};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
-use shards::{MoveError, NoOtherNodes, ShardedEngine, Shards, Recovery, memory::MemoryDatabase};
+use shards::{MoveError, NoOtherNodes, Recovery, ShardedEngine, Shards, memory::MemoryDatabase};
 use store::store::Store;
 use tokio::{runtime::Runtime, time::sleep};
 
