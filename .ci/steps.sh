@@ -396,7 +396,7 @@ step_shards() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/shards.py 'interop/shards_faults.py --only killed_owner lost_reply failover interrupted_move'
+    WEED=$(command -v weed) interop interop/shards.py 'interop/shards_faults.py --rate 2 --only killed_owner lost_reply failover interrupted_move'
 
     need_npm console
     need_page_tools

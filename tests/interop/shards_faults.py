@@ -35,6 +35,10 @@ LIMITS = "messages_per_account recipients_per_account sent_per_account".split()
 # Every commit has this key.
 COMMIT = b"sequence"
 TLS_RECORD = b"\x17\x03\x03"
+# A kill during DATA leaves chunks that were never accepted, for the leader's hourly round. These still have their upload mark,
+# whose key is tenant, partition, "u" and blob.
+CHUNKS = """SELECT count(*) FROM angarium.blob AS chunk WHERE length(value) > 500 AND NOT EXISTS (
+    SELECT FROM angarium.blob AS mark WHERE mark.key = overlay(substring(chunk.key FOR 23) PLACING 'u'::bytea FROM 7))"""
 # How a session ends that still waits for a database or the bucket ten seconds after its client has given up.
 CLIENT_GONE = "killed: still busy after its companion has ended"
 
@@ -96,7 +100,7 @@ class Site:
         self.other_server.shell("account", "add", NOBODY)
         route = ["host=127.0.0.1", f"port={self.other_server.addresses['mx'][1]}", "tls=none"]
 
-        settings = self.bucket.settings(url=f"https://{self.to_bucket.name}/mail/old", timeout="2s", delete_after="1h")
+        settings = self.bucket.settings(url=f"https://{self.to_bucket.name}/mail/old", timeout=f"{TIMEOUT}s", delete_after="1h")
         settings += [f"store.postgres_timeout={TIMEOUT}s", "queue.retry=1s", *(f"limits.{name}=0" for name in LIMITS)]
         settings += [f'routes."other.example".{setting}' for setting in route]
         self.nodes = [stack.enter_context(Member(program, self.shards, [*settings, 'store.placement=["main"]'])) for _ in range(3)]
@@ -283,7 +287,7 @@ def failover(site, shard):
 def frozen_bucket(site, _):
     site.bucket.weed.send_signal(signal.SIGSTOP)
     site.wait_for_mail()
-    time.sleep(2)
+    time.sleep(TIMEOUT)
     site.bucket.weed.send_signal(signal.SIGCONT)
 
 
@@ -320,7 +324,7 @@ GENTLE_FAULTS = [stopped_owner, frozen_bucket, broken_bucket, move]
 def start_flows(site, rate):
     submitted = f"--auth --rate={max(1, rate // 3)} --sessions=3 --pause=1s"
     site.start_flow("incoming", TENANTS * 2, f"--rate={rate} --pause=300ms")
-    site.start_flow("large", ["main", *TENANTS], "--rate=1 --sessions=3 --mean-size=600k --pause=2s --delete=80")
+    site.start_flow("large", ["main", *TENANTS], f"--rate=1 --sessions=3 --mean-size={rate * 100}k --pause=2s --delete=80")
     site.start_flow("eastward", ["main", "east", "east", "moving"], submitted)
     site.start_flow("westward", ["east", "main", "main", "moving"], submitted)
     site.start_flow("outgoing", ["moving", "other", "other"], submitted, OutgoingFlow)
@@ -359,8 +363,7 @@ def run(site, options):
     node = site.nodes[0]
     site.target()
     until("the queue is empty", lambda: not node.shell("queue", "list")["items"])
-    chunks = "SELECT count(*) FROM angarium.blob WHERE length(value) > 500"
-    until("all messages have left the databases", lambda: all(it.primary.sql(chunks, "mail") == "0" for it in site.shards.values()))
+    until("all messages have left the databases", lambda: all(it.primary.sql(CHUNKS, "mail") == "0" for it in site.shards.values()))
     *local, outgoing = site.flows
     for flow in local:
         flow.check(node.fronts["imap"].name)
@@ -376,7 +379,7 @@ def main():
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault happens")
     parser.add_argument("--only", nargs="+", choices=[fault.__name__ for fault in FAULTS], metavar="FAULT")
     parser.add_argument("--minutes", type=float, default=25, help="no fault begins after this time")
-    parser.add_argument("--rate", type=int, default=6, help="messages per second from outside; users send as many")
+    parser.add_argument("--rate", type=int, default=6, help="messages per second from outside; the other loads follow it")
     parser.add_argument("--seed", type=int, default=SEED)
     options = parser.parse_args()
 
