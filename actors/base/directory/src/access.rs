@@ -17,9 +17,13 @@ use store::{
     key::{
         Key,
         access::{CREDENTIALS, ROLES, SECOND_FACTORS},
+        recovery::RECOVERIES,
     },
     read::{self, ReadError},
-    record::access::{Grant, StoredCredential},
+    record::{
+        access::{Grant, StoredCredential},
+        recovery::Recovery,
+    },
     view::View,
 };
 
@@ -144,8 +148,8 @@ impl AccessIndex {
     }
 }
 
-/// Deletes the web sessions of a tenant, or of one of its accounts. They are refused during a suspension; call this before it ends,
-/// so that they do not become valid again.
+/// Deletes the web sessions and the recovery links of a tenant, or of one of its accounts. They are refused during a suspension; call
+/// this before it ends, so that they do not become valid again.
 ///
 /// # Errors
 /// When the store cannot be written.
@@ -161,6 +165,26 @@ pub async fn end_sessions(
     };
     for session in sessions {
         session.delete(context).await?;
+    }
+    end_recovery_links(context, tenant, account).await
+}
+
+async fn end_recovery_links(
+    context: &AdminContext,
+    tenant: TenantId,
+    account: Option<AccountId>,
+) -> Result<(), Problem> {
+    let with_links =
+        context.try_read(move |store| read::recovery::with_links(&store.snapshot(), tenant, account));
+
+    for (name, old) in with_links.await? {
+        let new = Recovery {
+            pending: None,
+            reset_links: Vec::new(),
+            ..old.clone()
+        };
+        let save = Save::new(&RECOVERIES, tenant, &name, &new)?.replacing(Some(&old))?;
+        commit(context, Command::Save(save)).await?;
     }
     Ok(())
 }

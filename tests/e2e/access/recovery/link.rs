@@ -84,6 +84,28 @@ async fn a_link_ends_when_the_account_changes() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_link_does_not_come_back_with_its_account() -> Result<()> {
+    for (away, back) in [
+        (
+            format!("account suspend {ALICE}"),
+            format!("account resume {ALICE}"),
+        ),
+        (
+            format!("account delete {ALICE}"),
+            format!("account undelete {ALICE}"),
+        ),
+    ] {
+        let (node, mut provider) = servers(&[]).await?;
+        let code = new_link(&node, &mut provider).await?;
+        node.run(&away).await?;
+        node.run(&back).await?;
+        assert_eq!(reset(&node, &code).await?, 401, "{away}");
+        node.stop().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_link_needs_the_code_of_the_second_factor() -> Result<()> {
     let (node, mut provider) = servers(&[]).await?;
     let code = new_link(&node, &mut provider).await?;
