@@ -173,6 +173,21 @@ def a_rebuilt_mailbox_is_not_fetched_again(site: Site) -> None:
     site.expect(sent)
 
 
+def mail_with_an_irregular_header_is_known_when_the_account_is_connected_again(site: Site) -> None:
+    for user in BOTH:
+        site.provider.deliver(user, letter(f"indented {user}", fields="   \r\n"))
+        site.provider.deliver(user, letter(f"obsolete {user}", fields="From  : a@provider.test\r\n"))
+        site.provider.deliver(user, f"X-Virus-Status: clean\r\nSubject: scanned {user}\r\n\r\nHello.\r\n".encode())
+
+    for _ in range(2):
+        site.connect()
+        site.reach("working")
+        until("the queue is empty", lambda: not site.run("queue list")["items"])
+        assert len(site.messages()) == 6
+        for user in BOTH:
+            site.run(f"fetch delete {ALICE} {user}")
+
+
 def mail_waits_at_the_provider_while_the_account_is_full(site: Site) -> None:
     site.run(f"account limit {ALICE} --size 50kB")
     large = site.arrive("large", "line\r\n" * 10_000)
@@ -413,6 +428,7 @@ CHECKS = [
     mail_arrives_unchanged_with_its_date_and_flags,
     kills_lose_nothing_and_double_nothing,
     a_rebuilt_mailbox_is_not_fetched_again,
+    mail_with_an_irregular_header_is_known_when_the_account_is_connected_again,
     mail_waits_at_the_provider_while_the_account_is_full,
     only_what_is_due_and_here_is_deleted,
     a_wrong_password_stops_the_source_and_tells_the_user,

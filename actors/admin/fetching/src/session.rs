@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use migration::provider::{Digest, ExistingMail};
+use migration::provider::ExistingMail;
 use operation_schema::Problem;
 use runtime::provider_password;
 use store::{command::Command, record::fetching::FetchOutcome};
@@ -245,7 +245,7 @@ impl<'j> Session<'j> {
         }
         if download.has_looped
             || download.has_recovery_link
-            || (may_be_imported && self.was_imported(download.digest).await?)
+            || (may_be_imported && self.was_imported(&download).await?)
         {
             self.record(digest, message, FetchOutcome::AlreadyHere).await?;
             return Ok(Fetched::Recorded);
@@ -285,8 +285,8 @@ impl<'j> Session<'j> {
         self.ledger.commit(vec![record]).await
     }
 
-    /// Whether the account had a message before the source was added.
-    async fn was_imported(&mut self, digest: Digest) -> Result<bool, Problem> {
+    /// Whether the account had a message before the source was added: by an import, or from an earlier connection.
+    async fn was_imported(&mut self, download: &Download) -> Result<bool, Problem> {
         if self.ledger.progress.has_caught_up {
             return Ok(false);
         }
@@ -294,12 +294,18 @@ impl<'j> Session<'j> {
         let existing = self.existing.take();
         let node = self.job.context.node.clone();
         let owner = self.job.owner;
+        let Download {
+            digest,
+            stored_digest,
+            ..
+        } = *download;
         let read = self.job.context.read_for(owner.account, move |store| {
             let mut existing = match existing {
                 Some(existing) => existing,
                 None => ExistingMail::read(&node, owner.tenant, owner.account)?,
             };
-            Ok::<_, Problem>((existing.claim(store, digest)?, existing))
+            let is_here = existing.claim(store, digest)? || existing.claim(store, stored_digest)?;
+            Ok::<_, Problem>((is_here, existing))
         });
 
         let (is_here, existing) = read.await??;

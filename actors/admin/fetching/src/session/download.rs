@@ -21,6 +21,8 @@ pub(super) struct Download {
     pub(super) id: MessageId,
     pub(super) blob: PendingBlob,
     pub(super) digest: Digest,
+    /// That of the text as it is stored here, which differs if the header had to be repaired.
+    pub(super) stored_digest: Digest,
     /// As the provider has sent it.
     pub(super) header: Vec<u8>,
     /// Whether this account has fetched the message before, and something has carried it back to the provider.
@@ -60,7 +62,10 @@ pub(super) async fn read(
     let config = job.context.config();
     let id: MessageId = job.context.ids.id();
     let mut writer = job.context.store.blob_writer(job.owner.tenant, id.id().into());
-    writer.push(received_field(job, id).as_bytes()).await?;
+    let mut stored_digester = Digester::default();
+    let received = received_field(job, id);
+    stored_digester.feed(received.as_bytes());
+    writer.push(received.as_bytes()).await?;
 
     let mut repair = LineRepair::default();
     let mut digester = Digester::default();
@@ -99,9 +104,9 @@ pub(super) async fn read(
             piece = without_separator(&header).to_vec();
         }
         digester.feed(&piece);
-        writer
-            .push(&cleaner.feed(piece.into(), is_last, config.server.hostname.as_str()))
-            .await?;
+        let cleaned = cleaner.feed(piece.into(), is_last, config.server.hostname.as_str());
+        stored_digester.feed(&cleaned);
+        writer.push(&cleaned).await?;
     }
     if bytes == 0 {
         return Err(DownloadError::NotSent);
@@ -112,6 +117,7 @@ pub(super) async fn read(
         id,
         blob: writer.seal_pending(),
         digest: digester.finish(),
+        stored_digest: stored_digester.finish(),
         has_recovery_link: has_recovery_link(job, &header),
         has_looped: String::from_utf8_lossy(&header).contains(&loop_mark(job)),
         header,
