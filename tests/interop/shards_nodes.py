@@ -264,6 +264,28 @@ def a_restored_shard_is_named_and_its_acceptance_explained(postgres):
         assert_east_returns(node.start())
 
 
+def a_shard_from_before_a_move_raises_an_alert_and_fails_backups(postgres):
+    with RelayedSite(postgres) as site:
+        node = stopped_node_with_mail(site)
+        backup = f"backup {node.directory}/backups --keep 1"
+        node.shell(*backup.split())
+        postgres.sql(f"CREATE DATABASE {site.database}_copy TEMPLATE {site.database}")
+        wait_until_healthy(node.start(), 1)
+        node.shell("tenant", "add", "late")
+        node.shell("domain", "add", "late.example", "--tenant", "late", "--no-keys")
+        if "late" not in tenants(node, "east"):
+            node.shell("tenant", "move", "late", "east")
+        node.stop()
+        postgres.sql(f"DROP DATABASE {site.database}; ALTER DATABASE {site.database}_copy RENAME TO {site.database}")
+
+        subprocess.run(node.command("check", "store", "--accept-truncation"), capture_output=True, check=False)
+        node.refuses(backup, "the shard east is from before a move")
+        assert len(node.shell("backup", "list", f"{node.directory}/backups")) == 2
+        assert "The shard east is from before a move" in problems(node.start())
+        assert rcpt_code(node, "postmaster@late.example") // 100 == 4
+        send_to_both(node, "after")
+
+
 def states(node):
     return [it["state"] for it in node.shell("shard", "list")["shards"]]
 
@@ -467,6 +489,7 @@ CHECKS = [
     a_late_shard_that_has_lost_mail_stops_the_node,
     a_loss_in_main_is_noticed_without_the_other_shard,
     a_restored_shard_is_named_and_its_acceptance_explained,
+    a_shard_from_before_a_move_raises_an_alert_and_fails_backups,
     the_bucket_of_a_follower_is_reported_with_and_without_receivers,
     a_shard_that_only_a_follower_lacks_raises_an_alert,
     every_node_lists_a_full_shard,

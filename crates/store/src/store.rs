@@ -310,6 +310,13 @@ impl Store {
         self.inner.core.engine.remote()?.refusal()
     }
 
+    /// The shards that were taken back to before a move of a tenant. That tenant's records are missing, or exist twice.
+    #[must_use]
+    pub fn outdated_shards(&self) -> Vec<String> {
+        let remote = self.inner.core.engine.remote();
+        remote.map(|engine| engine.outdated_shards()).unwrap_or_default()
+    }
+
     /// The interface for the replicated log.
     #[must_use]
     pub fn replica(&self) -> Replica {

@@ -4,6 +4,7 @@
 //! and can be stopped.
 
 use std::{
+    collections::BTreeMap,
     io,
     ops::ControlFlow,
     path::Path,
@@ -15,7 +16,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use message::time::Timestamp;
+use message::{
+    id::{BlobId, TenantId},
+    time::Timestamp,
+};
 use object_storage::Orphans;
 use operation_schema::text::size;
 use parking_lot::Mutex;
@@ -29,6 +33,8 @@ use store::{
 };
 use telemetry::{STORE_COMPACTIONS_FREED, STORE_COMPACTIONS_MADE, STORE_COMPACTIONS_TIME};
 use tokio::sync::oneshot;
+
+use crate::places;
 
 /// Findings that are kept; more are only counted.
 const MAX_FINDINGS: usize = 100;
@@ -162,6 +168,9 @@ pub fn start(
     })
 }
 
+/// For each tenant, the findings about message data: their places in [`JobProgress::findings`], and the data.
+type FindingsOfMessages = BTreeMap<TenantId, Vec<(usize, BlobId)>>;
+
 struct Job<'j> {
     store: &'j Store,
     control: &'j JobControl,
@@ -178,11 +187,16 @@ impl Job<'_> {
             progress.position.clone_from(&record.position);
             progress.found = record.found;
         });
+        let mut of_messages = FindingsOfMessages::new();
         let mut found = |finding: Finding| {
             tracing::error!(target: "angarium::store", %finding, "the check found damage");
             control.update(|progress| {
                 progress.found += 1;
                 if progress.findings.len() < MAX_FINDINGS {
+                    if let Some((tenant, blob)) = finding.key.as_ref().and_then(places::blob_of) {
+                        let of_tenant = of_messages.entry(tenant).or_default();
+                        of_tenant.push((progress.findings.len(), blob));
+                    }
                     progress.findings.push(finding.to_string());
                 }
             });
@@ -226,6 +240,7 @@ impl Job<'_> {
             self.pause(step.octets)?;
         }
         self.check_objects(position, &mut found)?;
+        self.name_messages(of_messages)?;
         let findings = control.progress().found;
         let mut result = format!("{records} records and {messages} messages, {findings} findings");
         if let Some(orphans) = self.describe_orphans()? {
@@ -276,6 +291,31 @@ impl Job<'_> {
             });
             self.pause(step.octets)?;
         }
+    }
+
+    /// Adds account, folder and UID to the findings about message data.
+    fn name_messages(&mut self, findings: FindingsOfMessages) -> Result<(), JobError> {
+        for (tenant, findings) in findings {
+            let blobs = findings.iter().map(|(_, blob)| *blob).collect();
+            let found = places::find(self.store, tenant, &blobs, &mut |records| {
+                flow(self.pause(records * RECORD_OCTETS))
+            });
+            self.control.check()?;
+
+            for (index, blob) in findings {
+                let note = match found.as_ref().map(|found| found.get(&blob)) {
+                    Ok(Some(places)) => format!("; it is the message with {}", places.describe()),
+                    Ok(None) => "; no account has it in a folder".to_owned(),
+                    Err(error) => format!("; cannot tell whose message it is: {error}"),
+                };
+                self.control.update(|progress| {
+                    if let Some(finding) = progress.findings.get_mut(index) {
+                        finding.push_str(&note);
+                    }
+                });
+            }
+        }
+        Ok(())
     }
 
     /// What is to be said about objects that no record names. They are no findings, because no mail is damaged.
@@ -335,6 +375,14 @@ impl Job<'_> {
         );
         if let Some(keys) = &taken.keys {
             result += &format!("; the master key and {} decrypt it", keys.display());
+        }
+
+        // The other tenants still need their backup, and the old backups may have the only good copy of this one.
+        if let Some(shard) = store.outdated_shards().first() {
+            return Err(JobError::Failed(format!(
+                "{result}; but the shard {shard} is from before a move of a tenant, whose mail is missing or wrong in this \
+                 backup; no old backup was deleted"
+            )));
         }
         if let Some(keep) = keep {
             let (deleted, freed) = backup::prune(dir, keep as usize)

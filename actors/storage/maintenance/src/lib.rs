@@ -9,5 +9,6 @@ pub mod finisher;
 pub mod job;
 pub mod maintenance;
 pub mod operations;
+mod places;
 pub mod restored;
 pub mod sweeper;

@@ -21,6 +21,7 @@ pub fn concerns(node: &SharedNode) -> Vec<ClusterConcern> {
     let of_shards = node.shards.indexes().filter_map(|shard| of_shard(node, shard));
     let others = roster.0.iter().filter(|member| member.number != node.number());
     of_shards
+        .chain(node.shards.indexes().filter_map(|shard| of_restore(node, shard)))
         .chain(others.filter_map(|member| of_member(node, member)))
         .chain(of_settings(node))
         .collect()
@@ -104,6 +105,25 @@ fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
         is_error: true,
         is_of_quorum: shard == MAIN,
         member: (shard != MAIN).then(|| name.to_owned()),
+    })
+}
+
+fn of_restore(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
+    if !node.shards.is_outdated(shard) {
+        return None;
+    }
+
+    let name = node.shards.name(shard);
+    Some(ClusterConcern {
+        what: format!(
+            "The shard {name} is from before a move of a tenant, whose mail is now missing or wrong"
+        ),
+        advice:
+            "Stop all nodes. Restore all shards to the same time, or restore an earlier backup of Angarium."
+                .to_owned(),
+        is_error: true,
+        is_of_quorum: false,
+        member: Some(format!("{name}-restored")),
     })
 }
 

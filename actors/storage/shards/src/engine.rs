@@ -3,6 +3,7 @@
 mod lazy;
 mod merge;
 mod opening;
+mod outdated;
 mod snapshot;
 mod unavailable;
 
@@ -59,6 +60,7 @@ impl ShardedEngine {
             mirrored: RwLock::default(),
         });
         set.open_available()?;
+        set.find_outdated();
         Ok(Self(set))
     }
 
@@ -278,6 +280,10 @@ impl RemoteEngine for ShardedEngine {
             }
         }
         sequences
+    }
+
+    fn outdated_shards(&self) -> Vec<String> {
+        self.0.outdated_shards()
     }
 
     fn refusal(&self) -> Option<String> {

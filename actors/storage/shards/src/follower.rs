@@ -42,6 +42,8 @@ pub(crate) struct Shard {
     pub(crate) health: Mutex<Health>,
     /// False until the position and the layout have been read and checked.
     pub(crate) is_open: AtomicBool,
+    /// Whether the shard was restored to a time before a move that another shard records.
+    pub(crate) is_outdated: AtomicBool,
     /// Whether the shard was down when the encryption keys of all tenants were read.
     pub(crate) lacks_keys: AtomicBool,
     pub(crate) mark: Mutex<ShardMark>,
@@ -94,6 +96,7 @@ impl Shard {
             database,
             position: watch::Sender::default(),
             is_open: AtomicBool::new(false),
+            is_outdated: AtomicBool::new(false),
             lacks_keys: AtomicBool::new(false),
             mark: Mutex::default(),
             health: Mutex::new(health),

@@ -2,7 +2,7 @@
 
 use std::{
     ops::{Deref, Range},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::SeqCst},
     time::Duration,
 };
 
@@ -225,6 +225,12 @@ impl Shards {
     #[must_use]
     pub fn awaits_standby(&self, shard: usize) -> bool {
         self.set.shard(shard).database.awaits_standby()
+    }
+
+    /// Whether a shard was restored to a time before a move of a tenant, while the other shards were not.
+    #[must_use]
+    pub fn is_outdated(&self, shard: usize) -> bool {
+        self.set.shard(shard).is_outdated.load(SeqCst)
     }
 
     /// The space that the records of a shard take. Blocks.

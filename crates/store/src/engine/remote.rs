@@ -47,6 +47,11 @@ pub trait RemoteEngine: Engine + Any {
     fn shard_sequences(&self) -> Vec<(String, u64)> {
         Vec::new()
     }
+
+    /// The shards that were taken back to before a move of a tenant, which other shards still record.
+    fn outdated_shards(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// Whether an error of a read means that the database is unavailable.

@@ -118,6 +118,7 @@ impl Shards {
         shard.lacks_keys.store(true, SeqCst);
         shard.is_open.store(true, SeqCst);
         drop(expected);
+        self.set.find_outdated();
         self.link.set_sequence(self.sequence());
         Ok(())
     }

@@ -121,9 +121,16 @@ impl ShardedSnapshot {
             }
         }
 
-        let moved =
-            || StoreError::Unavailable("a tenant has moved to another shard during the read".to_owned());
-        Err(self.failure.get_or_init(moved).clone())
+        let reason = match self.set.outdated_shards().first() {
+            Some(name) => format!(
+                "the shard {name} is from before a move of a tenant; restore all shards to the same time"
+            ),
+            None => "a tenant has moved to another shard during the read".to_owned(),
+        };
+        Err(self
+            .failure
+            .get_or_init(|| StoreError::Unavailable(reason))
+            .clone())
     }
 
     fn part(&self, shard: usize) -> Result<&Part, StoreError> {

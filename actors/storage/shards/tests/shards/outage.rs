@@ -114,3 +114,19 @@ async fn a_shard_that_returns_with_a_loss_is_never_used() {
     assert_eq!(store.poisoned().await, "shard b: lost in a failover");
     assert!(!store.is_available(TENANTS[0]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shard_from_before_a_move_is_named() {
+    let site = Site::start(1).await;
+    assert!(site.open_store().outdated_shards().is_empty());
+
+    for (shard, name) in SHARDS.into_iter().enumerate() {
+        let mut databases = site.databases.clone();
+        databases[shard] = Default::default();
+        let [main, b, c] = databases;
+
+        let engine = ShardedEngine::open(named(0, main), vec![named(1, b), named(2, c)]).unwrap();
+        let store = Store::replica_over(engine, Options::default()).unwrap();
+        assert_eq!(store.outdated_shards(), [name]);
+    }
+}

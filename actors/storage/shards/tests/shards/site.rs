@@ -219,6 +219,7 @@ impl Node {
 
     pub(crate) fn assert_consistent(&self) {
         verify(&self.store.snapshot(), |finding| panic!("{finding}")).unwrap();
+        assert!(self.store.outdated_shards().is_empty());
     }
 }
 
