@@ -333,7 +333,7 @@ step_bucket() {
     need_conda seaweedfs weed
     need_clients
     WEED=$(command -v weed) tests/interop/bucket.py "$ANGARIUM"
-    step_bucket_postgres bypasses orphans
+    step_bucket_postgres bypasses orphans lost_object
 }
 
 step_operations() {

@@ -90,6 +90,11 @@ struct NewDataDirectory {
     lost: Vec<String>,
 }
 
+struct RestoredBackup {
+    taken: Timestamp,
+    content: backup::BackupContent,
+}
+
 static RESTORE: Spec =
     Spec::permanent("restore", "delete the data directory to start again").on(Server::Stopped);
 static SALVAGE: Spec = Spec::harmless("salvage").on(Server::Stopped);
@@ -110,10 +115,10 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
     let is_restored = request.operation == RESTORE.name;
     let written = tokio::task::spawn_blocking(move || {
         let arguments = Value::Object(request.request);
-        let (answer, taken) = match is_restored {
+        let (answer, restored) = match is_restored {
             true => {
-                let (answer, taken) = restore(&config, &serde_json::from_value(arguments)?, &call)?;
-                (answer, Some(taken))
+                let (answer, restored) = restore(&config, &serde_json::from_value(arguments)?, &call)?;
+                (answer, Some(restored))
             }
             false => {
                 anyhow::ensure!(
@@ -127,16 +132,16 @@ pub(super) async fn run(mut config: Config, call: Call, request: Request) -> any
                 (NewDataDirectory { result, lost }, None)
             }
         };
-        anyhow::Ok((config, call, answer, taken))
+        anyhow::Ok((config, call, answer, restored))
     });
-    let (config, call, answer, taken) = match written.await? {
+    let (config, call, answer, restored) = match written.await? {
         Ok(written) => written,
         Err(why) => return Ok(Problem::failed(format!("{why:#}")).into()),
     };
     if call.is_dry_run {
         return without_receipt(answer);
     }
-    complete(config, call, answer, taken).await
+    complete(config, call, answer, restored).await
 }
 
 fn without_receipt(answer: NewDataDirectory) -> anyhow::Result<End<JsonAnswer>> {
@@ -147,12 +152,12 @@ fn without_receipt(answer: NewDataDirectory) -> anyhow::Result<End<JsonAnswer>> 
     Ok(End::of(Exit::DONE, protocol::answer(&changed).map_err(failed)?))
 }
 
-/// Opens the new store and writes its audit entry. `taken` is the time of the backup, if it was restored.
+/// Opens the new store and writes its audit entry. `restored` is `None` after a salvage.
 async fn complete(
     config: Config,
     call: Call,
     mut answer: NewDataDirectory,
-    taken: Option<Timestamp>,
+    restored: Option<RestoredBackup>,
 ) -> anyhow::Result<End<JsonAnswer>> {
     let options = boot::options(&config, false);
     let (store, _) = database::open(&config, options, Sharing::Alone).context("cannot open the new store")?;
@@ -162,7 +167,7 @@ async fn complete(
     }
     if store.sealer().is_err() {
         answer.result += "; without the key, the audit log does not record this";
-        if taken.is_none() {
+        if restored.is_none() {
             answer.result += ", and further losses are reported when the new store is first opened with it";
         }
         return without_receipt(answer);
@@ -174,8 +179,11 @@ async fn complete(
     answer.lost = lost.into_inner();
 
     let context = AdminContext::stopped(store.clone(), config.into());
-    if let Some(taken) = taken {
-        maintenance::restored::complete_backup(&context, taken)
+    if let Some(restored) = restored {
+        if restored.content == backup::BackupContent::Everything {
+            object_storage::renew_claim(&context).await.map_err(failed)?;
+        }
+        maintenance::restored::complete_backup(&context, restored.taken)
             .await
             .map_err(failed)?;
     }
@@ -193,10 +201,14 @@ fn failed(problem: Problem) -> anyhow::Error {
     anyhow::Error::msg(problem.message)
 }
 
-/// Also returns when the backup was taken.
-fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(NewDataDirectory, Timestamp)> {
+fn restore(
+    config: &Config,
+    request: &Restore,
+    call: &Call,
+) -> anyhow::Result<(NewDataDirectory, RestoredBackup)> {
     let data = &config.server.data;
     let (directory, name) = (Path::new(&request.directory), request.name.as_deref());
+    let mut content = backup::BackupContent::Everything;
     let manifest = if let Some(old) = old_data::restore(directory, name, config, call)? {
         old
     } else if call.is_dry_run {
@@ -209,15 +221,16 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(N
             S3Bucket::open(config)?,
             IdGenerator::new(Clock::system(), config.server.node),
         );
+        content = backup::content_of(directory)?;
         anyhow::ensure!(
-            bucket.is_some() || backup::content_of(directory)? == backup::BackupContent::Everything,
+            bucket.is_some() || content == backup::BackupContent::Everything,
             "these backups have only records: set bucket.url as it was when they were taken"
         );
         let new_id = &|| ids.id();
         let bucket = bucket.as_ref().map(|bucket| RestoreBucket { bucket, new_id });
         // Also without objects in the backup: the original may have uploaded some since, which `bucket clean` must not take for its own.
         if let Some(target) = bucket
-            && backup::content_of(directory)? == backup::BackupContent::Everything
+            && content == backup::BackupContent::Everything
         {
             target.bucket.begin_restore()?;
         }
@@ -248,7 +261,11 @@ fn restore(config: &Config, request: &Restore, call: &Call) -> anyhow::Result<(N
         manifest.records
     );
     let lost = Vec::new();
-    Ok((NewDataDirectory { result, lost }, manifest.at))
+    let restored = RestoredBackup {
+        taken: manifest.at,
+        content,
+    };
+    Ok((NewDataDirectory { result, lost }, restored))
 }
 
 fn salvage_to(new: &Path, damaged: &Path, call: &Call) -> anyhow::Result<(String, Vec<String>)> {

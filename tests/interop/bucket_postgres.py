@@ -227,6 +227,58 @@ def the_mail_of_its_original_is_safe_from_a_restored_store(services):
             copy.start().refuses("bucket clean", "another store")
 
 
+def a_restored_store_that_gets_the_prefix_later_is_no_danger_either(services):
+    settings = services.settings("late", "1s")
+    with Node(PROGRAM, services.postgres.create("late_original"), *settings) as node:
+        node.start().shell("account", "add", ALICE)
+        node.shell("backup", node.directory / "backup")
+        receive(node, BODY)
+
+        url = services.postgres.create("late_restored")
+        with Node(PROGRAM, url) as without_bucket:
+            without_bucket.shell("restore", node.directory / "backup")
+        with Node(PROGRAM, url, *settings) as copy:
+            copy.start().refuses("bucket clean", "another store")
+            receive(copy, BODY)
+            copy.refuses("bucket clean", "another store")
+        node.refuses("bucket clean", "another store")
+
+
+def a_running_copy_of_the_database_is_noticed(services):
+    settings = services.settings("twins", "1s")
+    with Node(PROGRAM, services.postgres.create("twin"), *settings) as node:
+        node.start().shell("account", "add", ALICE)
+        receive(node, BODY)
+        node.stop()
+        services.postgres.sql("CREATE DATABASE twin_copy TEMPLATE twin")
+
+        with Node(PROGRAM, f"{services.postgres.url}/twin_copy", *settings) as copy:
+            copy.start()
+            receive(node.start(), BODY)
+            copy.refuses("bucket clean", "newer than the start of this server")
+
+
+def a_lost_object_is_named_remembered_and_restored(services):
+    with Node(PROGRAM, services.postgres.create("lost"), *services.settings("lost")) as node:
+        node.start().shell("account", "add", ALICE)
+        receive(node, BODY)
+        node.inbox(1)
+        node.shell("backup", node.directory / "backup")
+        [name] = services.objects("lost")
+        services.weed.s3("DELETE", f"/{name}").check_returncode()
+
+        node.refuses("check store", f'UID 1 in "INBOX" of {ALICE}')
+        node.kill()
+        assert name.removeprefix("lost/") in node.start().shell("bucket", "status")["problem"]
+
+        with node.imap() as client:
+            client.select()
+            client.uid("STORE", "1", "+FLAGS", r"(\Deleted)")
+            client.expunge()
+        node.shell("restore", node.directory / "backup", "--account", ALICE)
+        assert bodies(node, 1) == [BODY]
+
+
 def a_dropped_connection_is_not_taken_for_damage(services):
     url = services.postgres.create("dropped")
     with Node(PROGRAM, url, "store.maintenance_pace=64KiB").start() as node, ThreadPoolExecutor() as pool:
@@ -251,6 +303,9 @@ CHECKS = [
     each_node_offloads_its_mail_and_the_leader_the_rest,
     orphans_of_a_restore_are_counted_and_deleted,
     the_mail_of_its_original_is_safe_from_a_restored_store,
+    a_restored_store_that_gets_the_prefix_later_is_no_danger_either,
+    a_running_copy_of_the_database_is_noticed,
+    a_lost_object_is_named_remembered_and_restored,
     a_dropped_connection_is_not_taken_for_damage,
 ]
 

@@ -6,12 +6,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use operation_schema::Problem;
+use runtime::node::Node;
 use store::{
     blob::BucketError,
+    command::{Command, Save},
+    key::{SYSTEM_TENANT, bucket::OWN_CLAIM},
     read::{
         ReadError,
         bucket::{fingerprint, unused, usage},
+        outbound::saved,
     },
+    record::bucket::OwnClaim,
     store::Store,
 };
 
@@ -23,7 +29,7 @@ use crate::{
 /// The names of all claims begin with this.
 pub(crate) const CLAIM_PREFIX: &str = "angarium-store-";
 
-/// Stands for an earlier user of the prefix, which may have left no claim, or the same claim as its restored copy.
+/// Stands for an earlier user of the prefix, which may have left no claim.
 const EARLIER_CLAIM: &str = "angarium-store-earlier";
 
 /// What a store knows of its use of the bucket.
@@ -44,9 +50,12 @@ impl Claim {
             Err(ReadError::Damaged(_)) => None,
             read => read?,
         };
+        let own = saved(&view, &OWN_CLAIM, SYSTEM_TENANT, "")?;
+        let id = own.map(|OwnClaim(id)| id).or(fingerprint);
+
         let has_none = !view.is_partial() && usage(&view)?.objects == 0 && unused(&view, 1)?.is_empty();
         Ok(Self {
-            name: fingerprint.map(|id| format!("{CLAIM_PREFIX}{id}")),
+            name: id.map(|id| format!("{CLAIM_PREFIX}{id}")),
             is_new: has_none,
         })
     }
@@ -80,5 +89,15 @@ pub(crate) async fn note_earlier_store(client: Arc<S3Client>) -> Result<(), Buck
     if client.get(MARKER, 0).await?.is_some() {
         client.put(EARLIER_CLAIM, Bytes::new(), now()).await?;
     }
+    Ok(())
+}
+
+/// Gives a store that was restored with objects of its own another claim than that of its original, which may still run.
+///
+/// # Errors
+/// When the store cannot be written.
+pub async fn renew_claim(node: &Node) -> Result<(), Problem> {
+    let save = Save::new(&OWN_CLAIM, SYSTEM_TENANT, "", &OwnClaim(node.ids.id()))?;
+    node.propose(Command::Save(save)).await?;
     Ok(())
 }

@@ -77,6 +77,7 @@ impl S3Client {
             .bucket
             .aws_role
             .then(|| Arc::new(AwsRole::new(&config.secrets)));
+        let lost = Arc::new(LostObjects::open(&config.server.data));
         let config = &config.bucket;
         let roots = match &config.ca_file {
             Some(path) => file_roots("bucket.ca_file", path).map_err(io::Error::other)?,
@@ -93,7 +94,7 @@ impl S3Client {
             timeout: config.timeout,
             idle: Arc::default(),
             throttle: Arc::default(),
-            lost: Arc::default(),
+            lost,
             is_patient: false,
             has_answered: Arc::default(),
             versioning_warning: Arc::new(Once::new()),

@@ -36,7 +36,7 @@ const LIMIT_PER_OBJECT: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct DirectUploads {
     pub(crate) is_enabled: AtomicBool,
-    /// A circuit breaker, so that not every message waits for a frozen bucket. The offloader's next good check resets it.
+    /// A circuit breaker, so that not every message waits for a frozen bucket. The offloader resets it after a test upload.
     pub(crate) is_suspended: AtomicBool,
 }
 
@@ -68,6 +68,7 @@ impl S3Bucket {
             if !self.direct.is_suspended.swap(true, Relaxed) {
                 tracing::warn!(target: "angarium::store", %error, "large mail goes through the database until the bucket works again");
             }
+            *self.failure() = Some(error.to_string());
             return Err(error);
         }
         telemetry::BUCKET_DIRECT_UPLOADS.count(1);

@@ -16,6 +16,7 @@ mod steps;
 mod throttle;
 
 pub use self::{
+    claims::renew_claim,
     objects::S3Bucket,
     offloader::Offloader,
     orphans::{BucketClean, CleanedBucket, Orphans},

@@ -1,34 +1,74 @@
-//! The objects that this process has found missing or wrong, for `bucket status` and its alert.
+//! The objects that this node has found missing or wrong, for `bucket status` and its alert.
+//!
+//! Their names are also in a file in the data directory, so that a restart does not end the alert.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use parking_lot::Mutex;
-use store::{engine::StoreError, read::bucket::object, record::bucket::ObjectName, view::View};
+use store::{disk, engine::StoreError, read::bucket::object, record::bucket::ObjectName, view::View};
+
+use crate::objects::parse_name;
+
+const FILE: &str = "lost-objects";
 
 /// `check store` names all others.
 const MAX_REMEMBERED: usize = 100;
 
-#[derive(Default)]
-pub(crate) struct LostObjects(Mutex<Vec<ObjectName>>);
+pub(crate) struct LostObjects {
+    names: Mutex<Vec<ObjectName>>,
+    path: PathBuf,
+}
 
 impl LostObjects {
+    pub(crate) fn open(data: &Path) -> Self {
+        let path = data.join(FILE);
+        let text = fs::read_to_string(&path).unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                tracing::warn!(target: "angarium::store", path = %path.display(), %error, "cannot read the list of lost objects");
+            }
+            String::new()
+        });
+
+        Self {
+            names: Mutex::new(text.lines().filter_map(parse_name).collect()),
+            path,
+        }
+    }
+
     pub(crate) fn add(&self, name: ObjectName) {
-        let mut names = self.0.lock();
+        let mut names = self.names.lock();
         if names.len() < MAX_REMEMBERED && !names.contains(&name) {
             names.push(name);
+            self.save(&names);
         }
     }
 
     pub(crate) fn remove(&self, name: ObjectName) {
-        self.0.lock().retain(|other| *other != name);
+        let mut names = self.names.lock();
+        if names.contains(&name) {
+            names.retain(|other| *other != name);
+            self.save(&names);
+        }
+    }
+
+    fn save(&self, names: &[ObjectName]) {
+        let text = String::from_iter(names.iter().map(|name| format!("{name}\n")));
+        if let Err(error) = disk::write_file(&self.path, 0o644, text.as_bytes()) {
+            tracing::warn!(target: "angarium::store", path = %self.path.display(), %error, "cannot write the list of lost objects");
+        }
     }
 
     /// Describes the first lost object that a message still needs. Blocks.
     pub(crate) fn problem(&self, view: &View) -> Result<Option<String>, StoreError> {
-        let names = self.0.lock().clone();
+        let names = self.names.lock().clone();
         for name in names {
             let record = object(view, name.tenant, name.blob, name.first)?;
             if record.is_some_and(|record| record.name == name) {
                 return Ok(Some(format!(
-                    "the object {name} is missing or damaged, so a message cannot be read; `angarium check store` finds all such objects"
+                    "the object {name} is missing or damaged, so a message cannot be read; `angarium check store` finds all such messages"
                 )));
             }
             self.remove(name);

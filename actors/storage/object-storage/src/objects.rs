@@ -8,7 +8,7 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
         mpsc,
     },
     thread,
@@ -18,7 +18,7 @@ use std::{
 use bytes::Bytes;
 use config::Config;
 use futures_util::future::try_join_all;
-use message::id::CommandId;
+use message::id::{CommandId, TenantId};
 use parking_lot::{Mutex, MutexGuard};
 use runtime::blocking_pool::wait_outside;
 use store::{
@@ -60,6 +60,8 @@ pub struct S3Bucket {
     pub(crate) direct: DirectUploads,
     /// Whether this process has seen the marker and the store's claim in the bucket.
     pub(crate) is_claimed: AtomicBool,
+    /// How many objects the offloader may upload at once.
+    pub(crate) upload_window: AtomicUsize,
     runtime: Handle,
     reads: Semaphore,
     prefetches: Semaphore,
@@ -90,6 +92,7 @@ impl S3Bucket {
             cache: ChunkCache::new(&config.server.data, config.bucket.cache.as_bytes()),
             direct: DirectUploads::default(),
             is_claimed: AtomicBool::new(false),
+            upload_window: AtomicUsize::new(usize::MAX),
             runtime: handle,
             reads: Semaphore::new(config.bucket.max_reads as usize),
             prefetches: Semaphore::new(MAX_PREFETCHES),
@@ -106,7 +109,7 @@ impl S3Bucket {
         bucket.ok_or(BucketError::NotConfigured)
     }
 
-    /// Why the last step of the offloader failed.
+    /// Why the last step of the offloader failed, or a direct upload since then.
     pub(crate) fn failure(&self) -> MutexGuard<'_, Option<String>> {
         self.failure.lock()
     }
@@ -335,6 +338,19 @@ pub(crate) async fn delete(client: Arc<S3Client>, name: ObjectName) -> Result<()
     client.delete(&name.to_string()).await?;
     telemetry::BUCKET_OBJECTS_DELETED.count(1);
     Ok(())
+}
+
+/// `None` for all that a store with this prefix would not have written, such as the objects below a longer prefix.
+pub(crate) fn parse_name(text: &str) -> Option<ObjectName> {
+    let (tenant, rest) = text.split_once('/')?;
+    let mut parts = rest.split('-');
+    let name = ObjectName {
+        tenant: TenantId::new(tenant.parse().ok()?),
+        blob: parts.next()?.parse().ok()?,
+        first: parts.next()?.parse().ok()?,
+        upload: parts.next()?.parse().ok()?,
+    };
+    (name.to_string() == text).then_some(name)
 }
 
 fn count_failure(_: &BucketError) {

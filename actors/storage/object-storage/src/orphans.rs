@@ -6,7 +6,7 @@
 
 use std::{fmt, ops::ControlFlow};
 
-use message::id::TenantId;
+use message::time::Timestamp;
 use operation_schema::{Octets, Problem, Spec, Time, text::size};
 use runtime::{
     admin::{AdminContext, Call, Changed, Operation},
@@ -26,7 +26,7 @@ use tokio::task::spawn_blocking;
 
 use crate::{
     claims::{CLAIM_PREFIX, Claim},
-    objects::{MARKER, S3Bucket},
+    objects::{MARKER, S3Bucket, parse_name},
 };
 
 /// The objects below `bucket.url` that no record names.
@@ -108,6 +108,29 @@ impl Orphans {
         self.objects.iter().map(|(_, bytes)| bytes).sum()
     }
 
+    /// Fails if the objects may be the mail of another store. `started` is when this process began to use the store.
+    fn check_ownership(&self, started: Timestamp) -> Result<(), Problem> {
+        if self.is_shared && !self.is_empty() {
+            return Err(Problem::failed(format!(
+                "there are {self}, but another store or an earlier restore has used this bucket.url, and they may be \
+                 its mail; if it is gone for good, add --including-other-stores"
+            )));
+        }
+
+        // A copy of the database has the same claim. But this store records each upload, and cannot be restored while it runs.
+        if self
+            .objects
+            .iter()
+            .any(|(name, _)| name.upload.timestamp() > started)
+        {
+            return Err(Problem::failed(format!(
+                "there are {self}, and some are newer than the start of this server: another store, such as a copy of this \
+                 one, is using this bucket.url; if it is gone for good, add --including-other-stores"
+            )));
+        }
+        Ok(())
+    }
+
     /// Records the objects as unused, and removes the claims of other stores.
     pub(crate) async fn give_up(self, node: &Node) -> Result<(), Problem> {
         // A batch has one tenant, and so stays in one shard.
@@ -161,19 +184,6 @@ fn remove_used(view: &View, objects: &mut Vec<(ObjectName, u64)>) -> Result<(), 
     view.check_available()
 }
 
-/// `None` for all that a store with this prefix would not have written, such as the objects below a longer prefix.
-fn parse_name(text: &str) -> Option<ObjectName> {
-    let (tenant, rest) = text.split_once('/')?;
-    let mut parts = rest.split('-');
-    let name = ObjectName {
-        tenant: TenantId::new(tenant.parse().ok()?),
-        blob: parts.next()?.parse().ok()?,
-        first: parts.next()?.parse().ok()?,
-        upload: parts.next()?.parse().ok()?,
-    };
-    (name.to_string() == text).then_some(name)
-}
-
 fn is_claim(name: &str) -> bool {
     let store = name.strip_prefix(CLAIM_PREFIX);
     store.is_some_and(|store| store.bytes().all(|byte| byte.is_ascii_alphanumeric()))
@@ -220,12 +230,7 @@ impl Operation for BucketClean {
         let mut orphans = search.await??;
 
         if !self.including_other_stores {
-            if orphans.is_shared && !orphans.is_empty() {
-                return Err(Problem::failed(format!(
-                    "there are {orphans}, but another store or an earlier restore has used this bucket.url, and they may be \
-                     its mail; if it is gone for good, add --including-other-stores"
-                )));
-            }
+            orphans.check_ownership(context.started)?;
             orphans.other_claims.clear();
         }
 

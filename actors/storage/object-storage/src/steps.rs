@@ -1,7 +1,10 @@
 //! The work of the offloader, in bounded steps. The store decides what becomes of each object (see [`Offload`]), so a step may
 //! be cancelled at any `.await`, and may run on two nodes at once.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::atomic::Ordering::Relaxed,
+    time::{Duration, Instant},
+};
 
 use config::Config;
 use futures_util::future::{join_all, try_join_all};
@@ -39,13 +42,16 @@ pub(crate) async fn step(
 ) -> Result<Option<u64>, Problem> {
     let bucket = S3Bucket::of(&node.store)?;
     let claim = node.try_read(measure).await?;
-    let checked = check_bucket(bucket, &claim).await;
-    bucket.direct.is_suspended.store(checked.is_err(), Relaxed);
-    checked?;
+    if let Err(error) = check_bucket(bucket, &claim).await {
+        bucket.direct.is_suspended.store(true, Relaxed);
+        return Err(error.into());
+    }
+    let resumed = resume_direct_uploads(bucket).await;
 
     let share = node.share();
     if share.is_empty() && !node.is_leading() {
         *search = None;
+        resumed?;
         return Ok(None);
     }
 
@@ -58,7 +64,20 @@ pub(crate) async fn step(
     };
     let moved = move_old(node, now - config.store.tier_after, share, claim, search).await?;
     let is_searching = search.as_ref().is_some_and(|search| !search.is_done());
-    Ok((is_searching || deleted? > 0).then_some(moved))
+    if is_searching || deleted? > 0 {
+        return Ok(Some(moved));
+    }
+    resumed?;
+    Ok(None)
+}
+
+/// A bucket that can be read may still refuse uploads, so only a test upload ends their suspension.
+async fn resume_direct_uploads(bucket: &S3Bucket) -> Result<(), BucketError> {
+    if bucket.direct.is_suspended.load(Relaxed) {
+        bucket.run(objects::check_writable).await?;
+        bucket.direct.is_suspended.store(false, Relaxed);
+    }
+    Ok(())
 }
 
 /// Trims the cache, sets the gauges, and reads the store's claim. Blocks.
@@ -129,7 +148,7 @@ async fn move_old(
     search: &mut Option<MovableSearch>,
 ) -> Result<u64, Problem> {
     let (bucket, copy, begun) = (S3Bucket::of(&node.store)?, node.clone(), search.take());
-    let limit = step_size(bucket, STEP_OBJECTS);
+    let limit = step_size(bucket, STEP_OBJECTS).min(bucket.upload_window.load(Relaxed));
     let read = node.try_read(move |store| {
         let mut search = match begun {
             Some(search) => search,
@@ -147,6 +166,8 @@ async fn move_old(
         bucket.is_claimed.store(true, Relaxed);
     }
 
+    let count = objects.len();
+    let begun = Instant::now();
     let moves = objects.into_iter().map(|object| async move {
         let record = *object.record();
         propose(node, Offload::Begin(record.name)).await?;
@@ -154,7 +175,15 @@ async fn move_old(
         propose(node, Offload::Finish(record)).await?;
         Ok(record.octets)
     });
-    join_all(moves).await.into_iter().sum()
+    let moved: Result<u64, Problem> = join_all(moves).await.into_iter().sum();
+
+    // The uploads share one line. On a slow one, a full step would run into `bucket.timeout` every time.
+    if moved.is_err() {
+        bucket.upload_window.store(count.div_ceil(2), Relaxed);
+    } else if count > 0 && begun.elapsed() < bucket.client.timeout / 4 {
+        bucket.upload_window.fetch_max(2 * count, Relaxed);
+    }
+    moved
 }
 
 /// The objects for one step. Blocks.

@@ -249,6 +249,26 @@ async fn a_bucket_is_tested_at_once_but_marked_only_for_its_first_upload() {
 }
 
 #[tokio::test]
+async fn fewer_objects_are_uploaded_at_once_after_each_failure() {
+    let test = Test::new().await;
+    test.add(100).await;
+    test.work(31).await.unwrap();
+    for _ in 0..8 {
+        test.add(100).await;
+    }
+
+    test.s3.set_fault(Some(S3Fault::Full));
+    for attempted in [8, 8 + 4, 8 + 4 + 2, 8 + 4 + 2 + 1, 8 + 4 + 2 + 1 + 1] {
+        test.work(31).await.unwrap_err();
+        assert_eq!(test.counts(), (1, [attempted, 1, 0]));
+    }
+
+    test.s3.set_fault(None);
+    test.work(31).await.unwrap();
+    assert_eq!(test.counts().0, 9);
+}
+
+#[tokio::test]
 async fn a_request_without_an_answer_ends() {
     let test = Test::over(Store::memory().unwrap(), |config| {
         config.bucket.timeout = Duration::from_millis(50)

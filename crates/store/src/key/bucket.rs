@@ -6,7 +6,7 @@ use message::{
 };
 
 use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
-use crate::record::bucket::{BucketUsage, CHUNKS_PER_OBJECT, ObjectName, StoredObject};
+use crate::record::bucket::{BucketUsage, CHUNKS_PER_OBJECT, ObjectName, OwnClaim, StoredObject};
 
 tables! {
     /// Objects whose upload has begun.
@@ -17,6 +17,8 @@ tables! {
     UNUSED_OBJECTS: Table<(Timestamp, Id), ObjectName> = (Blob, b'x');
     /// The sum of [`OBJECTS`].
     BUCKET_USAGE: Table<(), BucketUsage> = (Blob, b's');
+    /// At most one record, in the system tenant and with an empty name.
+    OWN_CLAIM: Table<String, OwnClaim> = (Directory, b'O');
 }
 
 /// The object that has a chunk.

@@ -16,7 +16,12 @@ records! {
     StoredObject: "object",
     ObjectContent: "content of an object",
     BucketUsage: "usage of the bucket",
+    OwnClaim: "claim of a restored store",
 }
+
+/// Names a restored store in its bucket, because its [fingerprint](crate::read::bucket::fingerprint) is that of its original.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnClaim(pub Id);
 
 /// The name of an object. No name is used for two uploads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::ops::ControlFlow::Continue;
 use message::id::Id;
 
 use super::*;
-use crate::Orphans;
+use crate::{Orphans, lost::LostObjects};
 
 fn find(test: &Test) -> Orphans {
     Orphans::find(test.store(), &mut || Continue(())).unwrap()
@@ -71,7 +71,9 @@ async fn a_lost_object_is_a_problem_until_its_message_is_deleted() {
     test.s3.contents().objects.retain(|path, _| !path.contains(&id));
     text(test.store(), &blob).unwrap_err();
     let problem = lost.problem(&test.store().snapshot()).unwrap();
-    assert!(problem.unwrap().contains(&id));
+    assert!(problem.as_ref().unwrap().contains(&id));
+    let after_restart = || LostObjects::open(&test.config.server.data).problem(&test.store().snapshot());
+    assert_eq!(after_restart().unwrap(), problem);
 
     test.expunge(1).await;
     assert_eq!(lost.problem(&test.store().snapshot()).unwrap(), None);
