@@ -1,6 +1,7 @@
 //! Opening a data directory: lock, format, free space, journals, engine, unfinished uploads.
 
 mod accepted_loss;
+mod claims;
 pub mod remote;
 
 use std::{

@@ -1,0 +1,75 @@
+//! Repairs the claims on the names of tenants and domains after a loss of data.
+//!
+//! The claims are in the main shard, and a tenant's records may be in another one. If only one of the two is taken back, a claim
+//! blocks a name that nobody has, or a name in use could be given to a second tenant. The tenants' records decide.
+
+use std::collections::BTreeMap;
+
+use message::id::TenantId;
+
+use crate::{
+    engine::{Engine, Group, StoreError},
+    key::{
+        Key, SYSTEM_TENANT,
+        directory::{DOMAIN_NAMES, TENANT_NAMES, domain_name, tenant_name},
+    },
+    read::{
+        directory::{domains, tenants},
+        undamaged,
+    },
+    record::{self, directory::Claim},
+    view::View,
+};
+
+/// No node may run. After a kill, this can be repeated.
+pub(super) fn repair(engine: &dyn Engine) -> Result<(), StoreError> {
+    let view = View::from(engine.snapshot());
+    let holders = holders_of_names(&view)?;
+    let mut writes = Vec::new();
+
+    for claims in [
+        TENANT_NAMES.of_tenant(SYSTEM_TENANT),
+        DOMAIN_NAMES.of_tenant(SYSTEM_TENANT),
+    ] {
+        for key in view.keys(claims) {
+            let key = key?;
+            if !holders.contains_key(&key) {
+                tracing::warn!(%key, "releasing a name whose tenant or domain was lost");
+                writes.push((key, None));
+            }
+        }
+    }
+
+    for (key, tenants) in holders {
+        if tenants.len() > 1 {
+            tracing::warn!(%key, ?tenants, "several tenants have this name; delete it in all but one");
+        }
+
+        let claim: Option<Claim> = undamaged(&view, &key)?;
+        let is_right = claim.is_some_and(|claim| tenants.contains(&claim.tenant));
+        if let Some(&tenant) = tenants.first().filter(|_| !is_right) {
+            tracing::warn!(%key, %tenant, "restoring the lost claim on a name");
+            let value = record::encode(&Claim { tenant })
+                .map_err(|error| StoreError::Unreadable(error.to_string()))?;
+            writes.push((key, Some(value)));
+        }
+    }
+
+    view.check_available()?;
+    if writes.is_empty() {
+        return Ok(());
+    }
+    engine.write(Group::new(writes, true))
+}
+
+/// The tenants that have a name, by the key of its claim.
+fn holders_of_names(view: &View) -> Result<BTreeMap<Key, Vec<TenantId>>, StoreError> {
+    let mut holders = BTreeMap::<Key, Vec<TenantId>>::new();
+    for (tenant, record) in tenants(view)? {
+        holders.entry(tenant_name(&record.name)).or_default().push(tenant);
+        domains(view, tenant, |domain| {
+            holders.entry(domain_name(&domain.name)).or_default().push(tenant);
+        })?;
+    }
+    Ok(holders)
+}
