@@ -256,6 +256,8 @@ def a_running_copy_of_the_database_is_noticed(services):
             copy.start()
             receive(node.start(), BODY)
             copy.refuses("bucket clean", "newer than the start of this server")
+            copy.stop()
+            copy.start().refuses("bucket clean", "another store")
 
 
 def a_lost_object_is_named_remembered_and_restored(services):
@@ -271,12 +273,17 @@ def a_lost_object_is_named_remembered_and_restored(services):
         node.kill()
         assert name.removeprefix("lost/") in node.start().shell("bucket", "status")["problem"]
 
+        node.shell("restore", node.directory / "backup", "--account", ALICE)
         with node.imap() as client:
             client.select()
             client.uid("STORE", "1", "+FLAGS", r"(\Deleted)")
             client.expunge()
-        node.shell("restore", node.directory / "backup", "--account", ALICE)
         assert bodies(node, 1) == [BODY]
+
+        node.shell("mail", "purge", ALICE)
+        until("the alert ends", lambda: node.shell("bucket", "status")["problem"] is None)
+        assert node.shell("check", "store")["findings"] == []
+        node.shell("backup", node.directory / "another backup")
 
 
 def a_dropped_connection_is_not_taken_for_damage(services):

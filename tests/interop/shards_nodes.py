@@ -278,12 +278,33 @@ def a_shard_from_before_a_move_raises_an_alert_and_fails_backups(postgres):
         node.stop()
         postgres.sql(f"DROP DATABASE {site.database}; ALTER DATABASE {site.database}_copy RENAME TO {site.database}")
 
-        subprocess.run(node.command("check", "store", "--accept-truncation"), capture_output=True, check=False)
-        node.refuses(backup, "the shard east is from before a move")
-        assert len(node.shell("backup", "list", f"{node.directory}/backups")) == 2
+        for command in "check store --accept-truncation", backup, f"backup {node.directory}/present":
+            node.refuses(command, "the shard east is from before a move")
+        for directory in "backups", "present":
+            assert len(node.shell("backup", "list", node.directory / directory)) == 1
+
         assert "The shard east is from before a move" in problems(node.start())
+        node.refuses("tenant move acme main", "the shard east is from before a move")
         assert rcpt_code(node, "postmaster@late.example") // 100 == 4
         send_to_both(node, "after")
+
+
+def the_names_of_domains_follow_a_shard_that_is_taken_back(postgres):
+    for shard in "east", "main":
+        with Site(postgres) as site:
+            node = stopped_node_with_mail(site)
+            database = f"{site.name}_{shard}"
+            postgres.sql(f"CREATE DATABASE {database}_copy TEMPLATE {database}")
+            node.shell("domain", "add", "late.example", "--tenant", "acme", "--no-keys")
+            postgres.sql(f"DROP DATABASE {database}; ALTER DATABASE {database}_copy RENAME TO {database}")
+            assert node.shell("check", "store", "--accept-truncation")["findings"] == []
+
+            # The domain itself is a record of east.
+            for_another_tenant = "domain add late.example --tenant default --no-keys"
+            if shard == "east":
+                node.shell(*for_another_tenant.split())
+            else:
+                node.refuses(for_another_tenant, "already")
 
 
 def states(node):
@@ -490,6 +511,7 @@ CHECKS = [
     a_loss_in_main_is_noticed_without_the_other_shard,
     a_restored_shard_is_named_and_its_acceptance_explained,
     a_shard_from_before_a_move_raises_an_alert_and_fails_backups,
+    the_names_of_domains_follow_a_shard_that_is_taken_back,
     the_bucket_of_a_follower_is_reported_with_and_without_receivers,
     a_shard_that_only_a_follower_lacks_raises_an_alert,
     every_node_lists_a_full_shard,

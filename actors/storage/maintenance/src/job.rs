@@ -105,6 +105,8 @@ pub type JobResult = Result<String, JobError>;
 #[derive(Clone, Debug, Default)]
 pub struct JobControl {
     progress: Arc<Mutex<JobProgress>>,
+    /// What is added to some findings, by their place. These name users' folders, so they stay out of the audit log.
+    notes: Arc<Mutex<BTreeMap<usize, String>>>,
     is_stopped: Arc<AtomicBool>,
 }
 
@@ -113,6 +115,17 @@ impl JobControl {
     #[must_use]
     pub fn progress(&self) -> JobProgress {
         self.progress.lock().clone()
+    }
+
+    /// The findings for the caller of a check, with the messages that they concern.
+    pub(crate) fn findings(&self) -> Vec<String> {
+        let mut findings = self.progress().findings;
+        for (index, note) in self.notes.lock().iter() {
+            if let Some(finding) = findings.get_mut(*index) {
+                finding.push_str(note);
+            }
+        }
+        findings
     }
 
     /// Stops the job. Compaction of a keyspace is finished first.
@@ -201,6 +214,13 @@ impl Job<'_> {
                 }
             });
         };
+        if let Some(problem) = describe_outdated(self.store) {
+            found(Finding {
+                key: None,
+                problem,
+                is_damaged: false,
+            });
+        }
         let mut records = 0;
         let summary = verify_records(&self.store.snapshot(), &mut found, &mut |summary| {
             control.update(|progress| progress.done = summary.records);
@@ -305,14 +325,12 @@ impl Job<'_> {
             for (index, blob) in findings {
                 let note = match found.as_ref().map(|found| found.get(&blob)) {
                     Ok(Some(places)) => format!("; it is the message with {}", places.describe()),
-                    Ok(None) => "; no account has it in a folder".to_owned(),
+                    Ok(None) => {
+                        "; it is in no folder, and may be deleted or queued mail, or a file".to_owned()
+                    }
                     Err(error) => format!("; cannot tell whose message it is: {error}"),
                 };
-                self.control.update(|progress| {
-                    if let Some(finding) = progress.findings.get_mut(index) {
-                        finding.push_str(&note);
-                    }
-                });
+                self.control.notes.lock().insert(index, note);
             }
         }
         Ok(())
@@ -339,6 +357,15 @@ impl Job<'_> {
         // Counting the segments would take a second pass over the store, so the last backup gives an estimate.
         let earlier = backup::list(dir).ok();
         let estimate = earlier.and_then(|(backups, _)| Some(backups.last()?.parts.len() as u64));
+
+        // The next restore would take the bad backup, and `keep` would delete the good ones.
+        let outdated = describe_outdated(self.store);
+        if let Some(problem) = outdated.as_ref().filter(|_| estimate.is_some()) {
+            return Err(JobError::Failed(format!(
+                "{problem}; the backups here may have that mail, so save the present state in a new directory"
+            )));
+        }
+
         let used = self.store.disk_use();
         let live_bytes = used.octets().saturating_sub(used.garbage());
 
@@ -377,12 +404,8 @@ impl Job<'_> {
             result += &format!("; the master key and {} decrypt it", keys.display());
         }
 
-        // The other tenants still need their backup, and the old backups may have the only good copy of this one.
-        if let Some(shard) = store.outdated_shards().first() {
-            return Err(JobError::Failed(format!(
-                "{result}; but the shard {shard} is from before a move of a tenant, whose mail is missing or wrong in this \
-                 backup; no old backup was deleted"
-            )));
+        if let Some(problem) = outdated {
+            return Err(JobError::Failed(format!("{result}; but {problem}")));
         }
         if let Some(keep) = keep {
             let (deleted, freed) = backup::prune(dir, keep as usize)
@@ -428,6 +451,13 @@ impl Job<'_> {
             }
         }
     }
+}
+
+fn describe_outdated(store: &Store) -> Option<String> {
+    let shard = store.outdated_shards().into_iter().next()?;
+    Some(format!(
+        "the shard {shard} is from before a move of a tenant, whose mail is missing or wrong"
+    ))
 }
 
 /// Whether the store continues its work.

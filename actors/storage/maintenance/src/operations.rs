@@ -120,7 +120,7 @@ async fn follow(
         tokio::select! {
             result = &mut result => {
                 let result = result??;
-                let findings = control.progress().findings;
+                let findings = control.findings();
                 return Ok(JobReport { result, findings });
             }
             () = sleep(PROGRESS) => {}

@@ -84,7 +84,7 @@ impl Claim {
     }
 }
 
-/// Leaves a claim for whoever has used the prefix before a restore.
+/// Leaves a claim for another user of the prefix, such as the one before a restore.
 pub(crate) async fn note_earlier_store(client: Arc<S3Client>) -> Result<(), BucketError> {
     if client.get(MARKER, 0).await?.is_some() {
         client.put(EARLIER_CLAIM, Bytes::new(), now()).await?;

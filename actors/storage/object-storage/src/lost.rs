@@ -8,7 +8,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use store::{disk, engine::StoreError, read::bucket::object, record::bucket::ObjectName, view::View};
+use store::{
+    disk,
+    engine::StoreError,
+    read::bucket::object,
+    record::bucket::{ObjectName, StoredObject},
+    view::View,
+};
 
 use crate::objects::parse_name;
 
@@ -61,18 +67,23 @@ impl LostObjects {
         }
     }
 
-    /// Describes the first lost object that a message still needs. Blocks.
-    pub(crate) fn problem(&self, view: &View) -> Result<Option<String>, StoreError> {
+    /// The first lost object that a message still needs. Blocks.
+    pub(crate) fn first_needed(&self, view: &View) -> Result<Option<StoredObject>, StoreError> {
         let names = self.names.lock().clone();
         for name in names {
             let record = object(view, name.tenant, name.blob, name.first)?;
             if record.is_some_and(|record| record.name == name) {
-                return Ok(Some(format!(
-                    "the object {name} is missing or damaged, so a message cannot be read; `angarium check store` finds all such messages"
-                )));
+                return Ok(record);
             }
             self.remove(name);
         }
         Ok(None)
+    }
+
+    /// Describes that object. Blocks.
+    pub(crate) fn problem(&self, view: &View) -> Result<Option<String>, StoreError> {
+        Ok(self.first_needed(view)?.map(|StoredObject { name, .. }| {
+            format!("the object {name} is missing or damaged, so a message cannot be read; `angarium check store` finds all such messages")
+        }))
     }
 }

@@ -307,7 +307,10 @@ pub(crate) async fn check_writable(client: Arc<S3Client>) -> Result<(), BucketEr
     client.delete(PROBE).await
 }
 
-async fn download(client: Arc<S3Client>, object: StoredObject) -> Result<LoadedObject, BucketError> {
+pub(crate) async fn download(
+    client: Arc<S3Client>,
+    object: StoredObject,
+) -> Result<LoadedObject, BucketError> {
     let content = client
         .get(&object.name.to_string(), object.octets as usize)
         .await?;

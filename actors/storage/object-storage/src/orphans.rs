@@ -7,7 +7,7 @@
 use std::{fmt, ops::ControlFlow};
 
 use message::time::Timestamp;
-use operation_schema::{Octets, Problem, Spec, Time, text::size};
+use operation_schema::{Octets, Problem, Server, Spec, Time, text::size};
 use runtime::{
     admin::{AdminContext, Call, Changed, Operation},
     node::Node,
@@ -25,7 +25,7 @@ use store::{
 use tokio::task::spawn_blocking;
 
 use crate::{
-    claims::{CLAIM_PREFIX, Claim},
+    claims::{CLAIM_PREFIX, Claim, note_earlier_store},
     objects::{MARKER, S3Bucket, parse_name},
 };
 
@@ -46,6 +46,12 @@ impl Orphans {
     /// If the bucket cannot be listed, any part of the store cannot be read, or the search is stopped.
     pub fn find(store: &Store, watch: &mut dyn FnMut() -> ControlFlow<()>) -> Result<Self, Problem> {
         let store = store.of_tenant(None);
+        if let Some(shard) = store.outdated_shards().first() {
+            return Err(Problem::failed(format!(
+                "the shard {shard} is from before a move of a tenant, whose objects are still needed; restore all shards to the same time"
+            )));
+        }
+
         let bucket = S3Bucket::of(&store)?;
         let claim = Claim::of(&store)?;
         let mut orphans = Self::default();
@@ -108,27 +114,12 @@ impl Orphans {
         self.objects.iter().map(|(_, bytes)| bytes).sum()
     }
 
-    /// Fails if the objects may be the mail of another store. `started` is when this process began to use the store.
-    fn check_ownership(&self, started: Timestamp) -> Result<(), Problem> {
-        if self.is_shared && !self.is_empty() {
-            return Err(Problem::failed(format!(
-                "there are {self}, but another store or an earlier restore has used this bucket.url, and they may be \
-                 its mail; if it is gone for good, add --including-other-stores"
-            )));
-        }
-
-        // A copy of the database has the same claim. But this store records each upload, and cannot be restored while it runs.
-        if self
-            .objects
+    /// Whether a copy of this store, which has the same claim, has uploaded something. `started` is the start of this server: it
+    /// records each of its own uploads, and its store cannot be restored while it runs.
+    fn has_upload_since(&self, started: Timestamp) -> bool {
+        self.objects
             .iter()
             .any(|(name, _)| name.upload.timestamp() > started)
-        {
-            return Err(Problem::failed(format!(
-                "there are {self}, and some are newer than the start of this server: another store, such as a copy of this \
-                 one, is using this bucket.url; if it is gone for good, add --including-other-stores"
-            )));
-        }
-        Ok(())
     }
 
     /// Records the objects as unused, and removes the claims of other stores.
@@ -207,7 +198,7 @@ pub struct CleanedBucket {
 }
 
 impl Operation for BucketClean {
-    const SPEC: Spec = Spec::permanent("bucket clean", "the objects are deleted");
+    const SPEC: Spec = Spec::permanent("bucket clean", "the objects are deleted").on(Server::Running);
     type Answer = Changed<CleanedBucket>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
@@ -230,7 +221,20 @@ impl Operation for BucketClean {
         let mut orphans = search.await??;
 
         if !self.including_other_stores {
-            orphans.check_ownership(context.started)?;
+            if orphans.has_upload_since(context.started) {
+                // With a claim for the copy, the refusal outlasts a restart.
+                S3Bucket::of(&context.store)?.run(note_earlier_store).await?;
+                return Err(Problem::failed(format!(
+                    "there are {orphans}, and some are newer than the start of this server: another store, such as a copy of \
+                     this one, is using this bucket.url; if it is gone for good, add --including-other-stores"
+                )));
+            }
+            if orphans.is_shared && !orphans.is_empty() {
+                return Err(Problem::failed(format!(
+                    "there are {orphans}, but another store or an earlier restore has used this bucket.url, and they may be \
+                     its mail; if it is gone for good, add --including-other-stores"
+                )));
+            }
             orphans.other_claims.clear();
         }
 

@@ -2,7 +2,7 @@
 //! be cancelled at any `.await`, and may run on two nodes at once.
 
 use std::{
-    sync::atomic::Ordering::Relaxed,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::{Duration, Instant},
 };
 
@@ -47,6 +47,9 @@ pub(crate) async fn step(
         return Err(error.into());
     }
     let resumed = resume_direct_uploads(bucket).await;
+    if search.as_ref().is_none_or(MovableSearch::is_done) {
+        retry_lost_object(node, bucket).await;
+    }
 
     let share = node.share();
     if share.is_empty() && !node.is_leading() {
@@ -69,6 +72,19 @@ pub(crate) async fn step(
     }
     resumed?;
     Ok(None)
+}
+
+/// Asks again for an object that was lost, which ends the alert if an operator has put it back.
+async fn retry_lost_object(node: &Node, bucket: &S3Bucket) {
+    let lost = Arc::clone(&bucket.client.lost);
+
+    // After any failure the alert stays, which is right.
+    if let Ok(Some(object)) = node
+        .try_read(move |store| lost.first_needed(&store.snapshot()))
+        .await
+    {
+        drop(bucket.run(|client| objects::download(client, object)).await);
+    }
 }
 
 /// A bucket that can be read may still refuse uploads, so only a test upload ends their suspension.

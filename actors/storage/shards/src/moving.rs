@@ -101,6 +101,13 @@ impl Shards {
     /// # Errors
     /// [`MoveError::Refused`]
     pub fn check_move(&self, tenant: TenantId, shard: &str) -> Result<usize, MoveError> {
+        // A move would overwrite the records that show the loss.
+        if let Some(outdated) = self.set.outdated_shards().first() {
+            return Err(MoveError::Refused(format!(
+                "the shard {outdated} is from before a move of a tenant; restore all shards to the same time"
+            )));
+        }
+
         let why = match (
             self.set.index_of(shard),
             self.target_of(tenant),

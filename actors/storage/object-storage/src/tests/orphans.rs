@@ -60,7 +60,7 @@ async fn an_empty_store_and_a_restored_one_notice_the_earlier_user_of_their_pref
 }
 
 #[tokio::test]
-async fn a_lost_object_is_a_problem_until_its_message_is_deleted() {
+async fn a_lost_object_is_a_problem_until_it_is_back_or_its_message_is_deleted() {
     let test = Test::new().await;
     let blob = test.add(100).await;
     test.work(31).await.unwrap();
@@ -68,6 +68,13 @@ async fn a_lost_object_is_a_problem_until_its_message_is_deleted() {
     assert_eq!(lost.problem(&test.store().snapshot()).unwrap(), None);
 
     let id = blob.id.to_string();
+    let all = test.s3.contents().objects.clone();
+    test.s3.contents().objects.retain(|path, _| !path.contains(&id));
+    text(test.store(), &blob).unwrap_err();
+    test.s3.contents().objects = all;
+    test.work(31).await.unwrap();
+    assert_eq!(lost.problem(&test.store().snapshot()).unwrap(), None);
+
     test.s3.contents().objects.retain(|path, _| !path.contains(&id));
     text(test.store(), &blob).unwrap_err();
     let problem = lost.problem(&test.store().snapshot()).unwrap();

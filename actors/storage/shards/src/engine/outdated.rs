@@ -36,7 +36,7 @@ impl ShardSet {
         }
     }
 
-    pub(super) fn outdated_shards(&self) -> Vec<String> {
+    pub(crate) fn outdated_shards(&self) -> Vec<String> {
         let shards = self.indexes().map(|index| self.shard(index));
         let outdated = shards.filter(|shard| shard.is_outdated.load(SeqCst));
         outdated.map(|shard| shard.name.clone()).collect()
