@@ -281,7 +281,7 @@ def a_shard_from_before_a_move_raises_an_alert_and_fails_backups(postgres):
         for command in "check store --accept-truncation", backup, f"backup {node.directory}/present":
             node.refuses(command, "the shard east is from before a move")
         for directory in "backups", "present":
-            assert len(node.shell("backup", "list", node.directory / directory)) == 1
+            assert len(node.shell("backup", "list", node.directory / directory)["items"]) == 1
 
         assert "The shard east is from before a move" in problems(node.start())
         node.refuses("tenant move acme main", "the shard east is from before a move")
