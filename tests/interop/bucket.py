@@ -218,6 +218,15 @@ def a_stored_backup_of_records_opens(site):
     assert site.status()["objects"] == 1
 
 
+def a_stored_store_keeps_the_claim_that_its_restore_gave_it(site):
+    subprocess.run(["tar", "--extract", "--one-top-level=claimed", "--file", STORED / "format-4/restored.tar.gz"], check=True)
+    site.restart("claimed", url=f"{BUCKET}/claimed")
+    until("its mail is moved", lambda: site.status()["objects"] > 0)
+
+    claims = re.findall(r"<Key>claimed/angarium-store-(\w+)</Key>", site.s3("GET", "?prefix=claimed").stdout)
+    assert claims == ["01mbdks3gc00000000017tcpxa"], claims
+
+
 def the_keys_of_a_role_come_from_the_container_service(site):
     class Service(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
@@ -272,6 +281,7 @@ CHECKS = [
     a_restored_copy_has_objects_of_its_own,
     a_backup_of_records_uses_the_objects_of_the_original,
     a_stored_backup_of_records_opens,
+    a_stored_store_keeps_the_claim_that_its_restore_gave_it,
     the_keys_of_a_role_come_from_the_container_service,
     the_backup_outlives_the_objects,
     encrypted_mail_is_not_readable_in_the_bucket,

@@ -3,6 +3,7 @@
 import json
 import pathlib
 import secrets
+import shutil
 import signal
 import socket
 import subprocess
@@ -44,7 +45,7 @@ def write_all(program: str, target: pathlib.Path) -> None:
         has_features = writer.format() > 3
 
     with_features = [adopted, cluster, conversations, encrypted, enforced, interrupted, passkeys, people, plain, preferences, sealed]
-    with_features.append(self_service)
+    with_features += [restored, self_service]
     write(program, target, with_features if has_features else [plain])
 
 
@@ -269,6 +270,17 @@ def preferences(writer: Writer) -> None:
     writer.note_inboxes(ALICE)
     writer.back_up()
     writer.stop()
+
+
+def restored(writer: Writer) -> None:
+    """Comes from a whole backup, and so has a claim of its own for a bucket."""
+    start_with_mail(writer)
+    writer.note_inboxes(ALICE, BOB)
+    writer.back_up()
+    writer.stop()
+
+    shutil.rmtree(writer.data)
+    writer.run(f"restore {writer.directory / 'backup'}")
 
 
 def conversations(writer: Writer) -> None:
