@@ -6,7 +6,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::plan::plan;
+use super::{plan::plan, tenant::release_name};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::{
@@ -172,7 +172,7 @@ impl DeleteDomain {
             tx.notify(Change::Access(alias.clone()));
             tx.delete(alias);
         }
-        tx.delete(domain_name(&self.name));
+        release_name(tx, domain_name(&self.name), self.tenant)?;
         tx.notify(Change::Domain(self.tenant, self.name.clone()));
         Ok(Outcome::Done)
     }

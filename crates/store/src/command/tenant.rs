@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, bounded, rejected::Noun},
     key::{
-        SYSTEM_TENANT,
+        Key, SYSTEM_TENANT,
         directory::{tenant, tenant_name},
         mailbox::tenant_state,
     },
@@ -114,7 +114,7 @@ impl DeleteTenant {
             return Err(Rejected::NotEmpty(Noun::Tenant));
         }
         tx.delete(tenant(self.tenant));
-        tx.delete(tenant_name(&row.name));
+        release_name(tx, tenant_name(&row.name), self.tenant)?;
         tx.delete(crate::key::webhook::webhooks(self.tenant));
         tx.delete(tenant_state(self.tenant));
         tx.notify(Change::Tenant(self.tenant));
@@ -128,4 +128,14 @@ pub(super) fn reduce_usage(tenant: TenantId, by: Usage, tx: &mut Transaction<'_>
     let mut state: TenantState = tx.get(&key, Rejected::NoSuchTenant)?;
     state.usage = state.usage.minus(by);
     tx.put(key, &state)
+}
+
+/// Deletes the claim on the name of a tenant or a domain, unless it is another tenant's. Two tenants can have the same name after
+/// one shard was restored alone.
+pub(super) fn release_name(tx: &mut Transaction<'_>, key: Key, tenant: TenantId) -> Result<(), Rejected> {
+    let claim: Option<Claim> = tx.find_undamaged(&key)?;
+    if claim.is_none_or(|claim| claim.tenant == tenant) {
+        tx.delete(key);
+    }
+    Ok(())
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use message::id::TenantId;
 
 use crate::{
-    engine::{Engine, Group, StoreError},
+    engine::{Group, StoreError, remote::RemoteEngine},
     key::{
         Key, SYSTEM_TENANT,
         directory::{DOMAIN_NAMES, TENANT_NAMES, domain_name, tenant_name},
@@ -22,18 +22,20 @@ use crate::{
 };
 
 /// No node may run. After a kill, this can be repeated.
-pub(super) fn repair(engine: &dyn Engine) -> Result<(), StoreError> {
+pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     let view = View::from(engine.snapshot());
     let holders = holders_of_names(&view)?;
     let mut writes = Vec::new();
 
+    // The claims of a tenant that an outdated shard has lost stay, so that its mail waits instead of bouncing.
+    let has_all_tenants = engine.outdated_shards().is_empty();
     for claims in [
         TENANT_NAMES.of_tenant(SYSTEM_TENANT),
         DOMAIN_NAMES.of_tenant(SYSTEM_TENANT),
     ] {
         for key in view.keys(claims) {
             let key = key?;
-            if !holders.contains_key(&key) {
+            if has_all_tenants && !holders.contains_key(&key) {
                 tracing::warn!(%key, "releasing a name whose tenant or domain was lost");
                 writes.push((key, None));
             }

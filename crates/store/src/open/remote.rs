@@ -132,9 +132,8 @@ pub(crate) fn open<E: RemoteEngine>(
 
     // Also without a known loss: a new data directory cannot tell that the database was restored to an earlier time.
     if options.accept_truncation {
-        // The claims of a tenant that an outdated shard has lost stay, so that its mail waits instead of bouncing.
         let has_shards = !engine.shard_sequences().is_empty();
-        if has_shards && engine.outdated_shards().is_empty() {
+        if has_shards {
             super::claims::repair(&engine).map_err(unavailable)?;
         }
 

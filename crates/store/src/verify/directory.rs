@@ -1,16 +1,41 @@
 //! Checks tenants, domains, accounts and addresses.
 
+use message::{address::DomainName, id::TenantId};
+
 use super::{Stop, StoreCheck};
 use crate::{
     key::{
+        Key,
         directory::{self, ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
         mailbox::{self, TENANT_STATES},
         people::DELETED_ACCOUNTS,
     },
-    record::directory::AddressOwner,
+    read::undamaged,
+    record::directory::{AddressOwner, Claim, Tenant},
 };
 
 impl StoreCheck<'_> {
+    /// A record that cannot be read is reported where its own table is checked.
+    fn domain_of_one_tenant(&mut self, key: &Key, tenant: TenantId, name: &DomainName) {
+        let Ok(Some(Claim { tenant: holder })) = undamaged(self.view, &directory::domain_name(name)) else {
+            return;
+        };
+        if holder == tenant {
+            return;
+        }
+
+        let name_of = |id| match undamaged::<Tenant>(self.view, &directory::tenant(id)) {
+            Ok(Some(row)) => row.name,
+            _ => id.to_string(),
+        };
+        let problem = format!(
+            "the tenant {} has the domain {name}, which belongs to the tenant {}",
+            name_of(tenant),
+            name_of(holder)
+        );
+        self.report(Some(key), problem, false);
+    }
+
     pub(super) fn directory(&mut self) -> Result<(), Stop> {
         self.each(&TENANTS, |check, _, tenant, (), row| {
             check.add("names of tenants", &directory::tenant_name(&row.name), &tenant, 1);
@@ -33,6 +58,7 @@ impl StoreCheck<'_> {
             check.add("names of domains", &directory::domain_name(&name), &tenant, 1);
             check.count("numbers of domains", &mailbox::tenant_state(tenant), 1);
             check.counter("numbers of addresses", key, row.addresses);
+            check.domain_of_one_tenant(key, tenant, &name);
             Ok(())
         })?;
         self.each(&DOMAIN_NAMES, |check, key, _, _, row| {
