@@ -28,6 +28,7 @@ STORED = pathlib.Path(__file__).resolve().parents[1] / "stored"
 LARGE = base64.encodebytes(random.randbytes(1_500_000)).decode()
 BOB = "bob@acme.example"
 SHARED = "cluster.address=127.0.0.1:0"
+PURGED = "deleted the records that a move has left"
 NUMBERS = itertools.count()
 
 

@@ -19,7 +19,7 @@ from database_node import ALICE, Alerts, Node, smtp_code
 from postgres_recovery import FULL
 from relay import Relay
 from server import run_checks, until
-from shards import BOB, LARGE, NUMBERS, PROGRAM, Site, is_sound, owned_by, send_to_both, tenants, wait_until_healthy
+from shards import BOB, LARGE, NUMBERS, PROGRAM, PURGED, Site, is_sound, owned_by, send_to_both, tenants, wait_until_healthy
 
 
 class RelayedSite(Site):
@@ -269,19 +269,24 @@ def a_shard_from_before_a_move_raises_an_alert_and_fails_backups(postgres):
         node = stopped_node_with_mail(site)
         backup = f"backup {node.directory}/backups --keep 1"
         node.shell(*backup.split())
-        postgres.sql(f"CREATE DATABASE {site.database}_copy TEMPLATE {site.database}")
+        copy_database(postgres, site.database)
         wait_until_healthy(node.start(), 1)
         node.shell("tenant", "add", "late")
         node.shell("domain", "add", "late.example", "--tenant", "late", "--no-keys")
         if "late" not in tenants(node, "east"):
             node.shell("tenant", "move", "late", "east")
+        node.logs(PURGED)
         node.stop()
-        postgres.sql(f"DROP DATABASE {site.database}; ALTER DATABASE {site.database}_copy RENAME TO {site.database}")
+        put_copy_back(postgres, site.database)
 
         for command in "check store --accept-truncation", backup, f"backup {node.directory}/present":
             node.refuses(command, "the shard east is from before a move")
         for directory in "backups", "present":
             assert len(node.shell("backup", "list", node.directory / directory)["items"]) == 1
+
+        [manifest] = (node.directory / "backups/manifests").iterdir()
+        manifest.write_bytes(b"damaged")
+        node.refuses(backup, "save the present state in a new directory")
 
         assert "The shard east is from before a move" in problems(node.start())
         node.refuses("tenant move acme main", "the shard east is from before a move")
@@ -294,9 +299,9 @@ def the_names_of_domains_follow_a_shard_that_is_taken_back(postgres):
         with Site(postgres) as site:
             node = stopped_node_with_mail(site)
             database = f"{site.name}_{shard}"
-            postgres.sql(f"CREATE DATABASE {database}_copy TEMPLATE {database}")
+            copy_database(postgres, database)
             node.shell("domain", "add", "late.example", "--tenant", "acme", "--no-keys")
-            postgres.sql(f"DROP DATABASE {database}; ALTER DATABASE {database}_copy RENAME TO {database}")
+            put_copy_back(postgres, database)
             assert node.shell("check", "store", "--accept-truncation")["findings"] == []
 
             # The domain itself is a record of east.
@@ -305,6 +310,52 @@ def the_names_of_domains_follow_a_shard_that_is_taken_back(postgres):
                 node.shell(*for_another_tenant.split())
             else:
                 node.refuses(for_another_tenant, "already")
+
+
+def copy_database(postgres, database):
+    postgres.sql(f"CREATE DATABASE {database}_copy TEMPLATE {database}")
+
+
+def put_copy_back(postgres, database):
+    postgres.sql(f"DROP DATABASE {database} (FORCE); ALTER DATABASE {database}_copy RENAME TO {database}")
+
+
+def a_domain_that_a_restore_gives_to_two_tenants_stays_with_the_later_one(postgres):
+    with Site(postgres) as site:
+        node = stopped_node_with_mail(site)
+        node.shell("domain", "add", "sold.example", "--tenant", "acme", "--no-keys")
+        copy_database(postgres, f"{site.name}_east")
+        node.shell("domain", "delete", "sold.example")
+        node.shell("domain", "add", "sold.example", "--tenant", "default", "--no-keys")
+        node.shell("account", "add", "new@sold.example")
+        put_copy_back(postgres, f"{site.name}_east")
+
+        node.refuses("check store --accept-truncation", "acme has the domain sold.example, which belongs to the tenant default")
+        wait_until_healthy(node.start(), 1)
+        node.shell("tenant", "delete", "acme")
+        node.shell("tenant", "erase", "acme")
+        until("the tenant is gone", lambda: not tenants(node, "east"))
+        assert rcpt_code(node, "new@sold.example") == 250
+        assert is_sound(node)
+
+
+def a_tenant_that_main_has_forgotten_keeps_its_names_and_stays(postgres):
+    with RelayedSite(postgres) as site:
+        node = stopped_node_with_mail(site)
+        copy_database(postgres, f"{site.name}_main")
+        wait_until_healthy(node.start(), 1)
+        node.shell("tenant", "add", "late")
+        node.shell("domain", "add", "late.example", "--tenant", "late", "--no-keys")
+        node.logs(PURGED)
+        node.stop()
+        put_copy_back(postgres, f"{site.name}_main")
+
+        node.refuses("check store --accept-truncation", "the shard main is from before a move")
+        node.start().refuses("domain add late.example --tenant default --no-keys", "already")
+        node.stop()
+
+        site.refuse_connections()
+        node.start().refuses("tenant move default east", "east has been unavailable since this node started")
 
 
 def states(node):
@@ -512,6 +563,8 @@ CHECKS = [
     a_restored_shard_is_named_and_its_acceptance_explained,
     a_shard_from_before_a_move_raises_an_alert_and_fails_backups,
     the_names_of_domains_follow_a_shard_that_is_taken_back,
+    a_domain_that_a_restore_gives_to_two_tenants_stays_with_the_later_one,
+    a_tenant_that_main_has_forgotten_keeps_its_names_and_stays,
     the_bucket_of_a_follower_is_reported_with_and_without_receivers,
     a_shard_that_only_a_follower_lacks_raises_an_alert,
     every_node_lists_a_full_shard,

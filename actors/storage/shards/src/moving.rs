@@ -6,7 +6,7 @@
 //!
 //! If this node dies, the hold ends by itself, and [`Recovery`](crate::Recovery) cancels the move or completes it.
 
-use std::{collections::BTreeSet, mem, time::Duration};
+use std::{collections::BTreeSet, mem, sync::atomic::Ordering::SeqCst, time::Duration};
 
 use message::{id::TenantId, time::Timestamp};
 use store::{
@@ -101,6 +101,19 @@ impl Shards {
     /// # Errors
     /// [`MoveError::Refused`]
     pub fn check_move(&self, tenant: TenantId, shard: &str) -> Result<usize, MoveError> {
+        // Only that shard may show that another one is outdated.
+        let mut shards = self.indexes().map(|index| self.set.shard(index));
+        if let Some(unopened) = shards.find(|shard| !shard.is_open.load(SeqCst)) {
+            return Err(MoveError::Refused(format!(
+                "the shard {} has been unavailable since this node started",
+                unopened.name
+            )));
+        }
+        self.check_target(tenant, shard)
+    }
+
+    /// The checks that apply to the placement of a new tenant too.
+    fn check_target(&self, tenant: TenantId, shard: &str) -> Result<usize, MoveError> {
         // A move would overwrite the records that show the loss.
         if let Some(outdated) = self.set.outdated_shards().first() {
             return Err(MoveError::Refused(format!(
@@ -136,6 +149,8 @@ impl Shards {
         shard: &str,
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<Moved, MoveError> {
+        self.catch_up().await?;
+        self.check_move(tenant, shard)?;
         self.move_since(tenant, shard, Timestamp::EPOCH, progress).await
     }
 
@@ -148,7 +163,7 @@ impl Shards {
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<Moved, MoveError> {
         self.catch_up().await?;
-        let target = self.check_move(tenant, shard)?;
+        let target = self.check_target(tenant, shard)?;
         let source = self.shard_of(tenant);
         self.wait_for_purge(tenant, target).await?;
 
