@@ -173,6 +173,22 @@ def a_cancelled_wait_for_the_standby_confirms_nothing(postgres):
         node.inbox(1)
 
 
+def today_says_whether_commits_wait_for_a_standby(postgres):
+    def row(node):
+        return next(it["result"] for it in node.shell("today")["checks"] if it["name"] == "Synchronous standby")
+
+    for number, (name, settings) in enumerate([("the database", []), ("main", ["cluster.address=127.0.0.1:0"])]):
+        with Node(PROGRAM, postgres.create(f"standby{number}"), *settings).start() as node:
+            assert row(node) == f"none for {name}, so a failover can lose accepted mail"
+
+            with Postgres(postgres, syncs=False):
+                postgres.set("synchronous_standby_names", "*")
+                try:
+                    until("the setting is seen", lambda: row(node) == "required for each commit")
+                finally:
+                    postgres.set("synchronous_standby_names", "")
+
+
 def the_limits_of_a_role_fail_no_command(postgres):
     postgres.sql("CREATE USER limited PASSWORD 'secret'; CREATE DATABASE limited OWNER limited")
     pathlib.Path("url").write_text(f"postgresql://limited:secret@{postgres.host}:{PORT}/limited")
@@ -272,6 +288,7 @@ CHECKS = [
     a_writable_host_is_preferred_and_a_standby_is_not_used,
     cancelled_statements_and_lost_reads_are_repeated,
     a_cancelled_wait_for_the_standby_confirms_nothing,
+    today_says_whether_commits_wait_for_a_standby,
     the_limits_of_a_role_fail_no_command,
     a_pooler_that_shares_sessions_is_refused,
     a_pooler_in_session_mode_works,

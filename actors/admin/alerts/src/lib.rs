@@ -12,6 +12,7 @@ mod people;
 mod placeholders;
 pub mod routine;
 mod server;
+mod standby;
 mod surveys;
 mod tenant;
 
@@ -164,6 +165,7 @@ impl Operation for Today {
         let mut report = context.read(move |_| tenant::report(&shared, scopes)).await?;
         if context.store.tenant().is_none() && scopes.has(Scope::ServerRead) {
             server::add_to(&mut report, context).await?;
+            standby::add_to(&mut report, context).await?;
             notify::other_nodes::add_to_report(&mut report, context).await;
         }
         report.found.shorten();

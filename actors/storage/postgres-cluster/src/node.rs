@@ -101,6 +101,12 @@ impl SharedNode {
         node
     }
 
+    /// The shards as this node knows them.
+    #[must_use]
+    pub fn shards(&self) -> &Shards {
+        &self.shards
+    }
+
     /// Follows a reload.
     pub fn configure(&self, options: &Options) {
         self.shards.configure(options);

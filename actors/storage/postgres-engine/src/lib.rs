@@ -108,6 +108,15 @@ impl PostgresEngine {
             schema::version(&connection).await.map(drop)
         })
     }
+
+    /// Asks whether commits are set to wait for a synchronous standby. Blocks.
+    ///
+    /// # Errors
+    /// If the database is unavailable.
+    pub fn has_standby(&self) -> Result<bool, StoreError> {
+        self.readers
+            .query(async |connection| connection.has_standby().await)
+    }
 }
 
 impl Engine for PostgresEngine {

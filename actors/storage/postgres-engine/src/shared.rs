@@ -293,6 +293,11 @@ impl ShardDatabase for SharedDatabase {
         self.status.refusal.lock().clone()
     }
 
+    fn has_standby(&self) -> Result<bool, StoreError> {
+        self.readers
+            .query(async |connection| connection.has_standby().await)
+    }
+
     fn awaits_standby(&self) -> bool {
         self.standby.is_absent()
     }

@@ -162,6 +162,12 @@ impl Connection {
         Ok(sizes)
     }
 
+    /// Whether commits are set to wait for a synchronous standby.
+    pub(crate) async fn has_standby(&self) -> Result<bool, DatabaseError> {
+        let sql = "SELECT WHERE current_setting('synchronous_standby_names') <> ''";
+        Ok(!self.query(sql, &[]).await?.is_empty())
+    }
+
     pub(crate) async fn truncate(&self) -> Result<(), DatabaseError> {
         let tables = Keyspace::ALL.map(Keyspace::name).join(", ");
         self.execute(&format!("TRUNCATE {tables}")).await

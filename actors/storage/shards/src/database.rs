@@ -34,6 +34,11 @@ pub trait ShardDatabase: Any + Send + Sync {
         None
     }
 
+    /// Asks whether commits are set to wait for a synchronous standby.
+    fn has_standby(&self) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+
     /// Whether a commit had waited for the synchronous standby for some seconds when the progress was last read.
     fn awaits_standby(&self) -> bool {
         false

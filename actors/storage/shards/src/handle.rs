@@ -221,6 +221,15 @@ impl Shards {
         }
     }
 
+    /// Asks whether the commits of a shard are set to wait for a synchronous standby. Blocks.
+    ///
+    /// # Errors
+    /// If its database is unavailable.
+    pub fn has_standby(&self, shard: usize) -> Result<bool, StoreError> {
+        self.set.check_available(shard)?;
+        self.set.shard(shard).database.has_standby()
+    }
+
     /// Whether the commits of a shard wait for a synchronous standby that does not answer.
     #[must_use]
     pub fn awaits_standby(&self, shard: usize) -> bool {

@@ -63,6 +63,10 @@ impl<D: ShardDatabase> ShardDatabase for LazyDatabase<D> {
         self.database.get()?.refusal()
     }
 
+    fn has_standby(&self) -> Result<bool, StoreError> {
+        self.opened()?.has_standby()
+    }
+
     fn awaits_standby(&self) -> bool {
         match self.database.get() {
             Some(database) => database.awaits_standby(),
