@@ -180,8 +180,12 @@ async fn complete(
 
     let context = AdminContext::stopped(store.clone(), config.into());
     if let Some(restored) = restored {
-        if restored.content == backup::BackupContent::Everything {
-            object_storage::renew_claim(&context).await.map_err(failed)?;
+        object_storage::renew_claim(&context).await.map_err(failed)?;
+        if restored.content == backup::BackupContent::RecordsOnly {
+            answer.result += "; it uses the objects of the original server, which must not run again";
+            if let Err(problem) = object_storage::check_prefix(&context).await {
+                answer.result += &format!("; but its mail cannot be read now: {}", problem.message);
+            }
         }
         maintenance::restored::complete_backup(&context, restored.taken)
             .await

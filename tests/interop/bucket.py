@@ -194,9 +194,13 @@ def a_restored_copy_has_objects_of_its_own(site):
 def a_backup_of_records_uses_the_objects_of_the_original(site):
     site.restart()
     original = site.objects()
-    site.server.shell("backup", os.path.abspath("records"), "--records-only")
+    assert "without the mail in the bucket" in site.server.shell("backup", os.path.abspath("records"), "--records-only")["result"]
     assert sum(path.stat().st_size for path in pathlib.Path("records").rglob("*")) < sum(SIZES) / 10
-    site.server.shell("backup", "verify", os.path.abspath("records"))
+    assert "bucket was not checked" in site.server.shell("backup", "verify", os.path.abspath("records"))["result"]
+
+    mistyped = [f"--set={setting}" for setting in site.settings(url=f"{BUCKET}/mistyped")]
+    done = subprocess.run([site.program, "restore", "records", "--data", "mistyped/data", *mistyped], capture_output=True, text=True)
+    assert "its mail cannot be read now" in done.stdout, done
 
     restore = [site.program, "restore", "records", "--data", "light/data"]
     assert "set bucket.url" in subprocess.run(restore, capture_output=True, text=True).stderr

@@ -25,7 +25,7 @@ from database_node import ALICE, Node
 from encryption import is_readable, noise
 from jmap import Jmap
 from server import run_checks, until
-from shards import BOB, PROGRAM, Site, is_sound, owned_by
+from shards import BOB, PROGRAM, PURGED, Site, is_sound, owned_by, wait_until_healthy
 from sink import Sink
 
 BODY = base64.encodebytes(random.randbytes(750_000)).replace(b"\n", b"\r\n")
@@ -216,15 +216,18 @@ def orphans_of_a_restore_are_counted_and_deleted(services):
 
 
 def the_mail_of_its_original_is_safe_from_a_restored_store(services):
-    settings = services.settings("original", "1s")
-    with Node(PROGRAM, services.postgres.create("original"), *settings) as node:
-        node.start().shell("account", "add", ALICE)
-        node.shell("backup", node.directory / "backup")
-        receive(node, BODY)
+    for kind, options in ("whole", []), ("records", ["--records-only"]):
+        settings = services.settings(f"original_{kind}", "1s")
+        with Node(PROGRAM, services.postgres.create(f"original_{kind}"), *settings) as node:
+            node.start().shell("account", "add", ALICE)
+            if options:
+                receive(node, BODY)
+            node.shell("backup", node.directory / "backup", *options)
+            receive(node, BODY)
 
-        with Node(PROGRAM, services.postgres.create("restored"), *settings) as copy:
-            copy.shell("restore", node.directory / "backup")
-            copy.start().refuses("bucket clean", "another store")
+            with Node(PROGRAM, services.postgres.create(f"restored_{kind}"), *settings) as copy:
+                copy.shell("restore", node.directory / "backup")
+                copy.start().refuses("bucket clean", "another store")
 
 
 def a_restored_store_that_gets_the_prefix_later_is_no_danger_either(services):
@@ -255,9 +258,66 @@ def a_running_copy_of_the_database_is_noticed(services):
         with Node(PROGRAM, f"{services.postgres.url}/twin_copy", *settings) as copy:
             copy.start()
             receive(node.start(), BODY)
+            copy.refuses("bucket clean --dry-run", "newer than the start of this server")
+            assert "angarium-store-earlier" not in services.weed.s3("GET", "?prefix=twins").stdout
+
             copy.refuses("bucket clean", "newer than the start of this server")
+            assert "angarium-store-earlier" in services.weed.s3("GET", "?prefix=twins").stdout
             copy.stop()
             copy.start().refuses("bucket clean", "another store")
+
+
+def the_objects_of_a_tenant_that_a_restored_shard_has_lost_stay(services):
+    with Site(services.postgres, *services.settings("outdated")) as site:
+        [node] = site.start(1)
+        node.shell("tenant", "move", "acme", "main")
+        receive(node, BODY, BOB)
+        node.inbox(1, BOB)
+        until("the first two moves have ended", lambda: node.log().count(PURGED) == 2)
+        node.stop()
+
+        database = f"{site.name}_east"
+        services.postgres.sql(f"CREATE DATABASE {database}_copy TEMPLATE {database}")
+        wait_until_healthy(node.start(), 1)
+        node.shell("tenant", "move", "acme", "east")
+        node.logs(PURGED)
+        node.stop()
+        services.postgres.sql(f"DROP DATABASE {database} (FORCE); ALTER DATABASE {database}_copy RENAME TO {database}")
+
+        node.refuses("check store --accept-truncation", "from before a move")
+        node.start().refuses("bucket clean --including-other-stores", "whose objects are still needed")
+        assert len(services.objects("outdated")) == 1
+
+
+def delete_all(node):
+    with node.imap() as client:
+        client.select()
+        client.store("1:*", "+FLAGS", r"(\Deleted)")
+        client.expunge()
+
+
+def a_lost_object_keeps_no_other_deleted_mail_from_coming_back(services):
+    url = services.postgres.create("lost_deleted")
+    with Node(PROGRAM, url, *services.settings("gone")) as node:
+        node.start().shell("account", "add", ALICE)
+        receive(node, BODY)
+        node.inbox(1)
+        node.send("small")
+        node.inbox(2)
+        delete_all(node)
+        [name] = services.objects("gone")
+        services.weed.s3("DELETE", f"/{name}").check_returncode()
+        node.kill()
+
+        rows = node.start().shell("mail", "deleted", ALICE)
+        [lost] = [row for row in rows if "problem" in row]
+        [small] = [row for row in rows if row["subject"] == "small"]
+        assert name.removeprefix("gone/") in lost["problem"]
+
+        node.refuses(f"mail undelete {ALICE} {lost['id']}", "the bucket has lost its text")
+        [note] = node.shell("mail", "undelete", ALICE)["notes"]
+        assert lost["id"] in note and small["id"] not in note
+        assert bodies(node, 1) == [b"text\r\n"]
 
 
 def a_lost_object_is_named_remembered_and_restored(services):
@@ -279,6 +339,8 @@ def a_lost_object_is_named_remembered_and_restored(services):
             client.uid("STORE", "1", "+FLAGS", r"(\Deleted)")
             client.expunge()
         assert bodies(node, 1) == [BODY]
+        assert node.shell("mail", "deleted", ALICE) == []
+        assert "INBOX" not in str(node.shell("audit", "list"))
 
         node.shell("mail", "purge", ALICE)
         until("the alert ends", lambda: node.shell("bucket", "status")["problem"] is None)
@@ -312,6 +374,8 @@ CHECKS = [
     the_mail_of_its_original_is_safe_from_a_restored_store,
     a_restored_store_that_gets_the_prefix_later_is_no_danger_either,
     a_running_copy_of_the_database_is_noticed,
+    the_objects_of_a_tenant_that_a_restored_shard_has_lost_stay,
+    a_lost_object_keeps_no_other_deleted_mail_from_coming_back,
     a_lost_object_is_named_remembered_and_restored,
     a_dropped_connection_is_not_taken_for_damage,
 ]

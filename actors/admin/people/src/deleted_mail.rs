@@ -14,13 +14,14 @@ use message::{
     AccountId, EmailAddress, MessageId, Structure, TenantId, Timestamp,
     mailbox::{MailboxName, Uid},
 };
+use object_storage::known_lost_object;
 use operation_schema::{Octets, Problem, Spec, Time};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Notes, Operation};
 use schemars::JsonSchema;
 use search::decode::header_value;
 use serde::{Deserialize, Serialize};
 use store::{
-    blob::BlobRef,
+    blob::{BlobError, BlobRef},
     command::{Command, CreateMailbox, ForgetExpunged, MAX_EXPUNGED, NewMailbox, Unexpunge},
     key::{expunged::EXPUNGED, mailbox::MailboxKey},
     read::{
@@ -126,13 +127,26 @@ fn has_same_text(
     deleted: &ExpungedMessage,
 ) -> Result<bool, Problem> {
     let text = |prefix: &[u8], blob: &BlobRef| {
-        Ok::<_, Problem>([prefix, &store.blob_reader(key.tenant, blob).whole(blob.octets)?].concat())
+        let body = store.blob_reader(key.tenant, blob).whole(blob.octets)?;
+        Ok::<_, BlobError>([prefix, &body].concat())
     };
     let Some(present) = mailbox::content(view, key, uid)? else {
         return Ok(false);
     };
-    Ok(text(&present.prefix, &present.blob)?
-        == text(&deleted.prefix, &read::blob(view, key.tenant, deleted.blob)?)?)
+
+    // A copy that the bucket has lost replaces no other, and is itself replaced by any good one.
+    let present = match text(&present.prefix, &present.blob) {
+        Err(error) if is_lost_in_bucket(&error) => return Ok(false),
+        present => present?,
+    };
+    match text(&deleted.prefix, &read::blob(view, key.tenant, deleted.blob)?) {
+        Err(error) if is_lost_in_bucket(&error) => Ok(true),
+        deleted => Ok(deleted? == present),
+    }
+}
+
+const fn is_lost_in_bucket(error: &BlobError) -> bool {
+    matches!(error, BlobError::Bucket(error) if !error.is_outage())
 }
 
 /// List the last 1,000 deleted messages of an account that can come back
@@ -151,6 +165,9 @@ pub struct DeletedMessageRow {
     from: Option<String>,
     subject: Option<String>,
     size: Octets,
+    /// Why its text cannot be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
 }
 
 impl DeletedMessageRow {
@@ -161,17 +178,28 @@ impl DeletedMessageRow {
         tenant: TenantId,
         message: &ExpungedMessage,
     ) -> Result<Self, Problem> {
-        let blob = read::blob(view, tenant, message.blob)?;
-        let envelope = Structure::of(&store.blob_reader(tenant, &blob).chunk(0)?).envelope;
-
-        Ok(Self {
+        let mut row = Self {
             id: message.message.to_string(),
             deleted: message.at.into(),
             folder: message.mailbox.to_string(),
-            from: envelope.from.iter().find_map(|from| from.text()),
-            subject: envelope.subject.map(|subject| header_value(subject.as_bytes())),
+            from: None,
+            subject: None,
             size: Octets(message.size),
-        })
+            problem: known_lost_object(store, tenant, message.blob)
+                .map(|name| format!("the object {name} is missing or damaged")),
+        };
+
+        let blob = read::blob(view, tenant, message.blob)?;
+        match store.blob_reader(tenant, &blob).chunk(0) {
+            Ok(beginning) => {
+                let envelope = Structure::of(&beginning).envelope;
+                row.from = envelope.from.iter().find_map(|from| from.text());
+                row.subject = envelope.subject.map(|subject| header_value(subject.as_bytes()));
+            }
+            Err(error) if is_lost_in_bucket(&error) => row.problem = Some(error.to_string()),
+            Err(error) => return Err(error.into()),
+        }
+        Ok(row)
     }
 }
 
@@ -223,6 +251,20 @@ impl Operation for MailUndelete {
                 "there is no such deleted mail; account restore reads older mail from a backup",
             ));
         }
+
+        let mut notes = Vec::new();
+        let is_lost = |(_, message): &mut (String, ExpungedMessage)| {
+            known_lost_object(&context.store, account.tenant, message.blob).is_some()
+        };
+        for (_, message) in found.extract_if(.., is_lost) {
+            notes.push(format!(
+                "the message {} cannot come back, because the bucket has lost its text",
+                message.message
+            ));
+        }
+        if found.is_empty() {
+            return Err(Problem::failed(notes.join("; ")));
+        }
         record_use(context, call, &account, "brought back deleted mail").await?;
 
         let (count, into) = (found.len(), self.into.map(|into| into.0.0));
@@ -250,7 +292,7 @@ impl Operation for MailUndelete {
                     .await?;
                 }
             }
-            Ok(Notes::default())
+            Ok(Notes::from(notes))
         };
         change.touching(count).make(context, work).await
     }

@@ -360,7 +360,7 @@ impl Job<'_> {
 
         // The next restore would take the bad backup, and `keep` would delete the good ones.
         let outdated = describe_outdated(self.store);
-        if let Some(problem) = outdated.as_ref().filter(|_| estimate.is_some()) {
+        if let Some(problem) = outdated.as_ref().filter(|_| may_have_backups(dir)) {
             return Err(JobError::Failed(format!(
                 "{problem}; the backups here may have that mail, so save the present state in a new directory"
             )));
@@ -400,6 +400,9 @@ impl Job<'_> {
             new.segments,
             new.known,
         );
+        if matches!(backup::content_of(dir), Ok(backup::BackupContent::RecordsOnly)) {
+            result += "; without the mail in the bucket";
+        }
         if let Some(keys) = &taken.keys {
             result += &format!("; the master key and {} decrypt it", keys.display());
         }
@@ -458,6 +461,14 @@ fn describe_outdated(store: &Store) -> Option<String> {
     Some(format!(
         "the shard {shard} is from before a move of a tenant, whose mail is missing or wrong"
     ))
+}
+
+/// A directory that cannot be listed, or whose backups are damaged, may have the only good copy too.
+fn may_have_backups(dir: &Path) -> bool {
+    match backup::list(dir) {
+        Ok((intact, damaged)) => !intact.is_empty() || !damaged.is_empty(),
+        Err(_) => dir.join("format").try_exists().unwrap_or(true),
+    }
 }
 
 /// Whether the store continues its work.

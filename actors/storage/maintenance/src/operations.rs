@@ -261,7 +261,7 @@ impl Operation for BackupVerify {
         let (name, output, key) = (self.name, call.output.clone(), context.store.master_key());
         let verified = tokio::task::spawn_blocking(move || {
             let mut reported = Instant::now();
-            backup::verify_backup(&directory, name.as_deref(), &aside, key, |progress| {
+            let verified = backup::verify_backup(&directory, name.as_deref(), &aside, key, |progress| {
                 if reported.elapsed() < PROGRESS {
                     return ControlFlow::Continue(());
                 }
@@ -271,9 +271,16 @@ impl Operation for BackupVerify {
                     true => ControlFlow::Continue(()),
                     false => ControlFlow::Break(()),
                 }
-            })
+            })?;
+            backup::content_of(&directory).map(|content| (verified, content))
         });
-        let verified = verified.await??;
+        let (verified, content) = verified.await??;
+        let unchecked = match content {
+            backup::BackupContent::RecordsOnly => {
+                "; it has records only, and the mail in the bucket was not checked"
+            }
+            _ => "",
+        };
         let CheckSummary {
             records,
             findings,
@@ -284,7 +291,7 @@ impl Operation for BackupVerify {
         let locked = (locked > 0).then(|| format!("{locked} messages cannot be decrypted: {NO_TENANT_KEY}"));
         Ok(VerifiedBackup {
             result: format!(
-                "backup {} of {records} records, {findings} findings",
+                "backup {} of {records} records, {findings} findings{unchecked}",
                 verified.manifest.name()
             ),
             incomplete_messages: verified.uploads,

@@ -23,7 +23,7 @@ use store::{
 
 use crate::{
     client::{S3Client, now},
-    objects::{MARKER, check_marker},
+    objects::{MARKER, S3Bucket, check_marker},
 };
 
 /// The names of all claims begin with this.
@@ -92,12 +92,25 @@ pub(crate) async fn note_earlier_store(client: Arc<S3Client>) -> Result<(), Buck
     Ok(())
 }
 
-/// Gives a store that was restored with objects of its own another claim than that of its original, which may still run.
+/// Gives a restored store another claim than that of its original, which may still run.
 ///
 /// # Errors
 /// When the store cannot be written.
 pub async fn renew_claim(node: &Node) -> Result<(), Problem> {
     let save = Save::new(&OWN_CLAIM, SYSTEM_TENANT, "", &OwnClaim(node.ids.id()))?;
     node.propose(Command::Save(save)).await?;
+    Ok(())
+}
+
+/// Checks that `bucket.url` leads to the objects of the store, if it has any.
+///
+/// # Errors
+/// If the marker is missing, or the bucket does not answer.
+pub async fn check_prefix(node: &Node) -> Result<(), Problem> {
+    if node.try_read(Claim::of).await?.is_new {
+        return Ok(());
+    }
+    let bucket = S3Bucket::of(&node.store)?;
+    bucket.run(|client| check_marker(client, false)).await?;
     Ok(())
 }

@@ -16,7 +16,8 @@ mod steps;
 mod throttle;
 
 pub use self::{
-    claims::renew_claim,
+    claims::{check_prefix, renew_claim},
+    lost::known_lost_object,
     objects::S3Bucket,
     offloader::Offloader,
     orphans::{BucketClean, CleanedBucket, Orphans},

@@ -7,21 +7,33 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use message::id::{BlobId, TenantId};
 use parking_lot::Mutex;
 use store::{
     disk,
     engine::StoreError,
     read::bucket::object,
     record::bucket::{ObjectName, StoredObject},
+    store::Store,
     view::View,
 };
 
-use crate::objects::parse_name;
+use crate::objects::{S3Bucket, parse_name};
 
 const FILE: &str = "lost-objects";
 
 /// `check store` names all others.
 const MAX_REMEMBERED: usize = 100;
+
+/// An object of this blob that this node has found missing or damaged. Does not ask the bucket.
+#[must_use]
+pub fn known_lost_object(store: &Store, tenant: TenantId, blob: BlobId) -> Option<ObjectName> {
+    let names = S3Bucket::of(store).ok()?.client.lost.names.lock();
+    names
+        .iter()
+        .find(|name| name.tenant == tenant && name.blob == blob)
+        .copied()
+}
 
 pub(crate) struct LostObjects {
     names: Mutex<Vec<ObjectName>>,

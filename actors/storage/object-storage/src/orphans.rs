@@ -223,7 +223,9 @@ impl Operation for BucketClean {
         if !self.including_other_stores {
             if orphans.has_upload_since(context.started) {
                 // With a claim for the copy, the refusal outlasts a restart.
-                S3Bucket::of(&context.store)?.run(note_earlier_store).await?;
+                if !call.is_dry_run {
+                    S3Bucket::of(&context.store)?.run(note_earlier_store).await?;
+                }
                 return Err(Problem::failed(format!(
                     "there are {orphans}, and some are newer than the start of this server: another store, such as a copy of \
                      this one, is using this bucket.url; if it is gone for good, add --including-other-stores"
