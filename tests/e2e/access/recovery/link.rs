@@ -106,6 +106,24 @@ async fn a_link_does_not_come_back_with_its_account() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_link_does_not_come_back_with_its_tenant() -> Result<()> {
+    const ADA: &str = "ada@acme.test";
+    let (node, mut provider) = servers(&[]).await?;
+    add_acme(&node).await?;
+    set_and_confirm(&node, &mut provider, ADA).await?;
+
+    let web = node.web()?;
+    web.post(REQUEST, json!({"address": ADA})).await?.expect(202)?;
+    let code = code_in(&next_mail(&mut provider, "Reset").await?)?;
+    web.post(RESET, json!({"link": code})).await?.expect(200)?;
+
+    node.run("tenant suspend acme").await?;
+    node.run("tenant resume acme").await?;
+    assert_eq!(reset(&node, &code).await?, 401);
+    node.stop().await
+}
+
+#[tokio::test]
 async fn a_link_needs_the_code_of_the_second_factor() -> Result<()> {
     let (node, mut provider) = servers(&[]).await?;
     let code = new_link(&node, &mut provider).await?;
