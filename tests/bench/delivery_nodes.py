@@ -49,6 +49,10 @@ def start(stack, program, accounts):
     for account in accounts:
         nodes[0].shell("account", "add", account)
     until("all nodes work", lambda: all(node.shell("actor", "/cluster/monitor")["state"]["workers"] == len(nodes) for node in nodes))
+
+    # Otherwise each node would test all passwords for placeholders at some time during the measurement.
+    for node in nodes:
+        node.shell("check", "routine")
     return nodes
 
 
@@ -79,15 +83,20 @@ def measure(nodes, action, *arguments):
     return [end - begin for begin, end in zip(before, cpu_ms(nodes), strict=True)], time.monotonic() - started
 
 
-def report(rounds):
-    """Each round has its rate, and each node's CPU time for a message of the whole load."""
-    _, [_, alone, *without_mail] = rounds[0]
+def median_of(rounds):
+    rates, per_message = zip(*rounds, strict=True)
+    return statistics.median(rates), [statistics.median(of_node) for of_node in zip(*per_message, strict=True)]
+
+
+def report(results):
+    """For each number of nodes there is the rate, and each node's CPU time for a message of the whole load."""
+    _, [_, alone, *without_mail] = results[0]
     hearing = statistics.mean(without_mail)
     print(f"Hearing of a message takes {hearing:.2f} ms on every node. The target is at most {TARGET} times 1/n.\n")
 
     print("| nodes | messages/s | each node, ms | times 1/n | without hearing, ms | times 1/n | the owner, ms |")
     print("|--:" * 7 + "|")
-    for count, (rate, [owner, *others]) in enumerate(rounds, 1):
+    for count, (rate, [owner, *others]) in enumerate(results, 1):
         each = statistics.mean(others[:count])
         figures = [each, count * each / alone, each - hearing, count * (each - hearing) / (alone - hearing), owner]
         print(f"| {count} | {rate:.0f} | " + " | ".join(f"{figure:.2f}" for figure in figures) + " |")
@@ -96,7 +105,8 @@ def report(rounds):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=os.path.abspath)
-    parser.add_argument("--messages", type=int, default=2000, help="for each number of nodes")
+    parser.add_argument("--messages", type=int, default=1200, help="for each number of nodes, in each round")
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--rate", type=int, default=100, help="messages a second in all")
     options = parser.parse_args()
 
@@ -107,14 +117,14 @@ def main():
         deliver(nodes[0], nodes[1:], messages[: len(messages) // 4], options.rate)
         idle, _ = measure(nodes, time.sleep, IDLE_SECONDS)
 
-        rounds = []
-        for count in range(1, NODES + 1):
+        rounds = {count: [] for count in range(1, NODES + 1)}
+        for count in list(rounds) * options.rounds:
             used, seconds = measure(nodes, deliver, nodes[0], nodes[1 : count + 1], messages, options.rate)
             per_message = [(ms - rest * seconds / IDLE_SECONDS) / len(messages) for ms, rest in zip(used, idle, strict=True)]
-            rounds.append((len(messages) / seconds, per_message))
+            rounds[count].append((len(messages) / seconds, per_message))
 
     print(f"An idle node uses {statistics.mean(idle[1:]) / IDLE_SECONDS:.0f} ms a second.")
-    report(rounds)
+    report([median_of(of_count) for of_count in rounds.values()])
 
 
 if __name__ == "__main__":
