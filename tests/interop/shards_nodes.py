@@ -19,7 +19,7 @@ from database_node import ALICE, Alerts, Node, smtp_code
 from postgres_recovery import FULL
 from relay import Relay
 from server import run_checks, until
-from shards import BOB, LARGE, NUMBERS, PROGRAM, PURGED, Site, is_sound, owned_by, send_to_both, tenants, wait_until_healthy
+from shards import BOB, LARGE, NUMBERS, PROGRAM, PURGED, SHARED, Site, is_sound, owned_by, send_to_both, tenants, wait_until_healthy
 
 
 class RelayedSite(Site):
@@ -358,6 +358,22 @@ def a_tenant_that_main_has_forgotten_keeps_its_names_and_stays(postgres):
         node.start().refuses("tenant move default east", "east has been unavailable since this node started")
 
 
+def a_silent_database_crashes_no_actor(postgres):
+    relay = Relay(postgres.address)
+    postgres.create("silent")
+    with Node(PROGRAM, f"postgresql://admin@{relay.name}/silent", SHARED).start() as node:
+        wait_until_healthy(node, 1)
+        relay.is_passable.clear()
+        try:
+            # This takes store.postgres_timeout, which is longer than an actor may usually take to start.
+            node.logs("the database is unavailable; clients get temporary errors")
+        finally:
+            relay.is_passable.set()
+
+        wait_until_healthy(node, 1)
+        assert node.shell("crash", "list") == []
+
+
 def states(node):
     return [it["state"] for it in node.shell("shard", "list")["shards"]]
 
@@ -554,6 +570,7 @@ def a_search_does_not_need_the_node_with_the_index(postgres):
 CHECKS = [
     a_node_starts_while_a_shard_is_down,
     a_node_starts_while_a_shard_is_frozen,
+    a_silent_database_crashes_no_actor,
     queued_mail_leaves_when_its_shard_is_there,
     other_tenants_do_not_need_the_shard_of_the_default_one,
     the_keys_of_a_late_shard_are_loaded,

@@ -13,6 +13,10 @@ const IDLE_TIME: Duration = Duration::from_secs(30);
 /// How often idle connections are closed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The keeper starts again when its node stops leading, which a silent database causes. Its reads then fail by their own limits,
+/// and a shorter one here would turn the outage into a series of crashes.
+const START_LIMIT: Duration = Duration::from_mins(10);
+
 /// Closes idle connections.
 pub struct PoolKeeper;
 
@@ -33,6 +37,7 @@ pub struct State {
 
 impl Actor for PoolKeeper {
     const CLASS: &'static str = "connection_pool";
+    const START_LIMIT: Duration = START_LIMIT;
     type Msg = Msg;
     type Args = ConnectionPool;
     type State = State;
