@@ -20,7 +20,7 @@ runner           run      build    the runner of these steps notices each kind o
 tests            run      tests    cargo test --workspace
 console          run      servers  the main stories of the app and the console in Chromium
 postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
-shards           run      servers  nodes that share databases: moves, outages, the console, and ledger through four faults
+shards           run      servers  nodes that share databases: moves, outages and the console
 shard-nodes      run      servers  which of those nodes delivers and searches; their settings; a start while a shard is down
 adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
 adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
@@ -44,6 +44,7 @@ ledger           run      servers  no accepted mail is lost to kills, power cuts
 power-cuts       run      servers  the store after 50 simulated power cuts
 spam             run      servers  the accuracy of the spam filter
 first-steps      run      servers  the first steps of the README
+shard-faults     run      alone    ledger through four faults of nodes that share databases
 attacks          run      alone    hostile clients beside honest ones
 soak             release  -        cargo test --workspace with a new seed, more rounds, more kills and more data
 model            release  -        the store against its model with five new seeds, on each engine
@@ -392,11 +393,19 @@ step_postgres() {
     WEED=$(command -v weed) interop interop/postgres{,_recovery,_faults}.py interop/database_{hosts,urls}.py
 }
 
+# Its nodes, databases and relays need most of a core. With less, their short time limits keep the nodes from recovering.
+step_shard_faults() {
+    need_debian "${TOOLS[@]}" postgresql
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) interop 'interop/shards_faults.py --rate 2 --only killed_owner lost_reply failover interrupted_move'
+}
+
 step_shards() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/shards.py 'interop/shards_faults.py --rate 2 --only killed_owner lost_reply failover interrupted_move'
+    WEED=$(command -v weed) interop interop/shards.py
 
     need_npm console
     need_page_tools
@@ -429,7 +438,11 @@ step_database_faults() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/{postgres,shards}_faults.py interop/shards_delivery.py interop/shards_nodes.py
+
+    # In turn, for the same reason as in step_shard_faults.
+    WEED=$(command -v weed) interop interop/postgres_faults.py
+    WEED=$(command -v weed) interop interop/shards_faults.py
+    WEED=$(command -v weed) interop interop/shards_delivery.py interop/shards_nodes.py
 }
 
 # Runs the end-to-end tests that these files do not list.
